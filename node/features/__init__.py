@@ -12,6 +12,7 @@ FEATURES: Final = (
     "media",
     "sign_in",
     "sign_up",
+    "album_access",
     "posts",
     "feeds",
     "stories",

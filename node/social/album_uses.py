@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 
 from cluster.partition.apply import Apply
+from node.social.records import Post
 from node.social.state_machine import encode
 from storage.ids import partition_of
 from storage.keys import U64, Id, Key
@@ -16,6 +17,7 @@ from storage.records import Codec
 from storage.rows import Present, Reader, Table
 
 ALBUM_ROWS: Final = 0xA0  # rows of an album: partition | 0xA0 | album | kind | …
+UPLOAD_MARK: Final = b"album\0"  # begins `PostMore.imported` of a photo that was uploaded to an album
 FORGOTTEN_AT_ONCE: Final = 100  # three changes each
 
 
@@ -38,6 +40,11 @@ class AlbumPhotoGone(msgspec.Struct, array_like=True, frozen=True, tag=1400):
     album: int
     post: int
     media: int
+
+
+def is_upload(post: Post) -> bool:
+    """Return whether the post was made for albums, so that their audiences see it instead of its own."""
+    return post.more is not None and post.more.imported.startswith(UPLOAD_MARK)
 
 
 def is_album(rows: Reader, id: int) -> bool:

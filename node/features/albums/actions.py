@@ -7,10 +7,11 @@ from typing import Any
 import msgspec
 
 from node.blobs.receiver import Received, UploadReceiver
+from node.features.album_access.consent_rows import is_public, reach_of
+from node.features.album_access.rows import Album, album_not_found, require_open_album, require_own_album
 from node.features.albums.commands import (
     PHOTOS_MAX,
     AddAlbumPhotos,
-    AgreeToReach,
     AlbumChoices,
     ChangeAlbum,
     CreateAlbum,
@@ -20,9 +21,7 @@ from node.features.albums.commands import (
     RemoveAlbumPhoto,
     SetContributor,
 )
-from node.features.albums.consent_rows import is_public, reach_of
 from node.features.albums.reads import own_albums, uploads_of_others
-from node.features.albums.rows import Album, album_not_found, require_open_album, require_own_album
 from node.features.checks.publishing import before_publishing, use_allowance
 from node.features.media.actions import wait_for_variants
 from node.features.posts.actions import delete_post
@@ -49,17 +48,17 @@ async def change_album(caller: Caller, album_id: int, choices: AlbumChoices) -> 
     await _check_texts(caller, "", choices.title, choices.text)
     narrower = AUDIENCES[AUDIENCES.index(choices.audience) + 1 :] if choices.audience in AUDIENCES else ()
     await before_widening(caller, album_id, lambda album: album.audience in narrower)
-    await _change(caller, album_id, ChangeAlbum(caller.user, album_id, choices))
+    await send_to_album(caller, album_id, ChangeAlbum(caller.user, album_id, choices))
 
 
 async def delete_album(caller: Caller, album_id: int) -> None:
-    await _change(caller, album_id, DeleteAlbum(caller.user, album_id), grows=False)
+    await send_to_album(caller, album_id, DeleteAlbum(caller.user, album_id), grows=False)
 
 
 async def take_down_album(caller: Caller, album_id: int) -> None:
     """Delete anybody's album. The posts stay."""
     caller.require_admin(moderators=True)
-    await _change(caller, album_id, DeleteAlbum(caller.user, album_id, as_moderator=True), grows=False)
+    await send_to_album(caller, album_id, DeleteAlbum(caller.user, album_id, as_moderator=True), grows=False)
     await caller.audit("take_down_album", str(album_id))
 
 
@@ -76,11 +75,11 @@ async def invite(caller: Caller, album_id: int, user: int) -> None:
     await before_widening(caller, album_id, lambda album: user not in (album.owner, *album.contributors))
     await use_allowance(caller, newcomers.FOLLOWS)
     command = SetContributor(caller.user, album_id, user, True)
-    await _change(caller, album_id, command, delivered_to=partition_of(user))
+    await send_to_album(caller, album_id, command, delivered_to=partition_of(user))
 
 
 async def remove_contributor(caller: Caller, album_id: int, user: int) -> None:
-    await _change(caller, album_id, SetContributor(caller.user, album_id, user, False), grows=False)
+    await send_to_album(caller, album_id, SetContributor(caller.user, album_id, user, False), grows=False)
 
 
 async def add_posts(caller: Caller, album_id: int, post_ids: Sequence[int]) -> None:
@@ -97,7 +96,7 @@ async def add_posts(caller: Caller, album_id: int, post_ids: Sequence[int]) -> N
     )
     if not photos:
         raise Problem("invalid_field", "post_ids: want at least one post with a photo")
-    await _change(caller, album_id, AddAlbumPhotos(caller.user, album_id, photos))
+    await send_to_album(caller, album_id, AddAlbumPhotos(caller.user, album_id, photos))
 
 
 async def require_room(caller: Caller, album_id: int) -> None:
@@ -128,15 +127,8 @@ async def upload_photo(caller: Caller, album_id: int, photo: Received, alt: str 
     if post is not None and post.status == FAILED:
         await delete_post(caller, post_id)
         raise Problem("invalid_media", post.failure)
-    await _change(caller, album_id, AddAlbumPhotos(caller.user, album_id, ((post_id, media),)))
+    await send_to_album(caller, album_id, AddAlbumPhotos(caller.user, album_id, ((post_id, media),)))
     return media
-
-
-async def agree_to_reach(caller: Caller, album_id: int, version: str = "") -> None:
-    """Show the caller's uploads to all who see the album now. `version` is that of the reach that the caller
-    has seen."""
-    caller.require_accepted_texts()
-    await _change(caller, album_id, AgreeToReach(caller.user, album_id, version))
 
 
 async def before_widening(caller: Caller, album_id: int, widens: Callable[[Album], bool]) -> None:
@@ -169,14 +161,14 @@ async def before_opening(caller: Caller) -> None:
 
 
 async def remove_photo(caller: Caller, album_id: int, media: int) -> None:
-    await _change(caller, album_id, RemoveAlbumPhoto(caller.user, album_id, media), grows=False)
+    await send_to_album(caller, album_id, RemoveAlbumPhoto(caller.user, album_id, media), grows=False)
 
 
 async def move_photo(caller: Caller, album_id: int, media: int, position: int) -> None:
-    await _change(caller, album_id, MoveAlbumPhoto(caller.user, album_id, media, position))
+    await send_to_album(caller, album_id, MoveAlbumPhoto(caller.user, album_id, media, position))
 
 
-async def _change(caller: Caller, album_id: int, command: msgspec.Struct, **options: Any) -> None:
+async def send_to_album(caller: Caller, album_id: int, command: msgspec.Struct, **options: Any) -> None:
     home = partition_of(album_id)
     if home >= caller.node.partitions:
         raise album_not_found(album_id)

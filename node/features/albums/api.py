@@ -5,22 +5,18 @@ from typing import Annotated, Final
 import msgspec
 from msgspec import Meta
 
-from node.features.albums import actions, reads
-from node.features.albums.commands import PHOTOS_MAX, TEXT_MAX, TITLE_MAX, AlbumChoices
-from node.features.albums.rows import require_album
+from node.features.album_access.rows import require_album
+from node.features.albums import actions, consent_actions, reads
+from node.features.albums.commands import TEXT_MAX, TITLE_MAX, AlbumChoices
 from node.features.albums.views import AlbumPhotoView, AlbumView, Order, view_album, view_albums, view_photo
 from node.features.checks.publishing import CHECKED
-from node.features.posts.photo_form import PHOTO_FORM, receive_photo
 from node.http.admin_routes import AdminRoutes
-from node.http.callers import caller_of
-from node.http.idempotency import IdempotencyKeys
 from node.http.pagination import Page, PageQuery
 from node.http.problems import Body, checked_id
-from node.http.request import Request, Response, empty, render
+from node.http.request import Response, empty, render
 from node.http.routes import Routes
 from node.runtime.caller import Caller
-from node.runtime.node import Node, ReadNode
-from node.runtime.problems import Problem
+from node.runtime.node import ReadNode
 from node.social.audiences import BY_NAME, AudienceName
 from node.social.visibility import account_access, user_not_found
 from storage.rows import Reader
@@ -29,8 +25,6 @@ ALBUMS: Final = "/v1/albums"
 ALBUM: Final = f"{ALBUMS}/<id:album_id>"
 PHOTO: Final = f"{ALBUM}/photos/<id:media_id>"
 CONTRIBUTOR: Final = f"{ALBUM}/contributors/<id:user_id>"
-POSTS_MAX: Final = 100  # of one request
-WRONG_FILE: Final = ("malformed_form", "unknown_field", "invalid_field", "invalid_media")
 OWN: Final = ("not_found", "forbidden")
 
 Title = Annotated[str, Meta(min_length=1, max_length=TITLE_MAX)]
@@ -58,14 +52,6 @@ class NewAlbum(AlbumOptions, frozen=True):
 class AlbumChange(AlbumOptions, frozen=True):
     title: Title | None = None
     cover_id: IdText | None = None  # a photo of the album; "" for the first one
-
-
-class AddedPosts(Body, frozen=True):
-    post_ids: Annotated[list[IdText], Meta(min_length=1, max_length=POSTS_MAX)]
-
-
-class PhotoMove(Body, frozen=True):
-    position: Annotated[int, Meta(ge=1, le=PHOTOS_MAX)]
 
 
 class Agreement(Body, frozen=True):
@@ -97,7 +83,7 @@ def _choices(body: NewAlbum | AlbumChange) -> AlbumChoices:
     )
 
 
-def _render_album(caller: Caller, album_id: int, status: int = 200) -> Response:
+def render_album(caller: Caller, album_id: int, status: int = 200) -> Response:
     with caller.node.database.read() as rows:
         return render(view_album(caller.node, rows, album_id, caller.user), status)
 
@@ -130,7 +116,7 @@ def list_user_albums(node: ReadNode, rows: Reader, viewer: int, page: Page, user
     problems=("invalid_field", "conflict", "not_found", *CHECKED), idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def create_album(caller: Caller, body: NewAlbum) -> Response:
-    return _render_album(caller, await actions.create_album(caller, _choices(body)), 201)
+    return render_album(caller, await actions.create_album(caller, _choices(body)), 201)
 
 
 @routes.add("GET", ALBUM, "An album", answers={200: AlbumView}, sign_in="optional", problems=("not_found",))
@@ -144,7 +130,7 @@ def get_album(node: ReadNode, rows: Reader, viewer: int, album_id: int) -> Respo
 )  # fmt: skip
 async def change_album(caller: Caller, body: AlbumChange, album_id: int) -> Response:
     await actions.change_album(caller, album_id, _choices(body))
-    return _render_album(caller, album_id)
+    return render_album(caller, album_id)
 
 
 @routes.add(
@@ -191,8 +177,8 @@ async def remove_contributor(caller: Caller, album_id: int, user_id: int) -> Res
     answers={200: AlbumView}, problems=("not_found", "conflict"), publishes=True,
 )  # fmt: skip
 async def agree_to_album_reach(caller: Caller, body: Agreement, album_id: int) -> Response:
-    await actions.agree_to_reach(caller, album_id, body.version)
-    return _render_album(caller, album_id)
+    await consent_actions.agree_to_reach(caller, album_id, body.version)
+    return render_album(caller, album_id)
 
 
 # --- photos --------------------------------------------------------------------------------------------
@@ -208,56 +194,3 @@ def list_album_photos(node: ReadNode, rows: Reader, viewer: int, page: Page, alb
     return render(
         AlbumPhotos(tuple(view_photo(node, rows, photo, viewer) for photo in photos), page.seal(last))
     )
-
-
-@routes.add(
-    "POST", f"{ALBUM}/photos", "Add the photos of your posts to an album; they keep their audience",
-    body=AddedPosts, answers={200: AlbumView}, problems=(*OWN, "invalid_field", "conflict"),
-    idempotent_by_key=True, publishes=True,
-)  # fmt: skip
-async def add_album_posts(caller: Caller, body: AddedPosts, album_id: int) -> Response:
-    await actions.add_posts(caller, album_id, [checked_id("post_ids", text) for text in body.post_ids])
-    return _render_album(caller, album_id)
-
-
-@routes.add(
-    "POST", f"{ALBUM}/uploads", "Upload a photo for those who see the album now; it is in no feed",
-    upload="multipart/form-data", form={name: PHOTO_FORM[name] for name in ("photo", "alt")},
-    form_required=("photo",), answers={201: AlbumPhotoView}, limit="uploads",
-    problems=(*OWN, *WRONG_FILE, "conflict", *CHECKED),
-    idempotent_by_key=True, publishes=True,
-)  # fmt: skip
-async def upload_album_photo(
-    node: Node, request: Request, idempotency: IdempotencyKeys, album_id: int
-) -> Response:
-    await actions.require_room(caller_of(node, request), album_id)
-    received, fields = await receive_photo(node, request)
-    try:
-        alt = fields.pop("alt", "")
-        if fields:
-            raise Problem("unknown_field", f"{next(iter(fields))}: want photo and alt")
-        async with idempotency.once(request, received.hash + alt.encode()) as retry:
-            media = await actions.upload_photo(caller_of(node, request, retry), album_id, received, alt)
-    finally:
-        received.staged.abandon()
-    with node.database.read() as rows:
-        listed = album_id, require_album(rows, album_id, request.viewer)
-        photo, _, _ = reads.photo_with_neighbours(rows, listed, media, request.viewer)
-        return render(view_photo(node, rows, photo, request.viewer), 201)
-
-
-@routes.add(
-    "PATCH", PHOTO, "Move a photo within your album", body=PhotoMove, answers={204: None}, problems=OWN
-)
-async def move_album_photo(caller: Caller, body: PhotoMove, album_id: int, media_id: int) -> Response:
-    await actions.move_photo(caller, album_id, media_id, body.position)
-    return empty()
-
-
-@routes.add(
-    "DELETE", PHOTO, "Remove your photo from an album, or any from your album", answers={204: None},
-    problems=OWN,
-)  # fmt: skip
-async def remove_album_photo(caller: Caller, album_id: int, media_id: int) -> Response:
-    await actions.remove_photo(caller, album_id, media_id)
-    return empty()

@@ -12,24 +12,25 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts.mention_rows import bind_mentions, forget_mentions
-from node.features.albums.consent_rows import (
+from node.features.album_access.consent_rows import (
     AGREED,
     EARLIER,
+    FULL_SIZES,
     GIVEN,
     AgreedKey,
     Consent,
+    FullSizeKey,
     GivenKey,
     earlier_consent,
     reach_of,
     version_of,
 )
-from node.features.albums.rows import (
+from node.features.album_access.rows import (
     ALBUM_ORDERS,
     ALBUM_PHOTOS,
     ALBUMS,
     EVENT_ALBUMS,
     SITE_ALBUMS,
-    UPLOAD_MARK,
     USER_ALBUMS,
     Album,
     AlbumOf,
@@ -50,7 +51,7 @@ from node.features.albums.rows import (
 from node.features.media.upload_commands import store
 from node.features.posts.choices import new_more
 from node.social import findings, grids, guest_links, publication
-from node.social.album_uses import ALBUM_USES, AlbumKey, AlbumPhotoGone, AlbumUseKey
+from node.social.album_uses import ALBUM_USES, UPLOAD_MARK, AlbumKey, AlbumPhotoGone, AlbumUseKey
 from node.social.audiences import ME, checked_audience
 from node.social.feature_levels import Level
 from node.social.keys import CountsKey, ImportKey, PostKey
@@ -283,7 +284,14 @@ def empty_album(apply: Apply, work: EmptyAlbum) -> EmptyAlbum | None:
     if len(photos) == DELETED_AT_ONCE:
         return work
     consents = list(
-        islice(chain(GIVEN.scan(apply, work.album), AGREED.scan(apply, work.album)), DELETED_AT_ONCE)
+        islice(
+            chain(
+                GIVEN.scan(apply, work.album),
+                AGREED.scan(apply, work.album),
+                FULL_SIZES.scan(apply, work.album),
+            ),
+            DELETED_AT_ONCE,
+        )
     )
     for consent_key, _ in consents:
         apply.delete(consent_key.encode())
@@ -434,8 +442,9 @@ def _remove(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, album: Album) -
     ALBUM_PHOTOS.delete(apply, key)
     if GIVEN.has(apply, GivenKey(key.album, key.media)):
         GIVEN.delete(apply, GivenKey(key.album, key.media))
-    if AGREED.has(apply, AgreedKey(key.album, photo.by)) and not has_photos(apply, key.album, photo.by):
-        AGREED.delete(apply, AgreedKey(key.album, photo.by))
+    for agreement in (AgreedKey(key.album, photo.by).encode(), FullSizeKey(key.album, photo.by).encode()):
+        if apply.get(agreement) is not None and not has_photos(apply, key.album, photo.by):
+            apply.delete(agreement)
     order = stored_order(apply, key.album)
     order.remove(key.media)
     _put_order(apply, key.album, replace(album, cover=0) if album.cover == key.media else album, order)

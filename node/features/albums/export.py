@@ -3,9 +3,8 @@
 from collections.abc import Iterator
 from typing import Any
 
-from node.features.albums.consent_rows import AGREED, GIVEN
-from node.features.albums.reads import find_shown, shown_order
-from node.features.albums.rows import (
+from node.features.album_access.consent_rows import AGREED, FULL_SIZES, GIVEN
+from node.features.album_access.rows import (
     ALBUM_ORDERS,
     ALBUM_PHOTOS,
     ALBUMS,
@@ -14,6 +13,7 @@ from node.features.albums.rows import (
     USER_ALBUMS,
     may_see,
 )
+from node.features.albums.reads import find_shown, shown_order
 from node.social.album_uses import ALBUM_USES, AlbumKey
 from node.social.audiences import NAMES
 from node.social.sections import exclude, is_visible, link, section, username_of
@@ -55,3 +55,4 @@ def albums(rows: Reader, user: int) -> Iterator[Any]:
 
 exclude("indexes of albums", SITE_ALBUMS, EVENT_ALBUMS, ALBUM_USES)
 exclude("who saw an album when photos were added to it", GIVEN, AGREED)
+exclude("agreements to show earlier uploads to albums in all sizes", FULL_SIZES)

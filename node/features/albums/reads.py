@@ -6,8 +6,8 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
-from node.features.albums.consent_rows import consent_for, includes, is_narrower, reach_of
-from node.features.albums.rows import (
+from node.features.album_access.consent_rows import consent_for, includes, is_narrower, reach_of
+from node.features.album_access.rows import (
     ALBUM_PHOTOS,
     ALBUMS,
     EVENT_ALBUMS,
@@ -18,11 +18,10 @@ from node.features.albums.rows import (
     EventAlbumKey,
     SiteAlbumKey,
     UserAlbumKey,
-    is_upload,
     may_see,
     stored_order,
 )
-from node.social.album_uses import ALBUM_USES, AlbumKey
+from node.social.album_uses import ALBUM_USES, AlbumKey, is_upload
 from node.social.keys import PostKey, UserKey
 from node.social.records import POSTS, USERS, Post, PostMedia, User
 from node.social.visibility import (

@@ -7,9 +7,9 @@ import msgspec
 
 from cluster.clock import now_ms
 from node.features.accounts import mention_reads
-from node.features.albums.consent_rows import reach_of, version_of
+from node.features.album_access.consent_rows import reach_of, version_of
+from node.features.album_access.rows import has_photos, may_add, require_album
 from node.features.albums.reads import Listed, SeenPhoto, count_held_back, find_cover
-from node.features.albums.rows import has_photos, may_add, require_album
 from node.features.feeds.tag_rule_commands import SENSITIVE, rule_of
 from node.features.posts.views import Renderer
 from node.runtime.node import ReadNode

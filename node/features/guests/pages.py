@@ -15,9 +15,9 @@ import msgspec
 from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
 from node.blobs.receiver import TooLarge, UploadReceiver
+from node.features.album_access.rows import require_album
 from node.features.albums.album_html import photo_values, wall_values
 from node.features.albums.reads import Listed
-from node.features.albums.rows import require_album
 from node.features.albums.views import AlbumView, view_albums
 from node.features.archives.bundle_checksums import Checksums
 from node.features.archives.bundle_responses import send_post, send_profile

@@ -13,11 +13,11 @@ import msgspec
 from cluster.partition.commands import Refused
 from node.features.accounts.actions import choose_indexing, update_profile
 from node.features.accounts.mention_reads import names_in
+from node.features.album_access.consent_rows import reach_of
+from node.features.album_access.rows import Album, stored_order
 from node.features.albums import actions as albums
 from node.features.albums.commands import ADDED_MAX, AddAlbumPhotos, AlbumChoices
-from node.features.albums.consent_rows import reach_of
 from node.features.albums.reads import Listed, own_albums
-from node.features.albums.rows import Album, stored_order
 from node.features.blocks.actions import block
 from node.features.checks.publishing import before_publishing
 from node.features.discovery.actions import choose_feed_order, follow_tag

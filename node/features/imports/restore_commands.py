@@ -9,8 +9,8 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts import commands as accounts
 from node.features.accounts.mention_rows import ELSEWHERE, mention_times, put_mention_times
+from node.features.album_access.rows import require_own_album
 from node.features.albums.commands import TEXT_MAX
-from node.features.albums.rows import require_own_album
 from node.features.stories.commands import AUDIENCES, CAPTION_MAX
 from node.features.stories.highlight_commands import HIGHLIGHTS_MAX, STORIES_MAX, TITLE_MAX
 from node.social.keys import PostKey

@@ -12,10 +12,10 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.features.albums.rows import is_upload
 from node.features.booking.rows import BOOKING_EVENTS, EventKey, may_book
 from node.features.moderation.case_commands import ReportGone
 from node.social import changes, findings
+from node.social.album_uses import is_upload
 from node.social.feature_levels import Level
 from node.social.findings import (
     APPEAL,

@@ -32,7 +32,10 @@ BLOB_PARTITIONS = "node.social.blob_references.BLOB_PARTITIONS"
 # By design, these change no row. They take effect when they are accepted.
 WITHOUT_ROWS = {"entry:Digest", "entry:BeginIncarnation", "command:60"}
 # "module.NAME" in the fixtures: the present name of a constant that was moved or renamed since.
-RENAMED: dict[str, str] = {}
+RENAMED: dict[str, str] = {
+    f"node.features.albums.{name}": f"node.features.album_access.{name}"
+    for name in ("consent_rows.EARLIER", "consent_rows.VERSION_BYTES", "rows.NOBODY")
+}
 
 
 class Log(msgspec.Struct, array_like=True):

@@ -2,6 +2,7 @@
 
 import pytest
 
+from node.features.album_access.rows import require_album
 from node.features.albums import commands
 from node.features.albums.commands import (
     AddAlbumPhotos,
@@ -14,7 +15,6 @@ from node.features.albums.commands import (
     SetContributor,
 )
 from node.features.albums.reads import photos_page, shown_order
-from node.features.albums.rows import require_album
 from node.features.deletion.commands import DeleteAccount
 from node.features.follows.mute_commands import MuteUser
 from node.social.stored_notifications import STORED_NOTIFICATIONS

@@ -5,6 +5,8 @@ import pytest
 from cluster.members import meta_rows
 from cluster.partition.commands import FEATURE_LEVEL
 from node.features.accounts.commands import UpdateProfile
+from node.features.album_access.consent_rows import AGREED, reach_of, version_of
+from node.features.album_access.rows import may_see, require_album
 from node.features.albums.commands import (
     AddAlbumPhotos,
     AgreeToReach,
@@ -17,9 +19,7 @@ from node.features.albums.commands import (
     RemoveAlbumPhoto,
     SetContributor,
 )
-from node.features.albums.consent_rows import AGREED, reach_of, version_of
 from node.features.albums.reads import count_held_back, find_cover, find_shown, is_hidden_upload
-from node.features.albums.rows import may_see, require_album
 from node.features.follows.close_friend_commands import AddCloseFriend
 from node.features.follows.commands import Accept, Follow
 from node.features.posts.choices import Choices

@@ -12,7 +12,7 @@ import msgspec
 from blake3 import blake3
 
 from node.features.accounts.opening_rows import last_opening
-from node.features.albums.rows import Album
+from node.features.album_access.rows import Album
 from node.social.album_uses import ALBUM_ROWS
 from node.social.audiences import AUDIENCES, EVERYONE, FOLLOWERS, ME
 from node.social.guest_links import links_of
@@ -22,7 +22,7 @@ from node.social.records import USERS
 from node.social.visibility import GUESTS, NOBODY, audiences
 from storage.keys import U64, Id, Key
 from storage.records import Codec
-from storage.rows import Reader, Table
+from storage.rows import Present, Reader, Table
 
 EARLIER: Final = 0  # in place of a medium: all photos that were added below `Level.CONSENT`
 VERSION_BYTES: Final = 8
@@ -42,6 +42,13 @@ class AgreedKey(Key, kind=0x05, family=ALBUM_ROWS):
     user: U64
 
 
+class FullSizeKey(Key, kind=0x06, family=ALBUM_ROWS):
+    """A user has agreed to all sizes and to downloads for their uploads that lack `is_full_size`."""
+
+    album: Id
+    user: U64
+
+
 class Reach(msgspec.Struct, array_like=True, frozen=True):
     audience: str
     is_private: bool  # the owner's account, whose followers the owner chooses
@@ -56,6 +63,7 @@ class Consent(msgspec.Struct, array_like=True, frozen=True):
 
 GIVEN: Final = Table(GivenKey, Codec(Consent))
 AGREED: Final = Table(AgreedKey, Codec(Consent))
+FULL_SIZES: Final = Table(FullSizeKey, Codec(Present))
 
 
 def reach_of(rows: Reader, album_id: int, album: Album) -> Reach:

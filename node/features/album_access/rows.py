@@ -9,13 +9,10 @@ import msgspec
 from cluster.partition.commands import Refused
 from node.social.album_uses import ALBUM_ROWS, AlbumKey
 from node.social.audiences import EVERYONE
-from node.social.records import Post
 from node.social.visibility import NOBODY, account_access, audiences
 from storage.keys import U16, U64, Descending, Id, Key
-from storage.records import Codec
+from storage.records import Codec, GrownCodec
 from storage.rows import Present, Reader, Table
-
-UPLOAD_MARK: Final = b"album\0"  # begins `PostMore.imported` of a photo that was uploaded to an album
 
 
 class AlbumOrderKey(Key, kind=0x02, family=ALBUM_ROWS):
@@ -59,11 +56,22 @@ class Album(msgspec.Struct, frozen=True, omit_defaults=True):
     cover: int = 0  # a medium; 0: the first one
     event: int = 0
     photos: int = 0  # with those that some viewers may not see
+    full_links_from: int = (
+        0  # guest links from this id on show all sizes; 0: none does. Only from level 11 on
+    )
+
+
+class AlbumPhotoMore(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Fields that photos have from level 11 on."""
+
+    name: str = ""  # of the uploaded file
+    is_full_size: bool = False  # its author has uploaded it for all sizes and for downloads
 
 
 class AlbumPhoto(msgspec.Struct, array_like=True, frozen=True):
     post: int
     by: int  # the author of the post
+    more: AlbumPhotoMore | None = None
 
 
 class AlbumOf(msgspec.Struct, array_like=True, frozen=True):
@@ -72,7 +80,7 @@ class AlbumOf(msgspec.Struct, array_like=True, frozen=True):
 
 ALBUMS: Final = Table(AlbumKey, Codec(Album))
 ALBUM_ORDERS: Final = Table(AlbumOrderKey, Codec(bytes))  # 8-byte big-endian ids of media
-ALBUM_PHOTOS: Final = Table(AlbumPhotoKey, Codec(AlbumPhoto))
+ALBUM_PHOTOS: Final = Table(AlbumPhotoKey, GrownCodec(AlbumPhoto))
 USER_ALBUMS: Final = Table(UserAlbumKey, Codec(Present))
 SITE_ALBUMS: Final = Table(SiteAlbumKey, Codec(Present))
 EVENT_ALBUMS: Final = Table(EventAlbumKey, Codec(AlbumOf))
@@ -102,11 +110,6 @@ def may_see(rows: Reader, album: Album, viewer: int) -> bool:
 def may_add(album: Album, viewer: int) -> bool:
     """Return whether the viewer, who may see the album, may add photos."""
     return viewer == album.owner or viewer in album.contributors or (album.is_open and viewer != NOBODY)
-
-
-def is_upload(post: Post) -> bool:
-    """Return whether the post was made for albums, so that their audiences see it instead of its own."""
-    return post.more is not None and post.more.imported.startswith(UPLOAD_MARK)
 
 
 def require_album(rows: Reader, album_id: int, viewer: int) -> Album:

@@ -1,0 +1,1 @@
+"""The rows of albums, and who sees their photos."""

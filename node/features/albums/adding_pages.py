@@ -1,0 +1,105 @@
+"""The forms that add photos to an album. `static/album_upload.js` sends files one by one."""
+
+from typing import Final
+
+from cluster.partition.commands import Refused
+from node.blobs.receiver import TooLarge, UploadReceiver
+from node.features.album_access.rows import require_open_album
+from node.features.albums import actions, reads
+from node.features.albums.commands import TITLE_MAX
+from node.features.albums.pages import ALBUM, ALBUMS, explain
+from node.features.albums.views import view_album
+from node.features.posts.photo_form import OVERHEAD_BYTES, file_chunks
+from node.features.posts.reads import GridCursor
+from node.features.posts.viewing import render_grid
+from node.features.posts.views import decode_post
+from node.http.bodies import Field, FileStart, form
+from node.http.pagination import PAGE_LIMIT
+from node.http.problems import checked_id
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.caller import Caller
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.web.lists import list_of
+from node.web.shell import StaleForm, Web
+
+routes = Routes(WEB)
+
+AT_ONCE_MAX: Final = 50  # files of one form without scripts
+
+
+@routes.add("GET", f"{ALBUM}/add", "Add photos to an album: the forms")
+def add_form(node: Node, web: Web, request: Request, album_id: int) -> Response:
+    return _add_page(node, web, request, album_id, [])
+
+
+def _add_page(
+    node: Node, web: Web, request: Request, album_id: int, errors: list[str], added: int = 0
+) -> Response:
+    viewer = request.viewer
+    cursors, after = list_of(node, request, f"photos/{viewer}", GridCursor)
+    with node.database.read() as rows:
+        listed = album_id, require_open_album(rows, album_id, viewer)
+        raws, last = render_grid(node, rows, viewer, viewer, after, PAGE_LIMIT)
+        present = set(map(str, reads.shown_order(rows, listed)))
+        posts = [
+            post
+            for post in map(decode_post, raws)
+            if any(medium.urls and not medium.video and medium.id not in present for medium in post.media)
+        ]
+        return web.page(
+            request, "album_add.html", 422 if errors else 200, rows=rows, errors=errors, added=added,
+            album=view_album(node, rows, album_id, viewer), posts=posts, cursor=cursors.next(last),
+            at_once_max=AT_ONCE_MAX, photo_bytes_max=node.settings.media.photo_bytes_max,
+        )  # fmt: skip
+
+
+@routes.add("POST", f"{ALBUM}/add", "Add the photos of your posts to an album", publishes=True)
+async def add_posts(node: Node, caller: Caller, web: Web, request: Request, album_id: int) -> Response:
+    fields = await web.session_form(request, f"{ALBUMS}/{album_id}/add", "albums_add")
+    posts = [checked_id("post", name.removeprefix("post_")) for name in fields if name.startswith("post_")]
+    if not posts:
+        return _add_page(node, web, request, album_id, [web.words(request)("albums_choose_posts")])
+    try:
+        await actions.add_posts(caller, album_id, posts)
+    except (Refused, Problem) as refusal:
+        return _add_page(node, web, request, album_id, [explain(web, request, refusal)])
+    return web.redirect(f"{ALBUMS}/{album_id}")
+
+
+@routes.add("POST", f"{ALBUM}/upload", "Upload photos to an album", limit="uploads", publishes=True)
+async def upload(node: Node, caller: Caller, web: Web, request: Request, album_id: int) -> Response:
+    """The field `csrf` comes first. Files are added while they arrive, and never twice."""
+    page, bytes_max = f"{ALBUMS}/{album_id}", node.settings.media.photo_bytes_max
+    events = form(
+        request, AT_ONCE_MAX * bytes_max + OVERHEAD_BYTES, files=("photo",), texts=("csrf",),
+        parts_max=AT_ONCE_MAX + 1,
+    )  # fmt: skip
+    first = await anext(events, None)
+    try:
+        web.cookies.check(
+            request, f"session:{request.session.session}", first.value if isinstance(first, Field) else ""
+        )
+    except Problem:
+        raise StaleForm(f"{page}/add", "albums_add") from None
+    errors, added = list[str](), 0
+    async for event in events:
+        if not isinstance(event, FileStart):
+            continue
+        name = (event.file_name or "")[:TITLE_MAX]
+        try:
+            await actions.require_room(caller, album_id)
+            received = await node.get(UploadReceiver).receive(file_chunks(events), bytes_max)
+            try:
+                if name or received.size:  # a form without a chosen file has an empty one
+                    await actions.upload_photo(caller, album_id, received)
+                    added += 1
+            finally:
+                received.staged.abandon()
+        except TooLarge:
+            errors.append(f"{name}: {web.words(request)('problem_too_large')}")
+        except (Refused, Problem) as refusal:
+            errors.append(f"{name}: {explain(web, request, refusal)}")
+    return _add_page(node, web, request, album_id, errors, added) if errors else web.redirect(page)

@@ -1,0 +1,78 @@
+"""The pages that show albums and their photos."""
+
+from cluster.partition.commands import Refused
+from node.features.album_access.rows import require_album
+from node.features.albums import consent_actions, reads
+from node.features.albums.album_html import photo_values, wall_values
+from node.features.albums.commands import TITLE_MAX
+from node.features.albums.pages import ALBUM, ALBUMS
+from node.features.albums.views import people_on_cards, view_album, view_albums
+from node.http.pagination import PAGE_LIMIT
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.caller import Caller
+from node.runtime.node import ReadNode
+from node.web.lists import list_of, user_named
+from node.web.shell import Web
+from storage.rows import Reader
+
+routes = Routes(WEB)
+
+
+@routes.add("GET", ALBUMS, "The albums of this site", sign_in="optional")
+def albums_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
+    cursors, after = list_of(node, request, "albums", int)
+    albums, last = reads.site_albums(rows, range(node.partitions), viewer, after, PAGE_LIMIT)
+    views = view_albums(node, rows, albums, viewer)
+    return web.page(request, "albums.html", rows=rows, albums=views, cursor=cursors.next(last), user=None)
+
+
+@routes.add("GET", "/@<username>/albums", "A user's albums", sign_in="optional")
+def user_albums_page(
+    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, username: str
+) -> Response:
+    user = user_named(node, rows, viewer, username)
+    cursors, after = list_of(node, request, f"albums/{user.id}", int)
+    albums, last = reads.user_albums(rows, int(user.id), viewer, after, PAGE_LIMIT)
+    views = view_albums(node, rows, albums, viewer)
+    return web.page(
+        request, "albums.html", rows=rows, albums=views, cursor=cursors.next(last), user=user,
+        indexable=web.is_indexable(request, people_on_cards(views), rows),
+    )  # fmt: skip
+
+
+@routes.add("GET", ALBUM, "An album and its photos", sign_in="optional")
+def album_page(
+    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, album_id: int
+) -> Response:
+    listed = album_id, require_album(rows, album_id, viewer)
+    album, wall = view_album(node, rows, album_id, viewer), wall_values(node, request, rows, listed, viewer)
+    shown = [album.owner, *(album.contributors or ()), *(photo.user for photo in wall["photos"])]
+    return web.page(
+        request, "album.html", rows=rows, album=album, at=f"{ALBUMS}/{album_id}", **wall,
+        indexable=web.is_indexable(request, shown, rows),
+    )  # fmt: skip
+
+
+@routes.add("GET", f"{ALBUM}/<id:media_id>", "A photo of an album", sign_in="optional")
+def album_photo_page(
+    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, album_id: int, media_id: int
+) -> Response:
+    listed = album_id, require_album(rows, album_id, viewer)
+    return web.page(
+        request, "album_photo.html", rows=rows, album=view_albums(node, rows, [listed], viewer)[0],
+        at=f"{ALBUMS}/{album_id}", **photo_values(node, rows, listed, media_id, viewer),
+    )  # fmt: skip
+
+
+@routes.add("POST", f"{ALBUM}/consent", "Show your uploads to all who see the album now", publishes=True)
+async def agree(caller: Caller, web: Web, request: Request, album_id: int) -> Response:
+    page = f"{ALBUMS}/{album_id}"
+    fields = await web.session_form(request, page, "go_back")
+    try:
+        await consent_actions.agree_to_reach(caller, album_id, fields.get("version", "")[:TITLE_MAX])
+    except Refused as refusal:
+        if refusal.code != "conflict":  # otherwise the page asks again, with the new reach
+            raise
+    return web.redirect(page)
