@@ -7,7 +7,7 @@ from node.blobs.receiver import TooLarge, UploadReceiver
 from node.features.album_access.rows import require_open_album
 from node.features.albums import actions, reads
 from node.features.albums.commands import TITLE_MAX
-from node.features.albums.pages import ALBUM, ALBUMS, explain
+from node.features.albums.page_parts import ALBUM, ALBUMS, explain
 from node.features.albums.views import view_album
 from node.features.posts.photo_form import OVERHEAD_BYTES, file_chunks
 from node.features.posts.reads import GridCursor

@@ -1,12 +1,13 @@
 """Shared albums, their contributors and their photos."""
 
-from typing import Annotated, Final
+from typing import Annotated
 
 import msgspec
 from msgspec import Meta
 
 from node.features.album_access.rows import require_album
 from node.features.albums import actions, consent_actions, reads
+from node.features.albums.api_parts import ALBUM, ALBUMS, CONTRIBUTOR, OWN, IdText, render_album
 from node.features.albums.commands import TEXT_MAX, TITLE_MAX, AlbumChoices
 from node.features.albums.views import AlbumPhotoView, AlbumView, Order, view_album, view_albums, view_photo
 from node.features.checks.publishing import CHECKED
@@ -21,16 +22,8 @@ from node.social.audiences import BY_NAME, AudienceName
 from node.social.visibility import account_access, user_not_found
 from storage.rows import Reader
 
-ALBUMS: Final = "/v1/albums"
-ALBUM: Final = f"{ALBUMS}/<id:album_id>"
-PHOTO: Final = f"{ALBUM}/photos/<id:media_id>"
-CONTRIBUTOR: Final = f"{ALBUM}/contributors/<id:user_id>"
-OWN: Final = ("not_found", "forbidden")
-
 Title = Annotated[str, Meta(min_length=1, max_length=TITLE_MAX)]
 Text = Annotated[str, Meta(max_length=TEXT_MAX)]
-IdText = Annotated[str, Meta(max_length=20)]
-
 routes = Routes("albums")
 admin_routes = AdminRoutes("moderation", moderators=True)
 
@@ -81,11 +74,6 @@ def _choices(body: NewAlbum | AlbumChange) -> AlbumChoices:
         cover=id_of("cover_id", body.cover_id) if isinstance(body, AlbumChange) else None,
         event=id_of("event_id", body.event_id),
     )
-
-
-def render_album(caller: Caller, album_id: int, status: int = 200) -> Response:
-    with caller.node.database.read() as rows:
-        return render(view_album(caller.node, rows, album_id, caller.user), status)
 
 
 # --- albums --------------------------------------------------------------------------------------------

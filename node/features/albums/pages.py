@@ -6,6 +6,7 @@ from cluster.partition.commands import Refused
 from node.features.album_access.rows import require_own_album
 from node.features.albums import actions
 from node.features.albums.commands import PHOTOS_MAX, TEXT_MAX, TITLE_MAX, AlbumChoices
+from node.features.albums.page_parts import ALBUM, ALBUMS, explain
 from node.features.albums.views import view_album
 from node.http.problems import checked_id
 from node.http.request import Request, Response
@@ -18,29 +19,9 @@ from node.social.audiences import BY_NAME, ME
 from node.web.lists import user_named
 from node.web.shell import Web
 
-ALBUMS: Final = "/albums"
-ALBUM: Final = f"{ALBUMS}/<id:album_id>"
 FORM_BYTES_MAX: Final = 64 << 10  # the longest texts, as forms encode them
 LIMITS: Final[dict[str, Any]] = {"title_max": TITLE_MAX, "text_max": TEXT_MAX, "audiences": tuple(BY_NAME)}
-# Texts for refusals that a form explains next to what was typed.
-REFUSALS: Final = {
-    "invalid_field": "albums_invalid",
-    "conflict": "albums_full",
-    "text_not_allowed": "text_not_allowed",
-    "new_account_limit": "problem_new_account",
-    "quota_reached": "problem_quota",
-    "unsupported_media": "problem_no_picture",
-    "invalid_media": "photo_unreadable",
-}
-
 routes = Routes(WEB)
-
-
-def explain(web: Web, request: Request, refusal: Refused | Problem) -> str:
-    """Raises the refusal if no form can explain it."""
-    if refusal.code not in REFUSALS:
-        raise refusal
-    return web.words(request)(REFUSALS[refusal.code])
 
 
 @routes.add("GET", f"{ALBUMS}/new", "Make an album: the form")

@@ -6,7 +6,7 @@ from msgspec import Meta
 
 from node.features.album_access.rows import require_album
 from node.features.albums import actions, reads
-from node.features.albums.api import ALBUM, OWN, PHOTO, IdText, render_album
+from node.features.albums.api_parts import ALBUM, OWN, PHOTO, IdText, render_album
 from node.features.albums.commands import PHOTOS_MAX
 from node.features.albums.views import AlbumPhotoView, AlbumView, view_photo
 from node.features.checks.publishing import CHECKED

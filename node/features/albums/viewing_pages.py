@@ -5,7 +5,7 @@ from node.features.album_access.rows import require_album
 from node.features.albums import consent_actions, reads
 from node.features.albums.album_html import photo_values, wall_values
 from node.features.albums.commands import TITLE_MAX
-from node.features.albums.pages import ALBUM, ALBUMS
+from node.features.albums.page_parts import ALBUM, ALBUMS
 from node.features.albums.views import people_on_cards, view_album, view_albums
 from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response

@@ -1,0 +1,28 @@
+"""The paths of the pages of albums, and the texts with which their forms explain refusals."""
+
+from typing import Final
+
+from cluster.partition.commands import Refused
+from node.http.request import Request
+from node.runtime.problems import Problem
+from node.web.shell import Web
+
+ALBUMS: Final = "/albums"
+ALBUM: Final = f"{ALBUMS}/<id:album_id>"
+# Texts for refusals that a form explains next to what was typed.
+REFUSALS: Final = {
+    "invalid_field": "albums_invalid",
+    "conflict": "albums_full",
+    "text_not_allowed": "text_not_allowed",
+    "new_account_limit": "problem_new_account",
+    "quota_reached": "problem_quota",
+    "unsupported_media": "problem_no_picture",
+    "invalid_media": "photo_unreadable",
+}
+
+
+def explain(web: Web, request: Request, refusal: Refused | Problem) -> str:
+    """Raises the refusal if no form can explain it."""
+    if refusal.code not in REFUSALS:
+        raise refusal
+    return web.words(request)(REFUSALS[refusal.code])
