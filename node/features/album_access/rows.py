@@ -66,6 +66,8 @@ class AlbumPhotoMore(msgspec.Struct, frozen=True, omit_defaults=True):
 
     name: str = ""  # of the uploaded file
     is_full_size: bool = False  # its author has uploaded it for all sizes and for downloads
+    batch: str = ""  # the uploader's name for files that were chosen together
+    rank: int = 0  # orders the files of a batch
 
 
 class AlbumPhoto(msgspec.Struct, array_like=True, frozen=True):

@@ -6,7 +6,6 @@ from typing import Any
 
 import msgspec
 
-from node.blobs.receiver import Received, UploadReceiver
 from node.features.album_access.consent_rows import is_public, reach_of
 from node.features.album_access.rows import Album, album_not_found, require_open_album, require_own_album
 from node.features.albums.commands import (
@@ -15,37 +14,34 @@ from node.features.albums.commands import (
     AlbumChoices,
     ChangeAlbum,
     CreateAlbum,
-    CreateAlbumPost,
     DeleteAlbum,
     MoveAlbumPhoto,
     RemoveAlbumPhoto,
     SetContributor,
 )
 from node.features.albums.reads import own_albums, uploads_of_others
+from node.features.albums.upload_commands import AddAlbumUpload
 from node.features.checks.publishing import before_publishing, use_allowance
-from node.features.media.actions import wait_for_variants
-from node.features.posts.actions import delete_post
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.social import newcomers
 from node.social.audiences import AUDIENCES, EVERYONE, FOLLOWERS
 from node.social.feature_levels import Level
-from node.social.keys import PostKey, UserKey
-from node.social.media import FAILED
-from node.social.records import POSTS, USERS
+from node.social.keys import UserKey
+from node.social.records import USERS
 from node.social.visibility import account_access, require_local, require_own_post, user_not_found
 from storage.ids import partition_of
 
 
 async def create_album(caller: Caller, choices: AlbumChoices) -> int:
-    await _check_texts(caller, newcomers.POSTS, choices.title, choices.text)
+    await check_texts(caller, newcomers.POSTS, choices.title, choices.text)
     album_id = await caller.do(caller.home, CreateAlbum(caller.user, choices), int)
     await caller.node.database.require_visible(caller.home)
     return album_id
 
 
 async def change_album(caller: Caller, album_id: int, choices: AlbumChoices) -> None:
-    await _check_texts(caller, "", choices.title, choices.text)
+    await check_texts(caller, "", choices.title, choices.text)
     narrower = AUDIENCES[AUDIENCES.index(choices.audience) + 1 :] if choices.audience in AUDIENCES else ()
     await before_widening(caller, album_id, lambda album: album.audience in narrower)
     await send_to_album(caller, album_id, ChangeAlbum(caller.user, album_id, choices))
@@ -96,7 +92,7 @@ async def add_posts(caller: Caller, album_id: int, post_ids: Sequence[int]) -> N
     )
     if not photos:
         raise Problem("invalid_field", "post_ids: want at least one post with a photo")
-    await send_to_album(caller, album_id, AddAlbumPhotos(caller.user, album_id, photos))
+    await send_photos(caller, AddAlbumPhotos(caller.user, album_id, photos))
 
 
 async def require_room(caller: Caller, album_id: int) -> None:
@@ -109,26 +105,10 @@ async def require_room(caller: Caller, album_id: int) -> None:
             raise Problem("conflict", f"an album has at most {PHOTOS_MAX} photos")
 
 
-async def upload_photo(caller: Caller, album_id: int, photo: Received, alt: str = "") -> int:
-    """Add a file that has arrived, after `require_room`, and return its medium. Abandon the staged file
-    afterwards, whatever the outcome."""
-    if photo.type is None:
-        raise Problem("unsupported_media", photo.refusal)
-    await _check_texts(caller, newcomers.POSTS, alt)
-    node, receiver = caller.node, caller.node.get(UploadReceiver)
-    stored = await receiver.store(photo, caller.user)
-    command = CreateAlbumPost(caller.user, stored.hash, photo.type.mime, stored.size, stored.media, alt)
-    limited = receiver.quota.limited(caller.user, command)
-    post_id, media = await caller.do(caller.home, limited, tuple[int, int], step=CreateAlbumPost.__name__)
-    await wait_for_variants(node, media)
-    await node.database.require_visible(caller.home)
-    with node.database.read() as rows:
-        post = POSTS.get(rows, PostKey(post_id))
-    if post is not None and post.status == FAILED:
-        await delete_post(caller, post_id)
-        raise Problem("invalid_media", post.failure)
-    await send_to_album(caller, album_id, AddAlbumPhotos(caller.user, album_id, ((post_id, media),)))
-    return media
+async def send_photos(caller: Caller, command: AddAlbumPhotos | AddAlbumUpload) -> None:
+    """Add photos, and wait until their posts name the album, through which others get access to them."""
+    await send_to_album(caller, command.album, command, delivered_to=caller.home)
+    await caller.node.database.require_visible(caller.home)
 
 
 async def before_widening(caller: Caller, album_id: int, widens: Callable[[Album], bool]) -> None:
@@ -176,7 +156,7 @@ async def send_to_album(caller: Caller, album_id: int, command: msgspec.Struct, 
     await caller.node.database.require_visible(home)
 
 
-async def _check_texts(caller: Caller, kind: str, *texts: str | None) -> None:
+async def check_texts(caller: Caller, kind: str, *texts: str | None) -> None:
     """Raises Problem text_not_allowed, also for texts that a moderator would have to read first."""
     if await before_publishing(caller, kind, *texts) is not None:
         raise Problem("text_not_allowed", "the text has words that moderators of this site check")

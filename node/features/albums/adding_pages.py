@@ -6,8 +6,8 @@ from cluster.partition.commands import Refused
 from node.blobs.receiver import TooLarge, UploadReceiver
 from node.features.album_access.rows import require_open_album
 from node.features.albums import actions, reads
-from node.features.albums.commands import TITLE_MAX
 from node.features.albums.page_parts import ALBUM, ALBUMS, explain
+from node.features.albums.upload_actions import Upload, clean_name, upload_photo
 from node.features.albums.views import view_album
 from node.features.posts.photo_form import OVERHEAD_BYTES, file_chunks
 from node.features.posts.reads import GridCursor
@@ -88,13 +88,13 @@ async def upload(node: Node, caller: Caller, web: Web, request: Request, album_i
     async for event in events:
         if not isinstance(event, FileStart):
             continue
-        name = (event.file_name or "")[:TITLE_MAX]
+        name = clean_name(event.file_name or "")
         try:
             await actions.require_room(caller, album_id)
             received = await node.get(UploadReceiver).receive(file_chunks(events), bytes_max)
             try:
                 if name or received.size:  # a form without a chosen file has an empty one
-                    await actions.upload_photo(caller, album_id, received)
+                    await upload_photo(caller, album_id, Upload(received, name))
                     added += 1
             finally:
                 received.staged.abandon()

@@ -50,7 +50,7 @@ from node.features.album_access.rows import (
 )
 from node.features.media.upload_commands import store
 from node.features.posts.choices import new_more
-from node.social import findings, grids, guest_links, publication
+from node.social import findings, grids, guest_links, mentions, publication
 from node.social.album_uses import ALBUM_USES, UPLOAD_MARK, AlbumKey, AlbumPhotoGone, AlbumUseKey
 from node.social.audiences import ME, checked_audience
 from node.social.feature_levels import Level
@@ -280,7 +280,7 @@ def empty_album(apply: Apply, work: EmptyAlbum) -> EmptyAlbum | None:
     photos = list(islice(ALBUM_PHOTOS.scan(apply, work.album), DELETED_AT_ONCE))
     for key, photo in photos:
         ALBUM_PHOTOS.delete(apply, key)
-        _tell_post(apply, key, photo, is_used=False)
+        tell_post(apply, key, photo, is_used=False)
     if len(photos) == DELETED_AT_ONCE:
         return work
     consents = list(
@@ -351,8 +351,18 @@ def contributor_gone(apply: Apply, _: int, message: ContributorGone) -> None:
 
 
 # --- photos --------------------------------------------------------------------------------------------
-def create_album_post(apply: Apply, command: CreateAlbumPost) -> tuple[int, int]:
-    author, mark = command.author, (UPLOAD_MARK + command.hash)[:MARK_BYTES]
+def upload_mark(blob: bytes) -> bytes:
+    return (UPLOAD_MARK + blob)[:MARK_BYTES]
+
+
+def create_album_post(
+    apply: Apply,
+    command: CreateAlbumPost,
+    caption: str = "",
+    hashtags: tuple[str, ...] = (),
+    mentioned: tuple[int, ...] = (),
+) -> tuple[int, int]:
+    author, mark = command.author, upload_mark(command.hash)
     user = require_active_user(apply, author)
     known = IMPORTS.get(apply, ImportKey(author, mark))
     if known is not None and (post := POSTS.get(apply, PostKey(known.post))) is not None:
@@ -360,10 +370,12 @@ def create_album_post(apply: Apply, command: CreateAlbumPost) -> tuple[int, int]
     media_id, medium = store(apply, author, command.hash, command.mime, command.size, command.alt)
     media: publication.Album = {media_id: (None, medium)}
     more = replace(new_more(apply, author, None), audience=ME, imported=mark)
-    new = Post(author, "", "", (), (), publication.PENDING, "", 0, 0, apply.now, 0, 0, False, more)
+    new = Post(author, caption, "", hashtags, (), publication.PENDING, "", 0, 0, apply.now, 0, 0, False, more)
     grids.start(apply)
     post_id = apply.mint()
     IMPORTS.put(apply, ImportKey(author, mark), PostOf(post_id))
+    if mentioned:
+        mentions.set_mentions(apply, post_id, mentioned)
     why = findings.reasons(apply, None, media)
     publication.add_post(apply, user, post_id, findings.in_review(new) if why else new, media)
     publication.write_media(apply, author, media, command.provisional)
@@ -377,21 +389,34 @@ def add_album_photos(apply: Apply, command: AddAlbumPhotos) -> None:
     if len(command.photos) > ADDED_MAX:
         raise Refused("invalid_field", f"post_ids: want posts with at most {ADDED_MAX} photos in all")
     order = stored_order(apply, album_id)
-    needs_consent = user != album.owner and apply.level >= Level.CONSENT
-    consent = Consent(apply.mint(), reach_of(apply, album_id, album)) if needs_consent else None
+    consent = new_consent(apply, album_id, album, user)
     for post, media in command.photos:
-        key, photo = AlbumPhotoKey(album_id, media), AlbumPhoto(post, user)
+        key = AlbumPhotoKey(album_id, media)
         if not ALBUM_PHOTOS.has(apply, key):
             order.append(media)
-            ALBUM_PHOTOS.put(apply, key, photo)
-            if consent is not None:
-                GIVEN.put(apply, GivenKey(album_id, media), consent)
-            _tell_post(apply, key, photo, is_used=True)
+            put_photo(apply, key, AlbumPhoto(post, user), consent)
+    check_count(order)
+    if len(order) > album.photos:
+        put_order(apply, album_id, album, order)
+        notify(apply, album.owner, "album_photos", by=user, subject=album_id, text=album.title)
+
+
+def new_consent(apply: Apply, album_id: int, album: Album, user: int) -> Consent | None:
+    """Return what the user agrees to by adding photos now."""
+    needs_consent = user != album.owner and apply.level >= Level.CONSENT
+    return Consent(apply.mint(), reach_of(apply, album_id, album)) if needs_consent else None
+
+
+def put_photo(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, consent: Consent | None) -> None:
+    ALBUM_PHOTOS.put(apply, key, photo)
+    if consent is not None:
+        GIVEN.put(apply, GivenKey(key.album, key.media), consent)
+    tell_post(apply, key, photo, is_used=True)
+
+
+def check_count(order: list[int]) -> None:
     if len(order) > PHOTOS_MAX:
         raise Refused("conflict", f"an album has at most {PHOTOS_MAX} photos")
-    if len(order) > album.photos:
-        _put_order(apply, album_id, album, order)
-        notify(apply, album.owner, "album_photos", by=user, subject=album_id, text=album.title)
 
 
 def remove_album_photo(apply: Apply, command: RemoveAlbumPhoto) -> None:
@@ -401,7 +426,7 @@ def remove_album_photo(apply: Apply, command: RemoveAlbumPhoto) -> None:
         album = require_own_album(apply, key.album, user)
     if photo is not None:
         _remove(apply, key, photo, album)
-        _tell_post(apply, key, photo, is_used=False)
+        tell_post(apply, key, photo, is_used=False)
         if photo.by != user and not hidden_between(apply, user, photo.by):
             notify(apply, photo.by, "album_photo_removed", by=0, subject=key.album, text=album.title)
 
@@ -414,7 +439,7 @@ def move_album_photo(apply: Apply, command: MoveAlbumPhoto) -> None:
         raise Refused("not_found", f"the album has no photo {command.media}")
     shown.remove(command.media)
     shown.insert(min(max(command.position - 1, 0), len(shown)), command.media)
-    _put_order(apply, command.album, album, shown[::step])
+    put_order(apply, command.album, album, shown[::step])
 
 
 def album_photo_used(apply: Apply, _: int, message: AlbumPhotoUsed) -> None:
@@ -447,15 +472,15 @@ def _remove(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, album: Album) -
             apply.delete(agreement)
     order = stored_order(apply, key.album)
     order.remove(key.media)
-    _put_order(apply, key.album, replace(album, cover=0) if album.cover == key.media else album, order)
+    put_order(apply, key.album, replace(album, cover=0) if album.cover == key.media else album, order)
 
 
-def _put_order(apply: Apply, album_id: int, album: Album, order: list[int]) -> None:
+def put_order(apply: Apply, album_id: int, album: Album, order: list[int]) -> None:
     ALBUM_ORDERS.put(apply, AlbumOrderKey(album_id), pack_order(order))
     ALBUMS.put(apply, AlbumKey(album_id), replace(album, photos=len(order)))
 
 
-def _tell_post(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, *, is_used: bool) -> None:
+def tell_post(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, *, is_used: bool) -> None:
     apply.send(partition_of(photo.post), encode(AlbumPhotoUsed(photo.post, key.album, key.media, is_used)))
 
 

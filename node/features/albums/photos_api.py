@@ -8,9 +8,10 @@ from node.features.album_access.rows import require_album
 from node.features.albums import actions, reads
 from node.features.albums.api_parts import ALBUM, OWN, PHOTO, IdText, render_album
 from node.features.albums.commands import PHOTOS_MAX
+from node.features.albums.upload_actions import upload_photo
+from node.features.albums.upload_form import UPLOAD_FORM, received_upload
 from node.features.albums.views import AlbumPhotoView, AlbumView, view_photo
 from node.features.checks.publishing import CHECKED
-from node.features.posts.photo_form import PHOTO_FORM, receive_photo
 from node.http.callers import caller_of
 from node.http.idempotency import IdempotencyKeys
 from node.http.problems import Body, checked_id
@@ -18,7 +19,6 @@ from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
-from node.runtime.problems import Problem
 
 routes = Routes("albums")
 
@@ -46,7 +46,7 @@ async def add_album_posts(caller: Caller, body: AddedPosts, album_id: int) -> Re
 
 @routes.add(
     "POST", f"{ALBUM}/uploads", "Upload a photo for those who see the album now; it is in no feed",
-    upload="multipart/form-data", form={name: PHOTO_FORM[name] for name in ("photo", "alt")},
+    upload="multipart/form-data", form=UPLOAD_FORM,
     form_required=("photo",), answers={201: AlbumPhotoView}, limit="uploads",
     problems=(*OWN, *WRONG_FILE, "conflict", *CHECKED),
     idempotent_by_key=True, publishes=True,
@@ -55,15 +55,10 @@ async def upload_album_photo(
     node: Node, request: Request, idempotency: IdempotencyKeys, album_id: int
 ) -> Response:
     await actions.require_room(caller_of(node, request), album_id)
-    received, fields = await receive_photo(node, request)
-    try:
-        alt = fields.pop("alt", "")
-        if fields:
-            raise Problem("unknown_field", f"{next(iter(fields))}: want photo and alt")
-        async with idempotency.once(request, received.hash + alt.encode()) as retry:
-            media = await actions.upload_photo(caller_of(node, request, retry), album_id, received, alt)
-    finally:
-        received.staged.abandon()
+    async with received_upload(node, request) as upload:
+        texts = "\0".join((upload.alt, upload.caption)).removesuffix("\0")
+        async with idempotency.once(request, upload.file.hash + texts.encode()) as retry:
+            media = await upload_photo(caller_of(node, request, retry), album_id, upload)
     with node.database.read() as rows:
         listed = album_id, require_album(rows, album_id, request.viewer)
         photo, _, _ = reads.photo_with_neighbours(rows, listed, media, request.viewer)

@@ -13,6 +13,7 @@ from msgspec.structs import replace
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.albums import commands as albums
+from node.features.albums import upload_commands as album_uploads
 from node.features.guests import commands as guest_uploads
 from node.features.imports import commands as imports
 from node.features.media import upload_commands
@@ -43,6 +44,7 @@ AddsMedia = (
     | imports.AddImportedPhotos
     | imports.ImportPicture
     | albums.CreateAlbumPost
+    | album_uploads.CreateCaptionedAlbumPost
 )
 _ADDS_MEDIA: Final[dict[type, Callable[..., Any]]] = {
     **posts.COMMANDS,
@@ -50,6 +52,7 @@ _ADDS_MEDIA: Final[dict[type, Callable[..., Any]]] = {
     **guest_uploads.COMMANDS,
     **imports.COMMANDS,
     **albums.COMMANDS,
+    **album_uploads.COMMANDS,
 }
 
 

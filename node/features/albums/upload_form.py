@@ -1,0 +1,56 @@
+"""The multipart form with which the API takes one file for an album."""
+
+from collections.abc import AsyncIterator
+from contextlib import ExitStack, asynccontextmanager
+from typing import Any, Final
+
+from node.blobs.receiver import UploadReceiver
+from node.features.albums.upload_actions import Upload
+from node.features.posts.photo_form import OVERHEAD_BYTES, PHOTO_FORM, file_chunks
+from node.http.bodies import Field, FileStart, form
+from node.http.problems import text
+from node.http.request import Request
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+
+UPLOAD_FORM: Final[dict[str, dict[str, Any]]] = {
+    **{name: PHOTO_FORM[name] for name in ("photo", "alt", "caption")},
+    "batch": {
+        "type": "string", "maxLength": 40,
+        "description": "any name for files that were chosen together; they are shown next to each other",
+    },
+    "index": {
+        "type": "string", "maxLength": 6, "pattern": "^[0-9]*$",
+        "description": "orders the files of a batch, whenever each arrives",
+    },
+}  # fmt: skip
+TEXTS_MAX: Final = {name: field["maxLength"] for name, field in UPLOAD_FORM.items() if name != "photo"}
+
+
+@asynccontextmanager
+async def received_upload(node: Node, request: Request) -> AsyncIterator[Upload]:
+    """Stage the form's file until the block ends. Raises Problem, TooLarge, StorageFull."""
+    bytes_max = node.settings.media.photo_bytes_max
+    events = form(request, bytes_max + OVERHEAD_BYTES, files=("photo",), texts=TEXTS_MAX)
+    file, name, fields = None, "", dict[str, str]()
+    with ExitStack() as cleanup:
+        async for event in events:
+            match event:
+                case Field() if event.name in TEXTS_MAX and event.name not in fields:
+                    fields[event.name] = text(event.value, event.name, TEXTS_MAX[event.name])
+                case FileStart() if event.name == "photo" and file is None:
+                    name = event.file_name or ""
+                    file = await node.get(UploadReceiver).receive(file_chunks(events), bytes_max)
+                    cleanup.callback(file.staged.abandon)
+                case Field() | FileStart():
+                    raise Problem(
+                        "unknown_field", f"{event.name[:40]}: want {', '.join(UPLOAD_FORM)}, once each"
+                    )
+        if file is None:
+            raise Problem("invalid_field", "photo: the form has no file with this name")
+        if file.size and file.type is None and not name:
+            raise Problem("unknown_field", "photo: this is text, not a file; with curl, use photo=@FILE")
+        index = fields.pop("index", "") or "0"
+        if not (index.isascii() and index.isdigit()):
+            raise Problem("invalid_field", "index: want a whole number from 0")
+        yield Upload(file, name, rank=int(index), **fields)
