@@ -6,18 +6,27 @@ a place, and pages neither repeat nor skip posts. An imported post has that of i
 Posts that were created or published below Level.VIDEOS have no row here. Each partition stores the first id
 from which on all posts have one; older posts are found in timelines, and merged. One of them gets a row when
 its author gives it a date.
+
+From level 11 on, uploads that only albums show have their rows in a second grid, so that a profile need not
+pass thousands of them. `home/upload_commands.py` moves the earlier ones there.
 """
 
 from collections.abc import Iterator
 from heapq import merge
 from typing import Final, NamedTuple
 
+from msgspec.structs import replace
+
 from cluster.partition.apply import Apply
+from node.social.album_uses import is_upload
+from node.social.audiences import ME, audience_of
 from node.social.feature_levels import Level
-from node.social.keys import GridKey, GridStartKey, TimelineKey, UnfinishedKey
+from node.social.keys import USER_ROWS, CountsKey, GridKey, GridStartKey, TimelineKey, UnfinishedKey
 from node.social.records import (
+    COUNTS,
     GRID_STARTS,
     GRIDS,
+    NO_COUNTS_MORE,
     TIMELINES,
     UNFINISHED,
     GridStart,
@@ -27,7 +36,9 @@ from node.social.records import (
 )
 from node.social.validation import UNIX_EPOCH_MS, date_ms, id_ms
 from storage.ids import EPOCH_MS, ID_MAX, TIME_MAX, compose, partition_of
-from storage.rows import Reader
+from storage.keys import Descending, Id, Key
+from storage.records import Codec
+from storage.rows import Reader, Table
 
 
 class Place(NamedTuple):
@@ -38,6 +49,26 @@ class Place(NamedTuple):
 
 
 TOP: Final = Place(ID_MAX, ID_MAX)
+
+
+class UploadGridKey(Key, kind=0x33, family=USER_ROWS):
+    """An author's uploads that only albums show, in the order of `GridKey`."""
+
+    author: Id
+    at_ms: Descending
+    post: Descending
+
+
+UPLOAD_GRIDS: Final = Table(UploadGridKey, Codec(InGrid))
+
+
+def is_album_only(post: Post) -> bool:
+    """Return whether the post is an upload to an album, and has no audience of its own."""
+    return is_upload(post) and audience_of(post) == ME
+
+
+def upload_key(post_id: int, post: Post) -> UploadGridKey:
+    return UploadGridKey(post.author, grid_key(post_id, post).at_ms, post_id)
 
 
 def grid_key(post_id: int, post: Post) -> GridKey:
@@ -55,8 +86,18 @@ def grid_key(post_id: int, post: Post) -> GridKey:
 def add(apply: Apply, post_id: int, post: Post) -> None:
     """List a new post, or a draft that was released, or show the post to others once it is published."""
     is_story = post.more is not None and post.more.story is not None
-    if apply.level >= Level.VIDEOS and not is_story:
+    if _is_apart(apply, post_id, post) or (apply.level >= Level.PHOTO_APPROVALS and is_album_only(post)):
+        set_apart(apply, post_id, post)
+    elif apply.level >= Level.VIDEOS and not is_story:
         GRIDS.put(apply, grid_key(post_id, post), InGrid(bool(post.published)))
+
+
+def set_apart(apply: Apply, post_id: int, post: Post) -> None:
+    """List a post among the uploads, wherever it was."""
+    remove(apply, post_id, post)
+    UPLOAD_GRIDS.put(apply, upload_key(post_id, post), InGrid(bool(post.published)))
+    if post.published:
+        _count_upload(apply, post.author, 1)
 
 
 def add_withdrawn(apply: Apply, post_id: int, post: Post) -> None:
@@ -76,16 +117,18 @@ def needs_mark(apply: Apply, published: int) -> bool:
 def start(apply: Apply) -> None:
     """Note that all posts that are created or published from now on have a row, if that is new."""
     if apply.level >= Level.VIDEOS and not GRID_STARTS.has(apply, GridStartKey(apply.partition)):
-        GRID_STARTS.put(apply, GridStartKey(apply.partition), GridStart(apply.mint()))
+        started = GridStart(apply.mint(), apply.level >= Level.PHOTO_APPROVALS)
+        GRID_STARTS.put(apply, GridStartKey(apply.partition), started)
 
 
 def move(apply: Apply, post_id: int, before: Post, after: Post) -> None:
-    """Change the place of a post whose date has changed."""
+    """Change the place of a post whose date or audience has changed."""
     old, new = grid_key(post_id, before), grid_key(post_id, after)
-    if old == new:
+    was_apart = _is_apart(apply, post_id, before)
+    if old == new and was_apart == (is_album_only(after) and apply.level >= Level.PHOTO_APPROVALS):
         return
-    if GRIDS.has(apply, old):
-        GRIDS.delete(apply, old)
+    if was_apart or GRIDS.has(apply, old):
+        remove(apply, post_id, before)
     elif not after.published:
         return  # it gets its row when it is published
     else:
@@ -97,11 +140,39 @@ def remove(apply: Apply, post_id: int, post: Post) -> None:
     key = grid_key(post_id, post)
     if GRIDS.has(apply, key):
         GRIDS.delete(apply, key)
+    elif is_upload(post) and (entry := UPLOAD_GRIDS.get(apply, upload_key(post_id, post))):
+        UPLOAD_GRIDS.delete(apply, upload_key(post_id, post))
+        if entry.published:
+            _count_upload(apply, post.author, -1)
+
+
+def _is_apart(rows: Reader, post_id: int, post: Post) -> bool:
+    return is_upload(post) and UPLOAD_GRIDS.has(rows, upload_key(post_id, post))
+
+
+def _count_upload(apply: Apply, author: int, change: int) -> None:
+    counts = COUNTS.get(apply, CountsKey(author))
+    if counts is not None:  # without counts the account is being deleted
+        more = counts.more or NO_COUNTS_MORE
+        more = replace(more, album_only=more.album_only + change)
+        COUNTS.put(apply, CountsKey(author), replace(counts, more=None if more == NO_COUNTS_MORE else more))
 
 
 # --- reading -------------------------------------------------------------------------------------------
 def places(rows: Reader, author: int, beyond: Place, *, own: bool) -> Iterator[tuple[Place, int]]:
-    """Return the author's posts after a place, with their places; unfinished ones only if `own`."""
+    """Return the author's posts after a place, with their places; unfinished ones and uploads that only
+    albums show only if `own`."""
+    posts = profile_places(rows, author, beyond, own=own)
+    return merge(posts, upload_places(rows, author, beyond), reverse=True) if own else posts
+
+
+def upload_places(rows: Reader, author: int, beyond: Place) -> Iterator[tuple[Place, int]]:
+    for key, _ in UPLOAD_GRIDS.scan(rows, author, beyond=UploadGridKey(author, *beyond)):
+        yield Place(key.at_ms, key.post), key.post
+
+
+def profile_places(rows: Reader, author: int, beyond: Place, *, own: bool) -> Iterator[tuple[Place, int]]:
+    """Return `places` without `upload_places`."""
     started = GRID_STARTS.get(rows, GridStartKey(partition_of(author)))
     before = started.first if started else ID_MAX
     scans = [_listed(rows, author, beyond, own), _published(rows, author, beyond, before)]

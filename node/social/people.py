@@ -113,15 +113,17 @@ _NO_COUNTS = Counts(0, 0, 0, 0, 0)
 
 
 def post_count(head: TimelineHead | None, numbers: Counts, audiences: Sequence[str] = AUDIENCES) -> int:
-    """Return the number of published posts with these audiences, imported ones among them."""
+    """Return the number of published posts with these audiences, with imported ones and without those that
+    only albums show."""
     count, more = head.posts if head else 0, numbers.more
     if more is None:
         return count
     restricted = {
-        FOLLOWERS_ONLY: more.for_followers, CLOSE: more.for_close_friends, ME: more.for_author,
+        FOLLOWERS_ONLY: more.for_followers, CLOSE: more.for_close_friends,
+        ME: more.for_author - more.album_only,
     }  # fmt: skip
     hidden = sum(number for audience, number in restricted.items() if audience not in audiences)
-    return count + more.imported - hidden
+    return count + more.imported - more.album_only - hidden
 
 
 def rfc3339(at_ms: int) -> str:

@@ -71,6 +71,7 @@ class CountsMore(_More, frozen=True):
     for_close_friends: int = 0
     for_author: int = 0
     mutes: int = 0  # by this user: with 0, a feed page skips the check
+    album_only: int = 0  # of `for_author`: published rows of `grids.UPLOAD_GRIDS`. Only from level 11 on
 
 
 NO_COUNTS_MORE: Final = CountsMore()
@@ -329,6 +330,7 @@ class InGrid(_Record, frozen=True):
 
 class GridStart(_Record, frozen=True):
     first: int  # posts with this id or a later one have rows in grids, and those published since
+    has_uploads_apart: bool = False  # earlier uploads to albums have left the grids, or work moves them
 
 
 class Like(_Record, frozen=True):
@@ -546,7 +548,7 @@ POSTS: Final = Table(keys.PostKey, GrownCodec(Post))
 TIMELINE_HEADS: Final = Table(keys.TimelineHeadKey, FixedCodec(TimelineHead, "QQI"))
 TIMELINES: Final = Table(keys.TimelineKey, GrownCodec(TimelineEntry))
 GRIDS: Final = Table(keys.GridKey, Codec(InGrid))
-GRID_STARTS: Final = Table(keys.GridStartKey, Codec(GridStart))
+GRID_STARTS: Final = Table(keys.GridStartKey, GrownCodec(GridStart))
 DRAFTS: Final = Table(keys.DraftKey, Codec(Present))
 SCHEDULED: Final = Table(keys.ScheduledKey, Codec(Present))
 UNFINISHED: Final = Table(keys.UnfinishedKey, Codec(Present))

@@ -135,7 +135,7 @@ def grid_page(rows: Reader, author: int, viewer: int, after: GridCursor | None, 
     unfinished ones. Raises Refused `not_found` or `forbidden` like `visibility.require_access`."""
     require_access(rows, author, viewer)
     limit = max(1, min(limit, LIMIT_MAX))
-    places = grids.places(rows, author, _place(after), own=viewer == author)
+    places = grids.profile_places(rows, author, _place(after), own=viewer == author)
     shown = audiences(rows, author, viewer)
     seen_posts: list[SeenPost] = []
     last = grids.TOP

@@ -29,7 +29,7 @@ from node.features.state_machine import MODULES
 from node.social import records
 from node.social.audiences import CLOSE, COMMENT_AUDIENCES, audience_of
 from node.social.blob_references import blob_partition
-from node.social.grids import grid_key
+from node.social.grids import UPLOAD_GRIDS, UploadGridKey, grid_key, is_album_only, upload_key
 from node.social.keys import (
     BlobKey,
     BlobReferenceKey,
@@ -233,6 +233,10 @@ def check_counts(rows: Reader, owner: int) -> Iterator[Finding]:
         "blocks": (mine, counts.blocks),
         "block list": (mine, _count(BLOCK_LIST.scan(rows, owner))),
         "imported posts": (_imported(rows, owner), more.imported),
+        "uploads to albums": (
+            sum(entry.published for _, entry in UPLOAD_GRIDS.scan(rows, owner)),
+            more.album_only,
+        ),
         "restricted posts": (
             sum(bool(audience_of(post)) for post in _published(rows, owner)),
             more.for_followers + more.for_close_friends + more.for_author,
@@ -300,6 +304,14 @@ def _in_grid(rows: Reader, key: GridKey, listed: InGrid) -> Iterator[Finding]:
         yield f"user {key.author}: the grid has post {key.post} at the wrong place, or wrongly"
 
 
+def _in_uploads(rows: Reader, key: UploadGridKey, listed: InGrid) -> Iterator[Finding]:
+    post = POSTS.get(rows, PostKey(key.post))
+    if post is None or not is_album_only(post) or GRIDS.has(rows, grid_key(key.post, post)):
+        yield f"user {key.author}: post {key.post} is wrongly among the uploads to albums"
+    elif bool(post.published) != listed.published or upload_key(key.post, post) != key:
+        yield f"user {key.author}: the uploads to albums have post {key.post} at the wrong place"
+
+
 def check_counts_of_post(rows: Reader, post: int) -> Iterator[Finding]:
     """Compare the counts and the list of likes of a post with the rows. A deleted post has none of them."""
     stored = POSTS.get(rows, PostKey(post))
@@ -349,6 +361,7 @@ CHECKS: Final[dict[int, Callable[[Reader, Any, Any], Iterator[Finding]]]] = {
     id(USERS): _user,
     id(POSTS): _post,
     id(GRIDS): _in_grid,
+    id(UPLOAD_GRIDS): _in_uploads,
     id(BLOBS): _blob,
     id(PART_LISTS): _part_list,
 }

@@ -1,0 +1,6 @@
+"""What archives contain of the rows of this feature."""
+
+from node.social.grids import UPLOAD_GRIDS
+from node.social.sections import exclude
+
+exclude("an index of posts, which are in the archive", UPLOAD_GRIDS)
