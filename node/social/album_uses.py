@@ -9,7 +9,8 @@ from typing import Final
 import msgspec
 
 from cluster.partition.apply import Apply
-from node.social.records import Post
+from node.social.keys import PostKey
+from node.social.records import POSTS, Post
 from node.social.state_machine import encode
 from storage.ids import partition_of
 from storage.keys import U64, Id, Key
@@ -45,6 +46,11 @@ class AlbumPhotoGone(msgspec.Struct, array_like=True, frozen=True, tag=1400):
 def is_upload(post: Post) -> bool:
     """Return whether the post was made for albums, so that their audiences see it instead of its own."""
     return post.more is not None and post.more.imported.startswith(UPLOAD_MARK)
+
+
+def is_upload_in_album(rows: Reader, post_id: int) -> bool:
+    post = POSTS.get(rows, PostKey(post_id))
+    return post is not None and is_upload(post) and any(ALBUM_USES.scan(rows, post_id))
 
 
 def is_album(rows: Reader, id: int) -> bool:

@@ -10,7 +10,7 @@ import msgspec
 from cluster.partition.commands import Refused
 from node.social.keys import CommentAudienceKey
 from node.social.records import Post
-from storage.records import Codec
+from storage.records import GrownCodec
 from storage.rows import Table
 
 EVERYONE: Final = ""
@@ -26,14 +26,22 @@ NAMES: Final[dict[str, AudienceName]] = {
 BY_NAME: Final = {name: audience for audience, name in NAMES.items()}
 
 
+class InAlbum(msgspec.Struct, array_like=True, frozen=True):
+    """The album in which somebody likes an upload, or comments on it. Only from level 11 on."""
+
+    id: int
+    audience: str  # one of the album's owner, at that time
+
+
 class CommentAudience(msgspec.Struct, array_like=True, frozen=True):
     """The audience for which a comment was written."""
 
     audience: str  # one of the post's author
     writer: int  # the comment's author, who need not belong to it
+    album: InAlbum | None = None  # its viewers see the comment, too
 
 
-COMMENT_AUDIENCES: Final = Table(CommentAudienceKey, Codec(CommentAudience))
+COMMENT_AUDIENCES: Final = Table(CommentAudienceKey, GrownCodec(CommentAudience))
 
 
 def audience_of(post: Post) -> str:

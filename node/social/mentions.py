@@ -15,11 +15,13 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from node.social import stored_notifications
+from node.social.album_uses import is_upload
+from node.social.audiences import COMMENT_AUDIENCES
 from node.social.feature_levels import Level
-from node.social.keys import POST_ROWS, CommentKey
-from node.social.records import COMMENTS
+from node.social.keys import POST_ROWS, CommentAudienceKey, CommentKey, PostKey
+from node.social.records import COMMENTS, POSTS
 from node.social.state_machine import encode
-from node.social.visibility import find_post, withheld_comments
+from node.social.visibility import find_post, is_gone, withheld_comments
 from storage.keys import U64, Id, Key
 from storage.records import Codec, GrownCodec
 from storage.rows import PRESENT, Present, Reader, Table
@@ -117,7 +119,9 @@ def notify_mentioned(apply: Apply, post_id: int, author: int) -> None:
     )
     if mentioned is None or not mentioned.waiting:
         return
-    seen = tuple(person for person in mentioned.waiting if person != author and _sees(apply, post_id, person))
+    seen = tuple(
+        person for person in mentioned.waiting if person != author and may_notify(apply, post_id, person)
+    )
     for person in seen:
         stored_notifications.notify(apply, person, "mention", by=author, post=post_id)
     waiting = tuple(person for person in mentioned.waiting if person not in seen)
@@ -153,8 +157,12 @@ def _put(apply: Apply, post_id: int, before: PostMentions, after: PostMentions) 
         POST_MENTIONS.put(apply, PostMentionsKey(post_id), after)
 
 
-def _sees(apply: Apply, post_id: int, person: int) -> bool:
-    post = find_post(apply, post_id, person)
+def may_notify(apply: Apply, post_id: int, person: int) -> bool:
+    """Return whether the person may see the post. Only albums know who sees an upload, so anybody is notified
+    of one, and the notification is checked when it is read."""
+    post = POSTS.get(apply, PostKey(post_id))
+    if post is None or is_gone(post) or not is_upload(post) or apply.level < Level.PHOTO_APPROVALS:
+        post = find_post(apply, post_id, person)
     return post is not None and bool(post.published)
 
 
@@ -222,7 +230,10 @@ def forget_comment(apply: Apply, post_id: int, post_author: int, comment_id: int
 
 
 def _sees_comment(apply: Apply, post_id: int, comment_id: int, person: int) -> bool:
-    return _sees(apply, post_id, person) and not withheld_comments(apply, post_id, [comment_id], person)
+    kept = COMMENT_AUDIENCES.get(apply, CommentAudienceKey(post_id, comment_id))
+    is_in_album = kept is not None and kept.album is not None
+    is_addressed = is_in_album or not withheld_comments(apply, post_id, [comment_id], person)
+    return is_addressed and may_notify(apply, post_id, person)
 
 
 def _people(links: CommentLinks, post_author: int, author: int) -> list[int]:

@@ -10,7 +10,7 @@ from node.runtime.node import ReadNode
 from node.web.lists import list_of
 from storage.rows import Reader
 
-PAGE_PHOTOS: Final = 90
+PAGE_PHOTOS: Final = 60  # their signed URLs hardly compress
 
 
 def wall_values(
@@ -23,11 +23,3 @@ def wall_values(
         "photos": [view_photo(node, rows, photo, viewer) for photo in photos],
         "cursor": cursors.next(last),
     }
-
-
-def photo_values(
-    node: ReadNode, rows: Reader, listed: Listed, media: int, viewer: int, link: int = 0
-) -> dict[str, Any]:
-    """Return one photo and its neighbours. Raises Refused `not_found`."""
-    photo, before, after = reads.photo_with_neighbours(rows, listed, media, viewer, link)
-    return {"photo": view_photo(node, rows, photo, viewer), "before": before, "after": after}

@@ -7,9 +7,18 @@ from msgspec import Meta
 
 from node.features.album_access.rows import require_album
 from node.features.albums import actions, consent_actions, reads
-from node.features.albums.api_parts import ALBUM, ALBUMS, CONTRIBUTOR, OWN, IdText, render_album
+from node.features.albums.api_parts import ALBUM, ALBUMS, CONTRIBUTOR, OWN, PHOTO, IdText, render_album
 from node.features.albums.commands import TEXT_MAX, TITLE_MAX, AlbumChoices
-from node.features.albums.views import AlbumPhotoView, AlbumView, Order, view_album, view_albums, view_photo
+from node.features.albums.views import (
+    AlbumPhotoView,
+    AlbumSlide,
+    AlbumView,
+    Order,
+    view_album,
+    view_albums,
+    view_photo,
+    view_slide,
+)
 from node.features.checks.publishing import CHECKED
 from node.http.admin_routes import AdminRoutes
 from node.http.pagination import Page, PageQuery
@@ -49,6 +58,10 @@ class AlbumChange(AlbumOptions, frozen=True):
 
 class Agreement(Body, frozen=True):
     version: Annotated[str, Meta(max_length=40)] = ""  # of the album's `reach`; another one is a conflict
+
+
+class FullSizeAgreement(Body, frozen=True):
+    agreed: bool
 
 
 class AlbumList(msgspec.Struct, frozen=True):
@@ -169,6 +182,15 @@ async def agree_to_album_reach(caller: Caller, body: Agreement, album_id: int) -
     return render_album(caller, album_id)
 
 
+@routes.add(
+    "PUT", f"{ALBUM}/full-size", "Decide whether your earlier uploads have all sizes and can be downloaded",
+    body=FullSizeAgreement, answers={204: None}, problems=("not_found", "conflict"), publishes=True,
+)  # fmt: skip
+async def agree_to_album_full_size(caller: Caller, body: FullSizeAgreement, album_id: int) -> Response:
+    await consent_actions.agree_to_full_size(caller, album_id, agrees=body.agreed)
+    return empty()
+
+
 # --- photos --------------------------------------------------------------------------------------------
 @routes.add(
     "GET", f"{ALBUM}/photos", "The photos of an album, in its order", query=PageQuery,
@@ -182,3 +204,11 @@ def list_album_photos(node: ReadNode, rows: Reader, viewer: int, page: Page, alb
     return render(
         AlbumPhotos(tuple(view_photo(node, rows, photo, viewer) for photo in photos), page.seal(last))
     )
+
+
+@routes.add(
+    "GET", PHOTO, "A photo of an album, with its neighbours", answers={200: AlbumSlide}, sign_in="optional",
+    problems=("not_found",),
+)  # fmt: skip
+def get_album_photo(node: ReadNode, rows: Reader, viewer: int, album_id: int, media_id: int) -> Response:
+    return render(view_slide(node, rows, (album_id, require_album(rows, album_id, viewer)), media_id, viewer))

@@ -4,6 +4,7 @@ from node.features.albums.actions import send_to_album
 from node.features.albums.commands import (
     AgreeToReach,
 )
+from node.features.albums.consent_commands import AgreeToFullSize
 from node.runtime.caller import Caller
 
 
@@ -12,3 +13,10 @@ async def agree_to_reach(caller: Caller, album_id: int, version: str = "") -> No
     has seen."""
     caller.require_accepted_texts()
     await send_to_album(caller, album_id, AgreeToReach(caller.user, album_id, version))
+
+
+async def agree_to_full_size(caller: Caller, album_id: int, *, agrees: bool) -> None:
+    """Decide whether the album shows the caller's earlier uploads in all sizes, with downloads."""
+    if agrees:
+        caller.require_accepted_texts()
+    await send_to_album(caller, album_id, AgreeToFullSize(caller.user, album_id, agrees), grows=agrees)

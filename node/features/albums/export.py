@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from node.features.album_access.consent_rows import AGREED, FULL_SIZES, GIVEN
+from node.features.album_access.reads import find_shown
 from node.features.album_access.rows import (
     ALBUM_ORDERS,
     ALBUM_PHOTOS,
@@ -13,7 +14,7 @@ from node.features.album_access.rows import (
     USER_ALBUMS,
     may_see,
 )
-from node.features.albums.reads import find_shown, shown_order
+from node.features.albums.reads import shown_order
 from node.social.album_uses import ALBUM_USES, AlbumKey
 from node.social.audiences import NAMES
 from node.social.sections import exclude, is_visible, link, section, username_of

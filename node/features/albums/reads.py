@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
 from node.features.album_access.consent_rows import consent_for, includes, is_narrower, reach_of
+from node.features.album_access.reads import Shown, find_shown, has_full_size
 from node.features.album_access.rows import (
     ALBUM_PHOTOS,
     ALBUMS,
@@ -22,39 +23,30 @@ from node.features.album_access.rows import (
     stored_order,
 )
 from node.social.album_uses import ALBUM_USES, AlbumKey, is_upload
-from node.social.keys import PostKey, UserKey
-from node.social.records import POSTS, USERS, Post, PostMedia, User
+from node.social.keys import PostKey
+from node.social.media import FAILED
+from node.social.records import POSTS
 from node.social.visibility import (
-    GUESTS,
     NOBODY,
-    account_access,
     find_post,
-    hidden_between,
-    is_gone,
-    is_limited,
     muted,
 )
 from storage.ids import partition_of
 from storage.rows import Reader
 
-READ_MAX: Final = 300  # albums or photos read for one page; then it ends short, with a cursor
+READ_MAX: Final = 300  # albums read for one page; then it ends short, with a cursor
+PHOTOS_READ_MAX: Final = 1000  # the same for photos: more than one hidden author adds at once
 COVERS_READ_MAX: Final = 10  # photos among which a cover is looked for
 
 Listed = tuple[int, Album]
 PhotoCursor = tuple[int, int]  # the last photo passed, and its position, which counts if it was removed
 
 
-class Shown(NamedTuple):
-    post_id: int
-    post: Post
-    author: User
-    medium: PostMedia
-
-
 class SeenPhoto(NamedTuple):
     media: int
     position: int  # from 1
     shown: Shown | None  # None only for the album's owner, who can remove a photo without seeing it
+    is_for_owner: bool = False
 
 
 # --- albums --------------------------------------------------------------------------------------------
@@ -114,33 +106,6 @@ def event_album(rows: Reader, organiser: int, event: int, viewer: int) -> Listed
 
 
 # --- photos; callers check the access to the album -------------------------------------------------------
-def find_shown(rows: Reader, listed: Listed, media: int, viewer: int, link: int = 0) -> Shown | None:
-    """Return a photo of the album, or None if it is hidden from the viewer. An upload is for those for whom
-    its author added it; a photo from a post keeps the audience of the post. `link` is that of a guest."""
-    album_id, album = listed
-    photo = ALBUM_PHOTOS.get(rows, AlbumPhotoKey(album_id, media))
-    if photo is None or hidden_between(rows, album.owner, photo.by):
-        return None
-    post, author = POSTS.get(rows, PostKey(photo.post)), USERS.get(rows, UserKey(photo.by))
-    if post is None or author is None or post.author != photo.by or is_gone(post):
-        return None
-    medium = next((entry for entry in post.media if entry.media == media), None)
-    # A guest link opens only the posts of its maker.
-    reader = NOBODY if viewer == GUESTS and photo.by != album.owner else viewer
-    if is_upload(post):
-        access = account_access(rows, photo.by, viewer)
-        is_visible = access.posts or (access.account and not is_limited(author))
-        is_visible = is_visible and (bool(post.published) or viewer == photo.by)
-        if is_visible and photo.by not in (album.owner, viewer):
-            consent = consent_for(rows, album_id, album, media, photo.by)
-            is_visible = includes(rows, consent, album.owner, viewer, link) or bool(
-                find_post(rows, photo.post, reader)
-            )
-    else:
-        is_visible = find_post(rows, photo.post, reader) is not None
-    return Shown(photo.post, post, author, medium) if medium and is_visible else None
-
-
 def is_hidden_upload(rows: Reader, post_id: int, viewer: int) -> bool:
     """Return whether the post is an upload that neither its own audience nor an album opens to the viewer."""
     post = POSTS.get(rows, PostKey(post_id))
@@ -179,6 +144,16 @@ def count_held_back(rows: Reader, listed: Listed, user: int) -> int:
     return sum(is_narrower(rows, consent, album.owner, present) for consent in consents)
 
 
+def count_reduced(rows: Reader, album_id: int, user: int) -> int:
+    """Return how many uploads of the user the album shows in at most 1080 pixels."""
+    own = [photo for _, photo in ALBUM_PHOTOS.scan(rows, album_id) if photo.by == user]
+    keys = [PostKey(photo.post) for photo in own if not has_full_size(rows, album_id, photo)]
+    return sum(
+        is_upload(post) and not find_post(rows, key.post, NOBODY)
+        for key, post in POSTS.get_many(rows, keys).items()
+    )
+
+
 def shown_order(rows: Reader, listed: Listed) -> list[int]:
     return stored_order(rows, listed[0])[:: -1 if listed[1].newest_first else 1]
 
@@ -186,10 +161,18 @@ def shown_order(rows: Reader, listed: Listed) -> list[int]:
 def _seen(
     rows: Reader, listed: Listed, order: Sequence[int], indexes: Iterable[int], viewer: int, link: int
 ) -> Iterator[SeenPhoto]:
-    for index in islice(indexes, READ_MAX):
+    for index in islice(indexes, PHOTOS_READ_MAX):
         shown = find_shown(rows, listed, order[index], viewer, link)
-        if shown is not None or viewer == listed[1].owner:
-            yield SeenPhoto(order[index], index + 1, shown)
+        if shown is not None and shown.post.status != FAILED:
+            yield SeenPhoto(order[index], index + 1, shown, viewer == listed[1].owner)
+        elif viewer == listed[1].owner and not _has_failed(rows, listed[0], order[index]):
+            yield SeenPhoto(order[index], index + 1, None)
+
+
+def _has_failed(rows: Reader, album_id: int, media: int) -> bool:
+    photo = ALBUM_PHOTOS.get(rows, AlbumPhotoKey(album_id, media))
+    post = POSTS.get(rows, PostKey(photo.post)) if photo else None
+    return post is not None and post.status == FAILED
 
 
 def photos_page(
@@ -199,7 +182,7 @@ def photos_page(
     if after is not None:
         start = order.index(after[0]) + 1 if after[0] in order else after[1] - 1
     page = list(islice(_seen(rows, listed, order, range(start, len(order)), viewer, link), limit))
-    end = page[-1].position if len(page) == limit else start + READ_MAX
+    end = page[-1].position if len(page) == limit else start + PHOTOS_READ_MAX
     return page, (order[end - 1], end) if end < len(order) else None
 
 

@@ -1,9 +1,9 @@
-"""The pages that show albums and their photos."""
+"""The pages that show albums. That of one photo is the page of its post (`home/pages.py`)."""
 
 from cluster.partition.commands import Refused
 from node.features.album_access.rows import require_album
 from node.features.albums import consent_actions, reads
-from node.features.albums.album_html import photo_values, wall_values
+from node.features.albums.album_html import wall_values
 from node.features.albums.commands import TITLE_MAX
 from node.features.albums.page_parts import ALBUM, ALBUMS
 from node.features.albums.views import people_on_cards, view_album, view_albums
@@ -55,17 +55,6 @@ def album_page(
     )  # fmt: skip
 
 
-@routes.add("GET", f"{ALBUM}/<id:media_id>", "A photo of an album", sign_in="optional")
-def album_photo_page(
-    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, album_id: int, media_id: int
-) -> Response:
-    listed = album_id, require_album(rows, album_id, viewer)
-    return web.page(
-        request, "album_photo.html", rows=rows, album=view_albums(node, rows, [listed], viewer)[0],
-        at=f"{ALBUMS}/{album_id}", **photo_values(node, rows, listed, media_id, viewer),
-    )  # fmt: skip
-
-
 @routes.add("POST", f"{ALBUM}/consent", "Show your uploads to all who see the album now", publishes=True)
 async def agree(caller: Caller, web: Web, request: Request, album_id: int) -> Response:
     page = f"{ALBUMS}/{album_id}"
@@ -75,4 +64,12 @@ async def agree(caller: Caller, web: Web, request: Request, album_id: int) -> Re
     except Refused as refusal:
         if refusal.code != "conflict":  # otherwise the page asks again, with the new reach
             raise
+    return web.redirect(page)
+
+
+@routes.add("POST", f"{ALBUM}/full-size", "Show your earlier uploads in all sizes", publishes=True)
+async def agree_to_all_sizes(caller: Caller, web: Web, request: Request, album_id: int) -> Response:
+    page = f"{ALBUMS}/{album_id}"
+    await web.session_form(request, page, "go_back")
+    await consent_actions.agree_to_full_size(caller, album_id, agrees=True)
     return web.redirect(page)

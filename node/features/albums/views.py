@@ -8,15 +8,26 @@ import msgspec
 from cluster.clock import now_ms
 from node.features.accounts import mention_reads
 from node.features.album_access.consent_rows import reach_of, version_of
+from node.features.album_access.reads import Shown
 from node.features.album_access.rows import has_photos, may_add, require_album
-from node.features.albums.reads import Listed, SeenPhoto, count_held_back, find_cover
+from node.features.albums.reads import (
+    Listed,
+    SeenPhoto,
+    count_held_back,
+    count_reduced,
+    find_cover,
+    photo_with_neighbours,
+    photos_page,
+)
 from node.features.feeds.tag_rule_commands import SENSITIVE, rule_of
 from node.features.posts.views import Renderer
 from node.runtime.node import ReadNode
 from node.social.audiences import EVERYONE, FOLLOWERS, NAMES, AudienceName
+from node.social.keys import LikeGivenKey
 from node.social.media import FAILED
 from node.social.people import ShortUser, rfc3339, short_users
-from node.social.records import VARIANTS
+from node.social.photo_sizes import EDGES, LARGER, has_size
+from node.social.records import LIKES_GIVEN, VARIANTS
 from node.social.visibility import GUESTS, NOBODY, account_access, find_post, is_public
 from storage.ids import time_of
 from storage.rows import Reader
@@ -32,7 +43,7 @@ class AlbumPhotoFile(msgspec.Struct, frozen=True):
 
 
 class AlbumPhotoView(msgspec.Struct, frozen=True):
-    """A photo of an album. Only its author gets it while it is `processing` or `failed`. The album's owner
+    """A photo of an album. Only its author gets it while it is `processing`. The album's owner
     gets a photo that they may not see as `hidden`, to be able to remove it."""
 
     id: str  # of the medium
@@ -44,7 +55,21 @@ class AlbumPhotoView(msgspec.Struct, frozen=True):
     caption: str = ""
     alt: str = ""
     sensitive: bool = False
-    files: tuple[AlbumPhotoFile, ...] = ()  # 320, 640 and 1080 pixels
+    files: tuple[AlbumPhotoFile, ...] = ()  # 320, 640 and 1080 pixels; with `full_size` up to 4096
+    full_size: bool = False
+    name: str = ""  # of the uploaded file; only for its author and the album's owner
+    like_count: int = 0  # likes, comments and people are those of `post_id`; guests get none
+    liked_by_me: bool = False
+    comment_count: int = 0
+
+
+class AlbumSlide(msgspec.Struct, frozen=True):
+    """A photo, and the next ones in both directions that you may see."""
+
+    photo: AlbumPhotoView
+    previous_id: str | None
+    next_id: str | None
+    first_id: str | None  # where a slideshow begins again
 
 
 class ReachView(msgspec.Struct, frozen=True):
@@ -54,6 +79,7 @@ class ReachView(msgspec.Struct, frozen=True):
     guest_links: bool
     version: str  # changes with these people
     held_back: int  # your uploads that some of them do not see until you agree
+    reduced: int = 0  # your earlier uploads that have at most 1080 pixels and no download until you agree
 
 
 class AlbumView(msgspec.Struct, frozen=True):
@@ -77,7 +103,7 @@ class AlbumView(msgspec.Struct, frozen=True):
 def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> AlbumPhotoView:
     if photo.shown is None:
         return AlbumPhotoView(str(photo.media), photo.position, "hidden")
-    post_id, post, author, medium = photo.shown
+    post_id, post, author, medium, is_full_size, stored = photo.shown
     renderer, now = node.get(Renderer), now_ms()
     # Guests need signatures for everything, because others may not be able to read the site.
     signed = viewer == GUESTS or not is_public(post, author)
@@ -88,6 +114,9 @@ def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> A
         )
         for size in medium.variants[VARIANTS.index("small") :]
     )  # fmt: skip
+    if files and is_full_size:
+        files += _larger_files(renderer, photo.shown, viewer, signed, now)
+    is_member = viewer not in (NOBODY, GUESTS)
     is_marked = post.more is not None and post.more.sensitive
     return AlbumPhotoView(
         id=str(photo.media),
@@ -100,7 +129,41 @@ def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> A
         alt=medium.alt,
         sensitive=is_marked or any(rule_of(rows, tag) == SENSITIVE for tag in post.hashtags),
         files=files,
+        full_size=is_full_size,
+        name=stored.more.name if stored.more and (viewer == stored.by or photo.is_for_owner) else "",
+        like_count=0 if viewer == GUESTS else post.likes,
+        liked_by_me=is_member and LIKES_GIVEN.has(rows, LikeGivenKey(viewer, post_id)),
+        comment_count=0 if viewer == GUESTS else post.comments,
     )
+
+
+def _larger_files(
+    renderer: Renderer, shown: Shown, viewer: int, signed: bool, now: int
+) -> tuple[AlbumPhotoFile, ...]:
+    """Return the sizes that are made on request."""
+    post, medium = shown.post, shown.medium
+    url = renderer.template(str(shown.post_id), str(medium.media), viewer, signed, now)
+    if post.more and post.more.media and (edition := post.more.media[post.media.index(medium)].edition):
+        url += f"{'&' if signed else '?'}edition={edition}"
+    files = []
+    for size in LARGER:
+        if has_size(size, medium.width, medium.height):
+            scale = min(1, EDGES[size] / max(medium.width, medium.height))
+            width, height = (max(1, round(scale * edge)) for edge in (medium.width, medium.height))
+            webp, jpeg = (url.format(size=size, format=form) for form in ("webp", "jpeg"))
+            files.append(AlbumPhotoFile(width, height, webp, jpeg))
+    return tuple(files)
+
+
+def view_slide(
+    node: ReadNode, rows: Reader, listed: Listed, media: int, viewer: int, link: int = 0
+) -> AlbumSlide:
+    """`link` is that of a guest. Raises Refused `not_found`."""
+    photo, *neighbours = photo_with_neighbours(rows, listed, media, viewer, link)
+    before, after = (str(other) if other else None for other in neighbours)
+    start, _ = photos_page(rows, listed, viewer, None, 1, link)
+    first = str(start[0].media) if start else None
+    return AlbumSlide(view_photo(node, rows, photo, viewer), before, after, first)
 
 
 def view_albums(node: ReadNode, rows: Reader, albums: Iterable[Listed], viewer: int) -> tuple[AlbumView, ...]:
@@ -151,4 +214,5 @@ def view_reach(rows: Reader, listed: Listed, viewer: int) -> ReachView:
     reach = reach_of(rows, *listed)
     audience = reach.audience or (FOLLOWERS if reach.is_private else EVERYONE)
     held_back = 0 if viewer == listed[1].owner else count_held_back(rows, listed, viewer)
-    return ReachView(NAMES[audience], bool(reach.newest_link), version_of(reach), held_back)
+    reduced = count_reduced(rows, listed[0], viewer)
+    return ReachView(NAMES[audience], bool(reach.newest_link), version_of(reach), held_back, reduced)

@@ -1,6 +1,9 @@
 """Liking and editing comments, and the switches of a post. The actions raise Refused and Problem."""
 
 from node.features.accounts import mention_reads
+from node.features.album_access.actions import find_album
+from node.features.album_access.reaction_rows import album_of_comment
+from node.features.album_access.reads import find_open_post, open_comment
 from node.features.checks.edit_locks import require_unlocked
 from node.features.checks.publishing import before_publishing
 from node.features.comments.commands import (
@@ -9,13 +12,15 @@ from node.features.comments.commands import (
     LikeComment,
     SetPostSwitches,
     no_comment,
-    require_comment,
 )
 from node.features.posts.actions import mentioned
 from node.features.posts.comment_commands import COMMENT_MAX
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import require_opt_in, resolve_mentions
+from node.social.audiences import InAlbum
+from node.social.keys import CommentPostKey
+from node.social.records import COMMENT_POSTS, Comment
 from node.social.validation import is_blank
 from node.social.visibility import account_access
 from storage.ids import partition_of
@@ -24,15 +29,14 @@ from storage.ids import partition_of
 async def like_comment(caller: Caller, comment_id: int, *, is_liked: bool) -> int:
     """Give or take back a like, and return the number of likes."""
     database, partition = caller.node.database, partition_of(comment_id)
+    _, comment, album = await _find(caller, comment_id)
     if is_liked:
         caller.require_accepted_texts()
-        await database.require_current(partition)
         with database.read() as rows:  # the post's partition does not know whom the comment's author blocks
-            _, _, comment = require_comment(rows, comment_id, caller.user)
             if not account_access(rows, comment.author, caller.user).account:
                 raise no_comment(comment_id)
         require_opt_in(caller, user=comment.author)
-    command = LikeComment(caller.user, comment_id, is_liked)
+    command = LikeComment(caller.user, comment_id, is_liked, album)
     likes = await caller.do(partition, command, int, grows=is_liked, delivered_to=caller.home)
     await database.visible(partition)
     return likes
@@ -45,22 +49,32 @@ async def edit_comment(caller: Caller, comment_id: int, text: str) -> tuple[Edit
     review = await before_publishing(caller, "", text)
     await require_unlocked(caller, (comment_id,))
     await resolve_mentions(caller, text)
-    people = mentioned(caller.node, text, await _unlinked_before(caller, comment_id, text))
-    command = EditComment(caller.user, comment_id, text, review, people)
+    post_id, before, album = await _find(caller, comment_id)
+    with caller.node.database.read() as rows:
+        unlinked = mention_reads.in_comment(rows, caller.node.find_user, post_id, comment_id, before.text)
+    command = EditComment(
+        caller.user, comment_id, text, review, mentioned(caller.node, text, unlinked), album
+    )
     edited = await caller.do(partition_of(comment_id), command, Edited)
     await caller.node.database.require_visible(partition_of(comment_id))
     return edited, review is not None
 
 
-async def _unlinked_before(caller: Caller, comment_id: int, text: str) -> tuple[str, ...]:
-    """Return the unlinked names of a comment that is about to get this text."""
-    node = caller.node
-    if not mention_reads.names_in(text) or partition_of(comment_id) >= node.partitions:
-        return ()
-    await node.database.require_current(partition_of(comment_id))
-    with node.database.read() as rows:
-        post_id, _, comment = require_comment(rows, comment_id, caller.user)
-        return mention_reads.in_comment(rows, node.find_user, post_id, comment_id, comment.text)
+async def _find(caller: Caller, comment_id: int) -> tuple[int, Comment, InAlbum | None]:
+    """Return a comment that the caller may see, between its post and the album in which they see it."""
+    database, user = caller.node.database, caller.user
+    if partition_of(comment_id) >= caller.node.partitions:
+        raise no_comment(comment_id)
+    await database.require_current(partition_of(comment_id))
+    with database.read() as rows:
+        of = COMMENT_POSTS.get(rows, CommentPostKey(comment_id))
+        is_in_album = of is not None and album_of_comment(rows, of.post, comment_id) is not None
+    album = await find_album(caller, of.post, comment=comment_id) if of and is_in_album else None
+    with database.read() as rows:
+        comment = open_comment(rows, of.post, comment_id, user) if of else None
+        if of is None or comment is None or find_open_post(rows, of.post, user) is None:
+            raise no_comment(comment_id)
+    return of.post, comment, album
 
 
 async def set_switches(

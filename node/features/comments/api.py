@@ -4,6 +4,7 @@ from typing import Annotated
 
 import msgspec
 
+from node.features.album_access.reads import require_open_post
 from node.features.checks.publishing import CHECKED
 from node.features.comments import actions
 from node.features.posts.comment_commands import COMMENT_MAX
@@ -15,7 +16,6 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.social.mentions import first_comments
 from node.social.people import short_users
-from node.social.visibility import require_visible_post
 from storage.rows import Reader
 
 routes = Routes("posts")
@@ -82,6 +82,6 @@ async def set_switches(caller: Caller, body: PostSwitches, post_id: int) -> Resp
     answers={200: SwitchesView}, sign_in="optional", problems=("not_found",),
 )  # fmt: skip
 def show_switches(rows: Reader, viewer: int, post_id: int) -> Response:
-    require_visible_post(rows, post_id, viewer)
+    require_open_post(rows, post_id, viewer)
     switches = switches_of(rows, post_id)
     return render(SwitchesView(switches.comments_off, switches.reposts_off))

@@ -9,6 +9,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts.mention_rows import bind_mentions
+from node.features.album_access.reaction_rows import comment_for, require_upload
 from node.features.posts.comment_commands import (
     COMMENT_MAX,
     keep_audience,
@@ -27,7 +28,7 @@ from node.features.posts.comment_mark_rows import (
 )
 from node.features.posts.switch_rows import put_switches, switches_of
 from node.social import changes, legal_copies, mentions, stored_notifications
-from node.social.audiences import EVERYONE
+from node.social.audiences import EVERYONE, ME, InAlbum
 from node.social.findings import COMMENT, Review, report
 from node.social.hiding import REVIEW
 from node.social.keys import CommentKey, CommentPostKey, CountsKey, HeldCommentKey, PostKey
@@ -45,9 +46,9 @@ from node.social.records import (
     PostOf,
 )
 from node.social.state_machine import encode
-from node.social.visibility import addressed_comment, find_post, require_own_post
+from node.social.visibility import find_post, require_own_post
 from storage.ids import partition_of
-from storage.rows import PRESENT, Reader
+from storage.rows import PRESENT
 
 LIKES_PER_PIECE: Final = 200  # three changes each
 
@@ -58,6 +59,7 @@ class LikeComment(msgspec.Struct, array_like=True, frozen=True, tag=1310):
     user: int
     comment: int
     is_liked: bool
+    album: InAlbum | None = None
 
 
 class EditComment(msgspec.Struct, array_like=True, frozen=True, tag=1311):
@@ -68,6 +70,7 @@ class EditComment(msgspec.Struct, array_like=True, frozen=True, tag=1311):
     text: str
     review: Review | None  # why a moderator must read it first
     mentions: tuple[int, ...]
+    album: InAlbum | None = None
 
 
 class Edited(msgspec.Struct, array_like=True, frozen=True):
@@ -105,12 +108,16 @@ def no_comment(comment_id: int) -> Refused:
     return Refused("not_found", f"there is no comment {comment_id}")
 
 
-def require_comment(rows: Reader, comment_id: int, viewer: int) -> tuple[int, Post, Comment]:
+def require_comment(
+    apply: Apply, comment_id: int, viewer: int, album: InAlbum | None
+) -> tuple[int, Post, Comment]:
     """Return a comment that the viewer may see, after its post's id and row."""
-    of = COMMENT_POSTS.get(rows, CommentPostKey(comment_id))
-    post = find_post(rows, of.post, viewer) if of else None
-    comment = addressed_comment(rows, of.post, comment_id, viewer) if of else None
-    if of is None or post is None or comment is None:
+    of = COMMENT_POSTS.get(apply, CommentPostKey(comment_id))
+    if of is None:
+        raise no_comment(comment_id)
+    post = require_upload(apply, of.post, viewer, album) if album else find_post(apply, of.post, viewer)
+    comment = comment_for(apply, of.post, comment_id, viewer, album)
+    if post is None or comment is None:
         raise no_comment(comment_id)
     return of.post, post, comment
 
@@ -120,7 +127,7 @@ def require_comment(rows: Reader, comment_id: int, viewer: int) -> tuple[int, Po
 
 def edit_comment(apply: Apply, command: EditComment, *, has_new_photos: bool = False) -> Edited:
     comment_id, author = command.comment, command.author
-    post_id, post, before = require_comment(apply, comment_id, author)
+    post_id, post, before = require_comment(apply, comment_id, author, command.album)
     if before.author != author:
         raise Refused("forbidden", f"comment {comment_id} is not yours")
     require_open_comments(apply, post_id, post, author)
@@ -128,7 +135,8 @@ def edit_comment(apply: Apply, command: EditComment, *, has_new_photos: bool = F
     after = replace(before, text=command.text)
     if after == before and not has_new_photos:
         return Edited(post_id, after)
-    keep_audience(apply, post_id, comment_id, author, new_audience(apply, post_id, post, EVERYONE))
+    audience = new_audience(apply, post_id, post, ME if command.album else EVERYONE)
+    keep_audience(apply, post_id, comment_id, author, audience, command.album)
     legal_copies.keep_comment(apply, post_id, post.author, comment_id, before, CHANGED)
     bind_mentions(apply, comment_id, before.text, after.text)
     key = CommentMarksKey(post_id, comment_id)
@@ -161,7 +169,7 @@ def set_post_switches(apply: Apply, command: SetPostSwitches) -> None:
 
 def like_comment(apply: Apply, command: LikeComment) -> int:
     user, comment_id = command.user, command.comment
-    post_id, _, comment = require_comment(apply, comment_id, user)
+    post_id, _, comment = require_comment(apply, comment_id, user, command.album)
     if _set_like(apply, CommentLikeKey(post_id, comment_id, user), command.is_liked):
         apply.send(partition_of(user), encode(CommentLiked(user, post_id, comment_id, command.is_liked)))
         changes.for_servers(apply, "like_comment" if command.is_liked else "unlike_comment", user, comment_id)

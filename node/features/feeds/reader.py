@@ -18,6 +18,7 @@ from typing import NamedTuple, Protocol
 import msgspec
 
 from cluster.partition.change_stream import StreamRecord
+from node.features.album_access.reads import find_open_post, row_for
 from node.features.feeds.cache import PLACES_KEPT, CachedPlaces, CacheStatistics, Entry, FeedCache
 from node.features.feeds.merge import Merge, Places, Timelines, authors_in, pack_keys, place_after
 from node.features.feeds.page_builder import LIMIT_MAX, Page, PageBuilder, Viewer, fill, likes
@@ -267,7 +268,8 @@ class Feeds:
             if author.value is None:
                 continue
             post_bytes, raw_key = post.to_bytes(8, "big"), key.encode()
-            rendered = self.renderer.pieces(post_bytes, raw_key, raw[raw_key], viewer, author, now_ms)
+            value = row_for(rows, post, record, raw[raw_key], viewer) if record.more else raw[raw_key]
+            rendered = self.renderer.pieces(post_bytes, raw_key, value, viewer, author, now_ms)
             bodies.append(self.renderer.joined(rows, rendered, author.user_json, post_bytes in liked))
         return bodies
 
@@ -275,8 +277,9 @@ class Feeds:
         self, rows: Reader, viewer: int, posts: Sequence[int], now_ms: int, *, suggested: bool = False
     ) -> list[bytes]:
         """Like `render`, but without posts that are unpublished or hidden from the viewer: for ids from an
-        index or a list of somebody's choice. `suggested`: without posts of muted people, too."""
-        published = {post: row for post in posts if (row := find_post(rows, post, viewer)) and row.published}
+        index or a list of somebody's choice. `suggested`: without posts of muted people and uploads, too."""
+        find = find_post if suggested else find_open_post
+        published = {post: row for post in posts if (row := find(rows, post, viewer)) and row.published}
         hidden = muted(rows, viewer, {row.author for row in published.values()}) if suggested else set()
         shown = [post for post in posts if post in published and published[post].author not in hidden]
         return self.render(rows, viewer, shown, now_ms)

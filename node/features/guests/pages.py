@@ -16,9 +16,9 @@ from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
 from node.blobs.receiver import TooLarge, UploadReceiver
 from node.features.album_access.rows import require_album
-from node.features.albums.album_html import photo_values, wall_values
+from node.features.albums.album_html import wall_values
 from node.features.albums.reads import Listed
-from node.features.albums.views import AlbumView, view_albums
+from node.features.albums.views import AlbumView, view_albums, view_slide
 from node.features.archives.bundle_checksums import Checksums
 from node.features.archives.bundle_responses import send_post, send_profile
 from node.features.guests import actions
@@ -32,7 +32,7 @@ from node.features.posts.views import PostView, Renderer
 from node.http.bodies import Field, FileStart, form
 from node.http.forwarded import hint
 from node.http.pagination import PAGE_LIMIT, ListCursors
-from node.http.request import Request, Response
+from node.http.request import Request, Response, render
 from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.caller import Caller
@@ -128,12 +128,24 @@ async def show_shared_post(node: Node, web: Web, request: Request, token: str, p
     with node.database.read() as rows:
         if guest.is_album:
             listed, album = shared_album(node, rows, guest)
-            photo = photo_values(node, rows, listed, post_id, GUESTS, guest.id)
-            return guest_page(web, request, "album_photo.html", album=album, at=guest.path, **photo)
+            slide = view_slide(node, rows, listed, post_id, GUESTS, guest.id)
+            return guest_page(web, request, "album_photo.html", album=album, at=guest.path, slide=slide)
         seen = post_pages.post_page(rows, post_id, GUESTS)
         if guest.link.post or seen.post.author != guest.user:
             raise Problem("not_found")
         return post_page(node, web, request, rows, guest, post_id)
+
+
+@routes.add(
+    "GET", f"{PATH}/photos/<id:media_id>", "A photo of a shared album, for scripts", sign_in="ignored"
+)
+async def shared_slide(node: Node, web: Web, request: Request, token: str, media_id: int) -> Response:
+    guest = await find_guest(node, token)
+    if not (guest.is_album and is_open(web, request, guest)):
+        raise Problem("not_found")
+    with node.database.read() as rows:
+        listed = guest.link.post, require_album(rows, guest.link.post, guest.user)
+        return render(view_slide(node, rows, listed, media_id, GUESTS, guest.id))
 
 
 def shared_album(node: Node, rows: Reader, guest: Guest) -> tuple[Listed, AlbumView]:

@@ -6,13 +6,13 @@ import msgspec
 
 from node.features.guests import actions
 from node.features.guests.views import GuestPhotoView, view_guest_photos
-from node.features.posts import reads as post_pages
 from node.http.admin_routes import AdminRoutes
 from node.http.problems import Body
 from node.http.request import Response, empty, render
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import ReadNode
+from node.social.visibility import require_visible_post
 from storage.rows import Reader
 
 PATH: Final = "/v1/posts/<id:post_id>/guest-photos"
@@ -35,7 +35,7 @@ class GuestPhotoChange(Body, frozen=True):
     problems=("not_found",),
 )  # fmt: skip
 def guest_photos(node: ReadNode, rows: Reader, viewer: int, post_id: int) -> Response:
-    post = post_pages.post_page(rows, post_id, viewer).post
+    post = require_visible_post(rows, post_id, viewer)
     return render(GuestPhotos(view_guest_photos(node, rows, post_id, post.author, viewer)))
 
 

@@ -4,14 +4,20 @@ Unknown parameters in an address are ignored, because other sites add some to li
 """
 
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Any, Final, TypeVar
 from urllib.parse import quote
+
+import msgspec
 
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.features.accounts import mention_reads, waiting_account_commands
 from node.features.accounts.directory import SEARCH_MAX, find_people, list_name
 from node.features.accounts.indexing_commands import wants_indexing
+from node.features.album_access.reads import cut_down, find_shown
+from node.features.album_access.rows import require_album
+from node.features.albums.page_parts import ALBUM, ALBUMS
+from node.features.albums.views import view_albums, view_slide
 from node.features.archives.downloads import POSTS_MAX
 from node.features.comments.previews import with_first_comments
 from node.features.feeds.reader import Feeds
@@ -34,7 +40,7 @@ from node.features.posts.reads import GridCursor
 from node.features.posts.switch_rows import switches_of
 from node.features.posts.threads import threads_page
 from node.features.posts.videos import OF_AUTHOR, album_text
-from node.features.posts.viewing import render_grid, signed_urls
+from node.features.posts.viewing import render_grid, signed_urls, view_albums_of, view_post
 from node.features.posts.views import PostView, Renderer, decode_post
 from node.features.site.welcome import NewestAuthors, welcome
 from node.features.stories.tray import find_author
@@ -51,8 +57,10 @@ from node.runtime.problems import Problem
 from node.runtime.remote_lookup import RemoteOrigins
 from node.runtime.site_settings import OFF
 from node.social import people, visibility
+from node.social.album_uses import is_upload
 from node.social.conversation_rows import messaging_of
 from node.social.people import NOBODY, AvatarUrl, PeoplePage, UserView, rfc3339
+from node.social.records import Post
 from node.web.lists import list_of, user_named
 from node.web.rendering import OpenGraph, shortened, split_posts
 from node.web.shell import Web
@@ -111,7 +119,48 @@ def post_page(
     raw = node.get(Feeds).render(rows, viewer, [post_id], now_ms())
     if not raw:
         raise Problem("not_found")
-    post = decode_post(raw[0])
+    return _show_post(node, web, request, rows, row, raw[0], "post.html")
+
+
+@routes.add("GET", f"{ALBUM}/<id:media_id>", "A photo of an album, and its comments", sign_in="optional")
+def album_photo_page(
+    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, album_id: int, media_id: int
+) -> Response:
+    listed = album_id, require_album(rows, album_id, viewer)
+    slide, [album] = (
+        view_slide(node, rows, listed, media_id, viewer),
+        view_albums(node, rows, [listed], viewer),
+    )
+    values: dict[str, Any] = {"slide": slide, "album": album, "at": f"{ALBUMS}/{album_id}"}
+    shown = find_shown(rows, listed, media_id, viewer)
+    if shown is None or not slide.photo.files:
+        return web.page(request, "album_photo.html", rows=rows, **values)
+    row = cut_down(shown.post, {media_id}, is_full_size=shown.is_full_size)
+    view = view_post(node, rows, viewer, post_pages.SeenPost(shown.post_id, row, slide.photo.liked_by_me))
+    raw = msgspec.json.encode(msgspec.structs.replace(view, sensitive=slide.photo.sensitive))
+    return _show_post(
+        node, web, request, rows, row, raw, "album_post.html", is_upload=is_upload(row), **values
+    )
+
+
+def _show_post(
+    node: ReadNode,
+    web: Web,
+    request: Request,
+    rows: Reader,
+    row: Post,
+    raw: bytes,
+    template: str,
+    **values: Any,
+) -> Response:
+    """`raw` is the post as JSON."""
+    t, viewer, post = web.words(request), request.viewer, decode_post(raw)
+    post_id = int(post.id)
+    albums = view_albums_of(rows, post_id, viewer)
+    if albums and is_upload(row) and post.audience == "me":  # its albums show it to more people
+        raw = msgspec.json.encode(msgspec.structs.replace(post, audience=None))
+    # Somebody who sees an upload only in albums cannot pass it on.
+    is_addressed = not is_upload(row) or visibility.find_post(rows, post_id, viewer) is not None
     cursors, after = list_of(node, request, f"threads/{post_id}", int)
     comments = threads_page(
         rows, post_id, viewer, after, PAGE_LIMIT, node.avatar_url, node.find_user, signed_urls(node)
@@ -121,17 +170,17 @@ def post_page(
     origin = node.get(RemoteOrigins).of_item(rows, post_id) if "@" in post.user.username else None
     is_public = not origin and bool(row.published) and visibility.find_post(rows, post_id, NOBODY) is not None
     return web.page(
-        request, "post.html", rows=rows,
-        pieces={"post": [node.get(PostHtml).post(raw[0], t, first=True, whole=True)]},
-        may_download=may_download(rows, row.author, viewer, row),
+        request, template, rows=rows, albums=albums, is_addressed=is_addressed, **values,
+        pieces={"post": [node.get(PostHtml).post(raw, t, first=True, whole=True)]},
+        may_download=is_addressed and may_download(rows, row.author, viewer, row),
         title=title, view=post, threads=comments.threads, comments_cursor=cursors.next(comments.after),
         og=graph_of_post(web.base(request), post, title) if is_public else None,
-        indexable=is_public and visibility.allows_indexing(rows, row.author),
+        indexable=is_public and not values and visibility.allows_indexing(rows, row.author),
         people=people_in(rows, post_id, row, viewer, node.avatar_url),
         is_pinned=row.author == viewer and post_id in pinned(rows, viewer, viewer),
         is_reposted=has_reposted(rows, viewer, post_id), may_repost=may_repost(rows, post_id, row, viewer),
         switches=switches_of(rows, post_id), origin=origin,
-        photos=view_guest_photos(node, rows, post_id, int(post.user.id), viewer),
+        photos=view_guest_photos(node, rows, post_id, int(post.user.id), viewer) if is_addressed else (),
         story=find_author(rows, int(post.user.id), viewer, now_ms()) if viewer else None,
     )  # fmt: skip
 

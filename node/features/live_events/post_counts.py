@@ -9,9 +9,9 @@ from typing import Any, Final
 
 import msgspec
 
+from node.features.album_access.reads import find_open_post
 from node.features.live_events.event_types import View
 from node.social import changes
-from node.social.visibility import find_post
 
 NAME: Final = "counts"
 INTERVAL_S: Final = 2.0
@@ -45,5 +45,5 @@ class ChangedPosts:
 
 
 def counts_of(view: View, post_id: int, viewer: int) -> CountsEvent | None:
-    post = find_post(view.rows, post_id, viewer)
+    post = find_open_post(view.rows, post_id, viewer)
     return CountsEvent(str(post_id), post.likes, post.comments) if post else None

@@ -4,6 +4,7 @@ from typing import Final
 
 import msgspec
 
+from node.features.album_access.reaction_rows import album_of_comment
 from node.features.live_events.event_types import EventType, FollowersOf, View
 from node.features.posts.reads import CommentView, comment_view
 from node.features.posts.reply_photos import comment_photos, photo_views
@@ -115,11 +116,13 @@ def _commented(view: View, change: changes.Commented, viewer: int) -> CommentEve
     user = view.person(change.user, viewer)
     if comment is None or post is None or user is None:
         return None
-    audience = restriction_name(comment_audience(view.rows, change.post, change.comment))
+    album = album_of_comment(view.rows, change.post, change.comment)
+    audience = None if album else restriction_name(comment_audience(view.rows, change.post, change.comment))
     shown = comment_view(change.comment, change.post, comment, user)
     if view.file_url and (photos := comment_photos(view.rows, change.post, change.comment, change.user)):
         shown = msgspec.structs.replace(shown, photos=photo_views(view.file_url, viewer, photos))
-    return CommentEvent(msgspec.structs.replace(shown, audience=audience), post.comments)
+    shown = msgspec.structs.replace(shown, audience=audience, album_id=str(album.id) if album else None)
+    return CommentEvent(shown, post.comments)
 
 
 # --- followers -----------------------------------------------------------------------------------------

@@ -3,7 +3,8 @@ archives that are ready, and everything that `social/stored_notifications.py` st
 
 Most notifications are merged like a feed, not stored. Their sources already lie in the user's own partition,
 in lists ordered by minted ids: the followers, and the likes and comments of each post. So a withdrawn like
-also withdraws its notification, and liking costs nothing more. Only the newest POSTS_MAX posts are included.
+also withdraws its notification, and liking costs nothing more. Only the newest POSTS_MAX posts are included,
+and the uploads to albums that were noticed last.
 """
 
 import heapq
@@ -11,6 +12,8 @@ from collections.abc import Callable, Iterable, Iterator
 from itertools import islice
 from typing import Any, Final, Literal, NamedTuple, TypeVar, cast, get_args
 
+from node.features.album_access.reaction_rows import noticed_uploads
+from node.features.album_access.reads import find_open_post, open_comment
 from node.features.archives.commands import ARCHIVE_NEWS
 from node.features.copies.reads import is_copy
 from node.features.messages.reads import find_readable
@@ -37,7 +40,6 @@ from node.social.stored_notifications import (
     StoredNotification,
 )
 from node.social.story_rows import STORY_VIEWS, StoryViewKey
-from node.social.visibility import addressed_comment, find_post
 from storage.ids import ID_MAX
 from storage.rows import Reader, Table
 
@@ -186,7 +188,7 @@ def is_shown(rows: Reader, user: int, notification: Notification) -> Notificatio
     if notification.kind == "site_is_copy" and not is_copy(rows):
         return None
     if notification.kind in ABOUT_COMMENTS and notification.subject:
-        comment = addressed_comment(rows, notification.post, notification.subject, user)
+        comment = open_comment(rows, notification.post, notification.subject, user)
         if comment is None:
             return None
         notification = notification._replace(text=comment.text)
@@ -203,7 +205,7 @@ def is_shown(rows: Reader, user: int, notification: Notification) -> Notificatio
     if (
         notification.kind in STORED_KINDS
         and notification.post
-        and find_post(rows, notification.post, user) is None
+        and find_open_post(rows, notification.post, user) is None
     ):
         return None
     return notification
@@ -212,7 +214,7 @@ def is_shown(rows: Reader, user: int, notification: Notification) -> Notificatio
 def event_lists(rows: Reader, user: int) -> list[EventList]:
     posts = [entry.post for _, entry in islice(TIMELINES.scan(rows, user), POSTS_MAX)]
     lists = [EventList("follow", FOLLOWER_LIST, user), *_own_rows(user)]
-    for post in posts:
+    for post in (*posts, *noticed_uploads(rows, user)):
         lists += (EventList("like", LIKE_LIST, post), EventList("comment", COMMENTS, post))
     return lists
 

@@ -5,6 +5,7 @@ from typing import Annotated
 import msgspec
 
 from cluster.clock import now_ms
+from node.features.album_access.reads import require_open_post
 from node.features.feeds.reader import Feeds
 from node.features.people_tags import actions
 from node.features.people_tags.commands import TAGS_MAX
@@ -18,7 +19,6 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import ReadNode
 from node.social.mentions import PersonTag
-from node.social.visibility import require_visible_post
 from storage.rows import Reader
 
 Percent = Annotated[int, msgspec.Meta(ge=0, le=100)]
@@ -56,7 +56,7 @@ class TagSettings(Body, frozen=True):
     sign_in="optional", problems=("not_found",),
 )  # fmt: skip
 def tagged_people(node: ReadNode, rows: Reader, viewer: int, post_id: int) -> Response:
-    post = require_visible_post(rows, post_id, viewer)
+    post = require_open_post(rows, post_id, viewer)
     return render(PeopleInPost(people_in(rows, post_id, post, viewer, node.avatar_url)))
 
 

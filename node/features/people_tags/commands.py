@@ -25,10 +25,10 @@ from node.features.people_tags.rows import (
 from node.social import stored_notifications
 from node.social.feature_levels import Level
 from node.social.keys import CountsKey, PostKey
-from node.social.mentions import PEOPLE_TAGS, PeopleTags, PeopleTagsKey, PersonTag, TellTagged
+from node.social.mentions import PEOPLE_TAGS, PeopleTags, PeopleTagsKey, PersonTag, TellTagged, may_notify
 from node.social.records import COUNTS, POSTS
 from node.social.state_machine import encode
-from node.social.visibility import find_post, muted, require_active_user, require_own_post
+from node.social.visibility import muted, require_active_user, require_own_post
 from storage.ids import partition_of
 from storage.rows import PRESENT, Reader
 
@@ -133,7 +133,7 @@ def tell_tagged(apply: Apply, work: TellTagged) -> None:
             apply.send(partition_of(user), encode(TaggedPostGone(user, work.post)))
     elif post.published:
         waiting = dict.fromkeys(tag.user for tag in row.tags if tag.user not in row.told)
-        new = tuple(user for user in waiting if find_post(apply, work.post, user))
+        new = tuple(user for user in waiting if may_notify(apply, work.post, user))
         for user in new:
             apply.send(partition_of(user), encode(Tagged(user, work.post, post.author)))
         _put(apply, work.post, PeopleTags(row.tags, row.told + new))

@@ -3,12 +3,12 @@
 from collections.abc import Iterator
 from typing import Any
 
+from node.features.album_access.reads import find_open_post
 from node.features.people_tags.reads import approves_tags, people_in
 from node.features.people_tags.rows import APPROVES_TAGS, MOVED_TAGS, TAG_PHOTOS, TAGGED, TagPhotosKey
 from node.social import grids
 from node.social.mentions import PEOPLE_TAGS
 from node.social.sections import link, section
-from node.social.visibility import find_post
 from storage.rows import Reader
 
 
@@ -29,7 +29,7 @@ def tag_settings(rows: Reader, user: int) -> Iterator[Any]:
 @section("people_in_posts", PEOPLE_TAGS, MOVED_TAGS, own=True)
 def people_in_posts(rows: Reader, user: int) -> Iterator[Any]:
     for _, post_id in grids.places(rows, user, grids.TOP, own=True):
-        post = find_post(rows, post_id, user)
+        post = find_open_post(rows, post_id, user)
         for tag in people_in(rows, post_id, post, user, lambda *_: "") if post else ():
             place = {"media_id": tag.media_id, "x": tag.x, "y": tag.y}
             yield {"post": link(post_id), "username": tag.user.username, "state": tag.state, **place}

@@ -4,6 +4,7 @@ from typing import cast
 
 import msgspec
 
+from node.features.album_access.reads import find_open_post
 from node.features.people_tags.rows import (
     APPROVES_TAGS,
     MOVED_TAGS,
@@ -19,10 +20,11 @@ from node.features.people_tags.rows import (
     TagPhotosKey,
 )
 from node.features.posts.reads import ENTRIES_READ_MAX, visible_users
+from node.social.album_uses import is_upload
 from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey, PersonTag
 from node.social.people import AvatarUrl, ShortUser, short_users
 from node.social.records import Post
-from node.social.visibility import find_post, hidden_between, require_access
+from node.social.visibility import hidden_between, require_access
 from storage.rows import Reader
 
 
@@ -45,7 +47,7 @@ def people_in(
     states = TAGGED.get_many(rows, [TaggedKey(user, post_id) for user in users])
     views = []
     for tag in tags:
-        state = _state_of(rows, post_id, tag, states.get(TaggedKey(tag.user, post_id)))
+        state = _state_of(rows, post_id, post, tag, states.get(TaggedKey(tag.user, post_id)))
         if tag.user in users and (state == SHOWN or viewer in (post.author, tag.user)):
             views.append(PersonTagView(users[tag.user], str(tag.media), tag.x, tag.y, state))
     return views
@@ -64,9 +66,11 @@ def posts_with(
             return posts, after
         after = key.post
         may_match = stored == state or TAG_PHOTOS.has(rows, TagPhotosKey(user, key.post))
-        post = find_post(rows, key.post, viewer) if may_match else None
+        post = find_open_post(rows, key.post, viewer) if may_match else None
         tags = _tags_of(rows, key.post, post) if post and post.published else ()
-        if any(tag.user == user and _state_of(rows, key.post, tag, stored) == state for tag in tags):
+        if post and any(
+            tag.user == user and _state_of(rows, key.post, post, tag, stored) == state for tag in tags
+        ):
             posts.append(key.post)
     return posts, None
 
@@ -77,16 +81,18 @@ def approves_tags(rows: Reader, user: int) -> bool:
 
 def tagged_media(rows: Reader, post_id: int, user: int) -> tuple[int, ...]:
     """Return the photos of a post in which the user can see their own tag."""
-    post = find_post(rows, post_id, user)
+    post = find_open_post(rows, post_id, user)
     return tuple(tag.media for tag in _tags_of(rows, post_id, post) if tag.user == user) if post else ()
 
 
-def _state_of(rows: Reader, post_id: int, tag: PersonTag, stored: str | None) -> State:
+def _state_of(rows: Reader, post_id: int, post: Post, tag: PersonTag, stored: str | None) -> State:
     """Return the state of one tag. `stored` is that of the whole post, if the person knows of it."""
     if stored is None:
         return WAITING
     if stored == REMOVED:
         return REMOVED
+    if is_upload(post) and find_open_post(rows, post_id, tag.user) is None:  # they could not remove it
+        return WAITING
     if photos := TAG_PHOTOS.get(rows, TagPhotosKey(tag.user, post_id)):
         return SHOWN if tag.media in photos.approved else WAITING
     return WAITING if MOVED_TAGS.has(rows, MovedTagKey(post_id, tag.user)) else cast(State, stored)

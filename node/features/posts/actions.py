@@ -9,8 +9,10 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from cluster.partition.commands import Refused
 from node.blobs.receiver import Received, UploadReceiver
 from node.features.accounts import mention_reads
+from node.features.album_access.actions import IN_ALBUM, album_after, find_album
 from node.features.checks.edit_locks import require_unlocked
 from node.features.checks.publishing import before_publishing, screen_text, use_allowance
 from node.features.media.actions import Promise, declared_upload, upload_lifetime_ms, wait_for_media
@@ -26,7 +28,7 @@ from node.features.posts.commands import (
     PromisePost,
     RetractPost,
 )
-from node.features.posts.comment_commands import COMMENT_MAX, AddComment, Added, DeleteComment
+from node.features.posts.comment_commands import COMMENT_MAX, NEEDS_ALBUM, AddComment, Added, DeleteComment
 from node.features.posts.like_commands import Like, Likes, Unlike
 from node.features.posts.preference_commands import Preferences, SetPreferences
 from node.features.posts.recall_commands import ResendPost
@@ -35,7 +37,7 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import require_opt_in, resolve_mentions
 from node.social import records
-from node.social.audiences import EVERYONE
+from node.social.audiences import EVERYONE, ME, InAlbum
 from node.social.feature_levels import Level
 from node.social.findings import Review
 from node.social.hashtags import hashtags
@@ -57,6 +59,7 @@ class AddedComment(NamedTuple):
     thread: int  # the comment below which it is shown; 0 if it is no reply
     is_held: bool  # others see it once a moderator has read it
     audience: str
+    album: int = 0  # in which it was written
 
 
 # --- posts ---------------------------------------------------------------------------------------------
@@ -197,16 +200,21 @@ async def like(caller: Caller, post: int, *, early: bool = False) -> Likes:
     """Like a post. `early` is that of `Database.do`."""
     caller.require_accepted_texts()
     require_opt_in(caller, post=post)
-    return await caller.do(
-        partition_of(post), Like(caller.user, post), Likes, delivered_to=caller.home, early=early
-    )
+    home = partition_of(post)
+    try:
+        return await caller.do(home, Like(caller.user, post), Likes, delivered_to=caller.home, early=early)
+    except Refused as refusal:
+        command = Like(caller.user, post, await album_after(refusal, caller, post))
+    return await caller.do(home, command, Likes, step=IN_ALBUM, delivered_to=caller.home)
 
 
 async def unlike(caller: Caller, post: int, *, early: bool = False) -> Likes:
-    command = Unlike(caller.user, post)
-    return await caller.do(
-        partition_of(post), command, Likes, grows=False, delivered_to=caller.home, early=early
-    )
+    home, command = partition_of(post), Unlike(caller.user, post)
+    try:
+        return await caller.do(home, command, Likes, grows=False, delivered_to=caller.home, early=early)
+    except Refused as refusal:
+        command = Unlike(caller.user, post, await album_after(refusal, caller, post))
+    return await caller.do(home, command, Likes, step=IN_ALBUM, grows=False, delivered_to=caller.home)
 
 
 async def add_comment(
@@ -217,10 +225,11 @@ async def add_comment(
     *,
     audience: str = EVERYONE,
     is_unlisted: bool = False,
+    album: int = 0,
     early: bool = False,
 ) -> AddedComment:
     """Comment on a post, or reply to its comment `reply_to`. `audience` and `is_unlisted` are those of
-    `AddComment`, and `early` is that of `Database.do`."""
+    `AddComment`, and `early` is that of `Database.do`. `album` chooses among those of an upload."""
     if audience or is_unlisted:
         caller.node.database.require_level(Level.PHOTO_APPROVALS)
     if is_blank(text):
@@ -231,10 +240,29 @@ async def add_comment(
     command = AddComment(
         caller.user, post, text, review, reply_to, mentioned(caller.node, text), audience, is_unlisted
     )
-    added = await caller.do(partition_of(post), command, Added, delivered_to=caller.home, early=early)
-    return AddedComment(
-        added.comment, added.created_ms, added.first, is_held=review is not None, audience=added.audience
-    )
+    if album and not reply_to:
+        if (within := await find_album(caller, post, album=album)) is None:
+            raise Refused("not_found", f"album {album} has no upload {post}")
+        return await _comment_in_album(caller, command, within)
+    try:
+        added = await caller.do(partition_of(post), command, Added, delivered_to=caller.home, early=early)
+    except Refused as refusal:
+        if refusal.code != "not_found":
+            raise
+        within = await find_album(caller, post, comment=reply_to)
+        if within is None and refusal.detail != NEEDS_ALBUM:
+            raise
+        return await _comment_in_album(caller, command, within)
+    return AddedComment(added.comment, added.created_ms, added.first, review is not None, added.audience)
+
+
+async def _comment_in_album(caller: Caller, command: AddComment, album: InAlbum | None) -> AddedComment:
+    """Comment for those who see an upload in an album. Outside of the album, the comment is private."""
+    post, command = command.post, msgspec.structs.replace(command, audience=ME, album=album)
+    added = await caller.do(partition_of(post), command, Added, step=IN_ALBUM, delivered_to=caller.home)
+    audience, album_id = (EVERYONE, album.id) if album else (added.audience, 0)
+    is_held = command.review is not None
+    return AddedComment(added.comment, added.created_ms, added.first, is_held, audience, album_id)
 
 
 async def delete_comment(caller: Caller, comment: int) -> None:

@@ -18,6 +18,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts.mention_rows import bind_mentions, forget_mentions
+from node.features.album_access.reaction_rows import forget_reactions
 from node.features.media.edit_commands import put_temporary
 from node.features.media.upload_commands import UPLOAD_PROMISE_MS, Promised, promise, store
 from node.features.posts.choices import Choices, changed_more, new_more
@@ -407,6 +408,8 @@ def end_post(apply: Apply, work: EndPost) -> EndPost | None:
         forget_cover(apply, work.post)
         forget_mentions(apply, work.post)
         forget_reposters(apply, work.post)
+        if post is not None:
+            forget_reactions(apply, work.post, post.author)
         POSTS.delete(apply, PostKey(work.post))
         return None
     return work

@@ -13,6 +13,12 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts.mention_rows import forget_mentions
+from node.features.album_access.reaction_rows import (
+    album_of_comment,
+    comment_for,
+    note_reaction,
+    require_upload,
+)
 from node.features.posts.comment_mark_rows import (
     COMMENT_MARKS,
     CommentMarksKey,
@@ -22,10 +28,13 @@ from node.features.posts.comment_mark_rows import (
 from node.features.posts.recall_commands import recall_comment
 from node.features.posts.switch_rows import ALL_ON, put_switches, switches_of
 from node.social import changes, legal_copies, mentions, stored_notifications
+from node.social.album_uses import is_upload_in_album
 from node.social.audiences import (
     COMMENT_AUDIENCES,
     EVERYONE,
+    ME,
     CommentAudience,
+    InAlbum,
     audience_of,
     checked_audience,
     narrowest,
@@ -72,6 +81,7 @@ HELD_PER_PIECE: Final = 60  # comments that a piece deletes if legal holds may n
 # Changes that the deletion of one may make: its rows, a copy for each legal hold, and messages.
 ROWS_PER_COMMENT: Final = 30 + mentions.ROWS_PER_COMMENT
 MARK_ROWS: Final = 4  # further changes for a comment that was liked
+NEEDS_ALBUM: Final = "a comment on an upload needs its album"  # or only its author would read it
 
 
 class AddComment(msgspec.Struct, array_like=True, frozen=True, tag=170):
@@ -88,6 +98,7 @@ class AddComment(msgspec.Struct, array_like=True, frozen=True, tag=170):
     # `Level.PHOTO_APPROVALS` on.
     audience: str = EVERYONE
     is_unlisted: bool = False  # from the same level on. Replies to such a comment are unlisted, too
+    album: InAlbum | None = None  # a reply is in the album of the comment that it answers
 
 
 class Added(msgspec.Struct, array_like=True, frozen=True):
@@ -126,6 +137,8 @@ class TakeBackComment(msgspec.Struct, array_like=True, frozen=True, tag=172):
 def add_comment(apply: Apply, command: AddComment) -> Added | tuple[int, ...]:
     """Results are stored, so they lack the fields that older nodes would not write."""
     added = make_comment(apply, command)
+    if added.audience == ME != command.audience and is_upload_in_album(apply, command.post):
+        raise Refused("not_found", NEEDS_ALBUM)
     if apply.level < Level.CONVERSATIONS:
         return added.comment, added.created_ms
     return added if added.audience else (added.comment, added.created_ms, added.first)
@@ -133,16 +146,22 @@ def add_comment(apply: Apply, command: AddComment) -> Added | tuple[int, ...]:
 
 def make_comment(apply: Apply, command: AddComment, *, has_photos: bool = False) -> Added:
     author, post_id = command.author, command.post
-    post = require_published_post(apply, post_id, author)
+    if album := command.album:
+        post = require_upload(apply, post_id, author, album)
+    else:
+        post = require_published_post(apply, post_id, author)
     require_open_comments(apply, post_id, post, author)
     if not (command.text or has_photos):
         raise Refused("invalid_field", f"text: empty, want 1 to {COMMENT_MAX} characters")
     check_text("text", command.text, COMMENT_MAX)
-    if command.answers and addressed_comment(apply, post_id, command.answers, author) is None:
-        raise Refused("not_found", f"there is no comment {command.answers} under this post")
+    if command.answers:
+        if comment_for(apply, post_id, command.answers, author, album) is None:
+            raise Refused("not_found", f"there is no comment {command.answers} under this post")
+        album = _narrowed(album_of_comment(apply, post_id, command.answers), album)
     audience = new_audience(apply, post_id, post, command.audience, command.answers)
     comment_id = apply.mint()
-    keep_audience(apply, post_id, comment_id, author, audience)
+    keep_audience(apply, post_id, comment_id, author, audience, album)
+    note_reaction(apply, post_id, post)
     if command.is_unlisted or (
         command.answers and comment_marks(apply, post_id, command.answers).is_unlisted
     ):
@@ -170,11 +189,20 @@ def new_audience(apply: Apply, post_id: int, post: Post, widest: str, answers: i
     return narrowest(checked_audience(widest), reply_audience(apply, post_id, post, answers))
 
 
-def keep_audience(apply: Apply, post_id: int, comment_id: int, writer: int, audience: str) -> None:
+def keep_audience(
+    apply: Apply, post_id: int, comment_id: int, writer: int, audience: str, album: InAlbum | None = None
+) -> None:
     """Restrict a comment to this audience, unless it has a narrower one."""
     if audience:
         kept = narrowest(audience, comment_audience(apply, post_id, comment_id))
-        COMMENT_AUDIENCES.put(apply, CommentAudienceKey(post_id, comment_id), CommentAudience(kept, writer))
+        row = CommentAudience(kept, writer, _narrowed(album_of_comment(apply, post_id, comment_id), album))
+        COMMENT_AUDIENCES.put(apply, CommentAudienceKey(post_id, comment_id), row)
+
+
+def _narrowed(earlier: InAlbum | None, present: InAlbum | None) -> InAlbum | None:
+    if earlier and present:
+        return InAlbum(earlier.id, narrowest(earlier.audience, present.audience))
+    return earlier or present
 
 
 def change_marks(apply: Apply, post_id: int, comment_id: int, **fields: Any) -> None:

@@ -3,6 +3,8 @@
 from collections.abc import Iterator
 from typing import Any
 
+from node.features.album_access.reaction_rows import NOTICED_UPLOADS
+from node.features.album_access.reads import find_open_post
 from node.features.posts import preference_commands
 from node.features.posts.choices import ALL_RIGHTS_RESERVED
 from node.features.posts.reposter_rows import POST_REPOSTERS
@@ -29,7 +31,7 @@ from node.social.records import (
     VIDEO_PIECES,
 )
 from node.social.sections import exclude, link, section, username_of
-from node.social.visibility import comment_audience, find_post
+from node.social.visibility import comment_audience
 from storage.rows import Reader
 
 
@@ -60,7 +62,7 @@ def comments(rows: Reader, user: int) -> Iterator[Any]:
 
 
 def _author_of(rows: Reader, post_id: int, user: int) -> str:
-    post = find_post(rows, post_id, user)
+    post = find_open_post(rows, post_id, user)
     return username_of(rows, post.author) if post else ""
 
 
@@ -90,4 +92,5 @@ exclude(
 exclude("work on photos and videos that is under way", VIDEO_PIECES)
 exclude("which pictures are on a list; telling would help to get around it", MARKS)
 exclude("an index of texts, which are in the archive", POST_MENTIONS, COMMENT_LINKS, REPLIES, COVERS)
+exclude("an index of notifications", NOTICED_UPLOADS)
 exclude("the reposts of others", POST_REPOSTERS)

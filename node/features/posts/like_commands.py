@@ -11,7 +11,9 @@ from typing import Any, Final
 import msgspec
 
 from cluster.partition.apply import Apply
+from node.features.album_access.reaction_rows import note_reaction, require_upload
 from node.social import changes
+from node.social.audiences import InAlbum
 from node.social.keys import CountsKey, LikeGivenKey, LikeKey, LikeListKey, PostKey, UserKey
 from node.social.records import COUNTS, LIKE_LIST, LIKES, LIKES_GIVEN, POSTS, USERS, EdgeEnd, Post
 from node.social.records import Like as LikeRow
@@ -20,19 +22,21 @@ from node.social.visibility import is_remote, require_published_post, require_vi
 from storage.ids import partition_of
 
 
-class Like(msgspec.Struct, array_like=True, frozen=True, tag=160):
+class Like(msgspec.Struct, array_like=True, frozen=True, omit_defaults=True, tag=160):
     """Sent to the post's partition. Returns `Likes`, also if the like existed. Refused `not_found`,
     `conflict` (an unfinished post of one's own)."""
 
     viewer: int
     post: int
+    album: InAlbum | None = None
 
 
-class Unlike(msgspec.Struct, array_like=True, frozen=True, tag=161):
+class Unlike(msgspec.Struct, array_like=True, frozen=True, omit_defaults=True, tag=161):
     """Returns `Likes`, also if there was no like. Refused `not_found`."""
 
     viewer: int
     post: int
+    album: InAlbum | None = None
 
 
 class Likes(msgspec.Struct, array_like=True, frozen=True):
@@ -63,13 +67,17 @@ class TakeBackLike(msgspec.Struct, array_like=True, frozen=True, tag=162):
 
 def like(apply: Apply, command: Like) -> Likes:
     viewer, post_id = command.viewer, command.post
-    post = require_published_post(apply, post_id, viewer)
+    if command.album:
+        post = require_upload(apply, post_id, viewer, command.album)
+    else:
+        post = require_published_post(apply, post_id, viewer)
     if LIKES.has(apply, LikeKey(post_id, viewer)):
         return Likes(post.likes, True)
     version = apply.mint()
     LIKES.put(apply, LikeKey(post_id, viewer), LikeRow(version, apply.now))
     LIKE_LIST.put(apply, LikeListKey(post_id, version), EdgeEnd(viewer))
     count = _count(apply, post_id, post, 1)
+    note_reaction(apply, post_id, post)
     apply.send(partition_of(viewer), encode(Liked(viewer, post_id, version, apply.now)))
     changes.announce(apply, changes.Liked(post.author, post_id, viewer, version))
     return Likes(count, True)
@@ -77,7 +85,10 @@ def like(apply: Apply, command: Like) -> Likes:
 
 def unlike(apply: Apply, command: Unlike) -> Likes:
     viewer, post_id = command.viewer, command.post
-    post = require_visible_post(apply, post_id, viewer)
+    if command.album:
+        post = require_upload(apply, post_id, viewer, command.album)
+    else:
+        post = require_visible_post(apply, post_id, viewer)
     row = LIKES.get(apply, LikeKey(post_id, viewer))
     if row is None:
         return Likes(post.likes, False)

@@ -28,6 +28,7 @@ routes = Routes("posts")
 class NewComment(Body, frozen=True):
     text: Annotated[str, msgspec.Meta(min_length=1, max_length=comment_commands.COMMENT_MAX)]
     reply_to: str | None = None  # the id of the comment that it answers
+    album_id: str | None = None  # for an upload: whose viewers read it; by default its narrowest album
 
 
 class Comments(msgspec.Struct, frozen=True):
@@ -79,14 +80,25 @@ async def add_comment(
     node: Node, request: Request, idempotency: IdempotencyKeys, viewer: int, body: NewComment, post_id: int
 ) -> Response:
     reply_to = checked_id("reply_to", body.reply_to) if body.reply_to else 0
+    album = checked_id("album_id", body.album_id) if body.album_id else 0
     async with idempotency.once(request, body.text.encode()) as retry:
         caller = caller_of(node, request, retry)
-        added = await actions.add_comment(caller, post_id, body.text, reply_to, early=True)
+        added = await actions.add_comment(caller, post_id, body.text, reply_to, album=album, early=True)
     with node.database.read() as rows:
         author = short_users(node.hot.over(rows), [viewer], node.avatar_url)[viewer]
     at, thread = rfc3339(added.created_ms), str(added.thread) if added.thread else None
     audience = restriction_name(added.audience)
-    view = CommentView(str(added.id), str(post_id), author, body.text, at, added.is_held, thread, audience)
+    view = CommentView(
+        str(added.id),
+        str(post_id),
+        author,
+        body.text,
+        at,
+        added.is_held,
+        thread,
+        audience,
+        album_id=str(added.album) if added.album else None,
+    )
     return render(view, 201)
 
 

@@ -11,6 +11,7 @@ from typing import Final, NamedTuple, TypeVar
 import msgspec
 
 from node.features.accounts.mention_reads import FindUser, in_comment, no_user
+from node.features.album_access.reads import closed_comments, require_open_post
 from node.features.posts import draft_commands
 from node.features.posts.comment_mark_rows import (
     COMMENT_LIKES_GIVEN,
@@ -50,8 +51,6 @@ from node.social.visibility import (
     listed,
     muted,
     require_access,
-    require_visible_post,
-    withheld_comments,
 )
 from storage.rows import Reader
 
@@ -104,6 +103,7 @@ class CommentView(msgspec.Struct, frozen=True, omit_defaults=True):
     edited_at: str | None = None
     unlinked_mentions: tuple[str, ...] = ()  # names in the text that belong to somebody else by now
     photos: tuple[MessagePhoto, ...] = ()  # only from other servers; the text may then be empty
+    album_id: str | None = None  # on an upload: the album whose viewers read it
 
 
 class LikeState(msgspec.Struct, frozen=True):
@@ -119,7 +119,7 @@ class CommentPage(NamedTuple):
 # --- posts ---------------------------------------------------------------------------------------------
 def post_page(rows: Reader, post_id: int, viewer: int) -> SeenPost:
     """Raises Refused `not_found` for a post that is absent or hidden from the viewer (0: nobody)."""
-    post = require_visible_post(rows, post_id, viewer)
+    post = require_open_post(rows, post_id, viewer)
     return SeenPost(
         post_id, post, _is_member(viewer) and LIKES_GIVEN.has(rows, LikeGivenKey(viewer, post_id))
     )
@@ -187,7 +187,7 @@ def likes_page(
 ) -> PeoplePage:
     """Users who like the post, newest first, without those who are hidden from the viewer. Raises Refused
     `not_found`."""
-    author = require_visible_post(rows, post_id, viewer).author
+    author = require_open_post(rows, post_id, viewer).author
     beyond = None if after is None else LikeListKey(post_id, after)
     entries = ((key.version, end.user, end) for key, end in LIKE_LIST.scan(rows, post_id, beyond=beyond))
     page, last = visible_entries(rows, viewer, entries, limit, author=author)
@@ -207,7 +207,7 @@ def comments_page(
 ) -> CommentPage:
     """Return the post's comments, newest first, without those of users who are hidden from the viewer. Raises
     Refused `not_found`."""
-    author = require_visible_post(rows, post_id, viewer).author
+    author = require_open_post(rows, post_id, viewer).author
     entries = chain.from_iterable(comment_batches(rows, post_id, viewer, after, limit))
     page, last = visible_entries(rows, viewer, entries, limit, SKIPPED, author)
     users = short_users(rows, [user for _, user, _ in page], avatar_url)
@@ -233,7 +233,7 @@ def comment_entries(
 ) -> list[CommentEntry]:
     """Return the entries of comments. Withheld ones have the author SKIPPED: they stay, so that they count
     against ENTRIES_READ_MAX."""
-    withheld = withheld_comments(rows, post_id, [key.comment for key, _ in comments], viewer)
+    withheld = closed_comments(rows, post_id, [key.comment for key, _ in comments], viewer)
     return [(key.comment, SKIPPED if key.comment in withheld else row.author, row) for key, row in comments]
 
 
@@ -272,10 +272,12 @@ def with_marks(
     likes = [CommentLikeGivenKey(viewer, key.comment) for key in keys] if _is_member(viewer) else []
     liked = {key.comment for key in COMMENT_LIKES_GIVEN.get_many(rows, likes)}
     kept = COMMENT_AUDIENCES.get_many(rows, [CommentAudienceKey(key.post, key.comment) for key in keys])
-    restricted = {key.comment: NAMES[row.audience] for key, row in kept.items()}
+    restricted = {key.comment: row for key, row in kept.items()}
     for key, comment in zip(keys, comments, strict=True):
-        if key.comment in restricted:
-            comment = msgspec.structs.replace(comment, audience=restricted[key.comment])
+        if (row := restricted.get(key.comment)) and row.album:
+            comment = msgspec.structs.replace(comment, album_id=str(row.album.id))
+        elif row:
+            comment = msgspec.structs.replace(comment, audience=NAMES[row.audience])
         if key.comment in liked:
             comment = msgspec.structs.replace(comment, liked_by_me=True)
         if marks := stored.get(key):

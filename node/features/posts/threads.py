@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from node.features.accounts.mention_reads import FindUser, no_user
+from node.features.album_access.reads import open_comment, require_open_post
 from node.features.posts.reads import (
     LIMIT_MAX,
     SKIPPED,
@@ -29,7 +30,6 @@ from node.social.keys import CommentKey
 from node.social.mentions import REPLIES, ReplyKey, first_comments
 from node.social.people import AvatarUrl, short_users
 from node.social.records import COMMENTS
-from node.social.visibility import addressed_comment, require_visible_post
 from storage.rows import Reader
 
 REPLIES_SHOWN: Final = 10  # below each comment of a page; others are on a page of their own
@@ -57,7 +57,7 @@ def threads_page(
     file_url: FileUrl | None = None,
 ) -> ThreadPage:
     """Return the post's comments, newest first, each with its first replies. Raises Refused `not_found`."""
-    author = require_visible_post(rows, post_id, viewer).author
+    author = require_open_post(rows, post_id, viewer).author
     entries = _first_entries(rows, post_id, viewer, author, after)
     page, last = visible_entries(rows, viewer, entries, limit, SKIPPED, author)
     replies = {place: _first_replies(rows, post_id, place, viewer) for place, _, _ in page}
@@ -91,7 +91,7 @@ def replies_page(
     file_url: FileUrl | None = None,
 ) -> CommentPage:
     """Return the replies below a comment, the oldest first. Raises Refused `not_found`."""
-    author = require_visible_post(rows, post_id, viewer).author
+    author = require_open_post(rows, post_id, viewer).author
     page, last = visible_entries(
         rows, viewer, _replies(rows, post_id, first, viewer, after or 0), limit, SKIPPED, author
     )
@@ -110,8 +110,8 @@ def first_comment(
     file_url: FileUrl | None = None,
 ) -> CommentView | None:
     """Return the comment above the replies, if it still exists and the viewer may see it."""
-    comment = addressed_comment(rows, post_id, comment_id, viewer)
-    author = require_visible_post(rows, post_id, viewer).author
+    comment = open_comment(rows, post_id, comment_id, viewer)
+    author = require_open_post(rows, post_id, viewer).author
     if comment is None or not visible_users(rows, viewer, {comment.author}, author):
         return None
     user = short_users(rows, [comment.author], avatar_url)[comment.author]

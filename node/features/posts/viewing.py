@@ -7,16 +7,17 @@ import msgspec
 
 from cluster.clock import now_ms
 from node.features.accounts import mention_reads
+from node.features.album_access.reads import find_for_guests, find_open_post, in_albums
 from node.features.posts.reads import GridCursor, SeenPost, grid_page, post_page
 from node.features.posts.reply_photos import FileUrl
-from node.features.posts.views import PostView, Renderer
+from node.features.posts.views import PostAlbum, PostView, Renderer
 from node.features.video import support as video_support
 from node.runtime.node import Node, ReadNode
 from node.social import visibility
 from node.social.keys import PostKey, UserKey
 from node.social.media import signed_until
 from node.social.records import USERS, VARIANTS, Post, PostMedia
-from node.social.visibility import find_post, find_story
+from node.social.visibility import GUESTS, find_story
 from storage.rows import Reader
 
 
@@ -50,9 +51,25 @@ def render_grid(
 
 
 def render_post(node: ReadNode, rows: Reader, post_id: int, viewer: int) -> bytes:
-    """Return the post as JSON. Raises Refused like `post_page`."""
-    seen = post_page(rows, post_id, viewer)
-    return _render(node.get(Renderer), rows, viewer, seen.post.author, [seen], now_ms())[0]
+    """Return the post as JSON, with its albums. Raises Refused like `post_page`."""
+    now = now_ms()
+
+    def render(rows: Reader) -> bytes:
+        seen = post_page(rows, post_id, viewer)
+        if albums := view_albums_of(rows, post_id, viewer):  # its row may have more than they show
+            view = view_post(node, rows, viewer, seen)
+            return msgspec.json.encode(msgspec.structs.replace(view, albums=albums))
+        return _render(node.get(Renderer), rows, viewer, seen.post.author, [seen], now)[0]
+
+    return node.hot.values_for(rows).get(rows, ("post", post_id, viewer), render, signed_until(now), len)
+
+
+def view_albums_of(rows: Reader, post_id: int, viewer: int) -> tuple[PostAlbum, ...]:
+    """Return the albums in which the viewer sees photos of the post."""
+    albums: dict[int, PostAlbum] = {}
+    for (album_id, album), shown in in_albums(rows, post_id, viewer):
+        albums.setdefault(album_id, PostAlbum(str(album_id), album.title, str(shown.medium.media)))
+    return tuple(albums.values())
 
 
 def _render(
@@ -77,7 +94,9 @@ def _render(
 def find_photo(node: Node, post_id: int, media_id: int, viewer: int) -> tuple[Post, PostMedia, bool] | None:
     """Return a post or story that the viewer may see, its processed photo, and whether it is public."""
     with node.database.read() as rows:
-        post = find_post(rows, post_id, viewer) or find_story(rows, post_id, viewer, now_ms())
+        post = find_open_post(rows, post_id, viewer) or find_story(rows, post_id, viewer, now_ms())
+        if post is None and viewer == GUESTS:
+            post = find_for_guests(rows, post_id, media_id, now_ms())
         author = USERS.get(rows, UserKey(post.author)) if post else None
     if post is None or author is None:
         return None

@@ -112,6 +112,14 @@ class FeedReason(msgspec.Struct, frozen=True, omit_defaults=True):
     user: ShortUser | None = None
 
 
+class PostAlbum(msgspec.Struct, frozen=True):
+    """An album that shows photos of a post."""
+
+    id: str
+    title: str
+    photo_id: str  # one of these photos
+
+
 class PostView(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """The `post` of the API."""
 
@@ -144,6 +152,7 @@ class PostView(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     first_comments: tuple[CommentView, ...] | msgspec.UnsetType = msgspec.UNSET  # only in feeds, on request
     # Names in the caption that belong to somebody else by now; absent if there are none.
     unlinked_mentions: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
+    albums: tuple[PostAlbum, ...] | msgspec.UnsetType = msgspec.UNSET  # absent in lists, and without any
 
 
 class Author:

@@ -9,6 +9,7 @@ import trio
 
 from cluster.clock import now_ms
 from node.blobs.opening import open_blob
+from node.features.album_access.reads import find_open_post
 from node.features.video.fragments import (
     HEAD_BYTES,
     FragmentedFile,
@@ -28,7 +29,7 @@ from node.runtime.problems import Problem
 from node.social import blob_references
 from node.social.keys import PostKey, UserKey
 from node.social.records import POSTS, USERS, Post, Video
-from node.social.visibility import find_post, find_story, is_public
+from node.social.visibility import find_story, is_public
 from storage.part_list import Part, PartList, Span
 from storage.rows import Reader
 
@@ -56,7 +57,7 @@ def _find_post(rows: Reader, post_id: int, viewer: int) -> Post:
     if viewer == MODERATORS:
         post = POSTS.get(rows, PostKey(post_id))
     else:
-        post = find_post(rows, post_id, viewer) or find_story(rows, post_id, viewer, now_ms())
+        post = find_open_post(rows, post_id, viewer) or find_story(rows, post_id, viewer, now_ms())
     if post is None or post.deleting:
         raise Problem("not_found")
     return post

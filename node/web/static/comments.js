@@ -135,7 +135,7 @@ class PostComments extends HTMLElement {
     this.count(1);
     tellProblem(this.wrong, null);
     try {
-      const made = await call("POST", `/v1/posts/${this.dataset.post}/comments`, { body: to ? { text, reply_to: to } : { text }, key });
+      const made = await call("POST", `/v1/posts/${this.dataset.post}/comments`, { body: to ? { text, reply_to: to } : { text, album_id: this.dataset.album }, key });
       this.sent.delete(key);
       this.keep();
       if (made.in_review) {

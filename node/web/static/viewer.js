@@ -17,29 +17,31 @@ const ENOUGH = 0.9; // a file with this share of the needed pixels is not replac
 const SETTLED_MS = 200; // after the last zoom, before a larger file is loaded
 const AGAIN_MS = [1000, 2000, 4000, 8000, 16000]; // the server sends a smaller file until a large one is made
 
-/** The files of a photo in the format that the browser has chosen, smallest first. */
-function filesOf(shot) {
-  const { currentSrc } = shot.querySelector("img");
+/** A photo of a post: its files in the format that the browser has chosen, smallest first, and the one that is loaded. */
+function pictureOf(shot) {
+  const small = shot.querySelector("img");
+  const { currentSrc, alt } = small;
   const form = /\.avif(\?|$)/.test(currentSrc) ? "avif" : "webp";
   const source = shot.querySelector(`source[type="image/${form}"]`) ?? shot.querySelector("source");
-  return source.srcset.split(", ").map((entry) => {
+  const files = source.srcset.split(", ").map((entry) => {
     const [url, width] = entry.split(" ");
     return { url, width: Number.parseInt(width, 10) };
   });
+  const [width, height] = ["width", "height"].map((name) => Number(small.getAttribute(name)) || 1); // of the original
+  return { files, width, height, alt, src: currentSrc || files[0].url };
 }
+
+/** The smallest of the files that is sharp at this width in CSS pixels. */
+export const fileFor = (files, shownWidth) => files.find(({ width }) => width >= shownWidth * devicePixelRatio * ENOUGH) ?? files.at(-1);
 
 /** One photo on the stage: its size there, and the file that is shown. */
 class Photo {
-  constructor(stage, shot) {
-    const small = shot.querySelector("img");
-    this.stage = stage;
-    this.files = filesOf(shot);
-    [this.width, this.height] = ["width", "height"].map((name) => Number(small.getAttribute(name)) || 1); // of the original
-    this.alt = small.alt;
+  constructor(stage, { files, width, height, alt, src }) {
+    Object.assign(this, { stage, files, width, height, alt });
     this.scale = 1;
     this.pixels = 0; // the width of the loaded file
     this.wanted = null; // the file that is being loaded
-    this.image = h("img", { src: small.currentSrc || this.files[0].url, alt: small.alt, draggable: "false" });
+    this.image = h("img", { src, alt, draggable: "false" });
     stage.replaceChildren(this.image);
     this.layOut();
     this.load();
@@ -78,8 +80,7 @@ class Photo {
 
   /** Load a larger file if the screen can show it. */
   load() {
-    const needed = this.width * this.fitting * this.scale * devicePixelRatio * ENOUGH;
-    const file = this.files.find(({ width }) => width >= needed) ?? this.files.at(-1);
+    const file = fileFor(this.files, this.width * this.fitting * this.scale);
     if (file.width > Math.max(this.pixels, this.wanted?.width ?? 0)) this.bring(file);
   }
 
@@ -109,46 +110,64 @@ class Photo {
   }
 }
 
+/** A dialog with a stage, buttons, keys and gestures. `turn` gets -1 or 1. */
+export class Viewer {
+  photo = null;
+
+  constructor(label, turn) {
+    const button = (by, name, text) =>
+      h("button", { class: "turn", type: "button", "data-turn": by, "aria-label": t(text), onclick: () => turn(by) }, icon(name));
+    const close = h("button", { class: "turn close", type: "button", "aria-label": t("close"), onclick: () => this.dialog.close() }, icon("close"));
+    const toggle = (x, y) => this.photo.zoom(this.photo.scale > 1 ? 1 : this.photo.whole, x, y);
+    this.stage = h("div", { class: "stage", role: "button", tabindex: 0 });
+    [this.back, this.on] = [button(-1, "left", "previous_photo"), button(1, "right", "next_photo")];
+    this.dialog = h("dialog", { class: "viewer", "aria-label": label }, this.stage, this.back, this.on, close);
+    listenToMouse(this.stage, () => this.photo, toggle);
+    listenToFingers(this.stage, () => this.photo, turn);
+    this.dialog.addEventListener("keydown", (event) => {
+      const [{ key, target }, { photo }] = [event, this];
+      if (event.defaultPrevented || target.matches("select")) return;
+      const scale = { "+": photo.scale * STEP, "=": photo.scale * STEP, "-": photo.scale / STEP, 0: 1 }[key];
+      const by = { ArrowLeft: -1, ArrowRight: 1, PageUp: -1, PageDown: 1 }[key];
+      if (scale) photo.zoom(scale);
+      else if (["Enter", " "].includes(key) && target === this.stage) toggle();
+      else if (by && photo.scale === 1) turn(by); // otherwise the arrows move the photo
+      else return;
+      event.preventDefault();
+    });
+  }
+
+  /** Resolves when the dialog has closed. Call `place` next. */
+  open() {
+    const resized = new ResizeObserver(() => this.photo.zoom(this.photo.scale));
+    resized.observe(this.stage);
+    return show(this.dialog).finally(() => resized.disconnect());
+  }
+
+  /** `picture` is like the result of `pictureOf`. */
+  place(picture) {
+    this.photo = new Photo(this.stage, picture);
+    this.stage.ariaLabel = `${t("expand")}: ${picture.alt}`;
+  }
+}
+
 /** Show the photos of `shots` (elements of a post), starting with number `at`. */
 export function view(shots, at) {
-  const stage = h("div", { class: "stage", role: "button", tabindex: 0 });
-  const { post } = shots[0].closest("[data-post]").dataset; // signed.js needs it
   const films = [...shots].filter((shot) => shot.querySelector("video-player")).length;
-  const dialog = h("dialog", { class: "viewer", "data-post": post, "aria-label": t(albumText(films, shots.length), { count: shots.length }) }, stage);
-  let photo = null;
-  const place = (to) => {
-    at = Math.max(0, Math.min(shots.length - 1, to));
-    photo = new Photo(stage, shots[at]);
-    stage.ariaLabel = `${t("expand")}: ${photo.alt}`;
+  const viewer = new Viewer(t(albumText(films, shots.length), { count: shots.length }), turn);
+  const { dialog, stage } = viewer;
+  dialog.dataset.post = shots[0].closest("[data-post]").dataset.post; // signed.js needs it
+  function turn(by) {
+    at = Math.max(0, Math.min(shots.length - 1, at + by));
+    viewer.place(pictureOf(shots[at]));
     const front = playVideo(dialog, stage, shots[at]) ?? stage;
-    if (front !== stage) listenToFingers(front, () => photo, (by) => place(at + by));
-    conceal(back, at === 0, front);
-    conceal(on, at === shots.length - 1, front);
-  };
-  const isWhole = () => photo.scale > 1;
-  const toggle = (x, y) => photo.zoom(isWhole() ? 1 : photo.whole, x, y);
-  const turn = (by, name, text) =>
-    h("button", { class: "turn", type: "button", "data-turn": by, "aria-label": t(text), onclick: () => place(at + by) }, icon(name));
-  const [back, on] = [turn(-1, "left", "previous_photo"), turn(1, "right", "next_photo")];
-  const close = h("button", { class: "turn close", type: "button", "aria-label": t("close"), onclick: () => dialog.close() }, icon("close"));
-  dialog.append(back, on, close);
-  listenToMouse(stage, () => photo, toggle);
-  listenToFingers(stage, () => photo, (by) => place(at + by));
-  dialog.addEventListener("keydown", (event) => {
-    const { key, target } = event;
-    const scale = { "+": photo.scale * STEP, "=": photo.scale * STEP, "-": photo.scale / STEP, 0: 1 }[key];
-    const by = { ArrowLeft: -1, ArrowRight: 1 }[key];
-    if (scale) photo.zoom(scale);
-    else if (["Enter", " "].includes(key) && target === stage) toggle();
-    else if (by && !isWhole()) place(at + by); // otherwise the arrows move the photo
-    else return;
-    event.preventDefault();
-  });
-  const resized = new ResizeObserver(() => photo.zoom(photo.scale));
-  const closed = show(dialog);
-  place(at);
-  resized.observe(stage);
-  return closed.finally(() => resized.disconnect());
+    if (front !== stage) listenToFingers(front, () => viewer.photo, turn);
+    conceal(viewer.back, at === 0, front);
+    conceal(viewer.on, at === shots.length - 1, front);
+  }
+  const closed = viewer.open();
+  turn(0);
+  return closed;
 }
 
 /** If the shot is a video, put its player above the stage, which has the poster, and return it. Ends the previous one. */

@@ -6,6 +6,7 @@ from cluster.members import meta_rows
 from cluster.partition.commands import FEATURE_LEVEL
 from node.features.accounts.commands import UpdateProfile
 from node.features.album_access.consent_rows import AGREED, reach_of, version_of
+from node.features.album_access.reads import find_shown
 from node.features.album_access.rows import may_see, require_album
 from node.features.albums.commands import (
     AddAlbumPhotos,
@@ -19,7 +20,7 @@ from node.features.albums.commands import (
     RemoveAlbumPhoto,
     SetContributor,
 )
-from node.features.albums.reads import count_held_back, find_cover, find_shown, is_hidden_upload
+from node.features.albums.reads import count_held_back, find_cover, is_hidden_upload
 from node.features.follows.close_friend_commands import AddCloseFriend
 from node.features.follows.commands import Accept, Follow
 from node.features.posts.choices import Choices

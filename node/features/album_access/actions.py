@@ -1,0 +1,59 @@
+"""Finds the album through which somebody reacts to an upload.
+
+Likes and comments are first sent without an album, and come here only if they are refused. So those on
+ordinary posts cost no read.
+"""
+
+from typing import Final
+
+from cluster.partition.commands import Refused
+from node.features.album_access.reaction_rows import album_of_comment
+from node.features.album_access.reads import album_partitions, in_albums, open_comment
+from node.runtime.caller import Caller
+from node.social.album_uses import is_upload
+from node.social.audiences import AUDIENCES, EVERYONE, FOLLOWERS, InAlbum
+from node.social.feature_levels import Level
+from node.social.visibility import NOBODY, account_access, remote_among
+from storage.ids import partition_of
+
+IN_ALBUM: Final = "in album"  # the `step` of the second command
+
+
+async def find_album(caller: Caller, post: int, *, album: int = 0, comment: int = 0) -> InAlbum | None:
+    """Return the album in which the caller sees an upload: that of the comment, the named one, or the one
+    with the narrowest audience. Raises Refused `conflict` if there is one, but older nodes in the cluster."""
+    database, user = caller.node.database, caller.user
+    if partition_of(post) >= caller.node.partitions:
+        return None
+    await database.require_current(partition_of(post))
+    with database.read() as rows:
+        partitions = album_partitions(rows, post)
+    for partition in partitions:
+        await database.require_current(partition)
+    with database.read() as rows:
+        if not partitions or remote_among(rows, [user]):
+            return None
+        if comment:
+            written = album_of_comment(rows, post, comment)
+            if written is None or open_comment(rows, post, comment, user) is None:
+                return None
+            album = written.id
+        albums = [
+            InAlbum(
+                album_id,
+                row.audience or (EVERYONE if account_access(rows, row.owner, NOBODY).posts else FOLLOWERS),
+            )
+            for (album_id, row), shown in in_albums(rows, post, user)
+            if is_upload(shown.post) and album in (0, album_id)
+        ]
+    if albums:
+        database.require_level(Level.PHOTO_APPROVALS)
+    return max(albums, key=lambda within: AUDIENCES.index(within.audience), default=None)
+
+
+async def album_after(refusal: Refused, caller: Caller, post: int, *, comment: int = 0) -> InAlbum:
+    """Return the album with which a refused reaction can be sent again. Raises the refusal otherwise."""
+    album = await find_album(caller, post, comment=comment) if refusal.code == "not_found" else None
+    if album is None:
+        raise refusal
+    return album

@@ -1,0 +1,79 @@
+"""What the partition of an upload checks and notes when somebody likes it or comments on it in an album."""
+
+from typing import Final
+
+from cluster.partition.apply import Apply
+from cluster.partition.commands import Refused
+from node.features.album_access.reads import in_albums, may_be_shown
+from node.social.album_uses import ALBUM_USES, is_upload
+from node.social.audiences import COMMENT_AUDIENCES, InAlbum
+from node.social.feature_levels import Level
+from node.social.keys import USER_ROWS, CommentAudienceKey, CommentKey, PostKey
+from node.social.records import COMMENTS, POSTS, Comment, Post
+from node.social.visibility import addressed_comment, is_gone
+from storage.ids import partition_of
+from storage.keys import Id, Key
+from storage.records import Codec
+from storage.rows import Reader, Table
+
+NOTICED_MAX: Final = 200  # uploads of one author; their row stays below 2 KB
+
+
+class NoticedUploadsKey(Key, kind=0x33, family=USER_ROWS):
+    """The uploads that were last liked or commented on. Notifications find other posts in the timeline."""
+
+    author: Id
+
+
+NOTICED_UPLOADS: Final = Table(NoticedUploadsKey, Codec(tuple[int, ...]))  # the latest first
+
+
+def require_upload(apply: Apply, post_id: int, user: int, album: InAlbum) -> Post:
+    """Return an upload that the user sees in the album. If the album is in another partition, only the
+    proposer could check its audience. Raises Refused `not_found`."""
+    post = POSTS.get(apply, PostKey(post_id))
+    if partition_of(album.id) == apply.partition:
+        is_there = any(in_albums(apply, post_id, user, album.id))
+    else:
+        is_there = any(ALBUM_USES.scan(apply, post_id, album.id))
+    if post is None or not (is_there and may_be_shown(apply, post, user)):
+        raise Refused("not_found", f"there is no post {post_id}")
+    return post
+
+
+def album_of_comment(rows: Reader, post_id: int, comment_id: int) -> InAlbum | None:
+    kept = COMMENT_AUDIENCES.get(rows, CommentAudienceKey(post_id, comment_id))
+    return kept.album if kept else None
+
+
+def comment_for(
+    rows: Reader, post_id: int, comment_id: int, user: int, album: InAlbum | None
+) -> Comment | None:
+    """Return a comment if it was written in this album; without an album, if it was written for the user."""
+    if album is None:
+        return addressed_comment(rows, post_id, comment_id, user)
+    written = album_of_comment(rows, post_id, comment_id)
+    return COMMENTS.get(rows, CommentKey(post_id, comment_id)) if written and written.id == album.id else None
+
+
+def note_reaction(apply: Apply, post_id: int, post: Post) -> None:
+    if is_upload(post) and apply.level >= Level.PHOTO_APPROVALS:
+        key = NoticedUploadsKey(post.author)
+        posts = dict.fromkeys((post_id, *(NOTICED_UPLOADS.get(apply, key) or ())))
+        NOTICED_UPLOADS.put(apply, key, tuple(posts)[:NOTICED_MAX])
+
+
+def forget_reactions(apply: Apply, post_id: int, author: int) -> None:
+    key = NoticedUploadsKey(author)
+    posts = NOTICED_UPLOADS.get(apply, key) or ()
+    if posts == (post_id,):
+        NOTICED_UPLOADS.delete(apply, key)
+    elif post_id in posts:
+        NOTICED_UPLOADS.put(apply, key, tuple(other for other in posts if other != post_id))
+
+
+def noticed_uploads(rows: Reader, author: int) -> list[int]:
+    """Return the published uploads whose likes and comments are among the author's notifications."""
+    keys = [PostKey(post) for post in NOTICED_UPLOADS.get(rows, NoticedUploadsKey(author)) or ()]
+    posts = POSTS.get_many(rows, keys) if keys else {}
+    return [key.post for key, post in posts.items() if post.published and not is_gone(post)]

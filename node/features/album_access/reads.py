@@ -1,0 +1,207 @@
+"""Decides who sees a photo in an album, and thereby its post and comments; pure.
+
+An upload is a post that `node/social/visibility.py` shows only to its author. The functions here are the
+counterparts that also ask its albums. Readers choose them explicitly, so feeds, the search and other servers
+never get an upload. They read the partitions of the albums; apply functions use `reaction_rows.py`.
+"""
+
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from cluster.partition.commands import Refused
+from node.features.album_access.consent_rows import FULL_SIZES, FullSizeKey, consent_for, includes
+from node.features.album_access.rows import ALBUM_PHOTOS, ALBUMS, Album, AlbumPhoto, AlbumPhotoKey, may_see
+from node.social.album_uses import ALBUM_USES, AlbumKey, is_upload
+from node.social.audiences import COMMENT_AUDIENCES
+from node.social.guest_links import find_link, links_of
+from node.social.keys import CommentAudienceKey, CommentKey, PostKey, UserKey
+from node.social.records import COMMENTS, POSTS, USERS, Comment, Post, PostMedia, PostMore, User
+from node.social.visibility import (
+    GUESTS,
+    NOBODY,
+    SERVERS,
+    account_access,
+    audiences,
+    find_post,
+    hidden_between,
+    is_gone,
+    is_limited,
+    listed,
+    withheld_comments,
+)
+from storage.ids import partition_of
+from storage.rows import Reader
+
+USES_READ_MAX: Final = 300  # places of one post's photos in albums
+
+Listed = tuple[int, Album]
+
+
+class Shown(NamedTuple):
+    post_id: int
+    post: Post
+    author: User
+    medium: PostMedia
+    is_full_size: bool  # otherwise the viewer gets at most 1080 pixels, and no download
+    photo: AlbumPhoto
+
+
+# --- photos --------------------------------------------------------------------------------------------
+def find_shown(rows: Reader, within: Listed, media: int, viewer: int, link: int = 0) -> Shown | None:
+    """Return a photo of an album that the viewer may open, or None if it is hidden. An upload is for those
+    for whom its author added it; a photo from a post keeps the post's audience. `link` is that of a guest."""
+    album_id, album = within
+    photo = ALBUM_PHOTOS.get(rows, AlbumPhotoKey(album_id, media))
+    if photo is None or hidden_between(rows, album.owner, photo.by):
+        return None
+    post, author = POSTS.get(rows, PostKey(photo.post)), USERS.get(rows, UserKey(photo.by))
+    if post is None or author is None or post.author != photo.by or is_gone(post):
+        return None
+    medium = next((entry for entry in post.media if entry.media == media), None)
+    if medium is None:
+        return None
+    is_full_size = viewer != GUESTS or 0 < album.full_links_from <= link
+    # A guest link opens only the posts of its maker.
+    if not find_post(rows, photo.post, NOBODY if viewer == GUESTS and photo.by != album.owner else viewer):
+        if not may_be_shown(rows, post, viewer):
+            return None
+        if photo.by != album.owner:
+            consent = consent_for(rows, album_id, album, media, photo.by)
+            if not includes(rows, consent, album.owner, viewer, link):
+                return None
+        is_full_size = is_full_size and has_full_size(rows, album_id, photo)
+    return Shown(photo.post, post, author, medium, is_full_size, photo)
+
+
+def may_be_shown(rows: Reader, post: Post, viewer: int) -> bool:
+    """Return whether the post is an upload that albums may show to the viewer. Reads the author's rows."""
+    if not is_upload(post) or not post.published or is_gone(post):
+        return False
+    access, author = account_access(rows, post.author, viewer), USERS.get(rows, UserKey(post.author))
+    return access.posts or (access.account and author is not None and not is_limited(author))
+
+
+def has_full_size(rows: Reader, album_id: int, upload: AlbumPhoto) -> bool:
+    """Return whether the author has given an upload to this album in all sizes."""
+    is_given = upload.more is not None and upload.more.is_full_size
+    return is_given or FULL_SIZES.has(rows, FullSizeKey(album_id, upload.by))
+
+
+def in_albums(rows: Reader, post_id: int, viewer: int, *only: int) -> Iterator[tuple[Listed, Shown]]:
+    """Yield the photos of a post that a member or visitor sees in albums, or `only` in one."""
+    if viewer in (GUESTS, SERVERS):
+        return
+    for within, media in _uses(rows, post_id, *only):
+        shown = find_shown(rows, within, media, viewer) if may_see(rows, within[1], viewer) else None
+        if shown is not None and shown.post_id == post_id:
+            yield within, shown
+
+
+def _uses(rows: Reader, post_id: int, *only: int) -> Iterator[tuple[Listed, int]]:
+    for key, _ in list(islice(ALBUM_USES.scan(rows, post_id, *only), USES_READ_MAX)):
+        if album := ALBUMS.get(rows, AlbumKey(key.album)):
+            yield (key.album, album), key.media
+
+
+def album_partitions(rows: Reader, post_id: int) -> set[int]:
+    return {partition_of(key.album) for key, _ in islice(ALBUM_USES.scan(rows, post_id), USES_READ_MAX)}
+
+
+def find_for_guests(rows: Reader, post_id: int, media_id: int, now_ms: int) -> Post | None:
+    """Return a post whose photo a guest link shows in all sizes. Only pages of such links sign its URLs."""
+    for (album_id, album), media in _uses(rows, post_id):
+        for link, row in links_of(rows, album.owner) if media == media_id else ():
+            if row.post == album_id and find_link(rows, album.owner, link, now_ms):
+                shown = find_shown(rows, (album_id, album), media, GUESTS, link)
+                if shown is not None and shown.is_full_size:
+                    return shown.post
+    return None
+
+
+# --- posts ---------------------------------------------------------------------------------------------
+def find_open_post(rows: Reader, post_id: int, viewer: int) -> Post | None:
+    """Return a post that its own audience or an album opens to the viewer, or None. In the second case it
+    has only what the albums show, so it must never be stored."""
+    if post := find_post(rows, post_id, viewer):
+        return post
+    photos = [shown for _, shown in in_albums(rows, post_id, viewer)]
+    if not photos:
+        return None
+    in_full = {shown.medium.media for shown in photos if shown.is_full_size}
+    media = {shown.medium.media for shown in photos}
+    return cut_down(photos[0].post, media, is_full_size=in_full == media)
+
+
+def require_open_post(rows: Reader, post_id: int, viewer: int) -> Post:
+    """Raises Refused `not_found`."""
+    post = find_open_post(rows, post_id, viewer)
+    if post is None:
+        raise Refused("not_found", f"there is no post {post_id}")
+    return post
+
+
+def cut_down(post: Post, media: set[int], *, is_full_size: bool) -> Post:
+    """Return the post with these media alone. Without the full size, they seem to have 1080 pixels, and the
+    post has no original, place, date or facts."""
+    more = post.more or PostMore()
+    kept = [number for number, entry in enumerate(post.media) if entry.media in media]
+    entries = tuple(post.media[number] for number in kept)
+    if is_full_size:
+        details = tuple(more.media[number] for number in kept if more.media)
+        return replace(post, media=entries, more=replace(more, media=details))
+    entries = tuple(
+        replace(entry, width=large.width, height=large.height)
+        for entry in entries
+        for large in entry.variants[-1:]
+    )
+    more = replace(more, media=(), date="", shows=(), offers_original=False)
+    return replace(post, media=entries, location="", more=more)
+
+
+def row_for(rows: Reader, post_id: int, post: Post, stored: bytes, viewer: int) -> bytes:
+    """Return the bytes from which a post is rendered for the viewer; `stored` is its row."""
+    shown = find_open_post(rows, post_id, viewer) if is_upload(post) else None
+    return POSTS.codec.encode(PostKey(post_id).encode(), shown) if shown else stored
+
+
+# --- comments ------------------------------------------------------------------------------------------
+def closed_comments(rows: Reader, post_id: int, comment_ids: Iterable[int], viewer: int) -> set[int]:
+    """Return those of a post's comments that are hidden from the viewer. A comment that was written in an
+    album is for those who see the photo there, and belong to the audience that the album had then."""
+    comments = set(comment_ids)
+    withheld = withheld_comments(rows, post_id, comments, viewer)
+    post = POSTS.get(rows, PostKey(post_id))
+    if post is None or not is_upload(post):
+        return withheld
+    if find_post(rows, post_id, viewer) is None:
+        withheld = comments
+    albums = dict(within for within, _ in in_albums(rows, post_id, viewer))
+    keys = [CommentAudienceKey(post_id, comment) for comment in withheld]
+    for key, kept in COMMENT_AUDIENCES.get_many(rows, keys).items():
+        if kept.writer == viewer or (
+            kept.album
+            and (album := albums.get(kept.album.id))
+            and (viewer in album.contributors or kept.album.audience in audiences(rows, album.owner, viewer))
+        ):
+            withheld.remove(key.comment)
+    return withheld
+
+
+def open_comment(rows: Reader, post_id: int, comment_id: int, viewer: int) -> Comment | None:
+    """Return a comment, or None if it is absent, held, or among the viewer's `closed_comments`."""
+    comment = COMMENTS.get(rows, CommentKey(post_id, comment_id))
+    return None if comment is None or closed_comments(rows, post_id, [comment_id], viewer) else comment
+
+
+def shows_open_comment(rows: Reader, post_id: int, comment_id: int, viewer: int) -> bool:
+    """Return whether the viewer may see a comment, its post and its writer."""
+    comment = open_comment(rows, post_id, comment_id, viewer)
+    if comment is None or find_open_post(rows, post_id, viewer) is None:
+        return False
+    writer = USERS.get(rows, UserKey(comment.author))
+    if writer is None or not account_access(rows, comment.author, viewer).account:
+        return False
+    return bool(listed(rows, {comment.author: writer}, viewer))

@@ -1,0 +1,219 @@
+// Shows the photos of an album on the whole screen, also as a slideshow. Each photo is requested with the ids of its
+// neighbours shortly before it is needed, so signatures are fresh, and a slideshow gains the photos that are added.
+
+import { href } from "./addresses.js";
+import { call, pause } from "./api.js";
+import { conceal, h, icon, me } from "./dom.js";
+import { like, waiting } from "./likes.js";
+import { problemText } from "./problems.js";
+import { Viewer, fileFor } from "./viewer.js";
+import { t } from "./words.js";
+
+const INTERVALS_S = [3, 5, 10, 30];
+const USUAL_S = 5;
+const IDLE_MS = 2500; // until a slideshow hides its buttons
+const FRESH_MS = 60000; // an older slide is requested again
+const SHARP_WITHIN_MS = 10000; // a slideshow waits so long for the next file
+const TURNS_MAX = 10; // that wait for their photos, while a key is held down
+const LARGE = 2; // the largest file that always exists
+
+const nameOf = ({ user }) => user.display_name || user.username;
+
+/** Request a photo, and begin to load the file that fills the screen. */
+async function load(album, id) {
+  const slide = await call("GET", album.slides + id);
+  const { photo } = slide;
+  if (!photo.files.length) return slide;
+  const { width, height } = photo.files.at(-1);
+  const files = photo.files.map((file) => ({ url: file.webp, width: file.width }));
+  const image = h("img", { src: fileFor(files, Math.min(innerWidth, (innerHeight * width) / height)).url });
+  const picture = { files, width, height, alt: photo.alt || t("photo_of", { name: nameOf(photo), count: 1 }) };
+  return { ...slide, image, picture };
+}
+
+class AlbumViewer extends Viewer {
+  slide = null;
+  ahead = null; // the next slide in the direction of the last turn
+  turning = Promise.resolve();
+  turns = 0;
+  isPlaying = false;
+
+  constructor(album) {
+    super(document.querySelector("h1").textContent, (by) => this.turn(by));
+    const button = (name, text, onclick) => h("button", { type: "button", "aria-label": t(text), title: t(text), "aria-pressed": "false", onclick }, icon(name));
+    this.album = album;
+    this.status = h("p", { role: "status" });
+    this.caption = h("p", { dir: "auto" });
+    this.player = button("play", "albums_slideshow", () => this.play(!this.isPlaying));
+    this.screen = button("expand", "expand", () => this.fill(!document.fullscreenElement));
+    this.heart = Object.assign(button("heart", "like", () => this.like()), { className: "like" });
+    this.talk = h("a", { onclick: () => this.slide.photo.id === album.current && this.dialog.close() });
+    this.cover = h("button", { class: "button", type: "button", onclick: () => this.setCovered(false) }, t("sensitive"));
+    this.interval = h(
+      "select",
+      { "aria-label": t("albums_interval"), hidden: true, onchange: () => this.schedule() },
+      INTERVALS_S.map((count) => h("option", { value: count, selected: count === USUAL_S }, t("albums_seconds", { count }))),
+    );
+    this.dialog.classList.add("album-viewer");
+    this.dialog.append(
+      this.cover,
+      h("header", { role: "none" }, this.status, this.interval, this.player, document.fullscreenEnabled && this.screen),
+      h("footer", { role: "none" }, this.caption, "guest" in album ? [] : [this.heart, this.talk]),
+    );
+    this.dialog.addEventListener("keydown", (event) => this.pressed(event), true);
+    for (const name of ["pointermove", "pointerdown"]) this.dialog.addEventListener(name, () => this.wake());
+  }
+
+  pressed(event) {
+    if (event.ctrlKey || event.metaKey || event.altKey || event.repeat) return;
+    const button = { f: this.screen, l: this.heart, s: this.player, " ": event.target === this.stage && this.player }[event.key];
+    if (!button?.isConnected) return;
+    event.preventDefault();
+    button.click();
+  }
+
+  present(slide, by) {
+    const { photo, image, picture } = (this.slide = slide);
+    const tile = document.querySelector(`[data-photo="${photo.id}"] img`);
+    this.place({ ...picture, src: [image, tile].find((loaded) => loaded?.complete && loaded.naturalWidth)?.currentSrc ?? picture.files[LARGE].url });
+    this.dialog.dataset.shown = photo.id;
+    this.status.textContent = t("albums_position", { position: photo.position, all: Math.max(photo.position, this.album.count) });
+    this.caption.replaceChildren(h("strong", {}, nameOf(photo)), " ", photo.caption);
+    this.talk.replaceChildren(icon("speech"), photo.comment_count);
+    this.talk.href = href(`${this.album.at}/${photo.id}#comments`);
+    this.talk.ariaLabel = t("comments", { count: photo.comment_count });
+    this.showLikes();
+    this.setCovered(photo.sensitive);
+    conceal(this.back, !slide.previous_id, this.stage);
+    conceal(this.on, !slide.next_id, this.stage);
+    const id = by < 0 ? slide.previous_id : slide.next_id;
+    this.ahead = id && { id, at: Date.now(), slide: load(this.album, id).catch(() => null) };
+  }
+
+  setCovered(isCovered) {
+    this.stage.classList.toggle("covered", isCovered);
+    conceal(this.cover, !isCovered, this.stage);
+  }
+
+  /** The first slide with a picture, from `id` on in one direction, or null. */
+  async find(id, by) {
+    while (id) {
+      const { ahead } = this;
+      const slide = (ahead?.id === id && Date.now() - ahead.at < FRESH_MS && (await ahead.slide)) || (await load(this.album, id));
+      if (slide.picture) return slide;
+      id = by < 0 ? slide.previous_id : slide.next_id;
+    }
+    return null;
+  }
+
+  /** The next slide in one direction, or null. */
+  async neighbour(by) {
+    const from = (slide) => this.find(by < 0 ? slide.previous_id : slide.next_id, by);
+    const unlessRemoved = (error) => (error.status === 404 ? null : Promise.reject(error));
+    // Without a neighbour, the album may have changed since this slide was requested.
+    return (await from(this.slide).catch(unlessRemoved)) ?? call("GET", this.album.slides + this.slide.photo.id).then(from).catch(unlessRemoved);
+  }
+
+  turn(by, isAutomatic = false) {
+    if (this.turns >= TURNS_MAX) return;
+    this.turns += 1;
+    this.turning = this.turning.then(async () => {
+      try {
+        const slide = (await this.neighbour(by)) ?? (isAutomatic && (await this.find(this.slide.first_id, 1)));
+        if (slide && isAutomatic) await Promise.race([Promise.allSettled([slide.image.decode()]), pause(SHARP_WITHIN_MS)]);
+        if (slide && this.dialog.open && (this.isPlaying || !isAutomatic)) this.present(slide, by);
+      } catch (error) {
+        this.status.textContent = problemText(error);
+      }
+      this.turns -= 1;
+      this.schedule();
+    });
+  }
+
+  // --- likes
+  showLikes() {
+    const { post_id: post, liked_by_me: saved, like_count: count } = this.slide.photo;
+    const isLiked = waiting(post) ?? saved;
+    this.heart.ariaPressed = String(isLiked);
+    this.heart.replaceChildren(icon("heart"), count + Number(isLiked) - Number(saved));
+  }
+
+  like() {
+    const { photo } = this.slide;
+    if (!me.id) return location.assign(href(`/sign-in?next=${this.album.at}/${photo.id}`));
+    this.ahead = null; // it may belong to the same post
+    like(photo.post_id, this.heart.ariaPressed !== "true", (state) => dispatchEvent(new CustomEvent("heliograph-likes", { detail: { post: photo.post_id, state } })));
+    this.showLikes();
+  }
+
+  liked({ post, state }) {
+    if (post === this.slide.photo.post_id) Object.assign(this.slide.photo, state);
+    this.showLikes();
+  }
+
+  // --- the slideshow
+  play(isPlaying) {
+    this.isPlaying = isPlaying;
+    this.player.ariaPressed = String(isPlaying);
+    this.status.ariaLive = isPlaying ? "off" : "polite";
+    conceal(this.interval, !isPlaying, this.stage);
+    this.keepScreenOn();
+    this.schedule();
+    this.wake();
+  }
+
+  schedule() {
+    clearTimeout(this.timer);
+    if (this.isPlaying) this.timer = setTimeout(() => this.turn(1, true), 1000 * this.interval.value);
+  }
+
+  wake() {
+    clearTimeout(this.idle);
+    this.dialog.classList.remove("idle");
+    if (this.isPlaying) this.idle = setTimeout(() => this.dialog.classList.add("idle"), IDLE_MS);
+  }
+
+  keepScreenOn() {
+    this.lock?.then((lock) => lock?.release());
+    const isNeeded = this.isPlaying && !document.hidden;
+    this.lock = isNeeded ? navigator.wakeLock?.request().catch((error) => console.info("the screen may sleep:", error.message)) : null;
+  }
+
+  /** A dialog cannot fill the screen, so the page does. */
+  async fill(isFull) {
+    if (!document.fullscreenEnabled || isFull === Boolean(document.fullscreenElement)) return;
+    const change = isFull ? document.documentElement.requestFullscreen() : document.exitFullscreen();
+    await change.catch((error) => console.info("no full screen:", error.message));
+  }
+
+  /** The page covers the dialog once it fills the screen, until the dialog is shown again. */
+  filled() {
+    this.screen.ariaPressed = String(Boolean(document.fullscreenElement));
+    if (!document.fullscreenElement || !this.dialog.open) return;
+    this.dialog.remove();
+    this.dialog.removeAttribute("open");
+    document.body.append(this.dialog);
+    this.dialog.showModal();
+  }
+}
+
+/** Show an album (the data of `album_data`) from one photo on. Resolves with the photo that was shown last. */
+export async function viewAlbum(album, photo, plays) {
+  const viewer = new AlbumViewer(album);
+  const first = await viewer.find(photo, 1);
+  if (!first) return photo;
+  const listeners = new AbortController();
+  const { signal } = listeners;
+  addEventListener("heliograph-likes", ({ detail }) => viewer.liked(detail), { signal });
+  document.addEventListener("fullscreenchange", () => viewer.filled(), { signal });
+  document.addEventListener("visibilitychange", () => viewer.keepScreenOn(), { signal });
+  const closed = viewer.open();
+  viewer.present(first, 1);
+  viewer.play(plays);
+  if (plays) viewer.fill(true);
+  await closed;
+  listeners.abort();
+  viewer.play(false);
+  await viewer.fill(false);
+  return viewer.slide.photo.id;
+}

@@ -1,0 +1,97 @@
+"""The viewer of albums, its slideshow, and the page of a photo."""
+
+import pytest
+from playwright.sync_api import expect
+
+from cli.drawings import landscape
+from tests.browser.api_users import speck
+from tests.browser.conftest import DESK, PHONE
+from tests.browser.test_photographs import MADE_MS, swipe
+from tests.browser.test_quality import serious_findings
+
+pytestmark = pytest.mark.no_service_worker
+
+
+def album_with(owner, pictures, **choices):
+    """Return the path of a new album, and its photos."""
+    path = f"/albums/{owner.call('POST', '/v1/albums', json={'title': 'Walk', **choices})['id']}"
+    files = [{"photo": (f"{number}.jpg", data, "image/jpeg")} for number, data in enumerate(pictures)]
+    return path, [owner.call("POST", f"/v1{path}/uploads", files=file) for file in files]
+
+
+def at_photo(page, position):
+    expect(page.locator(".viewer [role=status]")).to_contain_text(f"{position} of ")
+
+
+def test_keys_lead_through_the_photos_in_their_full_size(visit, people):
+    ada, ben = people("ada"), people("ben")
+    ben.follow(ada)
+    path, photos = album_with(ada, [speck(1), landscape(0, (2400, 900)), speck(2)], audience="followers")
+    with visit(DESK) as browser:
+        page = browser.sign_in(ben, path)
+        page.locator(".album-wall a").first.click()
+        at_photo(page, 1)
+        page.keyboard.press("ArrowRight")
+        at_photo(page, 2)
+        page.keyboard.press("Enter")
+        expect(page.locator(".stage img:not(.coming)")).to_have_js_property(
+            "naturalWidth", 2400, timeout=MADE_MS
+        )
+        with page.expect_response("**/like"):
+            page.keyboard.press("l")
+        assert not serious_findings(page)
+        page.get_by_role("link", name="0 comments").click()
+        page.wait_for_url(f"**/{photos[1]['id']}#comments")
+        page.wait_for_selector("html[data-ready]", state="attached")
+        expect(page.locator("photo-post .like")).to_have_attribute("aria-pressed", "true")
+        page.fill("#say", "Fine light")
+        with page.expect_response("**/comments") as sent:
+            page.get_by_role("button", name="Send").click()
+        assert path.endswith(sent.value.json()["album_id"])
+        expect(page.locator(".comment:not(.sending)")).to_contain_text("Fine light")
+        assert not serious_findings(page)
+        page.locator(".expand").click()
+        at_photo(page, 2)
+        page.keyboard.press("ArrowRight")
+        at_photo(page, 3)
+        page.keyboard.press("Escape")
+        page.wait_for_url(f"**/{photos[2]['id']}")
+
+
+def test_a_slideshow_fills_the_screen_follows_the_album_and_begins_again(visit, people, url):
+    ada = people("ada")
+    path, photos = album_with(ada, [speck(1), speck(2)])
+    with visit(DESK) as browser:
+        page = browser.page()
+        page.clock.install(time=0)
+        page.goto(url + path)
+        page.clock.pause_at(3600)
+        page.get_by_role("button", name="Slideshow").click()
+        expect(page.get_by_role("button", name="Full screen", exact=True)).to_have_attribute(
+            "aria-pressed", "true"
+        )
+        photos.append(ada.call("POST", f"/v1{path}/uploads", files={"photo": ("late.jpg", speck(3))}))
+        for photo in (*photos[1:], photos[0]):
+            page.clock.run_for(5000)
+            expect(page.locator(".viewer.idle")).to_have_attribute("data-shown", photo["id"])
+        page.keyboard.press(" ")
+        expect(page.locator(".viewer").get_by_label("Slideshow")).to_have_attribute("aria-pressed", "false")
+        page.get_by_role("button", name="Close").click()
+        expect(page.locator(":fullscreen, .viewer")).to_have_count(0)
+
+
+def test_a_guest_swipes(visit, people, url):
+    ada = people("ada")
+    path, photos = album_with(ada, [speck(1), speck(2)], audience="me")
+    ada.call("PATCH", f"/v1/posts/{photos[1]['post_id']}", json={"caption": "<b>Bridge</b>"})
+    link = ada.call("POST", "/v1/guest-links", json={"album_id": path.split("/")[-1]})["url"]
+    with visit(PHONE) as browser:
+        page = browser.page()
+        page.goto(link if link.startswith("http") else url + link)
+        page.locator(".album-wall a").first.tap()
+        at_photo(page, 1)
+        swipe(page, 300, 100)
+        at_photo(page, 2)
+        expect(page.locator(".viewer footer")).to_contain_text("<b>Bridge</b>")
+        expect(page.locator(".viewer .like")).to_have_count(0)
+        assert not serious_findings(page)
