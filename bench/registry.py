@@ -79,6 +79,7 @@ BENCHMARKS: Final = (
     Benchmark("cold-start", "bench.cases.cold_start", 300),
     Benchmark("serve-media", "bench.cases.serve_media", 300),
     Benchmark("uploads", "bench.cases.uploads", 300),
+    Benchmark("album-uploads", "bench.cases.album_uploads", 300, needs_data=False),
     Benchmark("resumable-uploads", "bench.cases.resumable_uploads", 800, needs_data=False),
     Benchmark("archives", "bench.cases.archives", 1800),
     Benchmark("moderation", "bench.cases.moderation", 400, needs_data=False),

@@ -299,6 +299,10 @@ class Pool:
         self._died = self._cancelled = self._passed_over = 0
         self._cpu_s = 0.0
 
+    @property
+    def settings(self) -> PoolSettings:
+        return self._settings
+
     async def process(
         self,
         source: Path,

@@ -435,8 +435,14 @@ class Limits(Struct, frozen=True, forbid_unknown_fields=True):
     sign_in_window_s: Annotated[Seconds, _note("seconds in the window of sign_in_count")] = 60.0
     writes_count: Annotated[Count, _note("writes in writes_window_s")] = 300
     writes_window_s: Annotated[Seconds, _note("seconds in the window of writes_count")] = 300.0
-    uploads_count: Annotated[Count, _note("uploads in uploads_window_s")] = 100
+    uploads_count: Annotated[Count, _note("uploads in uploads_window_s, without those to albums")] = 100
     uploads_window_s: Annotated[Seconds, _note("seconds in the window of uploads_count")] = 3600.0
+    album_uploads_count: Annotated[
+        Count, _note("files for albums in album_uploads_window_s; a tenth of them may fail to be processed")
+    ] = 10_000
+    album_uploads_window_s: Annotated[Seconds, _note("seconds in the window of album_uploads_count")] = (
+        86400.0
+    )
     imports_count: Annotated[Count, _note("requests with imported files or posts in imports_window_s")] = (
         50_000
     )

@@ -27,10 +27,11 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social import findings as checks
 from node.social import media as media_rows
+from node.social.album_uses import is_upload
 from node.social.encodings import shown_progress, take_failed
 from node.social.feature_levels import Level
 from node.social.findings import PictureChecks
-from node.social.keys import EncodingKey, FailedJobKey, JobDueKey, JobKey
+from node.social.keys import EncodingKey, FailedJobKey, JobDueKey, JobKey, PostKey
 from node.social.media import FAILED, NO_MORE, READY, STORED, replace
 from node.social.publication import advance, update_ready
 from node.social.records import (
@@ -38,14 +39,18 @@ from node.social.records import (
     FAILED_JOBS,
     JOBS,
     JOBS_DUE,
+    POSTS,
     VARIANTS,
     FailedJob,
     Job,
     Media,
     MediaMore,
+    Post,
     VariantPair,
 )
-from storage.rows import PRESENT, Reader
+from storage.keys import U16, U64, Key
+from storage.records import Codec
+from storage.rows import PRESENT, Present, Reader, Table
 
 TRIES_MAX: Final = 3  # unless the command sets another number
 BACKOFF_MS: Final = 10_000  # before the second try; doubles with each; the command may set another
@@ -53,6 +58,20 @@ REASON_MAX: Final = 500  # characters of a failure's reason; longer ones are cut
 MEDIA_ID_MAX: Final = (1 << 64) - 1  # ids have 64 bits
 # Refusals which mean that an attempt has ended, or never began.
 STALE: Final = frozenset({"not_found", "stale_attempt", "conflict"})
+FAILED_UPLOAD_MS: Final = (
+    5000  # for which a failed upload to an album stays, so that its request can read why
+)
+
+
+class FailedUploadKey(Key, kind=0xA9):
+    """Uploads to albums that could not be processed, by the time at which they are deleted."""
+
+    partition: U16
+    due_ms: U64
+    post: U64
+
+
+FAILED_UPLOADS: Final = Table(FailedUploadKey, Codec(Present))
 
 
 class ClaimJob(msgspec.Struct, array_like=True, frozen=True, tag=125):
@@ -266,6 +285,21 @@ def _make_dead_letter(apply: Apply, media_id: int, job: Job, reason: str) -> Non
 def _fail_medium(apply: Apply, media_id: int, job: Job, reason: str) -> None:
     medium = _medium(apply, job, media_id)
     advance(apply, job.owner, media_id, medium, replace(medium, state=FAILED, failure=reason))
+    if apply.level >= Level.PHOTO_APPROVALS:
+        for post_id in medium.posts:
+            note_failed_upload(apply, post_id, POSTS.get(apply, PostKey(post_id)))
+
+
+def note_failed_upload(apply: Apply, post_id: int, post: Post | None) -> None:
+    """Have the post deleted soon, if it is a failed upload to an album (`albums/upload_commands.py`)."""
+    if post is not None and is_failed_upload(post):
+        FAILED_UPLOADS.put(
+            apply, FailedUploadKey(apply.partition, apply.now + FAILED_UPLOAD_MS, post_id), PRESENT
+        )
+
+
+def is_failed_upload(post: Post) -> bool:
+    return is_upload(post) and post.status == FAILED and len(post.media) == 1 and not post.deleting
 
 
 # --- reads ---------------------------------------------------------------------------------------------
@@ -293,6 +327,14 @@ def jobs_due(
             keys.append(JobKey(key.media))
     jobs = JOBS.get_many(rows, keys)
     return [DueJob(key.media, jobs[key]) for key in keys]
+
+
+def is_for_album(rows: Reader, media_id: int) -> bool:
+    """Return whether only an upload to an album waits for the medium's job."""
+    job = JOBS.get(rows, JobKey(media_id))
+    medium = media_rows.get(rows, job.owner, media_id) if job else None
+    post = POSTS.get(rows, PostKey(medium.posts[0])) if medium and len(medium.posts) == 1 else None
+    return post is not None and is_upload(post)
 
 
 def next_due_ms(rows: Reader, partition: int, after_ms: int | None = None) -> int | None:

@@ -1,13 +1,15 @@
 """The forms that add photos to an album. `static/album_upload.js` sends files one by one."""
 
+import secrets
 from typing import Final
 
+from cluster.clock import now_s
 from cluster.partition.commands import Refused
 from node.blobs.receiver import TooLarge, UploadReceiver
 from node.features.album_access.rows import require_open_album
 from node.features.albums import actions, reads
 from node.features.albums.page_parts import ALBUM, ALBUMS, explain
-from node.features.albums.upload_actions import Upload, clean_name, upload_photo
+from node.features.albums.upload_actions import Upload, admitted, clean_name, upload_photo
 from node.features.albums.views import view_album
 from node.features.posts.photo_form import OVERHEAD_BYTES, file_chunks
 from node.features.posts.reads import GridCursor
@@ -22,12 +24,25 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.social.feature_levels import Level
 from node.web.lists import list_of
 from node.web.shell import StaleForm, Web
 
 routes = Routes(WEB)
 
 AT_ONCE_MAX: Final = 50  # files of one form without scripts
+# Problem code, words of its detail, and the text for both. `static/problems.js` has these for scripts.
+CAUSES: Final = (
+    ("invalid_media", "damaged or cut short", "photo_damaged"),
+    ("invalid_media", "may be incomplete", "photo_damaged"),
+    ("invalid_media", "megapixels", "photo_pixels"),
+    ("invalid_media", "no large preview", "photo_no_preview"),
+    ("invalid_media", "cannot read JPEG XL", "photo_no_jxl"),
+    ("invalid_media", "32 bits per colour", "photo_too_deep"),
+    ("invalid_field", "is empty", "albums_file_empty"),
+    ("unsupported_media", "only photos", "albums_file_video"),
+    ("rate_limited", "", "rate_limited"),
+)
 
 
 @routes.add("GET", f"{ALBUM}/add", "Add photos to an album: the forms")
@@ -53,6 +68,7 @@ def _add_page(
             request, "album_add.html", 422 if errors else 200, rows=rows, errors=errors, added=added,
             album=view_album(node, rows, album_id, viewer), posts=posts, cursor=cursors.next(last),
             at_once_max=AT_ONCE_MAX, photo_bytes_max=node.settings.media.photo_bytes_max,
+            has_batches=node.database.level >= Level.PHOTO_APPROVALS,
         )  # fmt: skip
 
 
@@ -69,7 +85,7 @@ async def add_posts(node: Node, caller: Caller, web: Web, request: Request, albu
     return web.redirect(f"{ALBUMS}/{album_id}")
 
 
-@routes.add("POST", f"{ALBUM}/upload", "Upload photos to an album", limit="uploads", publishes=True)
+@routes.add("POST", f"{ALBUM}/upload", "Upload photos to an album", limit="album_uploads", publishes=True)
 async def upload(node: Node, caller: Caller, web: Web, request: Request, album_id: int) -> Response:
     """The field `csrf` comes first. Files are added while they arrive, and never twice."""
     page, bytes_max = f"{ALBUMS}/{album_id}", node.settings.media.photo_bytes_max
@@ -84,22 +100,33 @@ async def upload(node: Node, caller: Caller, web: Web, request: Request, album_i
         )
     except Problem:
         raise StaleForm(f"{page}/add", "albums_add") from None
-    errors, added = list[str](), 0
+    errors, added, batch = list[str](), 0, secrets.token_hex(4)
     async for event in events:
         if not isinstance(event, FileStart):
             continue
         name = clean_name(event.file_name or "")
         try:
+            if added or errors:  # the route has counted the first file
+                node.limits.take("album_uploads", [f"user:{caller.user}"], now_s())
             await actions.require_room(caller, album_id)
-            received = await node.get(UploadReceiver).receive(file_chunks(events), bytes_max)
-            try:
-                if name or received.size:  # a form without a chosen file has an empty one
-                    await upload_photo(caller, album_id, Upload(received, name))
-                    added += 1
-            finally:
-                received.staged.abandon()
+            with admitted(caller):
+                received = await node.get(UploadReceiver).receive(file_chunks(events), bytes_max)
+                try:
+                    if name or received.size:  # a form without a chosen file has an empty one
+                        await upload_photo(caller, album_id, Upload(received, name, batch=batch, rank=added))
+                        added += 1
+                finally:
+                    received.staged.abandon()
         except TooLarge:
-            errors.append(f"{name}: {web.words(request)('problem_too_large')}")
+            errors.append(f"{name}: {web.words(request)('albums_file_large', megabytes=bytes_max // 10**6)}")
         except (Refused, Problem) as refusal:
-            errors.append(f"{name}: {explain(web, request, refusal)}")
+            errors.append(f"{name}: {_cause(web, request, refusal)}")
     return _add_page(node, web, request, album_id, errors, added) if errors else web.redirect(page)
+
+
+def _cause(web: Web, request: Request, refusal: Refused | Problem) -> str:
+    """Say why a file was not added. Raises the refusal if it is not about the file."""
+    for code, words, key in CAUSES:
+        if refusal.code == code and words in refusal.detail:
+            return web.words(request)(key)
+    return explain(web, request, refusal)

@@ -3,7 +3,7 @@
 All commands are for the album's partition, except `CreateAlbumPost`, which is for the contributor's.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Container, Sequence
 from itertools import chain, islice
 from typing import Any, Final
 
@@ -51,7 +51,7 @@ from node.features.album_access.rows import (
 from node.features.media.upload_commands import store
 from node.features.posts.choices import new_more
 from node.social import findings, grids, guest_links, mentions, publication
-from node.social.album_uses import ALBUM_USES, UPLOAD_MARK, AlbumKey, AlbumPhotoGone, AlbumUseKey
+from node.social.album_uses import ALBUM_USES, UPLOAD_MARK, AlbumKey, AlbumPhotoGone, AlbumUseKey, is_upload
 from node.social.audiences import ME, checked_audience
 from node.social.feature_levels import Level
 from node.social.keys import CountsKey, ImportKey, PostKey
@@ -280,7 +280,7 @@ def empty_album(apply: Apply, work: EmptyAlbum) -> EmptyAlbum | None:
     photos = list(islice(ALBUM_PHOTOS.scan(apply, work.album), DELETED_AT_ONCE))
     for key, photo in photos:
         ALBUM_PHOTOS.delete(apply, key)
-        tell_post(apply, key, photo, is_used=False)
+        _tell_post(apply, key, photo, is_used=False)
     if len(photos) == DELETED_AT_ONCE:
         return work
     consents = list(
@@ -411,7 +411,7 @@ def put_photo(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, consent: Cons
     ALBUM_PHOTOS.put(apply, key, photo)
     if consent is not None:
         GIVEN.put(apply, GivenKey(key.album, key.media), consent)
-    tell_post(apply, key, photo, is_used=True)
+    _tell_post(apply, key, photo, is_used=True)
 
 
 def check_count(order: list[int]) -> None:
@@ -420,15 +420,26 @@ def check_count(order: list[int]) -> None:
 
 
 def remove_album_photo(apply: Apply, command: RemoveAlbumPhoto) -> None:
-    key, user = AlbumPhotoKey(command.album, command.media), command.user
-    album, photo = ALBUMS.get(apply, AlbumKey(key.album)), ALBUM_PHOTOS.get(apply, key)
-    if album is None or photo is None or photo.by != user:  # former contributors can remove theirs, too
-        album = require_own_album(apply, key.album, user)
-    if photo is not None:
-        _remove(apply, key, photo, album)
-        tell_post(apply, key, photo, is_used=False)
-        if photo.by != user and not hidden_between(apply, user, photo.by):
-            notify(apply, photo.by, "album_photo_removed", by=0, subject=key.album, text=album.title)
+    remove_photos(apply, command.user, command.album, (command.media,))
+
+
+def remove_photos(
+    apply: Apply, user: int, album_id: int, media: Sequence[int], notified: Container[int] = ()
+) -> list[int]:
+    """Return the authors of the removed photos, and notify those who are not `notified` yet."""
+    album, keys = ALBUMS.get(apply, AlbumKey(album_id)), [AlbumPhotoKey(album_id, medium) for medium in media]
+    photos = {key: photo for key in keys if (photo := ALBUM_PHOTOS.get(apply, key)) is not None}
+    authors = sorted({photo.by for photo in photos.values()})
+    if album is None or authors != [user]:  # former contributors can remove theirs, too
+        album = require_own_album(apply, album_id, user)
+    if photos:
+        _remove(apply, album_id, album, photos)
+    for key, photo in photos.items():
+        _tell_post(apply, key, photo, is_used=False)
+    for author in authors:
+        if author != user and author not in notified and not hidden_between(apply, user, author):
+            notify(apply, author, "album_photo_removed", by=0, subject=album_id, text=album.title)
+    return authors
 
 
 def move_album_photo(apply: Apply, command: MoveAlbumPhoto) -> None:
@@ -451,6 +462,8 @@ def album_photo_used(apply: Apply, _: int, message: AlbumPhotoUsed) -> None:
         ALBUM_USES.delete(apply, key)
     elif post is not None and not post.deleting:
         ALBUM_USES.put(apply, key, PRESENT)
+        if apply.level >= Level.PHOTO_APPROVALS and is_upload(post) and post.caption:
+            mentions.notify_mentioned(apply, key.post, post.author)
     else:
         apply.send(partition_of(key.album), encode(AlbumPhotoGone(key.album, key.post, key.media)))
 
@@ -459,20 +472,22 @@ def album_photo_gone(apply: Apply, _: int, message: AlbumPhotoGone) -> None:
     key = AlbumPhotoKey(message.album, message.media)
     album, photo = ALBUMS.get(apply, AlbumKey(key.album)), ALBUM_PHOTOS.get(apply, key)
     if album is not None and photo is not None and photo.post == message.post:
-        _remove(apply, key, photo, album)
+        _remove(apply, key.album, album, {key: photo})
 
 
-def _remove(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, album: Album) -> None:
-    retracted(apply, apply.partition, Retract(album.owner, "album_photos", photo.by, key.album))
-    ALBUM_PHOTOS.delete(apply, key)
-    if GIVEN.has(apply, GivenKey(key.album, key.media)):
-        GIVEN.delete(apply, GivenKey(key.album, key.media))
-    for agreement in (AgreedKey(key.album, photo.by).encode(), FullSizeKey(key.album, photo.by).encode()):
-        if apply.get(agreement) is not None and not has_photos(apply, key.album, photo.by):
-            apply.delete(agreement)
-    order = stored_order(apply, key.album)
-    order.remove(key.media)
-    put_order(apply, key.album, replace(album, cover=0) if album.cover == key.media else album, order)
+def _remove(apply: Apply, album_id: int, album: Album, photos: dict[AlbumPhotoKey, AlbumPhoto]) -> None:
+    for key in photos:
+        ALBUM_PHOTOS.delete(apply, key)
+        if GIVEN.has(apply, GivenKey(album_id, key.media)):
+            GIVEN.delete(apply, GivenKey(album_id, key.media))
+    for author in sorted({photo.by for photo in photos.values()}):
+        retracted(apply, apply.partition, Retract(album.owner, "album_photos", author, album_id))
+        for agreement in (AgreedKey(album_id, author).encode(), FullSizeKey(album_id, author).encode()):
+            if apply.get(agreement) is not None and not has_photos(apply, album_id, author):
+                apply.delete(agreement)
+    removed = {key.media for key in photos}
+    order = [media for media in stored_order(apply, album_id) if media not in removed]
+    put_order(apply, album_id, replace(album, cover=0) if album.cover in removed else album, order)
 
 
 def put_order(apply: Apply, album_id: int, album: Album, order: list[int]) -> None:
@@ -480,7 +495,7 @@ def put_order(apply: Apply, album_id: int, album: Album, order: list[int]) -> No
     ALBUMS.put(apply, AlbumKey(album_id), replace(album, photos=len(order)))
 
 
-def tell_post(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, *, is_used: bool) -> None:
+def _tell_post(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, *, is_used: bool) -> None:
     apply.send(partition_of(photo.post), encode(AlbumPhotoUsed(photo.post, key.album, key.media, is_used)))
 
 

@@ -1,12 +1,17 @@
-"""Installs the routes and pages of albums, and their check before an account becomes public."""
+"""Installs the routes and pages of albums, their uploads, and the check before an account becomes public."""
 
 from node.features.accounts.actions import BeforeOpening
-from node.features.albums import adding_pages, api, pages, photos_api, viewing_pages
+from node.features.albums import adding_pages, api, order_pages, pages, photos_api, viewing_pages
 from node.features.albums.actions import before_opening
+from node.features.albums.upload_commands import DeleteFailedUploads, next_failed_ms
+from node.features.albums.upload_turns import UploadTurns
 from node.features.installation import App
+from node.features.media.job_runner import JobRunner
 
 
 def install(app: App) -> None:
     app.serve(api.routes, api.admin_routes, viewing_pages.routes)
-    app.serve(photos_api.routes, pages.routes, adding_pages.routes)
+    app.serve(photos_api.routes, pages.routes, adding_pages.routes, order_pages.routes)
     app.add(BeforeOpening(before_opening))
+    app.add(UploadTurns(app.node.get(JobRunner).album_pool.settings.workers))
+    app.when_due(next_failed_ms, DeleteFailedUploads(), every_s=2, event="failed_uploads_deleted")

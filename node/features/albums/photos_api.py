@@ -5,10 +5,10 @@ from typing import Annotated, Final
 from msgspec import Meta
 
 from node.features.album_access.rows import require_album
-from node.features.albums import actions, reads
+from node.features.albums import actions, order_actions, reads
 from node.features.albums.api_parts import ALBUM, OWN, PHOTO, IdText, render_album
 from node.features.albums.commands import PHOTOS_MAX
-from node.features.albums.upload_actions import upload_photo
+from node.features.albums.upload_actions import admitted, upload_photo
 from node.features.albums.upload_form import UPLOAD_FORM, received_upload
 from node.features.albums.views import AlbumPhotoView, AlbumView, view_photo
 from node.features.checks.publishing import CHECKED
@@ -34,6 +34,22 @@ class PhotoMove(Body, frozen=True):
     position: Annotated[int, Meta(ge=1, le=PHOTOS_MAX)]
 
 
+class AlbumSorting(Body, frozen=True):
+    by: order_actions.SortedBy
+    descending: bool = False
+
+
+class SelectedPhotos(Body, frozen=True):
+    photo_ids: Annotated[list[IdText], Meta(min_length=1, max_length=PHOTOS_MAX)]
+
+    def media(self) -> list[int]:
+        return [checked_id("photo_ids", text) for text in self.photo_ids]
+
+
+class MovedPhotos(SelectedPhotos, frozen=True):
+    position: Annotated[int, Meta(ge=1, le=PHOTOS_MAX, description="of the first; beyond the last: the end")]
+
+
 @routes.add(
     "POST", f"{ALBUM}/photos", "Add the photos of your posts to an album; they keep their audience",
     body=AddedPosts, answers={200: AlbumView}, problems=(*OWN, "invalid_field", "conflict"),
@@ -47,18 +63,20 @@ async def add_album_posts(caller: Caller, body: AddedPosts, album_id: int) -> Re
 @routes.add(
     "POST", f"{ALBUM}/uploads", "Upload a photo for those who see the album now; it is in no feed",
     upload="multipart/form-data", form=UPLOAD_FORM,
-    form_required=("photo",), answers={201: AlbumPhotoView}, limit="uploads",
+    form_required=("photo",), answers={201: AlbumPhotoView}, limit="album_uploads",
     problems=(*OWN, *WRONG_FILE, "conflict", *CHECKED),
     idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def upload_album_photo(
     node: Node, request: Request, idempotency: IdempotencyKeys, album_id: int
 ) -> Response:
-    await actions.require_room(caller_of(node, request), album_id)
-    async with received_upload(node, request) as upload:
-        texts = "\0".join((upload.alt, upload.caption)).removesuffix("\0")
-        async with idempotency.once(request, upload.file.hash + texts.encode()) as retry:
-            media = await upload_photo(caller_of(node, request, retry), album_id, upload)
+    caller = caller_of(node, request)
+    await actions.require_room(caller, album_id)
+    with admitted(caller):
+        async with received_upload(node, request) as upload:
+            texts = "\0".join((upload.alt, upload.caption)).removesuffix("\0")
+            async with idempotency.once(request, upload.file.hash + texts.encode()) as retry:
+                media = await upload_photo(caller_of(node, request, retry), album_id, upload)
     with node.database.read() as rows:
         listed = album_id, require_album(rows, album_id, request.viewer)
         photo, _, _ = reads.photo_with_neighbours(rows, listed, media, request.viewer)
@@ -79,4 +97,32 @@ async def move_album_photo(caller: Caller, body: PhotoMove, album_id: int, media
 )  # fmt: skip
 async def remove_album_photo(caller: Caller, album_id: int, media_id: int) -> Response:
     await actions.remove_photo(caller, album_id, media_id)
+    return empty()
+
+
+@routes.add(
+    "POST", f"{ALBUM}/sort", "Sort your album by the time of capture or by the names of the files",
+    body=AlbumSorting, answers={204: None}, problems=(*OWN, "conflict"), idempotent_by_key=True,
+)  # fmt: skip
+async def sort_album(caller: Caller, body: AlbumSorting, album_id: int) -> Response:
+    await order_actions.sort_photos(caller, album_id, body.by, descending=body.descending)
+    return empty()
+
+
+@routes.add(
+    "POST", f"{ALBUM}/move", "Move photos within your album, in the given order", body=MovedPhotos,
+    answers={204: None}, problems=(*OWN, "invalid_field", "conflict"), idempotent_by_key=True,
+)  # fmt: skip
+async def move_album_photos(caller: Caller, body: MovedPhotos, album_id: int) -> Response:
+    await order_actions.move_photos(caller, album_id, body.media(), body.position)
+    return empty()
+
+
+@routes.add(
+    "POST", f"{ALBUM}/remove", "Remove your photos from an album, or any from your album",
+    body=SelectedPhotos, answers={204: None}, problems=(*OWN, "invalid_field", "conflict"),
+    idempotent_by_key=True,
+)  # fmt: skip
+async def remove_album_photos(caller: Caller, body: SelectedPhotos, album_id: int) -> Response:
+    await order_actions.remove_photos(caller, album_id, body.media())
     return empty()

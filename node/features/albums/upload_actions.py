@@ -3,13 +3,19 @@ album. Each action raises Problem or Refused."""
 
 import re
 import unicodedata
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from itertools import islice
 from typing import Final, NamedTuple
 
+from cluster.clock import now_s
+from cluster.partition.commands import Refused
 from node.blobs.receiver import Received, UploadReceiver
 from node.features.album_access.rows import AlbumPhotoMore
 from node.features.albums.actions import check_texts, send_photos
-from node.features.albums.commands import AddAlbumPhotos, CreateAlbumPost
+from node.features.albums.commands import AddAlbumPhotos, CreateAlbumPost, upload_mark
 from node.features.albums.upload_commands import AddAlbumUpload, CreateCaptionedAlbumPost
+from node.features.albums.upload_turns import UploadTurns, busy
 from node.features.media.actions import wait_for_variants
 from node.features.posts.actions import delete_post, mentioned
 from node.images.probe import sniff_video
@@ -17,13 +23,22 @@ from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import resolve_mentions
 from node.social import newcomers
+from node.social.album_uses import ALBUM_USES, is_upload
 from node.social.feature_levels import Level
 from node.social.hashtags import hashtags
-from node.social.keys import PostKey
+from node.social.keys import ImportKey, PostKey
 from node.social.media import FAILED
-from node.social.records import POSTS
+from node.social.publication import PROCESSING
+from node.social.records import IMPORTS, POSTS, UNFINISHED, Post
+from storage.part_list import list_name
+from storage.staged_parts import StagedParts
 
 NAME_MAX: Final = 120  # characters of a file's name that are kept
+WAIT_FACTOR: Final = 20  # times `media.photo_wait_s`: only a response can name the cause of a failure
+WAIT_S_MAX: Final = 30.0  # proxies and our scripts give up after a minute
+BACKLOG_MAX: Final = 8  # unprocessed uploads of an account, besides those that have a turn
+UNFINISHED_READ_MAX: Final = 200  # posts among which they are counted
+FAILURES: Final = "failed_album_uploads"  # a rate limit
 
 
 class Upload(NamedTuple):
@@ -43,22 +58,46 @@ class UploadPost(NamedTuple):
     is_new: bool  # False: the caller has uploaded this file before
 
 
+@contextmanager
+def admitted(caller: Caller) -> Iterator[None]:
+    """Enter this before a file is read, and leave it after `store_upload`. Raises Problem `rate_limited`."""
+    caller.node.limits.check(FAILURES, [f"user:{caller.user}"], now_s())
+    with caller.node.get(UploadTurns).request(caller.user):
+        yield
+
+
 async def upload_photo(caller: Caller, album_id: int, upload: Upload) -> int:
-    """Add a file to an album, after `require_room`, and return its medium."""
+    """Add a file to an album, after `require_room` and within `admitted`, and return its medium."""
     stored = await store_upload(caller, upload)
-    await add_upload(caller, album_id, stored, upload)
+    try:
+        await add_upload(caller, album_id, stored, upload)
+    except Refused:  # the album was filled, closed or deleted meanwhile
+        with caller.node.database.read() as rows:
+            is_used = any(ALBUM_USES.scan(rows, stored.post))
+        if stored.is_new and not is_used:
+            await delete_post(caller, stored.post)
+        raise
     return stored.media
 
 
 async def store_upload(caller: Caller, upload: Upload) -> UploadPost:
-    """Make a post of the caller for a file, unless there is one, and wait until it is processed."""
-    stored = await _create_post(caller, upload, _photo_type(upload.file))
-    await wait_for_variants(caller.node, stored.media)
-    await caller.node.database.require_visible(caller.home)
-    with caller.node.database.read() as rows:
-        post = POSTS.get(rows, PostKey(stored.post))
-    if post is not None and post.status == FAILED:
-        await delete_post(caller, stored.post)
+    """Make a post of the caller for a file, unless there is one, and wait a while until it is processed. If
+    it fails later, `DeleteFailedUploads` deletes it."""
+    caller.require_accepted_texts()
+    node, mime = caller.node, _photo_type(upload.file)
+    async with node.get(UploadTurns).turn(caller.user):
+        await node.database.require_current(caller.home)
+        stored = _earlier_post(caller, upload.file)
+        if stored is None:
+            await _wait_for_backlog(caller)
+            stored = await _create_post(caller, upload, mime)
+        post = await _processed(caller, stored.post, stored.media)
+    if post is None:
+        raise Problem("invalid_media", "the file could not be processed, or its post was deleted")
+    if post.status == FAILED:
+        node.limits.count(FAILURES, f"user:{caller.user}", now_s())
+        with suppress(Refused):  # another request with this file was faster
+            await delete_post(caller, stored.post)
         raise Problem("invalid_media", post.failure)
     return stored
 
@@ -85,6 +124,46 @@ def _photo_type(file: Received) -> str:
         video = "this is a video, and albums take only photos"
         raise Problem("unsupported_media", video if sniff_video(file.head) else file.refusal)
     return file.type.mime
+
+
+def _earlier_post(caller: Caller, file: Received) -> UploadPost | None:
+    """Find a file that was sent before, so that it needs no quota, allowance or worker again."""
+    blobs = [file.hash]
+    if isinstance(file.staged, StagedParts):
+        blobs.append(list_name(file.staged.part_list().encode()))
+    with caller.node.database.read() as rows:
+        for blob in blobs:
+            known = IMPORTS.get(rows, ImportKey(caller.user, upload_mark(blob)))
+            if known is not None and (post := POSTS.get(rows, PostKey(known.post))) is not None:
+                return UploadPost(known.post, post.media[0].media, is_new=False)
+    return None
+
+
+async def _wait_for_backlog(caller: Caller) -> None:
+    """Hold back an uploader with many jobs that have outlasted their requests, or that other nodes took."""
+    with caller.node.database.read() as rows:
+        newest = [
+            PostKey(key.post) for key, _ in islice(UNFINISHED.scan(rows, caller.user), UNFINISHED_READ_MAX)
+        ]
+        posts = POSTS.get_many(rows, newest)
+    backlog = [
+        (key.post, post.media[0].media)
+        for key, post in posts.items()
+        if is_upload(post) and post.status == PROCESSING
+    ]
+    if len(backlog) >= BACKLOG_MAX + caller.node.get(UploadTurns).files_each:
+        oldest = await _processed(caller, *min(backlog))
+        if oldest is not None and oldest.status == PROCESSING:
+            raise busy(f"{len(backlog)} of your photos are still being processed")
+
+
+async def _processed(caller: Caller, post_id: int, media: int) -> Post | None:
+    """Return an upload's post when an attempt to process it has ended, or when the wait is over."""
+    node = caller.node
+    await wait_for_variants(node, media, min(WAIT_S_MAX, WAIT_FACTOR * node.settings.media.photo_wait_s))
+    await node.database.require_visible(caller.home)
+    with node.database.read() as rows:
+        return POSTS.get(rows, PostKey(post_id))
 
 
 async def _create_post(caller: Caller, upload: Upload, mime: str) -> UploadPost:

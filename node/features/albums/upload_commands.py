@@ -1,7 +1,7 @@
 """Makes posts of uploaded files, and puts them into albums in the order in which the files were chosen."""
 
 from collections.abc import Callable
-from itertools import takewhile
+from itertools import islice, takewhile
 from typing import Any, Final
 
 import msgspec
@@ -23,11 +23,16 @@ from node.features.albums.commands import (
     put_order,
     put_photo,
 )
-from node.features.posts.commands import CAPTION_MAX
-from node.social.media import check_text
+from node.features.posts.commands import CAPTION_MAX, begin_deletion
+from node.social.keys import PostKey
+from node.social.media import check_text, has_room
+from node.social.media_jobs import FAILED_UPLOADS, is_failed_upload
+from node.social.records import POSTS
 from node.social.stored_notifications import STORED_NOTIFICATIONS, notify
 from storage.ids import time_of
+from storage.rows import Reader
 
+DELETED_MAX: Final = 20  # failed uploads of one command
 QUIET_MS: Final = 3600 * 1000  # between two notifications about one person's uploads to an album
 
 
@@ -48,6 +53,10 @@ class AddAlbumUpload(msgspec.Struct, array_like=True, frozen=True, tag=2401):
     post: int
     media: int
     more: AlbumPhotoMore
+
+
+class DeleteFailedUploads(msgspec.Struct, array_like=True, frozen=True, tag=2402):
+    """Proposed by the leader, for uploads whose requests had ended when they failed. Returns their number."""
 
 
 def create_captioned_album_post(apply: Apply, command: CreateCaptionedAlbumPost) -> tuple[int, int]:
@@ -93,7 +102,25 @@ def _was_notified(apply: Apply, owner: int, user: int, album_id: int) -> bool:
     return any((row.kind, row.by, row.subject) == ("album_photos", user, album_id) for _, row in recent)
 
 
+def next_failed_ms(rows: Reader, partition: int) -> int | None:
+    return next((key.due_ms for key, _ in FAILED_UPLOADS.scan(rows, partition)), None)
+
+
+def delete_failed_uploads(apply: Apply, _: DeleteFailedUploads) -> int:
+    deleted = 0
+    for key, _present in list(islice(FAILED_UPLOADS.scan(apply, apply.partition), DELETED_MAX)):
+        if key.due_ms > apply.now or not has_room(apply):
+            break
+        FAILED_UPLOADS.delete(apply, key)
+        post = POSTS.get(apply, PostKey(key.post))
+        if post is not None and is_failed_upload(post):
+            begin_deletion(apply, key.post, post)
+            deleted += 1
+    return deleted
+
+
 COMMANDS: Final[dict[type, Callable[..., Any]]] = {
     CreateCaptionedAlbumPost: create_captioned_album_post,
     AddAlbumUpload: add_album_upload,
+    DeleteFailedUploads: delete_failed_uploads,
 }

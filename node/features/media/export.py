@@ -9,6 +9,7 @@ from node.features.media import resumable_upload_commands
 from node.features.media.remake_commands import REMAKES
 from node.features.media.resumable_upload_commands import RESUMABLE_EXPIRIES
 from node.social import records
+from node.social.media_jobs import FAILED_UPLOADS
 from node.social.people import rfc3339
 from node.social.records import (
     BLOB_REFERENCES,
@@ -60,6 +61,7 @@ exclude(
     JOBS_DUE,
     WAITING_MEDIA,
     FAILED_JOBS,
+    FAILED_UPLOADS,
     REMAKES,
     UPLOAD_EXPIRIES,
     RESUMABLE_EXPIRIES,

@@ -1,5 +1,7 @@
 """Installs the jobs that make the files of media, the expiry of uploads, and their routes."""
 
+from msgspec.structs import replace
+
 from node.blobs.gc import has_come
 from node.blobs.receiver import UploadReceiver
 from node.blobs.services import BlobServices
@@ -37,14 +39,16 @@ def install(app: App) -> None:
     database, directory, work = node.database, node.directory, node.directory.work
     fetching, receiver = node.get(BlobServices).fetching, node.get(UploadReceiver)
     files, video_tasks = node.get(PhotoFiles), node.get(VideoTasks)
+    photos = node.get(Pool).settings
+    album_pool = app.open_pool(replace(photos, workers=max(1, photos.workers // 2)))
     jobs = JobRunner(
-        database, receiver, node.blobs, fetching, node.get(Pool), work,
+        database, receiver, node.blobs, fetching, node.get(Pool), album_pool, work,
         f"{directory.identity.node_id}/{directory.boots}", settings.workers or 2,
         Tries(settings.job_attempts_max, int(settings.job_backoff_s * 1000)), video_tasks,
         node.get(SiteChecks).lists, node.get(EarlyCopies).prepare,
     )  # fmt: skip
     pool = app.open_pool(DERIVED_POOL)  # its own, so that new photos never wait for larger sizes
-    derived = DerivedFiles(database, receiver, files, pool, work, lambda: jobs.statistics().running)
+    derived = DerivedFiles(database, receiver, files, pool, work, jobs.running_for_posts)
     remaker = Remaker(
         database, receiver, files, pool, work,
         lambda: bool(jobs.statistics().running or derived.statistics().waiting),

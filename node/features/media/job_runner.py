@@ -15,6 +15,8 @@ worker.
 
 Jobs wait for a worker unclaimed, with their originals fetched, so a job without an available original blocks
 no other. An original that is stored as parts becomes one file once a worker is free.
+
+Uploads to albums come in hundreds, so they have workers of their own, and no post waits for them.
 """
 
 import math
@@ -74,6 +76,7 @@ log = get_logger("media")
 CLAIM_MS: Final = 2 * 60 * 1000
 JOBS_LOOKED_AT_MAX: Final = 16  # per partition and check, besides running and delayed jobs
 JOBS_RUNNING_MAX: Final = 256  # of the node; most wait for a worker, and further ones stay rows meanwhile
+ALBUM_JOBS_RUNNING_MAX: Final = JOBS_RUNNING_MAX // 2  # the others are kept for posts
 FETCHES_MAX: Final = 32  # originals at once: half of FETCHES_MAX in cluster/blob_replication/fetching.py
 # Delayed jobs that run at once: fewer than FETCHES_MAX, to leave room for new ones.
 RETRIES_PARALLEL_MAX: Final = 16
@@ -129,6 +132,7 @@ class JobRunner:
         blobs: Blobs,
         fetching: Fetching,
         pool: Pool,
+        album_pool: Pool,
         folder: Path,
         worker: str,
         slots: int,
@@ -147,6 +151,10 @@ class JobRunner:
         self._homes: frozenset[int] = frozenset()  # partitions that may have jobs; set by `run`
         self._intake = intake
         self._pool = pool
+        self.album_pool = album_pool
+        # One job stores its variants while the next is processed.
+        self._album_slots = trio.CapacityLimiter(album_pool.settings.workers + 1)
+        self._for_albums: set[int] = set()  # the media of such running jobs
         self._folder = folder  # on the file system of the blobs; emptied at the start
         self._worker = worker
         self._slots = trio.CapacityLimiter(slots)
@@ -242,6 +250,9 @@ class JobRunner:
         counts = self._done, self._refused, self._failed, self._repeated
         return JobRunnerStatistics(len(self._running), self._hindered, len(self._due), *counts)
 
+    def running_for_posts(self) -> int:
+        return len(self._running) - len(self._for_albums)
+
     @property
     def _hindered(self) -> int:
         return sum(map(len, self._waits.values()))
@@ -326,12 +337,14 @@ class JobRunner:
                 again_room -= len(again)
                 limit = min(JOBS_LOOKED_AT_MAX, room - len(again))
                 beyond = self._beyond.pop(partition, None)
-                due = media_jobs.jobs_due(rows, partition, now, limit, passing=self._is_taken, beyond=beyond)
+                is_crowded = len(self._for_albums) + len(begin) >= ALBUM_JOBS_RUNNING_MAX
+                passing = partial(self._is_taken_or_for_album, rows) if is_crowded else self._is_taken
+                due = media_jobs.jobs_due(rows, partition, now, limit, passing=passing, beyond=beyond)
                 if due and len(due) == limit:
                     self._beyond[partition] = JobDueKey(partition, due[-1].job.due_ms, due[-1].media)
                 begin += due + again
                 times = [wait.until_ms for media, wait in self._waits_of(partition)]
-                if len(due) == limit or beyond is not None:
+                if len(due) == limit or beyond is not None or is_crowded:
                     times.append(now + POLL_INTERVAL_MS)
                 elif (next_ms := media_jobs.next_due_ms(rows, partition, now)) is not None:
                     times.append(next_ms)
@@ -362,6 +375,12 @@ class JobRunner:
     def _is_taken(self, media: int) -> bool:
         return media in self._running or self._is_hindered(media)
 
+    def _is_taken_or_for_album(self, rows: Reader, media: int) -> bool:
+        return self._is_taken(media) or media_jobs.is_for_album(rows, media)
+
+    def _pool_of(self, media: int) -> Pool:
+        return self.album_pool if media in self._for_albums else self._pool
+
     # --- one job ---------------------------------------------------------------------------------------
     async def _carry_out(self, due: DueJob, scope: trio.CancelScope) -> None:
         media = due.media
@@ -390,22 +409,25 @@ class JobRunner:
             due_ms = wait.until_ms
         finally:
             del self._running[media]
+            self._for_albums.discard(media)
             self._remember(media, wait)
             self._look_again(media, due_ms)
             self._tell_finished(media)
 
     async def _bring(self, due: DueJob, folder: Path) -> trio.CapacityLimiter:
         """Put the original into the job's folder for a worker: as `original`, or as numbered parts. Returns
-        the limiter for jobs of its kind, so that photos do not wait for videos."""
+        the limiter for jobs of its kind, so that photos do not wait for videos or albums."""
         with self._database.read() as rows:
             medium = media_rows.get(rows, due.job.owner, due.media)
+            if media_jobs.is_for_album(rows, due.media):
+                self._for_albums.add(due.media)
         if medium is None:
             raise Refused("not_found", f"medium {due.media} is gone")
         if medium.type.startswith(VIDEO):  # its worker gets the parts that it asks for
             await trio.to_thread.run_sync(lambda: folder.mkdir(mode=0o700, parents=True, exist_ok=True))
             return self._video_slots
         await self._photos.bring(medium.original, folder)
-        return self._slots
+        return self._album_slots if due.media in self._for_albums else self._slots
 
     def _next_wait(self, media: int, error: Exception) -> Wait:
         times = self._waits.get(partition_of(media), {}).get(media, Wait(0, 0)).times
@@ -484,12 +506,14 @@ class JobRunner:
             if medium is not None and medium.more is not None and medium.more.edition:
                 edit = medium.more.edit
             files = self._lists.files(lists)
-            processed = await self._process(folder, files, focus, edit, alone=bool(job.reason))
+            processed = await self._process(
+                self._pool_of(media), folder, files, focus, edit, alone=bool(job.reason)
+            )
             variants = await store_variants(self._intake, media, owner, processed)
         except ImageRefused as refusal:
             return media_jobs.FailJob(media, job.attempt, refusal.reason, permanent=True)
         except FAILED_TRIES as error:
-            await self._check_workers(folder, error)
+            await self._check_workers(self._pool_of(media), folder, error)
             log.warning("job_failed", media=str(media), attempt=job.attempt, reason=str(error))
             tries = self._tries
             return media_jobs.FailJob(media, job.attempt, str(error), False, tries.most, tries.backoff_ms)
@@ -516,7 +540,7 @@ class JobRunner:
         if video_support.missing():
             return None
         try:
-            loop = await self._pool.run(MakeLoop(folder / "original", folder / "loop", lists))
+            loop = await self._pool_of(media).run(MakeLoop(folder / "original", folder / "loop", lists))
         except (ImageRefused, *FAILED_TRIES) as error:
             log.info("loop_not_made", media=str(media), reason=str(error))
             return None
@@ -542,24 +566,31 @@ class JobRunner:
         return CompleteVideo(media, job.attempt, *size, poster.placeholder, variants, video, todo, checks)
 
     async def _process(
-        self, folder: Path, lists: tuple[Path, ...], focus: Point, edit: PhotoEdit | None, *, alone: bool
+        self,
+        pool: Pool,
+        folder: Path,
+        lists: tuple[Path, ...],
+        focus: Point,
+        edit: PhotoEdit | None,
+        *,
+        alone: bool,
     ) -> Processed:
         original, into = folder / "original", folder / "variants"
         try:
-            return await self._pool.process(original, into, alone=alone, lists=lists, focus=focus, edit=edit)
+            return await pool.process(original, into, alone=alone, lists=lists, focus=focus, edit=edit)
         except ImageRefused:
             if alone:
                 raise
         # A refusal is permanent, so it must come from a worker that no earlier image can have corrupted.
-        return await self._pool.process(original, into, alone=True, lists=lists, focus=focus, edit=edit)
+        return await pool.process(original, into, alone=True, lists=lists, focus=focus, edit=edit)
 
-    async def _check_workers(self, folder: Path, error: Exception) -> None:
+    async def _check_workers(self, pool: Pool, folder: Path, error: Exception) -> None:
         """Test the workers with a valid image. Raises WorkerHindered if it fails too: then this node is at
         fault."""
         control = folder / "control"
         await trio.to_thread.run_sync(control.write_bytes, good_picture())
         try:
-            await self._pool.process(control, folder / "of-control", alone=True)
+            await pool.process(control, folder / "of-control", alone=True)
         except (ImageRefused, WorkerDied) as also:
             raise WorkerHindered(f"{error}; and of a good picture: {also}") from error
 

@@ -291,12 +291,17 @@ class NodeCollector:
             "Photos that wait for other sizes or formats",
             derived.waiting,
         )
-        yield GaugeMetricFamily("heliograph_media_workers", "Worker processes", len(pool.worker_pids))
-        yield CounterMetricFamily(
-            "heliograph_media_worker_deaths", "Worker processes that ended unexpectedly", pool.died
+        albums = self._node.get(JobRunner).album_pool.statistics()
+        yield GaugeMetricFamily(
+            "heliograph_media_workers", "Worker processes", len(pool.worker_pids + albums.worker_pids)
         )
         yield CounterMetricFamily(
-            "heliograph_media_cpu_seconds", "CPU seconds of finished media jobs", pool.cpu_s
+            "heliograph_media_worker_deaths",
+            "Worker processes that ended unexpectedly",
+            pool.died + albums.died,
+        )
+        yield CounterMetricFamily(
+            "heliograph_media_cpu_seconds", "CPU seconds of finished media jobs", pool.cpu_s + albums.cpu_s
         )
         collector = self._node.get(BlobServices).garbage_collector.statistics()
         yield CounterMetricFamily(

@@ -1,0 +1,156 @@
+// <album-upload> sends any number of files to the path in `data-to`. If all were added, it opens the path in `data-next`.
+// The server adds no file twice, so each is sent again until it is accepted or refused for good.
+// With `data-single`, the server knows no batches, and the files keep their order by being sent one at a time.
+
+import { href } from "./addresses.js";
+import { ENDED, Unreachable, calm, transferSigned } from "./api.js";
+import { component, h } from "./dom.js";
+import { Told, failureText, problemLine, problemText } from "./problems.js";
+import { t } from "./words.js";
+
+const AT_ONCE = 3; // leaves half of a browser's HTTP/1.1 connections to other pages
+const AGAIN_MS = 1000; // before the first retry; doubles with each
+const AGAIN_MS_MAX = 15000;
+const FAULTS_MAX = 3; // responses with status 500 for one file, which may be their cause
+const NAMES_MAX = 20; // of files that were not sent, in one message
+// After these, no later file would be accepted.
+const FINAL = ["conflict", "quota_reached", "storage_full", "new_account_limit", "forbidden", "not_found", "suspended", "texts_not_accepted"];
+const NEVER = new AbortController().signal;
+const stay = (event) => event.preventDefault();
+
+/** Name a selection (FNV-1a). The same files get the same name after a reload, so the missing ones find their places. */
+function batchOf(files) {
+  let hash = 0x811c9dc5;
+  for (const sign of files.map(({ name, size }) => `${name}/${size}`).join("/")) hash = Math.imul(hash ^ sign.codePointAt(0), 0x01000193);
+  return (hash >>> 0).toString(36);
+}
+
+/** What the page says while it waits to send a file again; null if that would not help. */
+function waitingLine(error) {
+  if (FINAL.includes(error.code)) return null;
+  if (ENDED.includes(error.code)) return problemLine(error);
+  if (error.status === 429) return [t("albums_waits_for_server")];
+  return error instanceof Unreachable || error.status === 408 || error.status >= 500 ? [t("albums_waits_for_connection")] : null;
+}
+
+class AlbumUpload extends HTMLElement {
+  waiting = []; // files, with their batch and index
+  sending = new Set();
+  chosen = 0;
+  failed = 0;
+  added = new Set(); // ids of photos; equal files have the same
+
+  connectedCallback() {
+    const input = this.querySelector('[type="file"]');
+    const take = () => {
+      this.add([...input.files]);
+      input.value = "";
+    };
+    input.addEventListener("change", take);
+    for (const type of ["dragover", "dragleave", "drop"]) addEventListener(type, (event) => this.drag(event));
+    take(); // files may have been chosen before this script was loaded
+  }
+
+  drag(event) {
+    if (!event.dataTransfer?.types.includes("Files")) return;
+    event.preventDefault();
+    this.toggleAttribute("data-dragging", event.type === "dragover");
+    if (event.type === "drop") this.add([...event.dataTransfer.files]);
+  }
+
+  add(files) {
+    if (!files.length) return;
+    const batch = batchOf(files);
+    this.waiting.push(...files.map((file, index) => ({ file, batch, index, share: 0 })));
+    this.chosen += files.length;
+    this.advance();
+  }
+
+  /** Start the next files. A batch waits for the one before it, so that they keep their order, too. */
+  advance() {
+    const atOnce = "single" in this.dataset ? 1 : AT_ONCE;
+    const isNext = (upload) => upload && [...this.sending].every(({ batch }) => batch === upload.batch);
+    while (this.sending.size < atOnce && isNext(this.waiting[0])) this.carry(this.waiting.shift());
+    for (const type of ["beforeunload", "heliograph-ended"]) (this.sending.size ? addEventListener : removeEventListener)(type, stay);
+    this.show();
+    if (!this.sending.size && !this.failed && this.dataset.next) location.assign(href(this.dataset.next));
+  }
+
+  async carry(upload) {
+    this.sending.add(upload);
+    try {
+      this.added.add((await this.send(upload)).id);
+    } catch (error) {
+      const names = [upload, ...(FINAL.includes(error.code) ? this.waiting.splice(0) : [])].map(({ file }) => file.name);
+      const listed = names.length > NAMES_MAX ? t("albums_files_from", { first: names[0], count: names.length - 1 }) : names.join(", ");
+      this.failed += names.length;
+      this.querySelector(".album-errors").append(h("p", { class: "wrong" }, h("bdi", {}, listed), `: ${this.cause(error)}`));
+    }
+    this.sending.delete(upload);
+    this.advance();
+  }
+
+  async send(upload) {
+    const form = new FormData();
+    if (!("single" in this.dataset)) for (const name of ["batch", "index"]) form.append(name, upload[name]);
+    form.append("photo", upload.file);
+    const onprogress = (bytes) => {
+      upload.share = Math.min(1, bytes / upload.file.size);
+      this.showProgress();
+    };
+    for (let delayMs = AGAIN_MS, faults = 0; ; delayMs = Math.min(2 * delayMs, AGAIN_MS_MAX)) {
+      await this.check(upload.file);
+      try {
+        const photo = JSON.parse((await transferSigned("POST", this.dataset.to, form, { onprogress })).responseText);
+        if (photo.state !== "processing") return photo;
+        upload.line = [t("albums_waits_for_server")]; // only a later response says whether the file can be used
+        delayMs = AGAIN_MS;
+      } catch (error) {
+        upload.line = waitingLine(error);
+        if (!upload.line || (error.status === 500 && (faults += 1) === FAULTS_MAX)) throw error;
+      }
+      this.show();
+      await calm(delayMs, NEVER);
+    }
+  }
+
+  /** Throws Told. Sending a folder, or a file of a card that was pulled out, would look like a lost connection. */
+  async check(file) {
+    try {
+      await (file.size ? file.slice(0, 1) : file).arrayBuffer();
+    } catch {
+      throw new Told(t("albums_file_unreadable"));
+    }
+    if (!file.size) throw new Told(t("albums_file_empty"));
+    if (file.size <= Number(this.dataset.bytes)) return;
+    const megabytes = Math.floor(this.dataset.bytes / 1e6);
+    throw new Told(file.type.startsWith("video/") ? t("albums_file_video") : t("albums_file_large", { megabytes }));
+  }
+
+  cause(error) {
+    if (error.code === "conflict") return t("albums_full");
+    if (error.code === "invalid_media") return failureText(error.message, error.message.match(/\d+/)?.[0]);
+    if (error.code === "unsupported_media" && error.message.includes("only photos")) return t("albums_file_video");
+    return error.status === 413 ? t("problem_too_large") : problemText(error); // a proxy sends no code
+  }
+
+  get ended() {
+    return this.chosen - this.waiting.length - this.sending.size;
+  }
+
+  showProgress() {
+    const value = [...this.sending].reduce((sum, { share }) => sum + share / 2, this.ended); // the other half is processing
+    Object.assign(this.querySelector("progress"), { max: this.chosen, value, hidden: !this.sending.size });
+  }
+
+  show() {
+    this.showProgress();
+    const line = [...this.sending].find((upload) => upload.line)?.line;
+    const count = this.sending.size
+      ? t("albums_position", { position: this.ended + 1, all: this.chosen })
+      : t("albums_added", { count: this.added.size });
+    this.querySelector('[role="status"]').replaceChildren(count, ...(line ? [" · ", ...line] : []));
+  }
+}
+
+component("album-upload", AlbumUpload);
