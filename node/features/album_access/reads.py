@@ -47,6 +47,7 @@ class Shown(NamedTuple):
     medium: PostMedia
     is_full_size: bool  # otherwise the viewer gets at most 1080 pixels, and no download
     photo: AlbumPhoto
+    owner: int  # of the album
 
 
 # --- photos --------------------------------------------------------------------------------------------
@@ -73,7 +74,7 @@ def find_shown(rows: Reader, within: Listed, media: int, viewer: int, link: int 
             if not includes(rows, consent, album.owner, viewer, link):
                 return None
         is_full_size = is_full_size and has_full_size(rows, album_id, photo)
-    return Shown(photo.post, post, author, medium, is_full_size, photo)
+    return Shown(photo.post, post, author, medium, is_full_size, photo, album.owner)
 
 
 def may_be_shown(rows: Reader, post: Post, viewer: int) -> bool:

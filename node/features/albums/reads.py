@@ -22,11 +22,13 @@ from node.features.album_access.rows import (
     may_see,
     stored_order,
 )
+from node.features.media.rights_commands import may_download
 from node.social.album_uses import ALBUM_USES, AlbumKey, is_upload
 from node.social.keys import PostKey
 from node.social.media import FAILED
 from node.social.records import POSTS
 from node.social.visibility import (
+    GUESTS,
     NOBODY,
     find_post,
     muted,
@@ -46,7 +48,6 @@ class SeenPhoto(NamedTuple):
     media: int
     position: int  # from 1
     shown: Shown | None  # None only for the album's owner, who can remove a photo without seeing it
-    is_for_owner: bool = False
 
 
 # --- albums --------------------------------------------------------------------------------------------
@@ -144,6 +145,20 @@ def count_held_back(rows: Reader, listed: Listed, user: int) -> int:
     return sum(is_narrower(rows, consent, album.owner, present) for consent in consents)
 
 
+def is_downloadable(rows: Reader, shown: Shown, viewer: int) -> bool:
+    """Return whether the author lets the viewer download the photo. A guest's link must allow that too, and
+    speaks for its maker alone."""
+    author = shown.post.author
+    reader = NOBODY if viewer == GUESTS and author != shown.owner else viewer
+    return viewer != NOBODY and shown.is_full_size and may_download(rows, author, reader, shown.post)
+
+
+def file_name(shown: Shown, viewer: int) -> str:
+    """Return the name of an uploaded file, which only its author and the album's owner get."""
+    more = shown.photo.more
+    return more.name if more and viewer in (shown.photo.by, shown.owner) else ""
+
+
 def count_reduced(rows: Reader, album_id: int, user: int) -> int:
     """Return how many uploads of the user the album shows in at most 1080 pixels."""
     own = [photo for _, photo in ALBUM_PHOTOS.scan(rows, album_id) if photo.by == user]
@@ -164,7 +179,7 @@ def _seen(
     for index in islice(indexes, PHOTOS_READ_MAX):
         shown = find_shown(rows, listed, order[index], viewer, link)
         if shown is not None and shown.post.status != FAILED:
-            yield SeenPhoto(order[index], index + 1, shown, viewer == listed[1].owner)
+            yield SeenPhoto(order[index], index + 1, shown)
         elif viewer == listed[1].owner and not _has_failed(rows, listed[0], order[index]):
             yield SeenPhoto(order[index], index + 1, None)
 

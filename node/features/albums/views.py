@@ -15,7 +15,9 @@ from node.features.albums.reads import (
     SeenPhoto,
     count_held_back,
     count_reduced,
+    file_name,
     find_cover,
+    is_downloadable,
     photo_with_neighbours,
     photos_page,
 )
@@ -57,6 +59,7 @@ class AlbumPhotoView(msgspec.Struct, frozen=True):
     sensitive: bool = False
     files: tuple[AlbumPhotoFile, ...] = ()  # 320, 640 and 1080 pixels; with `full_size` up to 4096
     full_size: bool = False
+    may_download: bool = False  # as far as its author decides
     name: str = ""  # of the uploaded file; only for its author and the album's owner
     like_count: int = 0  # likes, comments and people are those of `post_id`; guests get none
     liked_by_me: bool = False
@@ -103,7 +106,7 @@ class AlbumView(msgspec.Struct, frozen=True):
 def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> AlbumPhotoView:
     if photo.shown is None:
         return AlbumPhotoView(str(photo.media), photo.position, "hidden")
-    post_id, post, author, medium, is_full_size, stored = photo.shown
+    post_id, post, author, medium, is_full_size, _, _ = photo.shown
     renderer, now = node.get(Renderer), now_ms()
     # Guests need signatures for everything, because others may not be able to read the site.
     signed = viewer == GUESTS or not is_public(post, author)
@@ -130,7 +133,8 @@ def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> A
         sensitive=is_marked or any(rule_of(rows, tag) == SENSITIVE for tag in post.hashtags),
         files=files,
         full_size=is_full_size,
-        name=stored.more.name if stored.more and (viewer == stored.by or photo.is_for_owner) else "",
+        name=file_name(photo.shown, viewer),
+        may_download=is_downloadable(rows, photo.shown, viewer),
         like_count=0 if viewer == GUESTS else post.likes,
         liked_by_me=is_member and LIKES_GIVEN.has(rows, LikeGivenKey(viewer, post_id)),
         comment_count=0 if viewer == GUESTS else post.comments,

@@ -46,6 +46,7 @@ class Bundle:
             writer.header(file.name, file.at, 0, file.size)
             names.update(f"{file.name}\0{file.at.isoformat()}\0".encode() + file.blob)
         self._starts.append(writer.offset)
+        self.directory_start = writer.offset
         writer.end()
         self.size = writer.offset  # bytes of the ZIP file
         self.etag = names.hexdigest(length=ETAG_BYTES)

@@ -4,6 +4,7 @@ import errno
 from collections.abc import Iterator
 from itertools import islice
 from typing import Final
+from urllib.parse import quote
 
 import trio
 
@@ -17,7 +18,7 @@ from node.features.archives.downloads import (
     DownloadItem,
     bundled,
     download_items,
-    lacks_original,
+    missing_file,
     username_of,
 )
 from node.features.media.derived_files import DerivedFiles
@@ -121,23 +122,36 @@ async def _send(
         with node.database.read() as rows:
             return list(download_items(rows, posts, viewer, guests=guests))
 
-    def bundle(media: list[DownloadItem]) -> Bundle:
-        with node.database.read() as rows:
-            return Bundle(bundled(rows, media, viewer))
-
     items = await trio.to_thread.run_sync(read)
     if await _make_originals(node, items, viewer):
         items = await trio.to_thread.run_sync(read)
-    zip_file = await trio.to_thread.run_sync(bundle, items)
-    decided, own = decide(request, zip_file.size, zip_file.etag)
-    headers = [
+    return await send_items(node, request, checksums, items, viewer, name)
+
+
+def zip_headers(name: str) -> list[tuple[str, str]]:
+    """`name` has no quotation marks, backslashes or control characters."""
+    file = f'filename="{name}.zip"' if name.isascii() else f"filename*=UTF-8''{quote(name)}.zip"
+    return [
         ("Content-Type", ZIP),
-        ("Content-Disposition", f'attachment; filename="{name}.zip"'),  # usernames need no quoting
+        ("Content-Disposition", f"attachment; {file}"),
         ("Cache-Control", PRIVATE),
         ("Content-Security-Policy", FILE_POLICY),
         ("X-Robots-Tag", "noindex"),
-        *own,
     ]
+
+
+async def send_items(
+    node: Node, request: Request, checksums: Checksums, items: list[DownloadItem], viewer: int, name: str
+) -> Response:
+    """Return the files that exist of these photos, or the requested range of them."""
+
+    def bundle() -> Bundle:
+        with node.database.read() as rows:
+            return Bundle(bundled(rows, items, viewer))
+
+    zip_file = await trio.to_thread.run_sync(bundle)
+    decided, own = decide(request, zip_file.size, zip_file.etag)
+    headers = [*zip_headers(name), *own]
     if request.method == "HEAD" or decided.length == 0:
         return Response(decided.status, b"", headers)
     client = f"user:{request.signed.user}" if request.signed else request.address
@@ -163,7 +177,7 @@ async def _make_originals(node: Node, media: list[DownloadItem], viewer: int) ->
     """Have missing originals without private data made, and wait for them. Returns whether any was
     missing."""
     derived = node.get(DerivedFiles)
-    missing = [item.photo for item in media if lacks_original(item, viewer)]
+    missing = [item.photo for item in media if missing_file(item, viewer)]
     with trio.move_on_after(ORIGINALS_WITHIN_S):
         async with trio.open_nursery() as nursery:
             for photo in missing:

@@ -1,7 +1,7 @@
 """Which files a reader gets who downloads a post or a profile; pure.
 
 Authors get their originals. Others get the originals without private data, if the post offers them, and
-otherwise the large JPEG.
+otherwise the large JPEG; from an album, the largest one.
 """
 
 from collections.abc import Iterable, Iterator
@@ -18,6 +18,7 @@ from node.social.guest_photos import HELD, SHOWN, photos_of
 from node.social.keys import MediaKey, PostKey, UserKey
 from node.social.media import ORIGINAL, is_photo
 from node.social.people import rfc3339
+from node.social.photo_sizes import LARGER, exact_size
 from node.social.records import MEDIA, POSTS, USERS, Media, Post
 from node.social.visibility import is_addressed, is_gone, offers_originals
 from storage.part_list import Part
@@ -35,6 +36,7 @@ class DownloadItem(NamedTuple):
     photo: Photo
     medium: Media
     offers_original: bool
+    is_full_size: bool = False
 
 
 def download_items(
@@ -70,10 +72,18 @@ def _of_post(
             yield DownloadItem(file, Photo(post.author, media_id), medium, offers_originals(post))
 
 
-def lacks_original(item: DownloadItem, viewer: int) -> bool:
-    """Return whether the original without private data has to be made first."""
-    is_needed = item.offers_original and item.photo.owner != viewer and is_photo(item.medium)
-    return is_needed and ORIGINAL not in media_rows.derived_blobs(item.medium)
+def missing_file(item: DownloadItem, viewer: int) -> str:
+    """Return the name of the file that has to be made first, or ""."""
+    if item.photo.owner == viewer or not is_photo(item.medium):
+        return ""
+    name = ORIGINAL if item.offers_original else _larger_jpeg(item)
+    return "" if name in media_rows.derived_blobs(item.medium) else name
+
+
+def _larger_jpeg(item: DownloadItem) -> str:
+    """Return the name of the file that takes the place of the large JPEG, or ""."""
+    size = exact_size(LARGER[-1], item.medium.width, item.medium.height)
+    return f"{size}.jpeg" if item.is_full_size and size in LARGER else ""
 
 
 def bundled(rows: Reader, media: Iterable[DownloadItem], viewer: int) -> Iterator[BundledFile]:
@@ -101,7 +111,7 @@ def _chosen(rows: Reader, item: DownloadItem, viewer: int) -> tuple[bytes, str]:
     video = medium.more.video if medium.more else None
     if video is not None and video.plain:
         return video.plain, "mp4"
-    return medium.variants[LARGE].jpeg, "jpg"
+    return media_rows.derived_blobs(medium).get(_larger_jpeg(item), medium.variants[LARGE].jpeg), "jpg"
 
 
 def username_of(rows: Reader, user: int) -> str:

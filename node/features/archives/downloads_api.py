@@ -1,9 +1,13 @@
-"""Downloads of all photos of a post or a profile, as one ZIP file.
+"""Downloads of all photos of a post, an album or a profile, as one ZIP file.
 
 The file is made while it is sent (`bundle.py`), so it takes no space and little memory.
 Browsers and `heliograph download` can continue it.
 """
 
+from node.features.album_access.reads import in_albums
+from node.features.album_access.rows import require_album
+from node.features.albums.api_parts import ALBUM
+from node.features.archives.album_downloads import album_items, send_album, send_full_sizes
 from node.features.archives.bundle_checksums import Checksums
 from node.features.archives.bundle_responses import send_post, send_profile
 from node.features.archives.downloads import POSTS_MAX, ZIP
@@ -12,6 +16,7 @@ from node.features.posts import reads as post_pages
 from node.http.request import Request, Response
 from node.http.routes import Routes
 from node.runtime.node import Node
+from node.social.visibility import find_post
 
 routes = Routes("posts")
 
@@ -26,7 +31,24 @@ async def download_post(
     with node.database.read() as rows:
         post = post_pages.post_page(rows, post_id, viewer).post
         require_download(rows, post.author, viewer, post)
-    return await send_post(node, request, checksums, post_id, viewer)
+        is_addressed = find_post(rows, post_id, viewer) is not None
+        photos = (shown for _, shown in in_albums(rows, post_id, viewer))
+        items = [] if is_addressed else album_items(rows, photos, viewer)
+    if is_addressed:
+        return await send_post(node, request, checksums, post_id, viewer)
+    return await send_full_sizes(node, request, checksums, items, viewer, str(post_id))
+
+
+@routes.add(
+    "GET", f"{ALBUM}/download", "The photos of an album that their authors offer, as a ZIP file",
+    answers={200: ZIP, 206: ZIP, 304: None}, problems=("not_found", "forbidden", "range_not_satisfiable"),
+)  # fmt: skip
+async def download_album(
+    node: Node, request: Request, checksums: Checksums, viewer: int, album_id: int
+) -> Response:
+    with node.database.read() as rows:
+        listed = album_id, require_album(rows, album_id, viewer)
+    return await send_album(node, request, checksums, listed, viewer)
 
 
 @routes.add(

@@ -19,6 +19,7 @@ from node.features.album_access.rows import require_album
 from node.features.albums.album_html import wall_values
 from node.features.albums.reads import Listed
 from node.features.albums.views import AlbumView, view_albums, view_slide
+from node.features.archives.album_downloads import send_album
 from node.features.archives.bundle_checksums import Checksums
 from node.features.archives.bundle_responses import send_post, send_profile
 from node.features.guests import actions
@@ -103,7 +104,15 @@ async def show_shared(node: Node, web: Web, request: Request, token: str) -> Res
         if guest.is_album:
             listed, album = shared_album(node, rows, guest)
             wall = wall_values(node, request, rows, listed, GUESTS, guest.id)
-            return guest_page(web, request, "album.html", album=album, at=guest.path, **wall)
+            return guest_page(
+                web,
+                request,
+                "album.html",
+                album=album,
+                at=guest.path,
+                may_download=guest.link.may_download,
+                **wall,
+            )
         if guest.link.post:
             return post_page(node, web, request, rows, guest, guest.link.post)
         cursors = ListCursors(node.cursors, f"guests/{guest.user}", GUESTS)
@@ -205,13 +214,17 @@ def told(web: Web, request: Request) -> list[str]:
     return sentences
 
 
-@routes.add("GET", f"{PATH}/download", "All photos of a shared post or profile", sign_in="ignored")
+@routes.add("GET", f"{PATH}/download", "All photos that a link shares", sign_in="ignored")
 async def download(node: Node, web: Web, request: Request, checksums: Checksums, token: str) -> Response:
     guest = await find_guest(node, token)
     if not is_open(web, request, guest):
         return web.redirect(guest.path)
     if not guest.link.may_download:
         raise Problem("not_found")
+    if guest.is_album:
+        with node.database.read() as rows:
+            listed, _ = shared_album(node, rows, guest)
+        return await send_album(node, request, checksums, listed, GUESTS, guest.id)
     if guest.link.post:
         return await send_post(node, request, checksums, guest.link.post, GUESTS)
     try:

@@ -14,7 +14,7 @@ from cluster.partition.commands import Refused
 from node.features.accounts import mention_reads, waiting_account_commands
 from node.features.accounts.directory import SEARCH_MAX, find_people, list_name
 from node.features.accounts.indexing_commands import wants_indexing
-from node.features.album_access.reads import cut_down, find_shown
+from node.features.album_access.reads import cut_down, find_shown, in_albums
 from node.features.album_access.rows import require_album
 from node.features.albums.page_parts import ALBUM, ALBUMS
 from node.features.albums.views import view_albums, view_slide
@@ -161,6 +161,7 @@ def _show_post(
         raw = msgspec.json.encode(msgspec.structs.replace(post, audience=None))
     # Somebody who sees an upload only in albums cannot pass it on.
     is_addressed = not is_upload(row) or visibility.find_post(rows, post_id, viewer) is not None
+    is_offered = is_addressed or any(shown.is_full_size for _, shown in in_albums(rows, post_id, viewer))
     cursors, after = list_of(node, request, f"threads/{post_id}", int)
     comments = threads_page(
         rows, post_id, viewer, after, PAGE_LIMIT, node.avatar_url, node.find_user, signed_urls(node)
@@ -172,7 +173,7 @@ def _show_post(
     return web.page(
         request, template, rows=rows, albums=albums, is_addressed=is_addressed, **values,
         pieces={"post": [node.get(PostHtml).post(raw, t, first=True, whole=True)]},
-        may_download=is_addressed and may_download(rows, row.author, viewer, row),
+        may_download=is_offered and may_download(rows, row.author, viewer, row),
         title=title, view=post, threads=comments.threads, comments_cursor=cursors.next(comments.after),
         og=graph_of_post(web.base(request), post, title) if is_public else None,
         indexable=is_public and not values and visibility.allows_indexing(rows, row.author),

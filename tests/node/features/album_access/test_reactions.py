@@ -170,10 +170,13 @@ async def test_an_earlier_upload_gains_likes_but_the_full_size_only_with_consent
         assert await width_at(node, urls["large"]["avif"].replace("large.avif", "xxlarge.jpeg")) == 1080
         assert await status(ada, "GET", f"{sizes}/original") == 404 and await texts(ada, post) == []
         assert (await ada.call("GET", slide))["photo"]["files"][-1]["width"] == 1080
+        assert [await status(ada, "GET", f"{path}/download") for path in (album, post)] == [403, 403]
         assert (await ben.call("GET", album))["reach"]["reduced"] == 1
         await ben.call("PUT", f"{album}/full-size", json={"agreed": True})
         assert await width_at(node, (await ada.call("GET", slide))["photo"]["files"][-1]["jpeg"]) == 2400
         assert await status(ada, "GET", f"{sizes}/original") == 200
+        assert [await status(ada, "GET", f"{path}/download") for path in (album, post)] == [200, 200]
         guest_path = "/" + "/".join(link["url"].split("/")[-3:])
+        assert (await node.http.get(f"{guest_path}/download")).status_code == 404
         for_guests = (await node.http.get(f"{guest_path}/photos/{photo['id']}")).json()["photo"]
         assert (for_guests["files"][-1]["width"], for_guests["like_count"]) == (1080, 0)

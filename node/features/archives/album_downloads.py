@@ -1,0 +1,138 @@
+"""Sends the photos of an album as one ZIP file, in their full size, as far as their authors allow it.
+
+Large files are made on request. While some are missing, each is made shortly before it is sent, so the
+download begins at once, but has no known length. Later downloads have one, and can be continued.
+"""
+
+import re
+from collections import deque
+from collections.abc import Iterable
+from itertools import islice
+from pathlib import PurePosixPath
+from typing import Final
+
+import trio
+
+from node.features.album_access.reads import Listed, Shown, find_shown
+from node.features.albums.reads import file_name, is_downloadable, shown_order
+from node.features.archives.bundle import Bundle, BundledFile
+from node.features.archives.bundle_checksums import Checksums
+from node.features.archives.bundle_responses import BundleBody, send_items, zip_headers
+from node.features.archives.downloads import DownloadItem, bundled, missing_file
+from node.features.media.derived_files import DerivedFiles
+from node.features.media.derived_queue import Photo
+from node.http.request import Request, Response
+from node.runtime.node import Node
+from node.runtime.problems import Problem
+from node.social import media as media_rows
+from node.social.visibility import offers_originals
+from storage.rows import Reader
+
+MADE_WITHIN_S: Final = 45.0  # for one file; proxies usually end a response that is silent for a minute
+TRIES_MAX: Final = 3  # to make one file; then a smaller one takes its place
+MADE_AHEAD: Final = 2  # files; so few that readers of single photos hardly wait
+NAME_MAX: Final = 40  # characters of a title or an uploaded file's name; file systems allow 255 bytes
+_UNSAFE: Final = re.compile(r"[^\w -]+")
+
+
+async def send_album(
+    node: Node, request: Request, checksums: Checksums, listed: Listed, viewer: int, link: int = 0
+) -> Response:
+    """The caller has checked that the viewer sees the album, and that a guest's `link` allows downloads.
+    Raises Problem forbidden if no author does."""
+
+    def read() -> tuple[list[DownloadItem], int]:
+        with node.database.read() as rows:
+            photos = (find_shown(rows, listed, media, viewer, link) for media in shown_order(rows, listed))
+            seen = [shown for shown in photos if shown and shown.medium.variants]
+            return album_items(rows, seen, viewer), len(seen)
+
+    items, seen = await trio.to_thread.run_sync(read)
+    name = (_safe(listed[1].title) or str(listed[0])) + (
+        f" ({len(items)} of {seen})" if len(items) < seen else ""
+    )
+    return await send_full_sizes(node, request, checksums, items, viewer, name)
+
+
+def album_items(rows: Reader, photos: Iterable[Shown], viewer: int) -> list[DownloadItem]:
+    """Return the photos that the viewer may download, with names that sort in their order."""
+    items: dict[int, DownloadItem] = {}
+    for shown in photos:
+        photo = Photo(shown.post.author, shown.medium.media)
+        medium = media_rows.get(rows, *photo) if is_downloadable(rows, shown, viewer) else None
+        if medium is not None and photo.media not in items:
+            stem = _safe(PurePosixPath(file_name(shown, viewer)).stem)
+            name = "-".join(filter(None, (f"{len(items) + 1:04}", shown.author.username, stem)))
+            items[photo.media] = DownloadItem(name, photo, medium, offers_originals(shown.post), True)
+    return list(items.values())
+
+
+def _safe(text: str) -> str:
+    return _UNSAFE.sub("_", text)[:NAME_MAX].strip(" _-")
+
+
+async def send_full_sizes(
+    node: Node, request: Request, checksums: Checksums, items: list[DownloadItem], viewer: int, name: str
+) -> Response:
+    if not items:
+        raise Problem("forbidden", "there is no photo here that its author offers as a download")
+    if not any(missing_file(item, viewer) for item in items):
+        return await send_items(node, request, checksums, items, viewer, name)
+    body = GrowingBody(node, checksums, [] if request.method == "HEAD" else items, viewer)
+    return Response(200, body, zip_headers(name))
+
+
+class GrowingBody:
+    """A ZIP file whose photos are made while it is sent."""
+
+    def __init__(self, node: Node, checksums: Checksums, items: list[DownloadItem], viewer: int) -> None:
+        self._node = node
+        self._checksums = checksums
+        self._viewer = viewer
+        self._waiting = deque(items)
+        self._sent: list[BundledFile] = []
+        self._section: BundleBody | None = None  # of one file, or of the directory
+        self._is_last = False
+
+    def close(self) -> None:
+        if self._section is not None:
+            self._section.close()
+
+    def __aiter__(self) -> "GrowingBody":
+        return self
+
+    async def __anext__(self) -> bytes:
+        while (chunk := await anext(self._section, None) if self._section else None) is None:
+            if self._is_last:
+                raise StopAsyncIteration
+            self._is_last = not self._waiting
+            if self._is_last:
+                bundle = await trio.to_thread.run_sync(Bundle, self._sent)
+                pieces = bundle.pieces(bundle.directory_start, bundle.size)
+            else:
+                bundle = await self._next_file()
+                pieces = bundle.pieces(0, bundle.directory_start)
+                self._sent += bundle.files
+            self._section = BundleBody(self._node, bundle, pieces, self._checksums)
+        return chunk
+
+    async def _next_file(self) -> Bundle:
+        """Return a bundle of the next photo. It is empty if the photo was deleted meanwhile."""
+        derived, item = self._node.get(DerivedFiles), self._current(self._waiting.popleft())
+        for later in islice(self._waiting, MADE_AHEAD - 1):
+            if file := missing_file(later, self._viewer):
+                derived.request(later.photo, file)
+        with trio.move_on_after(MADE_WITHIN_S):
+            for _ in range(TRIES_MAX):
+                if item and (file := missing_file(item, self._viewer)) and derived.request(item.photo, file):
+                    await derived.wait(item.photo, file, MADE_WITHIN_S)
+                    item = self._current(item)
+        if item and missing_file(item, self._viewer):
+            item = item._replace(name=f"{item.name}-reduced")
+        with self._node.database.read() as rows:
+            return Bundle(bundled(rows, [item] if item else [], self._viewer))
+
+    def _current(self, item: DownloadItem) -> DownloadItem | None:
+        with self._node.database.read() as rows:
+            medium = media_rows.get(rows, *item.photo)
+        return item._replace(medium=medium) if medium else None
