@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Final
 
 from bench.content.api_content import User, call, post_photo, sign_up, wait_until
-from bench.content.pictures import multipart, photograph, unlike
+from bench.content.pictures import multipart, photograph_of, unlike
 from bench.registry import Run
 from bench.results import Row, at_most
 from bench.servers import single_node
@@ -19,7 +19,7 @@ CONNECTIONS_EACH: Final = 6
 
 def measure(run: Run) -> list[Row]:
     data, posts = run.folder / "album-uploads", run.size(15, quick=5)
-    photo = photograph((640, 480)) if run.tiny else photograph()
+    photo = photograph_of(200_000, (640, 480)) if run.tiny else photograph_of(3 << 20)
     stop, added = threading.Event(), list[str]()
 
     def fill(user: User) -> None:

@@ -1,13 +1,10 @@
 """Sorting an album, and moving or removing many of its photos. Each action raises Problem or Refused."""
 
-import re
-import unicodedata
 from collections.abc import Sequence
-from typing import Final, Literal
+from typing import Final
 
 import trio
 
-from node.features.album_access.reads import find_shown
 from node.features.album_access.rows import (
     ALBUM_PHOTOS,
     AlbumPhotoKey,
@@ -22,18 +19,12 @@ from node.features.albums.order_commands import (
     RemoveAlbumPhotos,
     SortAlbumPhotos,
 )
-from node.features.albums.reads import Listed, shown_order
+from node.features.albums.order_reads import SortedBy, SortKey, sort_key
+from node.features.albums.reads import shown_order
 from node.runtime.caller import Caller
-from node.social import media as media_rows
-from node.social.album_uses import is_upload
-from node.social.people import rfc3339
 from storage.ids import partition_of
-from storage.rows import Reader
 
 READ_AT_ONCE: Final = 100  # photos; then other requests get a turn
-
-SortedBy = Literal["taken", "name"]
-SortKey = tuple[str | int, ...]
 
 
 async def sort_photos(caller: Caller, album_id: int, by: SortedBy, *, descending: bool = False) -> None:
@@ -50,35 +41,12 @@ async def sort_photos(caller: Caller, album_id: int, by: SortedBy, *, descending
     for start in range(0, len(order), READ_AT_ONCE):
         with database.read() as rows:
             keys |= {
-                media: _sort_key(rows, listed, media, by) for media in order[start : start + READ_AT_ONCE]
+                media: sort_key(rows, listed, media, by) for media in order[start : start + READ_AT_ONCE]
             }
         await trio.lowlevel.checkpoint()
     known = sorted((media for media in order if keys[media]), key=keys.__getitem__, reverse=descending)
     unknown = [media for media in order if not keys[media]]
     await send_to_album(caller, album_id, SortAlbumPhotos(caller.user, album_id, (*known, *unknown)))
-
-
-def _sort_key(rows: Reader, listed: Listed, media: int, by: SortedBy) -> SortKey:
-    """Return an empty key for a photo that cannot be sorted."""
-    shown = find_shown(rows, listed, media, listed[1].owner)
-    photo = ALBUM_PHOTOS.get(rows, AlbumPhotoKey(listed[0], media))
-    if shown is None or photo is None:
-        return ()
-    name = natural_key(photo.more.name) if photo.more and photo.more.name else ()
-    if by == "name":
-        return name
-    post, medium = shown.post, media_rows.get(rows, photo.by, media)
-    taken = medium.more.facts.taken if medium and medium.more and medium.more.facts else ""
-    taken = taken or (post.more.date if post.more else "")
-    taken = taken or ("" if is_upload(post) else rfc3339(post.created_ms))
-    return (taken, *name) if taken else ()
-
-
-def natural_key(name: str) -> SortKey:
-    """Return a key that puts IMG_2 before img_10, and Ä next to A. Texts and numbers alternate in it."""
-    stem = unicodedata.normalize("NFKD", (name.rpartition(".")[0] or name).casefold())
-    parts = re.split(r"(\d+)", "".join(sign for sign in stem if not unicodedata.combining(sign)))
-    return tuple(int(part) if index % 2 else part for index, part in enumerate(parts))
 
 
 async def move_photos(caller: Caller, album_id: int, media: Sequence[int], position: int) -> None:

@@ -3,11 +3,12 @@
 from typing import Final
 
 from node.features.album_access.reads import find_shown
-from node.features.album_access.rows import ALBUM_PHOTOS, require_album
+from node.features.album_access.rows import require_album
 from node.features.albums import order_actions
 from node.features.albums.commands import PHOTOS_MAX
+from node.features.albums.order_reads import removable_places
 from node.features.albums.page_parts import ALBUM, ALBUMS
-from node.features.albums.reads import SeenPhoto, shown_order
+from node.features.albums.reads import SeenPhoto
 from node.features.albums.views import view_photo
 from node.http.problems import checked_id
 from node.http.request import Request, Response
@@ -23,7 +24,7 @@ routes = Routes(WEB)
 
 PAGE_PHOTOS: Final = 500
 FORM_BYTES_MAX: Final = 32 << 10  # with all photos of a page
-DONE: Final = ("sorted", "moved", "removed")
+DONE: Final = {"sorted": "albums_done_sorted", "moved": "albums_done_moved", "removed": "albums_done_removed"}
 
 
 @routes.add("GET", f"{ALBUM}/arrange", "Sort an album, and move or remove photos: the forms")
@@ -34,14 +35,11 @@ def arrange_form(node: Node, web: Web, request: Request, album_id: int) -> Respo
 def _arrange_page(
     node: Node, web: Web, request: Request, album_id: int, fields: dict[str, str], error: str = ""
 ) -> Response:
-    viewer, done = request.viewer, request.query.get("done")
+    viewer, done = request.viewer, request.query.get("done", "")
     with node.database.read() as rows:
         album = require_album(rows, album_id, viewer)
         listed = album_id, album
-        own = {
-            key.media for key, photo in ALBUM_PHOTOS.scan(rows, album_id) if viewer in (album.owner, photo.by)
-        }
-        places = [(media, at) for at, media in enumerate(shown_order(rows, listed), 1) if media in own]
+        places = removable_places(rows, listed, viewer)
         parts = [places[start : start + PAGE_PHOTOS] for start in range(0, len(places), PAGE_PHOTOS)] or [[]]
         part = min(_part(request), len(parts))
         photos = [
@@ -58,7 +56,7 @@ def _arrange_page(
         return web.page(
             request, "album_arrange.html", 422 if error else 200, rows=rows, album=album, album_id=album_id,
             is_owner=viewer == album.owner, photos=photos, parts=parts, part=part, fields=fields, error=error,
-            done=done if done in DONE else "",
+            done=DONE.get(done),
         )  # fmt: skip
 
 

@@ -8,6 +8,7 @@ from node.features.album_access.rows import require_album
 from node.features.albums import actions, order_actions, reads
 from node.features.albums.api_parts import ALBUM, OWN, PHOTO, IdText, render_album
 from node.features.albums.commands import PHOTOS_MAX
+from node.features.albums.order_reads import SortedBy
 from node.features.albums.upload_actions import admitted, upload_photo
 from node.features.albums.upload_form import UPLOAD_FORM, received_upload
 from node.features.albums.views import AlbumPhotoView, AlbumView, view_photo
@@ -35,7 +36,7 @@ class PhotoMove(Body, frozen=True):
 
 
 class AlbumSorting(Body, frozen=True):
-    by: order_actions.SortedBy
+    by: SortedBy
     descending: bool = False
 
 
