@@ -43,14 +43,7 @@ def _arrange_page(
         parts = [places[start : start + PAGE_PHOTOS] for start in range(0, len(places), PAGE_PHOTOS)] or [[]]
         part = min(_part(request), len(parts))
         photos = [
-            view_photo(
-                node,
-                rows,
-                SeenPhoto(
-                    media, at, find_shown(rows, listed, media, viewer), is_for_owner=viewer == album.owner
-                ),
-                viewer,
-            )
+            view_photo(node, rows, SeenPhoto(media, at, find_shown(rows, listed, media, viewer)), viewer)
             for media, at in parts[part - 1]
         ]
         return web.page(
