@@ -51,7 +51,7 @@ class Place(NamedTuple):
 TOP: Final = Place(ID_MAX, ID_MAX)
 
 
-class UploadGridKey(Key, kind=0x33, family=USER_ROWS):
+class UploadGridKey(Key, kind=0x2D, family=USER_ROWS):
     """An author's uploads that only albums show, in the order of `GridKey`."""
 
     author: Id
