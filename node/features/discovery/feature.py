@@ -13,6 +13,7 @@ from node.features.discovery.site_index import SiteIndex
 from node.features.discovery.trend_watch import TrendWatch
 from node.features.feeds.reader import Feeds
 from node.features.installation import App
+from node.social.album_uses import ALBUM_ROWS
 
 
 def install(app: App) -> None:
@@ -32,6 +33,7 @@ def install(app: App) -> None:
     follow_holdings(frozenset())
     engine.holdings.on_change(follow_holdings)
     engine.on_changes(index.changed)
+    engine.on_rows(index.albums_changed, ALBUM_ROWS)
     engine.on_installed(lambda partition: None if partition == META_PARTITION else index.installed(partition))
     app.tasks.append(index.run)
     app.run(explorer.run)

@@ -40,7 +40,9 @@ from cluster.routing.footprint import note_read_of_all
 from node.features.discovery.index_file import RECORDS_MAX, IndexFile, IndexStatistics, Unusable
 from node.features.discovery.index_part import Feature
 from node.runtime.logs import get_logger
+from node.social.album_uses import AlbumKey
 from node.social.changes import Liked, Unliked, decode
+from storage.ids import partition_of
 from storage.shard import Shard, Snapshot
 from storage.space import disable_copy_on_write
 
@@ -64,6 +66,7 @@ READS_MAX: Final = 4  # at the same time; further ones wait
 READ_CACHE_KIB: Final = 8 << 10  # of each connection that reads
 SQLITE_MIN: Final = (3, 35)  # for RETURNING
 _DAMAGE: Final = ("SQLITE_CORRUPT", "SQLITE_NOTADB")  # beginnings of SQLite's names for damaged files
+_ALBUM_KEY_BYTES: Final = len(AlbumKey(0).encode())
 _NAME: Final = "index-{}.db"
 _SUFFIXES: Final = ("", "-wal", "-shm")  # of the files of a database
 
@@ -127,7 +130,7 @@ class DiscoveryStatistics(msgspec.Struct, frozen=True):
 
 
 class DiscoveryIndex:
-    """`changed` and `installed` receive the engine's events; `run` runs in the node's nursery."""
+    """`changed`, `albums_changed` and `installed` receive the engine's events; `run` runs in a nursery."""
 
     def __init__(self, folder: Path, source: Source, partitions: int, features: Sequence[Feature]) -> None:
         self._folder = folder
@@ -137,6 +140,7 @@ class DiscoveryIndex:
         self._changed: dict[int, float] = {}  # partitions, and since when they have new changes
         self._following_since: float | None = None  # that time, for the partition in progress
         self._installed: set[int] = set()  # partitions whose rows a snapshot has replaced
+        self._album_homes: set[int] = set()  # partitions in which an album has changed
         self._absent: frozenset[int] = frozenset()
         self._lost: set[int] = set()  # partitions that have left since the last step, even if they are back
         self._is_distributed = False
@@ -169,6 +173,15 @@ class DiscoveryIndex:
         if not self._woken.is_set():
             self._woken.set()
 
+    def albums_changed(self, keys: Iterable[bytes]) -> None:
+        """Receive the written keys of ALBUM_ROWS."""
+        for key in keys:
+            if len(key) == _ALBUM_KEY_BYTES and key[-1] == AlbumKey.KIND:
+                home = partition_of(AlbumKey.decode(key).album)
+                self._album_homes.add(home)
+                self._changed.setdefault(home, time.monotonic())
+                self._hurry()
+
     def _hurry(self) -> None:
         self._hurried.set()
         self._woken.set()
@@ -176,6 +189,7 @@ class DiscoveryIndex:
     def installed(self, partition: int) -> None:
         """A snapshot has replaced the rows of a partition, with its stream."""
         self._installed.add(partition)
+        self._album_homes.add(partition)
         self._changed.setdefault(partition, time.monotonic())
         self._hurry()
 
@@ -325,6 +339,7 @@ class DiscoveryIndex:
             for index in list(self._files):
                 with self._replaced_if_unusable(index):
                     index.check(heads)
+        self._follow_albums()
         began = time.monotonic()
         for partition, since in list(self._changed.items()):
             began = rest_after(began)
@@ -398,6 +413,15 @@ class DiscoveryIndex:
             with self._source.read() as rows, self._replaced_if_unusable(index):
                 has_more |= index.follow(rows, partition) == RECORDS_MAX
         return has_more
+
+    def _follow_albums(self) -> None:
+        while self._album_homes:
+            home = self._album_homes.pop()
+            for index in self._files:
+                index.outdate_albums(home)
+        for index in list(self._files):
+            with self._source.read() as rows, self._replaced_if_unusable(index):
+                index.follow_albums(rows, pauses())
 
     def _build(self) -> None:
         newest = self._files[-1]

@@ -43,7 +43,7 @@ MERGED_MAX: Final = 10_000  # matches of a beginning that SQLite merges: two mil
 COMPLETIONS_MAX: Final = 10_000  # words of the vocabulary that are read to split a beginning
 FORMS_MAX: Final = 200  # into which a beginning is split
 
-Kind = Literal["people", "posts", "tags", "places", "comments"]
+Kind = Literal["people", "posts", "tags", "places", "comments", "albums"]
 NAMED: Final = ("tags", "places")  # kinds that belong to no partition, and whose ids differ between indexes
 Searches = list[tuple[Term, ...]]  # alternatives
 Candidate = tuple[int, int, int, str, str]  # id, popularity, owner, name, and the words of a name
@@ -89,6 +89,14 @@ _TABLES: Final[dict[Kind, _Table]] = {
     "places": _Table("o.posts", "0", "o.posts > 0", "o.name", is_name=True),
     "comments": _Table(
         "0", "o.author", f"(p.public OR p.author {_FOLLOWED})", join="JOIN search_posts AS p ON p.id = o.post"
+    ),
+    "albums": _Table(
+        "o.photos", "o.owner",
+        f"""(
+            NOT o.closed AND EXISTS (SELECT 1 FROM search_people AS p WHERE p.id = o.owner AND NOT p.closed)
+            OR o.owner {_FOLLOWED}
+            OR EXISTS (SELECT 1 FROM json_each(o.contributors) AS c WHERE c.value {_FOLLOWED})
+        )""",
     ),
 }  # fmt: skip
 

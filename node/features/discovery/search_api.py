@@ -1,4 +1,4 @@
-"""Search for people, posts, hashtags, places and comments."""
+"""Search for people, posts, albums, hashtags, places and comments."""
 
 from collections.abc import Mapping
 from typing import Annotated, Any, Final
@@ -6,6 +6,7 @@ from typing import Annotated, Any, Final
 import msgspec
 from msgspec import Meta
 
+from node.features.albums.views import AlbumView
 from node.features.discovery.search import Kind, Rank
 from node.features.discovery.search_views import MIXED, PAGE, PlaceView, TagView, find, list_name, resolve
 from node.features.discovery.text import QUERY_MAX
@@ -43,6 +44,7 @@ class SearchResults(msgspec.Struct, frozen=True):
     places: tuple[PlaceView, ...]
     posts: tuple[PostView, ...]
     comments: tuple[CommentView, ...]
+    albums: tuple[AlbumView, ...]
     next_cursor: str | None  # only of a search for one kind
 
 
@@ -53,7 +55,7 @@ class Suggestions(msgspec.Struct, frozen=True):
 
 
 @routes.add(
-    "GET", "/v1/search", "Search people, posts, hashtags, places and comments; `kind` selects one of them",
+    "GET", "/v1/search", "Search people, posts, albums, hashtags, places and comments; `kind` selects one",
     query=SearchQuery, answers={200: SearchResults}, sign_in="optional",
     problems=("invalid_cursor", "unavailable"),
 )  # fmt: skip

@@ -1,4 +1,4 @@
-"""The tables of the search: the words of people, posts and comments, and the hashtags and places of posts.
+"""The tables of the search: the words of people, posts, comments and albums, and hashtags and places.
 
 Each row is derived from the present rows of its object. `public` means that everybody may see a post; it only
 saves looking at posts that a reader will probably not see, and is never what decides about access. Hashtags
@@ -14,11 +14,15 @@ from itertools import chain
 from typing import Final, NamedTuple
 
 import msgspec
+from blake3 import blake3
 
+from node.features.album_access.rows import ALBUMS, SITE_ALBUMS
 from node.features.discovery.index_part import Batch, note_deleted_words
 from node.features.discovery.scope import Scope
 from node.features.discovery.text import TYPO_LETTERS_MIN, WORD_MAX, folded, words
+from node.social.album_uses import AlbumKey
 from node.social.audiences import ME, audience_of
+from node.social.grids import is_album_only
 from node.social.keys import CommentKey, CommentPostKey, CountsKey, PostKey, RemoteObjectKey, UserKey
 from node.social.publication import is_imported
 from node.social.records import COMMENT_POSTS, COMMENTS, COUNTS, POSTS, USERS, Post, PostMore, User
@@ -42,7 +46,8 @@ CREATE TABLE search_posts(
     closed INTEGER NOT NULL,  -- 1: not for everybody, whatever its author's account is; ONLY_AUTHOR
     public INTEGER NOT NULL,
     place INTEGER,
-    published INTEGER NOT NULL  -- `publication_order`
+    published INTEGER NOT NULL,  -- `publication_order`
+    album_only INTEGER NOT NULL  -- an upload that does not count as a post
 );
 CREATE INDEX search_posts_published ON search_posts(published);
 CREATE INDEX search_posts_author ON search_posts(author);
@@ -64,9 +69,20 @@ CREATE TABLE search_places(
     id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, posts INTEGER NOT NULL
 );
 CREATE INDEX search_places_posts ON search_places(posts);
+CREATE TABLE search_albums(
+    id INTEGER PRIMARY KEY,
+    home INTEGER NOT NULL,  -- its partition
+    owner INTEGER NOT NULL,
+    photos INTEGER NOT NULL,
+    closed INTEGER NOT NULL,  -- not for everybody, whatever its owner's account is
+    contributors TEXT NOT NULL,  -- JSON
+    digest BLOB NOT NULL  -- of its row
+);
+CREATE INDEX search_albums_home ON search_albums(home);
+CREATE INDEX search_albums_photos ON search_albums(photos);
 CREATE TABLE search_vocabulary(word TEXT PRIMARY KEY, count INTEGER NOT NULL) WITHOUT ROWID;
 """
-KINDS: Final = ("people", "posts", "comments", "tags", "places")
+KINDS: Final = ("people", "posts", "comments", "tags", "places", "albums")
 # The words need no tokenizer: they are separated by spaces and have no other ASCII characters than letters
 # and digits. Prefixes of up to three letters have indexes of their own, as so many words begin with them.
 _WORDS: Final = """
@@ -96,7 +112,7 @@ class _Added(NamedTuple):
 
 class SearchTables:
     name: Final = "search"
-    format: Final = 7
+    format: Final = 8
     schema: Final = _SCHEMA + "".join(map(_WORDS.format, KINDS))
 
     def objects(self, tables: sqlite3.Connection, scope: Scope, limit: int) -> Batch:
@@ -104,7 +120,8 @@ class SearchTables:
             find = f"SELECT id FROM search_{kind} WHERE {scope.has('id')} LIMIT ?"
             if ids := [number for (number,) in tables.execute(find, (limit,))]:
                 return msgspec.structs.replace(Batch(), **{field: ids})
-        return Batch()
+        homes = tables.execute(f"SELECT DISTINCT home FROM search_albums WHERE {scope.has('id')}")
+        return Batch(albums_in=[home for (home,) in homes])
 
     def update(self, tables: sqlite3.Connection, rows: Reader, batch: Batch) -> None:
         update = _Update(tables, rows)
@@ -115,6 +132,8 @@ class SearchTables:
             update.posts(batch)
         if batch.comments:
             update.comments(batch)
+        for partition in batch.albums_in:
+            update.albums(partition, batch)
         update.vocabulary()
 
 
@@ -290,10 +309,11 @@ class _Update:
                 public,
                 places.get(place),
                 publication_order(number, post),
+                is_album_only(post),
             )
             for number, post, _, public, place in added
         ]
-        self._run_many("INSERT OR REPLACE INTO search_posts VALUES (?, ?, ?, ?, ?, ?, ?)", posts)
+        self._run_many("INSERT OR REPLACE INTO search_posts VALUES (?, ?, ?, ?, ?, ?, ?, ?)", posts)
         texts = [(new.number, new.words) for new in added if new.words is not None]
         self._run_many("INSERT INTO search_posts_words(rowid, words) VALUES (?, ?)", texts)
         self._counts.update(chain.from_iterable(set(text.split(" ")) for _, text in texts))
@@ -377,6 +397,25 @@ class _Update:
     def _remove_comments(self, post: int) -> None:
         for (number,) in self._run("SELECT id FROM search_comments WHERE post = ?", (post,)).fetchall():
             self._remove_comment(number, self._words_of("comments", number))
+
+    # --- albums ----------------------------------------------------------------------------------------
+    def albums(self, partition: int, batch: Batch) -> None:
+        """Compare the albums of a partition with their rows."""
+        known = dict(self._run("SELECT id, digest FROM search_albums WHERE home = ?", (partition,)))
+        keys = [AlbumKey(key.album).encode() for key, _ in SITE_ALBUMS.scan(self._rows, partition)]
+        for key, value in self._rows.get_many(keys).items():
+            number, digest = AlbumKey.decode(key).album, blake3(value).digest(length=16)
+            if known.pop(number, None) != digest:
+                album = ALBUMS.codec.decode(key, value)
+                new = " ".join(words(f"{album.title}\n{album.text}"))
+                self._replace_words("albums", number, self._words_of("albums", number), new)
+                invited = msgspec.json.encode(album.contributors).decode()
+                row = number, partition, album.owner, album.photos, bool(album.audience), invited, digest
+                self._run("INSERT OR REPLACE INTO search_albums VALUES (?, ?, ?, ?, ?, ?, ?)", row)
+            batch.pause()
+        for number in known:
+            self._replace_words("albums", number, self._words_of("albums", number), None)
+            self._run("DELETE FROM search_albums WHERE id = ?", (number,))
 
 
 def _unlisted(post: Post) -> Post:

@@ -4,12 +4,15 @@ The index finds ids (`search.py`). Who may see them is decided here, from the pr
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from functools import partial
 from typing import Any, Final, TypeVar
 
 import msgspec
 
 from cluster.clock import now_ms
 from cluster.row_cache.exactness import exactness
+from node.features.album_access.rows import ALBUMS, may_see
+from node.features.albums.views import AlbumView, view_albums
 from node.features.discovery.index import NotReady
 from node.features.discovery.search import ENOUGH, Kind, Match, Rank, add_new
 from node.features.discovery.site_index import SiteIndex
@@ -27,6 +30,8 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import RemoteLookup, Resolved
 from node.social import people, visibility
+from node.social.album_uses import AlbumKey
+from node.social.feature_levels import Level
 from node.social.hashtags import hashtags
 from node.social.keys import CommentPostKey
 from node.social.people import NOBODY, UserView
@@ -34,8 +39,10 @@ from node.social.records import COMMENT_POSTS, Comment
 from storage.rows import Reader
 
 # How many results of each kind a search without `kind` shows, in the order of the page.
-MIXED: Final[dict[Kind, int]] = {"people": 6, "tags": 8, "places": 4, "posts": 24, "comments": 4}
+MIXED: Final[dict[Kind, int]] = {"people": 6, "tags": 8, "places": 4, "albums": 6, "posts": 24, "comments": 4}
 PAGE: Final = 24  # results of one kind
+# The index also counts hidden ones of these, so a missing correction would reveal their words.
+_OVERCOUNTED: Final[tuple[Kind, ...]] = ("comments", "albums")
 UNRESOLVED: Final = Resolved()
 T = TypeVar("T")
 
@@ -57,6 +64,7 @@ class Found(msgspec.Struct):
     people: list[UserView] = []
     tags: list[TagView] = []
     places: list[PlaceView] = []
+    albums: list[AlbumView] = []
     posts: list[bytes] = []
     comments: list[CommentView] = []
     after: Rank | None = None  # of the last result, if there are more of a single kind
@@ -92,11 +100,12 @@ class _Visible:
             "people": self._people,
             "tags": self._tags,
             "places": self._places,
+            "albums": self._albums,
             "posts": self._posts,
             "comments": self._comments,
         }
         for kind, limit in limits.items():
-            candidates = matches[kind]
+            candidates = matches.get(kind, [])
             exact = {"people": self._named, "posts": self._linked}.get(kind)
             if exact:  # on the first page, and on no other one
                 first = [Match(Rank(-1, 0, 0, 0, -exact))] if after is None else []
@@ -107,8 +116,10 @@ class _Visible:
                 results.after = last
         return results
 
-    def has_few_comments(self, matches: Sequence[Match]) -> bool:
-        shown, _ = take(matches, None, ENOUGH, self._comments)
+    def has_few(self, kind: Kind, matches: Sequence[Match]) -> bool:
+        view: Callable[[Sequence[Match]], Mapping[int, Any]]
+        view = self._albums if kind == "albums" else self._comments
+        shown, _ = take(matches, None, ENOUGH, view)
         return len(shown) < ENOUGH
 
     def _people(self, matches: Sequence[Match]) -> Mapping[int, UserView]:
@@ -145,6 +156,20 @@ class _Visible:
                     places[match.id] = PlaceView(post.location, match.posts)
                     break
         return places
+
+    def _albums(self, matches: Sequence[Match]) -> Mapping[int, AlbumView]:
+        rows, viewer = self._rows, self._viewer
+        stored = ALBUMS.get_many(rows, [AlbumKey(match.id) for match in matches])
+        muted = visibility.muted(rows, viewer, {album.owner for album in stored.values()})
+        albums = [
+            (match.id, album)
+            for match in matches
+            if (album := stored.get(AlbumKey(match.id)))
+            and album.owner not in muted
+            and may_see(rows, album, viewer)
+            and self._banned_for(match).isdisjoint(hashtags(f"{album.title}\n{album.text}"))
+        ]
+        return {int(view.id): view for view in view_albums(self._node, rows, albums, viewer)}
 
     def _posts(self, matches: Sequence[Match]) -> Mapping[int, bytes]:
         """Without posts that a banned hashtag of the search text would find."""
@@ -209,17 +234,20 @@ async def find(
     """Return the results that the viewer may see, up to the limit of each kind. `suggests`: hashtags with a
     rule are only there if the text is exactly their name. Raises Problem unavailable."""
     search = SiteSearch(node.get(SiteIndex), await followed_by(node, viewer))
-    matches = await from_index(search.run(tuple(limits), text))
+    # Nodes of earlier versions reject a query for albums.
+    has_albums = node.get(SiteIndex).is_local or node.database.level >= Level.PHOTO_APPROVALS
+    matches = await from_index(search.run([kind for kind in limits if has_albums or kind != "albums"], text))
 
     def visible(rows: Reader) -> _Visible:
         return _Visible(node, rows, viewer, text, suggests, resolved)
 
-    # The index also counts withheld comments, so a missing correction would reveal their words.
-    exact = [match for match in matches.get("comments", ()) if not match.rank.is_corrected]
-    if len(exact) >= ENOUGH and await node.database.with_rows(
-        lambda rows: visible(rows).has_few_comments(exact)
-    ):
-        add_new(matches["comments"], await from_index(search.corrected_matches("comments", text)))
+    def has_few(kind: Kind, exact: Sequence[Match], rows: Reader) -> bool:
+        return visible(rows).has_few(kind, exact)
+
+    for kind in _OVERCOUNTED:
+        exact = [match for match in matches.get(kind, ()) if not match.rank.is_corrected]
+        if len(exact) >= ENOUGH and await node.database.with_rows(partial(has_few, kind, exact)):
+            add_new(matches[kind], await from_index(search.corrected_matches(kind, text)))
     return await node.database.with_rows(lambda rows: visible(rows).results(matches, limits, after))
 
 

@@ -134,9 +134,9 @@ def _similar(tables: sqlite3.Connection, query_terms: list[Term], scope: Scope =
 
 @index_query("sizes")
 def count_people_and_posts(tables: sqlite3.Connection, scope: Scope = ALL) -> tuple[int, int]:
-    where = "" if scope == ALL else f"WHERE {scope.has('id')}"
-    count = (
-        f"SELECT (SELECT count(*) FROM search_people {where}), (SELECT count(*) FROM search_posts {where})"
-    )
+    count = f"""
+        SELECT (SELECT count(*) FROM search_people WHERE {scope.has("id")}),
+        (SELECT count(*) FROM search_posts WHERE NOT album_only AND {scope.has("id")})
+    """
     people, posts = tables.execute(count).fetchone()
     return people, posts

@@ -30,6 +30,7 @@ from node.features.saved.reads import places
 from node.features.saved.rows import EVERYTHING
 from node.runtime.node import Node
 from node.runtime.remote_lookup import RemoteOrigins
+from node.social.grids import is_album_only
 from node.social.keys import CommentMadeKey, DraftKey, LikeGivenKey, TimelineKey
 from node.social.media import signed_until
 from node.social.people import counts
@@ -169,7 +170,7 @@ def _targets(
     yield (
         (post, Target(post))
         for post in imported
-        if (row := rendering.visible_post(post)) and is_imported(row)
+        if (row := rendering.visible_post(post)) and is_imported(row) and not is_album_only(row)
     )
     if only.only_media or only.tagged:
         return
@@ -189,7 +190,7 @@ def _imported(tables: sqlite3.Connection, author: int, before: int, scope: Scope
     """Only imported posts were published before they were created."""
     find = f"""
         SELECT id FROM search_posts WHERE author = ? AND id < ? AND published <= id AND {scope.has("id")}
-        ORDER BY id DESC LIMIT {PASSED_MAX}
+        AND NOT album_only ORDER BY id DESC LIMIT {PASSED_MAX}
     """
     return [post_id for (post_id,) in tables.execute(find, (author, before))]
 

@@ -22,11 +22,20 @@ function commentView({ id, post_id, user, text }) {
   return h("li", { class: "person" }, h("a", { class: "who", href: `${href(`/p/${post_id}`)}#comment-${id}` }, names));
 }
 
+/** A card as the macro `album_cards` writes it. */
+function albumView({ id, title, owner, cover, photo_count }) {
+  const image = cover ? [h("img", { src: (cover.files[1] ?? cover.files[0]).webp, alt: "", loading: "lazy" })] : [];
+  const picture = h("span", { class: cover?.sensitive ? "album-cover covered" : "album-cover" }, image);
+  const about = h("span", { class: "hint" }, h("bdi", {}, owner.display_name || owner.username), " · ", t("explore_album_photos", { count: photo_count }));
+  return h("li", {}, h("a", { href: href(`/albums/${id}`) }, picture, h("strong", { dir: "auto" }, title), about));
+}
+
 // For each kind of results: the heading, and their element.
 const KINDS = {
   people: ["people", (users) => h("ul", { class: "people" }, users.map((user) => personView(user, "people")))],
   tags: ["explore_tags", (tags) => tagList(tags.map(({ name, post_count }) => [`/tags/${quoted(name)}`, `#${name}`, post_count]))],
   places: ["explore_places", (places) => tagList(places.map(({ name, post_count }) => [`/explore?q=${quoted(name)}&kind=posts`, name, post_count]))],
+  albums: ["explore_albums", (albums) => h("ul", { class: "album-cards" }, albums.map(albumView))],
   posts: ["explore_posts", (posts) => h("div", { class: "grid" }, posts.map(tileView))],
   comments: ["comments_title", (comments) => h("ul", { class: "people" }, comments.map(commentView))],
 };
@@ -58,6 +67,8 @@ class SearchPage extends HTMLElement {
   }
 
   show(text, results) {
+    results.albums ??= []; // nodes of earlier versions send none
+    if (results.albums.length) this.albumStyles ??= this.appendChild(h("link", { rel: "stylesheet", href: this.dataset.albumStyles }));
     const sections = Object.entries(KINDS)
       .filter(([kind]) => results[kind].length)
       .map(([kind, [heading, view]]) => {
@@ -71,7 +82,7 @@ class SearchPage extends HTMLElement {
 
   /** Move the focus with the arrow keys; Escape leads back to the field. */
   move(event) {
-    const links = [this.field, ...this.found.querySelectorAll("a.who, .tags a, a.tile")];
+    const links = [this.field, ...this.found.querySelectorAll("a.who, .tags a, .album-cards a, a.tile")];
     const here = links.indexOf(event.target);
     const next = { ArrowDown: links[here + 1], ArrowUp: links[here - 1], Escape: here > 0 ? this.field : undefined }[event.key];
     if (here < 0 || !next) return;

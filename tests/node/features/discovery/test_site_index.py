@@ -16,6 +16,7 @@ NAMES = ("ada", "adam", "bob", "cleo", "dora", "emil")
 PATHS = (
     *(f"/v1/search?q={text}" for text in ("harbour", "harbuor", "ad", "dusk", "lisb", "lovely")),
     *(f"/v1/search?q={text}&kind={kind}&limit=2" for text, kind in (("harb", "posts"), ("du", "tags"))),
+    "/v1/search?q=walk&kind=albums&limit=2",
     "/v1/search/suggestions?q=d",
     "/v1/tags/dusk",
     "/v1/tags/dusk/posts?limit=2",
@@ -78,6 +79,7 @@ async def test_partial_nodes_answer_as_before(tmp_path, monkeypatch):
             posts.append((await user.post_photo(picture((number, 9, 9)), caption=caption))["id"])
             await user.call("PATCH", f"/v1/posts/{posts[-1]}", json={"location": "Lisbon"})
             await user.call("POST", f"/v1/posts/{posts[0]}/comments", json={"text": f"Lovely {number}"})
+            await user.call("POST", "/v1/albums", json={"title": f"Harbour walk {number}"})
             for post in posts[:-1]:
                 await user.call("POST", f"/v1/posts/{post}/like")
         reader = users[0]
