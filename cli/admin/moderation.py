@@ -109,6 +109,8 @@ def reported(report: dict[str, Any]) -> str:
 
 def text_of(item: dict[str, Any]) -> str:
     """Return what a reported item says."""
+    if album := item.get("album"):
+        return f"{album['title']} {album['text']}".strip()
     if item["comment"] is not None:
         return str(item["comment"])
     if item["appeal"] is not None:

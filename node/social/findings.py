@@ -39,6 +39,7 @@ MESSAGE: Final = "message"  # to one or more people, of whom one reported it
 GUEST_PHOTO: Final = "guest_photo"  # that a guest added to a post of the account
 DECISION: Final = "decision"  # that the person appeals
 EVENT: Final = "event"  # that people can book
+ALBUM: Final = "album"  # only from level 11 on
 TOPIC: Final = "topic"  # only moderators name one; nobody can report it
 # Categories, and the hours in which one report by a new reporter should be decided. Most serious first.
 CATEGORIES: Final[Mapping[str, int]] = {

@@ -1,8 +1,12 @@
 """What every user can ask of the moderators: reports and appeals. Each action returns when its result can be
 read, and raises Refused or Problem."""
 
+from msgspec.structs import replace
+
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
+from node.features.album_access.reads import find_open_post, open_comment
+from node.features.album_access.rows import ALBUMS
 from node.features.albums.reads import is_hidden_upload
 from node.features.moderation.case_commands import check_room
 from node.features.moderation.decision_commands import Appeal, find_notice
@@ -10,23 +14,27 @@ from node.features.moderation.message_report_commands import ReportMessage, is_r
 from node.features.moderation.notices import Notice
 from node.features.moderation.report_commands import (
     REPORTS,
+    TEXT_MAX,
     ForwardReport,
     MakeReport,
     Report,
     ReportKey,
     reportable_author,
     reports_of,
+    writer_below_upload,
 )
 from node.features.sign_in import decision_access
 from node.runtime.caller import Caller
 from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.social.album_uses import AlbumKey
 from node.social.conversation_rows import MESSAGES_SENT, MessageKey
-from node.social.findings import APPEAL, DECISION, MESSAGE, POST, REPORT, Finding
-from node.social.keys import UserKey
+from node.social.feature_levels import Level
+from node.social.findings import ALBUM, APPEAL, COMMENT, DECISION, MESSAGE, POST, REPORT, USER, Finding
+from node.social.keys import CommentPostKey, UserKey
 from node.social.people import NOBODY
-from node.social.records import USERS
+from node.social.records import COMMENT_POSTS, USERS
 from node.social.visibility import is_remote
 from storage.ids import partition_of
 from storage.rows import Reader
@@ -42,7 +50,7 @@ async def report(
     *,
     forward: bool = False,
 ) -> Report:
-    """Report a post, a comment, a user, an event, or a message of `conversation`, and return the report. A
+    """Report a post, comment, user, event or album, or a message of `conversation`, and return the report. A
     second report of the same thing by the same user changes nothing. With `forward`, the server of a remote
     author gets it too, without the reporter's name."""
     database, user = caller.node.database, caller.user
@@ -52,6 +60,8 @@ async def report(
         command = ReportMessage(user, conversation, subject, category, text)
     else:
         author = await _author(caller, kind, subject)
+        if kind == ALBUM and database.level < Level.PHOTO_APPROVALS:
+            return await _report_owner(caller, author, subject, category, text)
         command = MakeReport(user, kind, subject, category, text)
     with database.read() as rows:
         is_first = not REPORTS.has(rows, ReportKey(user, subject))
@@ -67,10 +77,28 @@ async def report(
         return dict(reports_of(rows, user))[subject]
 
 
+async def _report_owner(caller: Caller, owner: int, album_id: int, category: str, text: str) -> Report:
+    """Report an album as its owner's account, because nodes of earlier versions know no reports of albums."""
+    database = caller.node.database
+    with database.read() as rows:
+        album, is_repeated = (
+            ALBUMS.get(rows, AlbumKey(album_id)),
+            REPORTS.has(rows, ReportKey(caller.user, owner)),
+        )
+    if is_repeated:  # a second report of the account would be dropped
+        database.require_level(Level.PHOTO_APPROVALS)
+    about = f"/albums/{album_id} “{album.title if album else ''}” {text}".strip()[:TEXT_MAX]
+    return replace(await report(caller, USER, owner, category, about), kind=ALBUM)
+
+
 def _reportable(rows: Reader, kind: str, subject: int, by: int) -> int | None:
     if kind == POST and is_hidden_upload(rows, subject, by):
         return None
-    return reportable_author(rows, kind, subject, by)
+    author = reportable_author(rows, kind, subject, by)
+    of = COMMENT_POSTS.get(rows, CommentPostKey(subject)) if author is None and kind == COMMENT else None
+    if of and find_open_post(rows, of.post, by) and open_comment(rows, of.post, subject, by):
+        return writer_below_upload(rows, subject, by)
+    return author
 
 
 async def _author(caller: Caller, kind: str, subject: int) -> int:

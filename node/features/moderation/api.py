@@ -41,6 +41,7 @@ class CasesQuery(Body, frozen=True):
 
 class CaseQuery(Body, frozen=True):
     after: str = ""  # the `next` of the previous page of items
+    photos_after: str = ""  # the `next` of an album
     limit: Limit = PAGE
 
 
@@ -61,7 +62,7 @@ class CaseDecision(NewDecision, frozen=True):
 class DirectDecision(NewDecision, frozen=True, kw_only=True):
     """Events and topics can only be deleted, which may be combined with an action about the account."""
 
-    kind: Annotated[str, Meta(pattern="^(post|comment|user|event|topic)$")]
+    kind: Annotated[str, Meta(pattern="^(post|comment|user|event|topic|album)$")]
     id: str  # of a topic: its name
 
 
@@ -85,7 +86,7 @@ def list_cases(caller: Caller, rows: Reader, query: CasesQuery) -> Response:
 )  # fmt: skip
 async def show_case(caller: Caller, query: CaseQuery, case_id: int) -> Response:
     with caller.node.database.read() as rows:
-        case = Moderated(caller, rows).case(case_id, query.after, query.limit)
+        case = Moderated(caller, rows).case(case_id, query.after, query.limit, query.photos_after)
     await decision_actions.log_look(caller, case_id)
     return render(case)
 

@@ -22,6 +22,7 @@ from cluster.partition.commands import Refused
 from node.social import changes
 from node.social.feature_levels import Level
 from node.social.findings import (
+    ALBUM,
     CATEGORIES,
     DECISION,
     EVENT,
@@ -55,7 +56,7 @@ MEMBERS_PER_PIECE: Final = 500  # two rows each
 
 CASE_ROWS: Final = 0x50  # rows of a case: partition | 0x50 | case | kind | …
 
-_NEVER_IN_GROUP: Final = (GUEST_PHOTO, DECISION, EVENT)  # only the account itself leads to them
+_NEVER_IN_GROUP: Final = (GUEST_PHOTO, DECISION, EVENT, ALBUM)  # only the account itself leads to them
 
 HOUR_MS: Final = 3600 * 1000
 

@@ -26,8 +26,8 @@ from node.runtime.caller import Caller, is_admin
 from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.problems import Problem
 from node.runtime.site_settings import DAY_MS
-from node.social.findings import DECISION, EVENT, POST, TOPIC
-from node.social.hiding import DELETE, DISMISS, REMOVE, RESTORE, SUSPEND
+from node.social.findings import ALBUM, DECISION, EVENT, POST, TOPIC
+from node.social.hiding import DELETE, DISMISS, HIDE, REMOVE, RESTORE, SENSITIVE, SUSPEND
 from node.social.keys import SITE_PARTITION, UserKey
 from node.social.records import USERS
 from storage.ids import partition_of, time_of
@@ -115,14 +115,14 @@ def _choose_items(
 
 # --- what nobody reported ------------------------------------------------------------------------------
 async def decide_directly(caller: Caller, kind: str, subject: int, ruling: Ruling) -> tuple[int, Logged]:
-    """Decide about a post, a comment, an account or an event. Return the decision's id and log entry."""
+    """Decide about a post, comment, account, event or album. Return the decision's id and log entry."""
     caller.require_admin(moderators=True)
     if kind == EVENT:
         _require_deletion(ruling)
     with caller.node.database.read() as rows:
         author = author_of(rows, kind, subject)
     decision = _decision(caller, ruling, (Item(kind, subject),))
-    deleted = f" {kind} {subject}" if kind == EVENT else ""
+    deleted = f" {kind} {subject}" if kind in (EVENT, ALBUM) else ""
     return await _decide_account(caller, "decide_directly", author, decision, deleted)
 
 
@@ -187,7 +187,13 @@ async def undo_decision(caller: Caller, decision_id: int) -> Logged:
 
 def _decision(caller: Caller, ruling: Ruling, items: tuple[Item, ...], case_id: int = 0) -> Decision:
     appeal_ms = int(caller.node.settings.moderation.appeal_days * DAY_MS)
-    return Decision(ruling.actions, items, ruling.reason.strip(), caller.user, case_id, appeal_ms)
+    actions = ruling.actions
+    if items and all(item.kind == ALBUM for item in items):
+        if SENSITIVE in actions:
+            raise Refused("invalid_field", "actions: an album cannot be marked as sensitive; mark its photos")
+        # An album cannot be hidden, and its owner must read what has happened.
+        actions = tuple(REMOVE if action == HIDE else action for action in actions)
+    return Decision(actions, items, ruling.reason.strip(), caller.user, case_id, appeal_ms)
 
 
 async def _decide_account(

@@ -19,8 +19,6 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts import commands as accounts
 from node.features.accounts import held_text_rows, session_commands
-from node.features.booking import event_commands
-from node.features.booking.rows import BOOKING_EVENTS, EventKey
 from node.features.moderation.decision_messages import (
     OF_ACCOUNT,
     Decision,
@@ -33,6 +31,7 @@ from node.features.moderation.decision_messages import (
     Unsentenced,
     check,
 )
+from node.features.moderation.endings import end_item, has_room_for
 from node.features.moderation.message_report_commands import ModerateMessage
 from node.features.moderation.notices import (
     MARKED,
@@ -45,12 +44,11 @@ from node.features.moderation.notices import (
 from node.features.posts.commands import begin_deletion
 from node.features.posts.held_comment_commands import CommentHeld, DropComment, HoldComment, ShowComment
 from node.features.posts.warning_rows import note_moderators
-from node.features.topics.state.rows import OWN_TOPICS, OwnTopicKey
-from node.features.topics.state.topics import EndTopic
 from node.social import changes, guest_photos, hiding, media, story_rows
 from node.social.conversation_rows import DELETED as MESSAGE_DELETED
 from node.social.feature_levels import Level
 from node.social.findings import (
+    ALBUM,
     APPEAL,
     COMMENT,
     DECISION,
@@ -206,8 +204,8 @@ def decide(apply: Apply, command: Decide) -> Decided:
     check(content, apply.level)
     account = accounts.require_account(apply, user)
     check_rights(account, user, content.by, command.as_admin)
-    posts_and_events = [item for item in content.items if item.kind in (POST, EVENT)]
-    if any(partition_of(item.id) != apply.partition for item in posts_and_events):
+    local_items = [item for item in content.items if item.kind in (POST, EVENT, ALBUM)]
+    if any(partition_of(item.id) != apply.partition for item in local_items):
         raise Refused("not_found", "items: a post is not by this account")
     decision = apply.mint()
     rest = _begin(apply, decision, user, account, content)
@@ -281,7 +279,7 @@ def carry_out(apply: Apply, work: CarryOut) -> CarryOut | None:
     items, done = work.content.items, []
     rest: CarryOut | None = None
     for number in range(work.start, len(items)):
-        if not has_room(apply):
+        if not has_room_for(apply, items[number]):
             rest = replace(work, start=number)
             break
         if (acted := _act(apply, work, items[number])) is not None:
@@ -317,25 +315,11 @@ def _act(apply: Apply, work: CarryOut, item: Item) -> NoticeItem | None:
         text = _clear_profile(apply, user)
     elif item.kind == USER and DISMISS in actions:
         accounts.show_held(apply, user)
-    elif item.kind in (EVENT, TOPIC) and {HIDE, REMOVE, DELETE} & set(actions):
-        text = _end(apply, work, item)
+    elif item.kind in (EVENT, TOPIC, ALBUM) and {HIDE, REMOVE, DELETE} & set(actions):
+        text = end_item(apply, user, work.decision, item)[:TEXT_KEPT]
     elif item.kind == DECISION:
         _answer_appeal(apply, user, item.id, GRANTED if RESTORE in actions else REJECTED)
     return NoticeItem(item.kind, item.id, text, before)
-
-
-def _end(apply: Apply, work: CarryOut, item: Item) -> str:
-    """Delete an event or a topic of the person. Returns the title of the event; the partition of the topic
-    sends its name."""
-    if item.kind == TOPIC:
-        if OWN_TOPICS.has(apply, OwnTopicKey(work.user, item.id)):
-            apply.send(partition_of(item.id), encode(EndTopic(item.id, work.decision)))
-        return ""
-    event = BOOKING_EVENTS.get(apply, EventKey(item.id))
-    if event is None or event.organiser != work.user:
-        return ""
-    event_commands.end(apply, item.id, event)
-    return event.terms.title[:TEXT_KEPT]
 
 
 def _change_post(apply: Apply, post_id: int, post: Post, actions: tuple[str, ...]) -> str:

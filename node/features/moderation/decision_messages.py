@@ -10,7 +10,7 @@ suspend    the account is hidden, and its sessions end
 dismiss    the reports are unfounded; what a check held back is published
 restore    an appeal is granted: the decision is undone
 
-Events and topics are deleted at once by each of the first three.
+Events, topics and albums are deleted at once by each of the first three.
 """
 
 from typing import Final
@@ -20,7 +20,7 @@ import msgspec
 from cluster.partition.commands import Refused
 from node.features.moderation.case_commands import ITEMS_MAX
 from node.social.feature_levels import Level
-from node.social.findings import COMMENT, DECISION, EVENT, GUEST_PHOTO, MESSAGE, POST, TOPIC, USER
+from node.social.findings import ALBUM, COMMENT, DECISION, EVENT, GUEST_PHOTO, MESSAGE, POST, TOPIC, USER
 from node.social.hiding import DELETE, DISMISS, HIDE, LIMIT, REMOVE, RESTORE, SENSITIVE, SUSPEND, WARN
 from node.social.media import check_text
 
@@ -34,7 +34,8 @@ _LATER_KINDS: Final = (EVENT, TOPIC)
 
 
 class Item(msgspec.Struct, array_like=True, frozen=True):
-    # "post" | "comment" | "user" | "message" | "guest_photo" | "event" | "topic" | "decision" (its appeal)
+    # "post" | "comment" | "user" | "message" | "guest_photo" | "event" | "topic" | "album"
+    # | "decision" (its appeal)
     kind: str
     id: int
 
@@ -53,7 +54,9 @@ class Decision(msgspec.Struct, array_like=True, frozen=True):
 def check(decision: Decision, level: int) -> None:
     """Raises Refused `invalid_field`."""
     actions = decision.actions
-    kinds = _KINDS + _LATER_KINDS if level >= Level.TOPICS else _KINDS
+    kinds: tuple[str, ...] = _KINDS + _LATER_KINDS if level >= Level.TOPICS else _KINDS
+    if level >= Level.PHOTO_APPROVALS:
+        kinds += (ALBUM,)
     known = [[action for action in actions if action in some] for some in (OF_CONTENT, OF_ACCOUNT, ALONE)]
     if not actions or sum(map(len, known)) != len(actions) or any(len(some) > 1 for some in known):
         raise Refused("invalid_field", "actions: want one about content, one about the account, or both")

@@ -30,7 +30,7 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.findings import COMMENT, EVENT, POST, USER
-from node.social.hiding import DELETE, DISMISS, RESTORE
+from node.social.hiding import DELETE, DISMISS, RESTORE, SENSITIVE
 from node.web.admin_shell import DONE, QUEUE, admin_page
 from node.web.shell import Web
 
@@ -41,6 +41,7 @@ CHOSEN: Final = "item-"  # and an id: the name of a checkbox
 CASE: Final = "case-"  # the same in the queue
 ALL: Final = "shown"  # the ids of all checkboxes, separated by commas
 MORE: Final = "more"  # sent if the case has more open items than the page shows
+HAS_ALBUM: Final = "albums"  # sent if the case has an open album
 # What the form offers: (name of the field, its values).
 CHOICES: Final[tuple[tuple[str, tuple[str, ...]], ...]] = (("content", OF_CONTENT), ("account", OF_ACCOUNT))
 
@@ -103,10 +104,11 @@ def case_page(
     """`fields`: of the form that was sent, if it was wrong."""
     node, is_admin = caller.node, decision_actions.acts_as_admin(caller)
     with node.database.read() as rows:
-        view = Moderated(caller, rows).case(case_id, request.query.get("after", ""), ITEMS_SHOWN)
+        after, photos_after = request.query.get("after", ""), request.query.get("photos_after", "")
+        view = Moderated(caller, rows).case(case_id, after, ITEMS_SHOWN, photos_after)
     open_items = [item for item in view.items if item.decision_id is None]
     return admin_page(
-        web, request, "moderation_case.html", error, view=view, case=view.case,
+        web, request, "moderation_case.html", error, view=view, case=view.case, after=after,
         shown=[item.id for item in open_items], fields=fields, choices=CHOICES, reason_max=REASON_MAX,
         groups=groups_of(node, view.case), keepable=hold_choices(view) if is_admin else [],
         hold_days=HOLD_DAYS, holds=holds_of(node, view) if is_admin else [],
@@ -166,6 +168,8 @@ def what_is_missing(fields: dict[str, str]) -> str:
     """Return the key of the text that explains why a decision is not valid."""
     if not actions_of(fields):
         return "decide_choose"
+    if fields.get("content") == SENSITIVE and fields.get("reason", "").strip() and HAS_ALBUM in fields:
+        return "item_album_sensitive"
     return "decide_not_group" if fields.get("reason", "").strip() else "decide_reason_missing"
 
 

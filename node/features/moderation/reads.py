@@ -1,11 +1,13 @@
 """Pure reads for moderation: cases, and the authors and texts of what moderators decide about."""
 
 from cluster.partition.commands import Refused
+from node.features.album_access.rows import ALBUMS
 from node.features.booking.rows import BOOKING_EVENTS, EventKey
 from node.features.moderation import case_commands, removal_commands
 from node.features.moderation.case_commands import Case
 from node.features.moderation.decision_log_commands import Logged
-from node.social.findings import COMMENT, EVENT, POST, USER
+from node.social.album_uses import AlbumKey
+from node.social.findings import ALBUM, COMMENT, EVENT, POST, USER
 from node.social.keys import CommentKey, CommentPostKey, HeldCommentKey, PostKey, UserKey
 from node.social.records import COMMENT_POSTS, COMMENTS, HELD_COMMENTS, POSTS, USERS, Comment
 from node.social.visibility import addressed_comment, find_post, is_gone, is_limited
@@ -25,8 +27,8 @@ def author_name(rows: Reader, kind: str, subject: int) -> str:
 
 
 def author_of(rows: Reader, kind: str, subject: int) -> int:
-    """Return the account that a post, a comment, an event or an account's id belongs to. Raises Refused
-    not_found."""
+    """Return the account that a post, a comment, an event, an album or an account's id belongs to. Raises
+    Refused not_found."""
     author = subject if kind == USER else 0
     if kind == POST:
         post = POSTS.get(rows, PostKey(subject))
@@ -38,6 +40,9 @@ def author_of(rows: Reader, kind: str, subject: int) -> int:
     elif kind == EVENT:
         event = BOOKING_EVENTS.get(rows, EventKey(subject))
         author = event.organiser if event else 0
+    elif kind == ALBUM:
+        album = ALBUMS.get(rows, AlbumKey(subject))
+        author = album.owner if album else 0
     if not author:
         raise Refused("not_found", f"there is no {kind} {subject}")
     return author

@@ -1,4 +1,4 @@
-"""Reports of posts, comments, people and events by users, and what became of them.
+"""Reports of posts, comments, people, events and albums by users, and what became of them.
 
 A report begins in the partition of the reporter, which knows the reporter's earlier ones: there is one per
 person and subject. The partition of the subject decides whether the reporter may see it, and sends a finding
@@ -12,12 +12,14 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.features.album_access.rows import ALBUMS, may_see
 from node.features.booking.rows import BOOKING_EVENTS, EventKey, may_book
 from node.features.moderation.case_commands import ReportGone
 from node.social import changes, findings
-from node.social.album_uses import is_upload
+from node.social.album_uses import AlbumKey, is_upload
 from node.social.feature_levels import Level
 from node.social.findings import (
+    ALBUM,
     APPEAL,
     CATEGORIES,
     COMMENT,
@@ -29,9 +31,9 @@ from node.social.findings import (
     Finding,
     send_finding,
 )
-from node.social.keys import USER_ROWS, BlockKey, CommentPostKey, CountsKey, PostKey, UserKey
+from node.social.keys import USER_ROWS, BlockKey, CommentKey, CommentPostKey, CountsKey, PostKey, UserKey
 from node.social.media import check_text
-from node.social.records import BLOCKS, COMMENT_POSTS, COUNTS, POSTS, USERS
+from node.social.records import BLOCKS, COMMENT_POSTS, COMMENTS, COUNTS, POSTS, USERS
 from node.social.state_machine import encode
 from node.social.story_rows import note_report
 from node.social.visibility import (
@@ -39,6 +41,7 @@ from node.social.visibility import (
     addressed_comment,
     find_post,
     find_story,
+    is_closed,
     is_public,
     require_active_user,
 )
@@ -47,7 +50,7 @@ from storage.keys import U64, Descending, Id, Key
 from storage.records import Codec
 from storage.rows import Reader, Table
 
-KINDS: Final = (POST, COMMENT, USER)  # and EVENT, from Level.TOPICS on
+KINDS: Final = (POST, COMMENT, USER)  # and EVENT, from Level.TOPICS on, and ALBUM, from level 11 on
 TEXT_MAX: Final = findings.TEXT_MAX  # characters
 REPORTS_MAX: Final = 200  # stored per user; the oldest are deleted
 DAY_MS: Final = 24 * 3600 * 1000
@@ -74,7 +77,7 @@ class AnswerKey(Key, kind=0x42, family=USER_ROWS):
 
 
 class Report(msgspec.Struct, array_like=True, frozen=True):
-    kind: str  # "post" | "comment" | "user" | "message" | "event"
+    kind: str  # "post" | "comment" | "user" | "message" | "event" | "album"
     category: str
     at_ms: int
     answer: str  # "" while nobody decided | "upheld" | "rejected" | "gone"
@@ -132,6 +135,7 @@ def make_report(apply: Apply, command: MakeReport) -> None:
     if apply.level < Level.MODERATION:
         raise Refused("conflict", "a node of this cluster runs an older version: upgrade all nodes first")
     is_known = command.kind in KINDS or (command.kind == EVENT and apply.level >= Level.TOPICS)
+    is_known = is_known or (command.kind == ALBUM and apply.level >= Level.PHOTO_APPROVALS)
     if not is_known or command.subject == command.user:
         require_active_user(apply, command.user)
         raise Refused("invalid_field", "kind: want a post, a comment or another user")
@@ -170,6 +174,8 @@ USER_CATEGORIES: Final = tuple(name for name in CATEGORIES if name not in (FLOOD
 
 def reported(apply: Apply, _: int, message: Reported) -> None:
     author = reportable_author(apply, message.kind, message.subject, message.by)
+    if author is None and message.kind == COMMENT and apply.level >= Level.PHOTO_APPROVALS:
+        author = writer_below_upload(apply, message.subject, message.by)
     if author is None:
         apply.send(partition_of(message.by), encode(ReportGone(message.by, message.subject, False)))
         return
@@ -190,6 +196,8 @@ def reportable_author(rows: Reader, kind: str, subject: int, by: int) -> int | N
         event = BOOKING_EVENTS.get(rows, EventKey(subject))
         is_others = event is not None and event.organiser != by and may_book(rows, event, by)
         return event.organiser if event is not None and is_others else None
+    if kind == ALBUM:
+        return _album_owner(rows, subject, by)
     post_id, comment_author = subject, 0
     if kind == COMMENT:
         of = COMMENT_POSTS.get(rows, CommentPostKey(subject))
@@ -214,6 +222,31 @@ def reportable_author(rows: Reader, kind: str, subject: int, by: int) -> int | N
         author = post.author if post else 0
     accused = comment_author or author
     return accused if accused != by else None
+
+
+def _album_owner(rows: Reader, album_id: int, by: int) -> int | None:
+    """Return the owner of an album that the reporter sees, or would see without blocking its owner."""
+    album = ALBUMS.get(rows, AlbumKey(album_id))
+    owner = USERS.get(rows, UserKey(album.owner)) if album else None
+    if album is None or owner is None or album.owner == by:
+        return None
+    is_shared = by in album.contributors or not (album.audience or is_closed(owner))
+    return (
+        album.owner
+        if may_see(rows, album, by) or (is_shared and _may_report(rows, album.owner, by))
+        else None
+    )
+
+
+def writer_below_upload(rows: Reader, comment_id: int, by: int) -> int | None:
+    """Return who else wrote this comment on an upload. The action checks that an album shows it to the
+    reporter, because that is known only in the album's partition."""
+    of = COMMENT_POSTS.get(rows, CommentPostKey(comment_id))
+    post = POSTS.get(rows, PostKey(of.post)) if of else None
+    if of is None or post is None or post.deleting or not is_upload(post):
+        return None
+    comment = COMMENTS.get(rows, CommentKey(of.post, comment_id))
+    return comment.author if comment and comment.author != by else None
 
 
 def _may_report(rows: Reader, owner: int, by: int) -> bool:

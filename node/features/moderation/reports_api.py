@@ -28,14 +28,14 @@ from storage.rows import Reader
 
 routes = Routes("reports")
 
-Kind = Literal["post", "comment", "user", "message", "event"]
+Kind = Literal["post", "comment", "user", "message", "event", "album"]
 
 
 class NewReport(Body, frozen=True):
     """Moderators also see the messages around a reported one."""
 
     kind: Kind
-    id: str  # of the post, the comment, the user, the message or the event
+    id: str  # of the post, the comment, the user, the message, the event or the album
     category: Category
     text: Annotated[str, Meta(max_length=report_commands.TEXT_MAX)] = ""  # for the moderators
     conversation_id: str | None = None  # of a message

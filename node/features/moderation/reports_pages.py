@@ -74,10 +74,20 @@ async def report_event(caller: Caller, web: Web, request: Request, event_id: int
     return await report(caller, web, request, "event", str(event_id), f"/events/{event_id}")
 
 
+@routes.add("GET", "/albums/<id:album_id>/report", "Report an album: the form")
+def report_album_form(web: Web, request: Request, album_id: int) -> Response:
+    return report_page(web, request, f"/albums/{album_id}")
+
+
+@routes.add("POST", "/albums/<id:album_id>/report", "Report an album")
+async def report_album(caller: Caller, web: Web, request: Request, album_id: int) -> Response:
+    return await report(caller, web, request, "album", str(album_id), f"/albums/{album_id}")
+
+
 def report_page(
     web: Web, request: Request, back: str, fields: dict[str, str] | None = None, error: str = ""
 ) -> Response:
-    pages = {"/@": "user", "/messages/": "message", "/events/": "event"}
+    pages = {"/@": "user", "/messages/": "message", "/events/": "event", "/albums/": "album"}
     kind = next((page_kind for start, page_kind in pages.items() if back.startswith(start)), "post")
     query = f"?message={request.query.get('message', '')}" if kind == "message" else ""
     if kind == "post" and "comment" in request.query:

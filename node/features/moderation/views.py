@@ -11,6 +11,13 @@ import msgspec
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.features.accounts.held_text_rows import HELD_PROFILES, HeldProfileKey
+from node.features.album_access.reads import find_open_post
+from node.features.album_access.rows import (
+    ALBUM_PHOTOS,
+    ALBUMS,
+    AlbumPhotoKey,
+    stored_order,
+)
 from node.features.booking.rows import BOOKING_EVENTS, EventKey
 from node.features.guests.views import GuestPhotoView, view_guest_photos
 from node.features.messages.views import MessagePhoto, view_photos
@@ -36,9 +43,10 @@ from node.http.withheld_files import is_evidence
 from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
 from node.social import people
+from node.social.album_uses import AlbumKey, is_upload
 from node.social.audiences import CLOSE, ME, audience_of
 from node.social.conversation_rows import find_reported
-from node.social.findings import COMMENT, DECISION, EVENT, GUEST_PHOTO, MESSAGE, POST, USER
+from node.social.findings import ALBUM, COMMENT, DECISION, EVENT, GUEST_PHOTO, MESSAGE, POST, USER
 from node.social.keys import (
     MediaKey,
     PostKey,
@@ -67,6 +75,7 @@ HOLD_DAYS: Final = (90, 365, 0)  # what the pages offer; 0: until an admin ends 
 HELD_ITEMS_MAX: Final = 20  # reported items that a page holds separately; for more, hold the account
 HISTORY_MAX: Final = 20  # earlier decisions that a case shows
 MEMBERS_MAX: Final = 100  # accounts of a group that a case shows
+ALBUM_PHOTOS_MAX: Final = 48  # of a reported album, on one page
 LATEST_MAX: Final = 12  # posts of a reported person that a case shows
 
 Action = Literal["hide", "remove", "delete", "sensitive", "warn", "limit", "suspend", "dismiss", "restore"]
@@ -122,7 +131,7 @@ class CaseReport(msgspec.Struct, frozen=True):
 
 
 class DecisionItem(msgspec.Struct, frozen=True):
-    # "post" | "comment" | "user" | "event" | "topic" | "decision" (whose appeal was answered)
+    # "post" | "comment" | "user" | "event" | "topic" | "album" | "decision" (whose appeal was answered)
     kind: str
     id: str
     text: str  # the beginning of a caption or a comment; the title of an event, or the name of a topic
@@ -172,10 +181,21 @@ class SeenEvent(msgspec.Struct, frozen=True):
     starts_at: str
 
 
+class SeenAlbum(msgspec.Struct, frozen=True):
+    """A reported album as it is now."""
+
+    title: str
+    text: str
+    photo_count: int
+    # Each with one medium: all uploads, and photos from posts that the moderator or a reporter may see.
+    photos: tuple[PostView, ...]
+    next: str | None  # the `photos_after` of the next page
+
+
 class ReportedItem(msgspec.Struct, frozen=True):
     """What was reported, with all reports of it."""
 
-    # "post" | "comment" | "user" | "message" | "guest_photo" | "event" | "decision" (an appeal)
+    # "post" | "comment" | "user" | "message" | "guest_photo" | "event" | "album" | "decision" (an appeal)
     kind: str
     id: str
     decision_id: str | None  # that answered it; None while it is open
@@ -190,6 +210,7 @@ class ReportedItem(msgspec.Struct, frozen=True):
     messages: tuple[SeenMessage, ...] = ()  # a reported message with those around it, the oldest first
     event: SeenEvent | None = None  # None also if it does not exist any more
     comment_photos: tuple[MessagePhoto, ...] = ()  # also forbidden ones
+    album: SeenAlbum | None = None  # None also if it does not exist any more
 
 
 class CaseView(msgspec.Struct, frozen=True):
@@ -324,7 +345,7 @@ class Moderated:
             may_decide=is_allowed and not (account and case.account == self._viewer),
         )
 
-    def case(self, case_id: int, after: str, limit: int) -> CaseView:
+    def case(self, case_id: int, after: str, limit: int, photos_after: str = "") -> CaseView:
         """Return the case with a page of its items, the open ones first. Whoever shows it calls `log_look`.
         Raises Refused not_found, Problem invalid_field."""
         case = require_case(self._rows, case_id)
@@ -343,7 +364,7 @@ class Moderated:
         )
         return CaseView(
             case=self.summary(case_id, case),
-            items=tuple(self._item(case, id, item, by_item.get(id, [])) for id, item in page),
+            items=tuple(self._item(case, id, item, by_item.get(id, []), photos_after) for id, item in page),
             next=str(page[-1][0]) if start + limit < len(items) else None,
             accounts=tuple(accused for user in members if (accused := self.accused(user)) is not None),
             decisions=tuple(self.notice(case.account, id, notice) for id, notice in history),
@@ -361,7 +382,12 @@ class Moderated:
         return by_item
 
     def _item(
-        self, case: Case, item_id: int, item: CaseItem, attributed: list[tuple[int, CaseReport]]
+        self,
+        case: Case,
+        item_id: int,
+        item: CaseItem,
+        attributed: list[tuple[int, CaseReport]],
+        photos_after: str,
     ) -> ReportedItem:
         reporters, reports = [by for by, _ in attributed], [report for _, report in attributed]
         post = comment = appeal = waiting = event = None
@@ -411,7 +437,28 @@ class Moderated:
             messages=self._messages(item_id) if item.kind == MESSAGE else (),
             event=event,
             comment_photos=photo_views(signed_urls(self._node), MODERATORS, photos),
+            album=self._album(item_id, reporters, photos_after) if item.kind == ALBUM else None,
         )
+
+    def _album(self, album_id: int, reporters: list[int], after: str) -> SeenAlbum | None:
+        """`after` names an album, and the number of its photos on earlier pages."""
+        album = ALBUMS.get(self._rows, AlbumKey(album_id))
+        if album is None:
+            return None
+        paged, _, passed = after.partition("-")
+        start = checked_id("photos_after", passed) if paged == str(album_id) else 0
+        order, end = stored_order(self._rows, album_id), start + ALBUM_PHOTOS_MAX
+        photos = []
+        for media in order[:: -1 if album.newest_first else 1][start:end]:
+            photo = ALBUM_PHOTOS.get(self._rows, AlbumPhotoKey(album_id, media))
+            post = POSTS.get(self._rows, PostKey(photo.post)) if photo else None
+            if photo is None or post is None:
+                continue
+            view = self.post(photo.post) if is_upload(post) else self._related_post(photo.post, reporters)
+            if view and (shown := tuple(medium for medium in view.media if medium.id == str(media))):
+                photos.append(msgspec.structs.replace(view, media=shown))
+        following = f"{album_id}-{end}" if end < len(order) else None
+        return SeenAlbum(album.title, album.text, album.photos, tuple(photos), following)
 
     def _messages(self, message_id: int) -> tuple[SeenMessage, ...]:
         reported = find_reported(self._rows, message_id)
@@ -447,6 +494,8 @@ class Moderated:
         """Return whether the author shared the post with one of these people, whatever was decided since."""
         post = POSTS.get(self._rows, PostKey(post_id))
         author = USERS.get(self._rows, UserKey(post.author)) if post else None
+        if post and is_upload(post) and any(find_open_post(self._rows, post_id, user) for user in viewers):
+            return True
         if post is None or author is None or audience_of(post) == ME or is_draft(post):
             return False
         if not (author.private or audience_of(post) or story_of(post)):
@@ -487,12 +536,12 @@ class Moderated:
         is_reported = logged is not None and case_commands.CASE_ITEMS.has(
             self._rows, CaseItemKey(logged.case, item.id)
         )
-        if is_reported or item.kind not in (POST, COMMENT, EVENT):
+        if is_reported or item.kind not in (POST, COMMENT, EVENT, ALBUM):
             return True
         post_id = find_comment(self._rows, item.id)[0] if item.kind == COMMENT else item.id
         if item.kind == COMMENT and withheld_comments(self._rows, post_id, [item.id], self._viewer):
             return False
-        return item.kind != EVENT and self._is_for(post_id, [self._viewer])
+        return item.kind in (POST, COMMENT) and self._is_for(post_id, [self._viewer])
 
     def logged(self, decision: int, logged: Logged) -> LoggedDecision:
         return LoggedDecision(

@@ -1,0 +1,43 @@
+"""What a decision deletes at once, because it cannot be hidden: events, topics and albums."""
+
+from typing import Final
+
+from cluster.partition.apply import Apply
+from node.features.album_access.rows import ALBUMS
+from node.features.albums.commands import DeleteAlbum, delete_album
+from node.features.booking import event_commands
+from node.features.booking.rows import BOOKING_EVENTS, EventKey
+from node.features.moderation.decision_messages import Item
+from node.features.topics.state.rows import OWN_TOPICS, OwnTopicKey
+from node.features.topics.state.topics import EndTopic
+from node.social.album_uses import AlbumKey
+from node.social.findings import ALBUM, TOPIC
+from node.social.media import has_room
+from node.social.state_machine import encode
+from storage.ids import partition_of
+
+ALBUM_END_ROWS: Final = 1500  # changes for the contributors and the guest links of one album
+
+
+def has_room_for(apply: Apply, item: Item) -> bool:
+    return apply.has_room(ALBUM_END_ROWS) if item.kind == ALBUM else has_room(apply)
+
+
+def end_item(apply: Apply, user: int, decision: int, item: Item) -> str:
+    """Delete an event, a topic or an album of the user. Returns the text by which they recognise it; the
+    partition of a topic sends its name."""
+    if item.kind == TOPIC:
+        if OWN_TOPICS.has(apply, OwnTopicKey(user, item.id)):
+            apply.send(partition_of(item.id), encode(EndTopic(item.id, decision)))
+        return ""
+    if item.kind == ALBUM:
+        album = ALBUMS.get(apply, AlbumKey(item.id))
+        if album is None or album.owner != user:
+            return ""
+        delete_album(apply, DeleteAlbum(user, item.id, as_moderator=True))
+        return f"{album.title}\n{album.text}".strip()
+    event = BOOKING_EVENTS.get(apply, EventKey(item.id))
+    if event is None or event.organiser != user:
+        return ""
+    event_commands.end(apply, item.id, event)
+    return event.terms.title
