@@ -111,11 +111,28 @@ def sign_in(node):
     return [Person(node.url, name) for name in PASSWORDS]
 
 
+def without_uploads(person, seen):
+    """Wait until the person's uploads to albums have left their profile, and return the recorded answers
+    without them."""
+    _, grid = seen.get(f"/v1/users/{person.id}/photos", (0, {"photos": []}))
+    uploads = [post for post in grid["photos"] if post.get("audience") == "me" and not post["caption"]]
+    eventually(lambda: is_still_there(uploads, lasting(view(person, "/v1/album-uploads"))[1]["posts"]))
+
+    def adapted(fields):
+        if fields == grid:
+            return {**fields, "photos": [post for post in grid["photos"] if post not in uploads]}
+        if fields.get("id") == person.id and "post_count" in fields:
+            return {**fields, "post_count": fields["post_count"] - len(uploads)}
+        return fields
+
+    return json.loads(json.dumps(seen), object_hook=adapted)
+
+
 def check_views(people, seen, expired=()):
     """Compare each answer with the recorded one. Returns the photos in them, each with one of its viewers."""
     photos = {}
     for person in people:
-        for path, before in seen[person.name].items():
+        for path, before in without_uploads(person, seen[person.name]).items():
             if path in expired:
                 continue
             answer = view(person, path)
@@ -267,6 +284,7 @@ def test_an_archive_is_imported_into_a_new_site(name, tmp_path):
 
         def processed_posts():
             posts = bruno.do("GET", f"/v1/users/{bruno.id}/photos")["photos"]
+            posts += bruno.do("GET", "/v1/album-uploads")["posts"]
             return all(post["upload_status"] == "complete" for post in posts) and posts
 
         imported = {

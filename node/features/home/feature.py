@@ -1,8 +1,18 @@
-"""Installs the routes and pages of the feed, profiles and posts."""
+"""Installs the routes and pages of the feed, profiles, posts and a user's uploads to albums."""
 
-from node.features.home import api, pages
-from node.features.installation import ReadApp
+from typing import Final
+
+from node.features.home import api, pages, uploads_api, uploads_pages
+from node.features.home.upload_commands import SetUploadsApart, next_move_ms
+from node.features.installation import App, ReadApp
+
+MOVE_CHECK_INTERVAL_S: Final = 2.0  # earlier uploads leave profiles this long after an upgrade
 
 
 def install_reads(app: ReadApp) -> None:
     app.serve(api.routes, pages.routes)
+
+
+def install(app: App) -> None:
+    app.serve(uploads_api.routes, uploads_pages.routes)
+    app.when_due(next_move_ms, SetUploadsApart(), every_s=MOVE_CHECK_INTERVAL_S, event="uploads_set_apart")

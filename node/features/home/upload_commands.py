@@ -1,4 +1,4 @@
-"""Moves the uploads to albums from below level 11 out of the grids of profiles (`node/social/grids.py`)."""
+"""Deletes uploads to albums, and moves those from below level 11 out of profiles (`node/social/grids.py`)."""
 
 from collections.abc import Callable
 from itertools import islice
@@ -7,24 +7,48 @@ from typing import Any, Final
 import msgspec
 
 from cluster.partition.apply import Apply
+from node.features.posts.commands import begin_deletion
 from node.social import grids
 from node.social.keys import GridStartKey, PostKey
+from node.social.media import has_room
 from node.social.records import GRID_STARTS, GRIDS, POSTS, GridStart
 from node.social.state_machine import encode
+from node.social.visibility import is_gone, require_active_user
+from storage.ids import partition_of
 from storage.keys import after
 from storage.rows import Reader
 
 POSTS_PER_PIECE: Final = 500  # three changes each
+DELETED_MAX: Final = 200  # uploads of one request
 
 
 class SetUploadsApart(msgspec.Struct, array_like=True, frozen=True, tag=2420):
     """Proposed by the leader, once in each partition that had posts below level 11."""
 
 
+class DeleteUploads(msgspec.Struct, array_like=True, frozen=True, tag=2421):
+    """Deletes the user's uploads among these posts, as far as one apply can. Returns how many posts it has
+    passed. Refused `unauthenticated`."""
+
+    user: int
+    posts: tuple[int, ...]
+
+
 class MoveUploads(msgspec.Struct, array_like=True, frozen=True, tag=2420):
     """Work: move the uploads among the partition's posts after this one."""
 
     beyond: int
+
+
+def delete_uploads(apply: Apply, command: DeleteUploads) -> int:
+    require_active_user(apply, command.user)
+    for passed, post_id in enumerate(command.posts):
+        if not has_room(apply):
+            return passed
+        post = POSTS.get(apply, PostKey(post_id)) if partition_of(post_id) == apply.partition else None
+        if post and post.author == command.user and grids.is_album_only(post) and not is_gone(post):
+            begin_deletion(apply, post_id, post)
+    return len(command.posts)
 
 
 def next_move_ms(rows: Reader, partition: int) -> int | None:
@@ -54,5 +78,5 @@ def move_uploads(apply: Apply, work: MoveUploads) -> MoveUploads | None:
 
 
 _Functions = dict[type, Callable[..., Any]]
-COMMANDS: Final[_Functions] = {SetUploadsApart: set_uploads_apart}
+COMMANDS: Final[_Functions] = {SetUploadsApart: set_uploads_apart, DeleteUploads: delete_uploads}
 WORK: Final[_Functions] = {MoveUploads: move_uploads}
