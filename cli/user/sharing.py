@@ -47,7 +47,7 @@ class ShareGroup(click.Group):
 
 @click.group(cls=ShareGroup)
 def share() -> None:
-    """Share a post or your profile with people who have no account.
+    """Share a post, an album or your profile with people who have no account.
 
     `heliograph share POST` makes a link; POST is its link or id.
     """
@@ -55,11 +55,12 @@ def share() -> None:
 
 @share.command("create")
 @click.argument("post", required=False)
+@click.option("--album", help="Share this album; give its link or id.")
 @click.option("--profile", is_flag=True, help="Share your whole profile.")
 @click.option("--days", type=click.FloatRange(0, 3660, min_open=True), help="Validity. Default: unlimited.")
 @click.option("--password", is_flag=True, help="Ask for a password that guests need.")
 @click.option("--password-stdin", is_flag=True, help="Read that password from standard input.")
-@click.option("--add", is_flag=True, help="Guests may add photos to the post.")
+@click.option("--add", is_flag=True, help="Guests may add photos to the post or album.")
 @click.option("--review", is_flag=True, help="Others see added photos only after you have accepted them.")
 @click.option("--download", "may_download", is_flag=True, help="Guests may download everything.")
 @api_command
@@ -67,6 +68,7 @@ def share() -> None:
 def create(
     api: ApiClient,
     post: str | None,
+    album: str | None,
     profile: bool,
     days: float | None,
     password: bool,
@@ -77,10 +79,13 @@ def create(
     as_json: bool,
 ) -> None:
     """Make a link, and print it."""
-    if (post is None) is not profile:
-        raise click.UsageError("name a post, or use --profile")
+    if [bool(post), bool(album), profile].count(True) != 1:
+        raise click.UsageError("name a post, or use --profile or --album")
+    of_album = re.fullmatch(r"(?:.*/albums/)?([0-9]{1,20})/?", album or "")
+    if album and not of_album:
+        raise click.UsageError(f"{album!r} is not an album's id or link")
     body = {
-        "post_id": post_id(post) if post else None,
+        **({"album_id": of_album[1]} if of_album else {"post_id": post_id(post) if post else None}),
         "days": days,
         "password": ask_password(password_stdin) if password or password_stdin else None,
         "may_add": add,

@@ -44,7 +44,7 @@ class GuestLink(msgspec.Struct, array_like=True, frozen=True):
     made_ms: int
     expires_ms: int  # 0: never
     password_hash: str  # Argon2id; "" without a password
-    may_add: bool  # guests may add photos to the post
+    may_add: bool  # guests may add photos to the post or album
     may_download: bool
     reviews: bool  # others see added photos only after the author has accepted them
     api_key: int = 0  # that made the link, which ends with it

@@ -53,6 +53,7 @@ StoredKind = Literal[
     "event_cancelled",
     "site_is_copy",  # only from Level.PHOTO_APPROVALS on
     "private_reply",  # from the same level on: a message of another server in place of a comment
+    "album_guest_photos",  # from the same level on
     LaterKind,
 ]  # fmt: skip
 # Nobody is named as having acted: `by` is stored as 0, after blocks and mutes were checked.
@@ -61,12 +62,12 @@ IMPERSONAL: Final = (
     *("album_deleted", "album_taken_down", "role_user", "role_moderator", "role_admin", "unsuspended"),
     *("decision_undone", "application_approved", "quota_changed", "album_uninvited", "album_photo_removed"),
     *("group_added", "group_removed", "backup_failed", "certificate_failed", "bucket_failed", "cdn_failed"),
-    *("original_ready", "site_is_copy"),
+    *("original_ready", "site_is_copy", "album_guest_photos"),
 )
 # A new one replaces that of the same kind, person and subject.
 REPLACING: Final = frozenset(
     ("album_invited", "album_uninvited", "album_photos", "album_photo_removed", "guest_photos", "event_moved")
-)
+) | {"album_guest_photos"}
 _LATER: Final = frozenset(get_args(LaterKind))
 ACCEPTED: Final = "accepted"  # a follow request
 

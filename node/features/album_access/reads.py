@@ -13,7 +13,16 @@ from msgspec.structs import replace
 
 from cluster.partition.commands import Refused
 from node.features.album_access.consent_rows import FULL_SIZES, FullSizeKey, consent_for, includes
-from node.features.album_access.rows import ALBUM_PHOTOS, ALBUMS, Album, AlbumPhoto, AlbumPhotoKey, may_see
+from node.features.album_access.rows import (
+    ALBUM_PHOTOS,
+    ALBUMS,
+    WAITING_PHOTOS,
+    Album,
+    AlbumPhoto,
+    AlbumPhotoKey,
+    WaitingPhotoKey,
+    may_see,
+)
 from node.social.album_uses import ALBUM_USES, AlbumKey, is_upload
 from node.social.audiences import COMMENT_AUDIENCES
 from node.social.guest_links import find_link, links_of
@@ -109,6 +118,17 @@ def _uses(rows: Reader, post_id: int, *only: int) -> Iterator[tuple[Listed, int]
 
 def album_partitions(rows: Reader, post_id: int) -> set[int]:
     return {partition_of(key.album) for key, _ in islice(ALBUM_USES.scan(rows, post_id), USES_READ_MAX)}
+
+
+def guest_of(rows: Reader, post_id: int) -> str | None:
+    """Return the name of the guest who sent this upload to an album, or None. Reads the author's rows."""
+    for use, _ in list(islice(ALBUM_USES.scan(rows, post_id), USES_READ_MAX)):
+        if partition_of(use.album) == partition_of(post_id):
+            waiting = WAITING_PHOTOS.get(rows, WaitingPhotoKey(use.album, use.media))
+            photo = waiting or ALBUM_PHOTOS.get(rows, AlbumPhotoKey(use.album, use.media))
+            if photo is not None and photo.guest is not None:
+                return photo.guest
+    return None
 
 
 def find_for_guests(rows: Reader, post_id: int, media_id: int, now_ms: int) -> Post | None:

@@ -24,6 +24,13 @@ class AlbumPhotoKey(Key, kind=0x03, family=ALBUM_ROWS):
     media: U64
 
 
+class WaitingPhotoKey(Key, kind=0x30, family=ALBUM_ROWS):
+    """An upload of a guest that the owner has not accepted yet. Its post names the album already."""
+
+    album: Id
+    media: U64
+
+
 class UserAlbumKey(Key, kind=0xA1):
     """The albums that a user owns or was invited to, newest first."""
 
@@ -68,12 +75,17 @@ class AlbumPhotoMore(msgspec.Struct, frozen=True, omit_defaults=True):
     is_full_size: bool = False  # its author has uploaded it for all sizes and for downloads
     batch: str = ""  # the uploader's name for files that were chosen together
     rank: int = 0  # orders the files of a batch
+    guest: str | None = None  # the name, maybe empty, of the guest who sent it; its post is the owner's
 
 
 class AlbumPhoto(msgspec.Struct, array_like=True, frozen=True):
     post: int
     by: int  # the author of the post
     more: AlbumPhotoMore | None = None
+
+    @property
+    def guest(self) -> str | None:
+        return self.more.guest if self.more else None
 
 
 class AlbumOf(msgspec.Struct, array_like=True, frozen=True):
@@ -83,9 +95,21 @@ class AlbumOf(msgspec.Struct, array_like=True, frozen=True):
 ALBUMS: Final = Table(AlbumKey, Codec(Album))
 ALBUM_ORDERS: Final = Table(AlbumOrderKey, Codec(bytes))  # 8-byte big-endian ids of media
 ALBUM_PHOTOS: Final = Table(AlbumPhotoKey, GrownCodec(AlbumPhoto))
+WAITING_PHOTOS: Final = Table(WaitingPhotoKey, GrownCodec(AlbumPhoto))
 USER_ALBUMS: Final = Table(UserAlbumKey, Codec(Present))
 SITE_ALBUMS: Final = Table(SiteAlbumKey, Codec(Present))
 EVENT_ALBUMS: Final = Table(EventAlbumKey, Codec(AlbumOf))
+
+
+Batch = tuple[int, str | None, str]  # the author, the guest, and their name for it
+
+
+def batch_of(photo: AlbumPhoto) -> Batch | None:
+    return (photo.by, photo.guest, photo.more.batch) if photo.more and photo.more.batch else None
+
+
+def rank_of(photo: AlbumPhoto) -> int:
+    return photo.more.rank if photo.more else 0
 
 
 def stored_order(rows: Reader, album: int) -> list[int]:
@@ -99,6 +123,10 @@ def pack_order(media: Sequence[int]) -> bytes:
 
 def has_photos(rows: Reader, album: int, user: int) -> bool:
     return any(photo.by == user for _, photo in ALBUM_PHOTOS.scan(rows, album))
+
+
+def count_waiting(rows: Reader, album: int) -> int:
+    return sum(1 for _ in WAITING_PHOTOS.scan(rows, album))
 
 
 def may_see(rows: Reader, album: Album, viewer: int) -> bool:

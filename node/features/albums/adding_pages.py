@@ -1,21 +1,21 @@
 """The forms that add photos to an album. `static/album_upload.js` sends files one by one."""
 
-import secrets
-from typing import Final
+from functools import partial
 
-from cluster.clock import now_s
 from cluster.partition.commands import Refused
-from node.blobs.receiver import TooLarge, UploadReceiver
 from node.features.album_access.rows import require_open_album
 from node.features.albums import actions, reads
 from node.features.albums.page_parts import ALBUM, ALBUMS, explain
-from node.features.albums.upload_actions import Upload, admitted, clean_name, upload_photo
+from node.features.albums.upload_actions import (
+    upload_photo,
+)
+from node.features.albums.upload_files import AT_ONCE_MAX, add_files
 from node.features.albums.views import view_album
-from node.features.posts.photo_form import OVERHEAD_BYTES, file_chunks
+from node.features.posts.photo_form import OVERHEAD_BYTES
 from node.features.posts.reads import GridCursor
 from node.features.posts.viewing import render_grid
 from node.features.posts.views import decode_post
-from node.http.bodies import Field, FileStart, form
+from node.http.bodies import Field, form
 from node.http.pagination import PAGE_LIMIT
 from node.http.problems import checked_id
 from node.http.request import Request, Response
@@ -29,20 +29,6 @@ from node.web.lists import list_of
 from node.web.shell import StaleForm, Web
 
 routes = Routes(WEB)
-
-AT_ONCE_MAX: Final = 50  # files of one form without scripts
-# Problem code, words of its detail, and the text for both. `static/problems.js` has these for scripts.
-CAUSES: Final = (
-    ("invalid_media", "damaged or cut short", "photo_damaged"),
-    ("invalid_media", "may be incomplete", "photo_damaged"),
-    ("invalid_media", "megapixels", "photo_pixels"),
-    ("invalid_media", "no large preview", "photo_no_preview"),
-    ("invalid_media", "cannot read JPEG XL", "photo_no_jxl"),
-    ("invalid_media", "32 bits per colour", "photo_too_deep"),
-    ("invalid_field", "is empty", "albums_file_empty"),
-    ("unsupported_media", "only photos", "albums_file_video"),
-    ("rate_limited", "", "rate_limited"),
-)
 
 
 @routes.add("GET", f"{ALBUM}/add", "Add photos to an album: the forms")
@@ -100,33 +86,9 @@ async def upload(node: Node, caller: Caller, web: Web, request: Request, album_i
         )
     except Problem:
         raise StaleForm(f"{page}/add", "albums_add") from None
-    errors, added, batch = list[str](), 0, secrets.token_hex(4)
-    async for event in events:
-        if not isinstance(event, FileStart):
-            continue
-        name = clean_name(event.file_name or "")
-        try:
-            if added or errors:  # the route has counted the first file
-                node.limits.take("album_uploads", [f"user:{caller.user}"], now_s())
-            await actions.require_room(caller, album_id)
-            with admitted(caller):
-                received = await node.get(UploadReceiver).receive(file_chunks(events), bytes_max)
-                try:
-                    if name or received.size:  # a form without a chosen file has an empty one
-                        await upload_photo(caller, album_id, Upload(received, name, batch=batch, rank=added))
-                        added += 1
-                finally:
-                    received.staged.abandon()
-        except TooLarge:
-            errors.append(f"{name}: {web.words(request)('albums_file_large', megabytes=bytes_max // 10**6)}")
-        except (Refused, Problem) as refusal:
-            errors.append(f"{name}: {_cause(web, request, refusal)}")
+
+    errors, added = await add_files(
+        caller, web, request, events, partial(upload_photo, caller, album_id),
+        partial(actions.require_room, caller, album_id),
+    )  # fmt: skip
     return _add_page(node, web, request, album_id, errors, added) if errors else web.redirect(page)
-
-
-def _cause(web: Web, request: Request, refusal: Refused | Problem) -> str:
-    """Say why a file was not added. Raises the refusal if it is not about the file."""
-    for code, words, key in CAUSES:
-        if refusal.code == code and words in refusal.detail:
-            return web.words(request)(key)
-    return explain(web, request, refusal)

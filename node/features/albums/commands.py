@@ -8,6 +8,7 @@ from itertools import chain, islice
 from typing import Any, Final
 
 import msgspec
+from blake3 import blake3
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
@@ -32,6 +33,7 @@ from node.features.album_access.rows import (
     EVENT_ALBUMS,
     SITE_ALBUMS,
     USER_ALBUMS,
+    WAITING_PHOTOS,
     Album,
     AlbumOf,
     AlbumOrderKey,
@@ -40,6 +42,7 @@ from node.features.album_access.rows import (
     EventAlbumKey,
     SiteAlbumKey,
     UserAlbumKey,
+    WaitingPhotoKey,
     album_not_found,
     has_photos,
     pack_order,
@@ -50,17 +53,18 @@ from node.features.album_access.rows import (
 )
 from node.features.media.upload_commands import store
 from node.features.posts.choices import new_more
+from node.features.posts.commands import begin_deletion
 from node.social import findings, grids, guest_links, mentions, publication
 from node.social.album_uses import ALBUM_USES, UPLOAD_MARK, AlbumKey, AlbumPhotoGone, AlbumUseKey, is_upload
 from node.social.audiences import ME, checked_audience
 from node.social.feature_levels import Level
 from node.social.keys import CountsKey, ImportKey, PostKey
-from node.social.media import check_text
-from node.social.records import COUNTS, IMPORTS, POSTS, Post, PostOf
+from node.social.media import check_text, has_room
+from node.social.records import COUNTS, IMPORTS, POSTS, Post, PostMore, PostOf
 from node.social.state_machine import encode
 from node.social.stored_notifications import Retract, forget, notify, retracted
 from node.social.validation import has_control, is_blank
-from node.social.visibility import hidden_between, is_limited, require_active_user, user_not_found
+from node.social.visibility import hidden_between, is_gone, is_limited, require_active_user, user_not_found
 from storage.ids import partition_of
 from storage.rows import PRESENT
 
@@ -168,6 +172,13 @@ class MakeAlbumLink(msgspec.Struct, array_like=True, frozen=True, tag=1408):
     password_hash: str
 
 
+class MakeFullAlbumLink(MakeAlbumLink, frozen=True, tag=2450):
+    """Like `MakeAlbumLink`, for a link that shows all sizes."""
+
+    may_add: bool
+    may_download: bool
+
+
 class AgreeToReach(msgspec.Struct, array_like=True, frozen=True, tag=2100):
     """Shows the user's photos to all who see the album now. Refused `not_found`, and `conflict` if `version`
     is given and is not that of the present reach."""
@@ -202,7 +213,7 @@ class ContributorGone(msgspec.Struct, array_like=True, frozen=True, tag=1403):
 
 
 class EmptyAlbum(msgspec.Struct, array_like=True, frozen=True, tag=1400):
-    """Work: delete the photos' rows of a deleted album."""
+    """Work: delete the photos' rows of a deleted album, and the uploads that waited for it."""
 
     album: int
 
@@ -277,6 +288,11 @@ def _end(apply: Apply, album_id: int, album: Album) -> None:
 
 
 def empty_album(apply: Apply, work: EmptyAlbum) -> EmptyAlbum | None:
+    if waiting := list(islice(WAITING_PHOTOS.scan(apply, work.album), DELETED_AT_ONCE)):
+        for waiting_key, photo in waiting:
+            if has_room(apply):
+                reject_waiting(apply, waiting_key, photo)
+        return work
     photos = list(islice(ALBUM_PHOTOS.scan(apply, work.album), DELETED_AT_ONCE))
     for key, photo in photos:
         ALBUM_PHOTOS.delete(apply, key)
@@ -298,14 +314,24 @@ def empty_album(apply: Apply, work: EmptyAlbum) -> EmptyAlbum | None:
     return work if len(consents) == DELETED_AT_ONCE else None
 
 
-def make_album_link(apply: Apply, command: MakeAlbumLink) -> int:
+def make_album_link(
+    apply: Apply, command: MakeAlbumLink, *, may_add: bool = False, may_download: bool = False
+) -> int:
     if partition_of(command.album) != apply.partition:
         raise album_not_found(command.album)
     _keep_earlier_consent(apply, command.album, require_own_album(apply, command.album, command.owner))
     link = guest_links.GuestLink(
-        command.album, apply.now, command.expires_ms, command.password_hash, False, False, False
+        command.album, apply.now, command.expires_ms, command.password_hash, may_add, may_download, may_add
     )
     return guest_links.add_link(apply, command.owner, link)
+
+
+def make_full_album_link(apply: Apply, command: MakeFullAlbumLink) -> int:
+    link = make_album_link(apply, command, may_add=command.may_add, may_download=command.may_download)
+    album = require_own_album(apply, command.album, command.owner)
+    if not album.full_links_from:
+        ALBUMS.put(apply, AlbumKey(command.album), replace(album, full_links_from=link))
+    return link
 
 
 # --- contributors --------------------------------------------------------------------------------------
@@ -351,7 +377,10 @@ def contributor_gone(apply: Apply, _: int, message: ContributorGone) -> None:
 
 
 # --- photos --------------------------------------------------------------------------------------------
-def upload_mark(blob: bytes) -> bytes:
+def upload_mark(blob: bytes, guests_of: int = 0) -> bytes:
+    """The guests of each album have marks of their own, so that their files never match other uploads."""
+    if guests_of:
+        blob = blake3(guests_of.to_bytes(8, "big") + blob).digest()
     return (UPLOAD_MARK + blob)[:MARK_BYTES]
 
 
@@ -361,15 +390,17 @@ def create_album_post(
     caption: str = "",
     hashtags: tuple[str, ...] = (),
     mentioned: tuple[int, ...] = (),
+    *,
+    guests_of: int = 0,
 ) -> tuple[int, int]:
-    author, mark = command.author, upload_mark(command.hash)
+    author, mark = command.author, upload_mark(command.hash, guests_of)
     user = require_active_user(apply, author)
     known = IMPORTS.get(apply, ImportKey(author, mark))
     if known is not None and (post := POSTS.get(apply, PostKey(known.post))) is not None:
         return known.post, post.media[0].media
     media_id, medium = store(apply, author, command.hash, command.mime, command.size, command.alt)
     media: publication.Album = {media_id: (None, medium)}
-    more = replace(new_more(apply, author, None), audience=ME, imported=mark)
+    more = replace(PostMore() if guests_of else new_more(apply, author, None), audience=ME, imported=mark)
     new = Post(author, caption, "", hashtags, (), publication.PENDING, "", 0, 0, apply.now, 0, 0, False, more)
     grids.start(apply)
     post_id = apply.mint()
@@ -408,10 +439,34 @@ def new_consent(apply: Apply, album_id: int, album: Album, user: int) -> Consent
 
 
 def put_photo(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, consent: Consent | None) -> None:
+    waiting_key = WaitingPhotoKey(key.album, key.media)
+    if waiting := WAITING_PHOTOS.get(apply, waiting_key):  # adding its post accepts it, too
+        photo = waiting
+        _end_waiting(apply, waiting_key, waiting)
     ALBUM_PHOTOS.put(apply, key, photo)
     if consent is not None:
         GIVEN.put(apply, GivenKey(key.album, key.media), consent)
     _tell_post(apply, key, photo, is_used=True)
+
+
+def reject_waiting(apply: Apply, key: WaitingPhotoKey, photo: AlbumPhoto) -> None:
+    """Delete a guest's upload. Its post stays if the owner shows it elsewhere by now."""
+    _end_waiting(apply, key, photo)
+    ALBUM_USES.delete(apply, AlbumUseKey(photo.post, key.album, key.media))
+    post = POSTS.get(apply, PostKey(photo.post))
+    if (
+        post
+        and not is_gone(post)
+        and grids.is_album_only(post)
+        and not any(ALBUM_USES.scan(apply, photo.post))
+    ):
+        begin_deletion(apply, photo.post, post)
+
+
+def _end_waiting(apply: Apply, key: WaitingPhotoKey, photo: AlbumPhoto) -> None:
+    WAITING_PHOTOS.delete(apply, key)
+    if not any(WAITING_PHOTOS.scan(apply, key.album)):
+        forget(apply, photo.by, ("album_guest_photos",), key.album)
 
 
 def check_count(order: list[int]) -> None:
@@ -473,6 +528,9 @@ def album_photo_gone(apply: Apply, _: int, message: AlbumPhotoGone) -> None:
     album, photo = ALBUMS.get(apply, AlbumKey(key.album)), ALBUM_PHOTOS.get(apply, key)
     if album is not None and photo is not None and photo.post == message.post:
         _remove(apply, key.album, album, {key: photo})
+    waiting_key = WaitingPhotoKey(key.album, key.media)
+    if (waiting := WAITING_PHOTOS.get(apply, waiting_key)) and waiting.post == message.post:
+        _end_waiting(apply, waiting_key, waiting)
 
 
 def _remove(apply: Apply, album_id: int, album: Album, photos: dict[AlbumPhotoKey, AlbumPhoto]) -> None:
@@ -547,6 +605,7 @@ COMMANDS: Final[_Functions] = {
     MoveAlbumPhoto: move_album_photo,
     CreateAlbumPost: create_album_post,
     MakeAlbumLink: make_album_link,
+    MakeFullAlbumLink: make_full_album_link,
     AgreeToReach: agree_to_reach,
 }
 MESSAGES: Final[_Functions] = {

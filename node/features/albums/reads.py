@@ -14,19 +14,25 @@ from node.features.album_access.rows import (
     EVENT_ALBUMS,
     SITE_ALBUMS,
     USER_ALBUMS,
+    WAITING_PHOTOS,
     Album,
+    AlbumPhoto,
     AlbumPhotoKey,
+    Batch,
     EventAlbumKey,
     SiteAlbumKey,
     UserAlbumKey,
+    WaitingPhotoKey,
+    batch_of,
     may_see,
+    rank_of,
     stored_order,
 )
 from node.features.media.rights_commands import may_download
 from node.social.album_uses import ALBUM_USES, AlbumKey, is_upload
-from node.social.keys import PostKey
+from node.social.keys import PostKey, UserKey
 from node.social.media import FAILED
-from node.social.records import POSTS
+from node.social.records import POSTS, USERS, Post
 from node.social.visibility import (
     GUESTS,
     NOBODY,
@@ -41,6 +47,7 @@ PHOTOS_READ_MAX: Final = 1000  # the same for photos: more than one hidden autho
 COVERS_READ_MAX: Final = 10  # photos among which a cover is looked for
 
 Listed = tuple[int, Album]
+WaitingCursor = tuple[int, int, int]  # the first medium of a photo's batch, its rank, and its medium
 PhotoCursor = tuple[int, int]  # the last photo passed, and its position, which counts if it was removed
 
 
@@ -119,7 +126,8 @@ def is_hidden_upload(rows: Reader, post_id: int, viewer: int) -> bool:
         return False
     for key, _ in list(islice(ALBUM_USES.scan(rows, post_id), READ_MAX)):
         album = ALBUMS.get(rows, AlbumKey(key.album))
-        if album is not None and may_see(rows, album, viewer):
+        waits = WAITING_PHOTOS.has(rows, WaitingPhotoKey(key.album, key.media))
+        if album is not None and not waits and may_see(rows, album, viewer):
             consent = consent_for(rows, key.album, album, key.media, post.author)
             if post.author == album.owner or includes(rows, consent, album.owner, viewer, 0):
                 return False
@@ -220,3 +228,30 @@ def find_cover(rows: Reader, listed: Listed, viewer: int) -> SeenPhoto | None:
     indexes = [*([order.index(cover)] if cover else []), *range(min(len(order), COVERS_READ_MAX))]
     photos = _seen(rows, listed, order, indexes, viewer, 0)
     return next((photo for photo in photos if photo.shown and photo.shown.medium.variants), None)
+
+
+# --- uploads of guests; callers check that the viewer owns the album -------------------------------------
+def waiting_page(
+    rows: Reader, album_id: int, after: WaitingCursor | None, limit: int
+) -> tuple[list[SeenPhoto], WaitingCursor | None]:
+    """Return the photos that wait, oldest batch first, in the order in which they were chosen."""
+    firsts, photos = dict[Batch | int, int](), dict[WaitingCursor, AlbumPhoto]()
+    for key, photo in WAITING_PHOTOS.scan(rows, album_id):
+        photos[firsts.setdefault(batch_of(photo) or key.media, key.media), rank_of(photo), key.media] = photo
+    rest = [(at, place) for at, place in enumerate(sorted(photos), 1) if after is None or place > after]
+    page = [SeenPhoto(place[2], at, _waiting(rows, place[2], photos[place])) for at, place in rest[:limit]]
+    return page, rest[limit - 1][1] if len(rest) > limit else None
+
+
+def acceptable_post(rows: Reader, photo: AlbumPhoto) -> Post | None:
+    """Return the post of a waiting photo, unless it is deleted, or checks or moderators hold it back."""
+    post = POSTS.get(rows, PostKey(photo.post))
+    return None if post is None or post.deleting or (post.more and post.more.hidden) else post
+
+
+def _waiting(rows: Reader, media: int, photo: AlbumPhoto) -> Shown | None:
+    post, owner = acceptable_post(rows, photo), USERS.get(rows, UserKey(photo.by))
+    medium = next((entry for entry in post.media if entry.media == media), None) if post else None
+    return (
+        Shown(photo.post, post, owner, medium, True, photo, photo.by) if post and owner and medium else None
+    )

@@ -1,20 +1,29 @@
 """Uploads to albums, in two steps: `store_upload` makes a post of a file, and `add_upload` puts it into an
-album. Each action raises Problem or Refused."""
+album. That of a guest takes only the first, on behalf of the owner. Each action raises Problem or Refused.
+"""
 
 import re
 import unicodedata
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from itertools import islice
 from typing import Final, NamedTuple
 
-from cluster.clock import now_s
+import trio
+
+from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
 from node.blobs.receiver import Received, UploadReceiver
+from node.features.album_access.reads import guest_of
 from node.features.album_access.rows import AlbumPhotoMore
 from node.features.albums.actions import check_texts, send_photos
 from node.features.albums.commands import AddAlbumPhotos, CreateAlbumPost, upload_mark
-from node.features.albums.upload_commands import AddAlbumUpload, CreateCaptionedAlbumPost
+from node.features.albums.upload_commands import (
+    AddAlbumUpload,
+    AddGuestUpload,
+    CreateCaptionedAlbumPost,
+    require_room_for_guest,
+)
 from node.features.albums.upload_turns import UploadTurns, busy
 from node.features.media.actions import wait_for_variants
 from node.features.posts.actions import delete_post, mentioned
@@ -38,7 +47,16 @@ WAIT_FACTOR: Final = 20  # times `media.photo_wait_s`: only a response can name 
 WAIT_S_MAX: Final = 30.0  # proxies and our scripts give up after a minute
 BACKLOG_MAX: Final = 8  # unprocessed uploads of an account, besides those that have a turn
 UNFINISHED_READ_MAX: Final = 200  # posts among which they are counted
+CANCELLED_S: Final = 5.0  # to add the file of a request that was cancelled; a stopping node waits for it
 FAILURES: Final = "failed_album_uploads"  # a rate limit
+
+
+class GuestSender(NamedTuple):
+    """A guest who uploads. Turns are those of the link, and rate limits those of the address."""
+
+    album: int
+    link: int
+    address_key: str
 
 
 class Upload(NamedTuple):
@@ -50,25 +68,44 @@ class Upload(NamedTuple):
     caption: str = ""
     batch: str = ""  # as in `AlbumPhotoMore`
     rank: int = 0
+    guest_name: str = ""
 
 
 class UploadPost(NamedTuple):
     post: int
     media: int
     is_new: bool  # False: the caller has uploaded this file before
+    is_processing: bool = False
+
+
+def limit_key(caller: Caller, guest: GuestSender | None) -> str:
+    return guest.address_key if guest else f"user:{caller.user}"
 
 
 @contextmanager
-def admitted(caller: Caller) -> Iterator[None]:
+def admitted(caller: Caller, guest: GuestSender | None = None) -> Iterator[None]:
     """Enter this before a file is read, and leave it after `store_upload`. Raises Problem `rate_limited`."""
-    caller.node.limits.check(FAILURES, [f"user:{caller.user}"], now_s())
-    with caller.node.get(UploadTurns).request(caller.user):
+    caller.node.limits.check(FAILURES, [limit_key(caller, guest)], now_s())
+    with caller.node.get(UploadTurns).request(guest.link if guest else caller.user):
         yield
 
 
 async def upload_photo(caller: Caller, album_id: int, upload: Upload) -> int:
     """Add a file to an album, after `require_room` and within `admitted`, and return its medium."""
-    stored = await store_upload(caller, upload)
+    posts: list[UploadPost] = []
+    try:
+        stored = await store_upload(caller, upload, on_stored=posts.append)
+    except trio.Cancelled:
+        with trio.CancelScope(deadline=trio.current_time() + CANCELLED_S, shield=True):
+            for stored in posts:
+                with suppress(Refused, Problem):  # nobody is left to tell
+                    await _add_or_delete(caller, album_id, stored, upload)
+        raise
+    await _add_or_delete(caller, album_id, stored, upload)
+    return stored.media
+
+
+async def _add_or_delete(caller: Caller, album_id: int, stored: UploadPost, upload: Upload) -> None:
     try:
         await add_upload(caller, album_id, stored, upload)
     except Refused:  # the album was filled, closed or deleted meanwhile
@@ -77,29 +114,39 @@ async def upload_photo(caller: Caller, album_id: int, upload: Upload) -> int:
         if stored.is_new and not is_used:
             await delete_post(caller, stored.post)
         raise
-    return stored.media
 
 
-async def store_upload(caller: Caller, upload: Upload) -> UploadPost:
+async def store_upload(
+    caller: Caller,
+    upload: Upload,
+    guest: GuestSender | None = None,
+    *,
+    on_stored: Callable[[UploadPost], None] = lambda _: None,
+) -> UploadPost:
     """Make a post of the caller for a file, unless there is one, and wait a while until it is processed. If
     it fails later, `DeleteFailedUploads` deletes it."""
     caller.require_accepted_texts()
     node, mime = caller.node, _photo_type(upload.file)
-    async with node.get(UploadTurns).turn(caller.user):
+    async with node.get(UploadTurns).turn(guest.link if guest else caller.user):
         await node.database.require_current(caller.home)
-        stored = _earlier_post(caller, upload.file)
+        stored = _earlier_post(caller, upload.file, guest.album if guest else 0)
         if stored is None:
-            await _wait_for_backlog(caller)
-            stored = await _create_post(caller, upload, mime)
+            await _wait_for_backlog(caller, of_guests=guest is not None)
+            stored = await (
+                _create_guest_post(caller, upload, mime, guest)
+                if guest
+                else _create_post(caller, upload, mime)
+            )
+        on_stored(stored)
         post = await _processed(caller, stored.post, stored.media)
     if post is None:
         raise Problem("invalid_media", "the file could not be processed, or its post was deleted")
     if post.status == FAILED:
-        node.limits.count(FAILURES, f"user:{caller.user}", now_s())
+        node.limits.count(FAILURES, limit_key(caller, guest), now_s())
         with suppress(Refused):  # another request with this file was faster
             await delete_post(caller, stored.post)
         raise Problem("invalid_media", post.failure)
-    return stored
+    return stored._replace(is_processing=post.status == PROCESSING)
 
 
 async def add_upload(caller: Caller, album_id: int, stored: UploadPost, upload: Upload) -> None:
@@ -126,31 +173,31 @@ def _photo_type(file: Received) -> str:
     return file.type.mime
 
 
-def _earlier_post(caller: Caller, file: Received) -> UploadPost | None:
+def _earlier_post(caller: Caller, file: Received, guests_of: int) -> UploadPost | None:
     """Find a file that was sent before, so that it needs no quota, allowance or worker again."""
     blobs = [file.hash]
     if isinstance(file.staged, StagedParts):
         blobs.append(list_name(file.staged.part_list().encode()))
     with caller.node.database.read() as rows:
         for blob in blobs:
-            known = IMPORTS.get(rows, ImportKey(caller.user, upload_mark(blob)))
+            known = IMPORTS.get(rows, ImportKey(caller.user, upload_mark(blob, guests_of)))
             if known is not None and (post := POSTS.get(rows, PostKey(known.post))) is not None:
                 return UploadPost(known.post, post.media[0].media, is_new=False)
     return None
 
 
-async def _wait_for_backlog(caller: Caller) -> None:
+async def _wait_for_backlog(caller: Caller, *, of_guests: bool) -> None:
     """Hold back an uploader with many jobs that have outlasted their requests, or that other nodes took."""
     with caller.node.database.read() as rows:
         newest = [
             PostKey(key.post) for key, _ in islice(UNFINISHED.scan(rows, caller.user), UNFINISHED_READ_MAX)
         ]
-        posts = POSTS.get_many(rows, newest)
-    backlog = [
-        (key.post, post.media[0].media)
-        for key, post in posts.items()
-        if is_upload(post) and post.status == PROCESSING
-    ]
+        backlog = [
+            (key.post, post.media[0].media)
+            for key, post in POSTS.get_many(rows, newest).items()
+            if is_upload(post) and post.status == PROCESSING
+            if (guest_of(rows, key.post) is not None) == of_guests
+        ]
     if len(backlog) >= BACKLOG_MAX + caller.node.get(UploadTurns).files_each:
         oldest = await _processed(caller, *min(backlog))
         if oldest is not None and oldest.status == PROCESSING:
@@ -179,4 +226,15 @@ async def _create_post(caller: Caller, upload: Upload, mime: str) -> UploadPost:
         command = CreateCaptionedAlbumPost(*fields, caption, hashtags(caption), mentioned(node, caption))
     limited = receiver.quota.limited(caller.user, command)
     post, media = await caller.do(caller.home, limited, tuple[int, int], step=CreateAlbumPost.__name__)
+    return UploadPost(post, media, is_new=True)
+
+
+async def _create_guest_post(owner: Caller, upload: Upload, mime: str, guest: GuestSender) -> UploadPost:
+    receiver = owner.node.get(UploadReceiver)
+    with owner.node.database.read() as rows:  # a file that is stored in vain claims space for a day
+        require_room_for_guest(rows, owner.user, guest.link, now_ms())
+    blob = await receiver.store(upload.file, owner.user)
+    more = AlbumPhotoMore(clean_name(upload.name), True, upload.batch, upload.rank, upload.guest_name)
+    command = AddGuestUpload(owner.user, blob.hash, mime, blob.size, blob.media, "", guest.link, more)
+    post, media = await owner.do(owner.home, receiver.quota.limited(owner.user, command), tuple[int, int])
     return UploadPost(post, media, is_new=True)

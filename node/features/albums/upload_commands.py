@@ -1,4 +1,7 @@
-"""Makes posts of uploaded files, and puts them into albums in the order in which the files were chosen."""
+"""Makes posts of uploaded files, and puts them into albums in the order in which the files were chosen.
+
+The upload of a guest is a post of the album's owner, and waits until the owner accepts or rejects it.
+"""
 
 from collections.abc import Callable
 from itertools import islice, takewhile
@@ -7,32 +10,51 @@ from typing import Any, Final
 import msgspec
 
 from cluster.partition.apply import Apply
+from cluster.partition.commands import Refused
 from node.features.album_access.rows import (
     ALBUM_PHOTOS,
+    ALBUMS,
+    WAITING_PHOTOS,
+    Album,
     AlbumPhoto,
     AlbumPhotoKey,
     AlbumPhotoMore,
+    Batch,
+    WaitingPhotoKey,
+    batch_of,
+    count_waiting,
+    rank_of,
     require_open_album,
+    require_own_album,
     stored_order,
 )
 from node.features.albums.commands import (
+    PHOTOS_MAX,
     CreateAlbumPost,
     check_count,
     create_album_post,
     new_consent,
     put_order,
     put_photo,
+    reject_waiting,
+    upload_mark,
 )
+from node.features.albums.reads import acceptable_post
 from node.features.posts.commands import CAPTION_MAX, begin_deletion
-from node.social.keys import PostKey
+from node.social.album_uses import ALBUM_USES, AlbumKey, AlbumUseKey
+from node.social.guest_links import find_link
+from node.social.guest_photos import NAME_MAX
+from node.social.keys import ImportKey, PostKey
 from node.social.media import check_text, has_room
 from node.social.media_jobs import FAILED_UPLOADS, is_failed_upload
-from node.social.records import POSTS
+from node.social.records import IMPORTS, POSTS
 from node.social.stored_notifications import STORED_NOTIFICATIONS, notify
 from storage.ids import time_of
-from storage.rows import Reader
+from storage.rows import PRESENT, Reader
 
 DELETED_MAX: Final = 20  # failed uploads of one command
+WAITING_MAX: Final = 1000  # uploads of guests for one album; each new one reads them all
+DECIDED_MAX: Final = 100  # of them in one command
 QUIET_MS: Final = 3600 * 1000  # between two notifications about one person's uploads to an album
 
 
@@ -59,6 +81,23 @@ class DeleteFailedUploads(msgspec.Struct, array_like=True, frozen=True, tag=2402
     """Proposed by the leader, for uploads whose requests had ended when they failed. Returns their number."""
 
 
+class AddGuestUpload(CreateAlbumPost, frozen=True, tag=2451):
+    """Like `CreateAlbumPost`, for the maker of the link. Refused `link_ended`, `conflict`."""
+
+    link: int
+    more: AlbumPhotoMore
+
+
+class DecideGuestUploads(msgspec.Struct, array_like=True, frozen=True, tag=2452):
+    """Accepts or deletes those of these photos that wait, as far as one apply can. Returns how many it has
+    passed. Refused `not_found`, `forbidden`, `conflict`."""
+
+    owner: int
+    album: int
+    media: tuple[int, ...]
+    accepts: bool
+
+
 def create_captioned_album_post(apply: Apply, command: CreateCaptionedAlbumPost) -> tuple[int, int]:
     check_text("caption", command.caption, CAPTION_MAX)
     return create_album_post(apply, command, command.caption, command.hashtags, command.mentions)
@@ -69,27 +108,31 @@ def add_album_upload(apply: Apply, command: AddAlbumUpload) -> None:
     album, key = require_open_album(apply, album_id, user), AlbumPhotoKey(album_id, command.media)
     if ALBUM_PHOTOS.has(apply, key):
         return
-    order = stored_order(apply, album_id)
-    order.insert(_place(apply, command, order, -1 if album.newest_first else 1), command.media)
-    check_count(order)
-    put_photo(
-        apply, key, AlbumPhoto(command.post, user, command.more), new_consent(apply, album_id, album, user)
-    )
-    put_order(apply, album_id, album, order)
+    _insert(apply, album_id, album, {command.media: AlbumPhoto(command.post, user, command.more)})
     if user != album.owner and not _was_notified(apply, album.owner, user, album_id):
         notify(apply, album.owner, "album_photos", by=user, subject=album_id, text=album.title)
 
 
-def _place(apply: Apply, command: AddAlbumUpload, order: list[int], step: int) -> int:
-    """Return the upload's index in the stored order, which is shown in the direction `step`."""
-    if not command.more.batch:
-        return len(order)
-    batch = [
-        (step * photo.more.rank, key.media)
-        for key, photo in ALBUM_PHOTOS.scan(apply, command.album)
-        if photo.by == command.user and photo.more and photo.more.batch == command.more.batch
-    ]
-    if earlier := [entry for entry in batch if entry[0] <= step * command.more.rank]:
+def _insert(apply: Apply, album_id: int, album: Album, uploads: dict[int, AlbumPhoto]) -> None:
+    """Put each upload next to the others of its batch, or else at the end."""
+    order, step = stored_order(apply, album_id), -1 if album.newest_first else 1
+    batches: dict[Batch | None, list[tuple[int, int]]] = {
+        batch: [] for photo in uploads.values() if (batch := batch_of(photo))
+    }
+    for key, photo in ALBUM_PHOTOS.scan(apply, album_id) if batches else ():
+        batches.get(batch_of(photo), []).append((step * rank_of(photo), key.media))
+    for media, photo in uploads.items():
+        others, rank = batches.get(batch_of(photo), []), step * rank_of(photo)
+        order.insert(_place(order, others, rank), media)
+        others.append((rank, media))
+        put_photo(apply, AlbumPhotoKey(album_id, media), photo, new_consent(apply, album_id, album, photo.by))
+    check_count(order)
+    put_order(apply, album_id, album, order)
+
+
+def _place(order: list[int], batch: list[tuple[int, int]], rank: int) -> int:
+    """Return an upload's index in the stored order. `batch` has the ranks and media of the others."""
+    if earlier := [entry for entry in batch if entry[0] <= rank]:
         return order.index(max(earlier)[1]) + 1
     return order.index(min(batch)[1]) if batch else len(order)
 
@@ -100,6 +143,47 @@ def _was_notified(apply: Apply, owner: int, user: int, album_id: int) -> bool:
         lambda row: time_of(row[0].notification) > since_ms, STORED_NOTIFICATIONS.scan(apply, owner)
     )
     return any((row.kind, row.by, row.subject) == ("album_photos", user, album_id) for _, row in recent)
+
+
+def require_room_for_guest(rows: Reader, owner: int, link: int, now_ms: int) -> tuple[int, Album]:
+    """Return the album to which the link can add a photo. Raises Refused `link_ended`, `conflict`."""
+    row = find_link(rows, owner, link, now_ms)
+    if row is None or not row.may_add or (album := ALBUMS.get(rows, AlbumKey(row.post))) is None:
+        raise Refused("link_ended", "nobody can add photos to an album with this link")
+    if count_waiting(rows, row.post) >= min(WAITING_MAX, PHOTOS_MAX - album.photos):
+        raise Refused("conflict", f"the album is full, or {WAITING_MAX} photos wait for its owner")
+    return row.post, album
+
+
+def add_guest_upload(apply: Apply, command: AddGuestUpload) -> tuple[int, int]:
+    owner = command.author
+    album_id, album = require_room_for_guest(apply, owner, command.link, apply.now)
+    check_text("name", command.more.guest or "", NAME_MAX)
+    is_repeated = IMPORTS.has(apply, ImportKey(owner, upload_mark(command.hash, album_id)))
+    post, media = create_album_post(apply, command, guests_of=album_id)
+    if not is_repeated:
+        newest = next(WAITING_PHOTOS.scan(apply, album_id, reverse=True), None)
+        if newest is None or time_of(newest[0].media) <= apply.now - QUIET_MS:
+            notify(apply, owner, "album_guest_photos", by=0, subject=album_id, text=album.title)
+        WAITING_PHOTOS.put(apply, WaitingPhotoKey(album_id, media), AlbumPhoto(post, owner, command.more))
+        ALBUM_USES.put(apply, AlbumUseKey(post, album_id, media), PRESENT)
+    return post, media
+
+
+def decide_guest_uploads(apply: Apply, command: DecideGuestUploads) -> int:
+    album = require_own_album(apply, command.album, command.owner)
+    accepted, passed = dict[int, AlbumPhoto](), 0
+    for media in takewhile(lambda _: has_room(apply), command.media[:DECIDED_MAX]):
+        key, passed = WaitingPhotoKey(command.album, media), passed + 1
+        if (photo := WAITING_PHOTOS.get(apply, key)) is None:
+            continue
+        if not command.accepts:
+            reject_waiting(apply, key, photo)
+        elif acceptable_post(apply, photo):
+            accepted[media] = photo
+    if accepted:
+        _insert(apply, command.album, album, accepted)
+    return passed
 
 
 def next_failed_ms(rows: Reader, partition: int) -> int | None:
@@ -122,5 +206,7 @@ def delete_failed_uploads(apply: Apply, _: DeleteFailedUploads) -> int:
 COMMANDS: Final[dict[type, Callable[..., Any]]] = {
     CreateCaptionedAlbumPost: create_captioned_album_post,
     AddAlbumUpload: add_album_upload,
+    AddGuestUpload: add_guest_upload,
+    DecideGuestUploads: decide_guest_uploads,
     DeleteFailedUploads: delete_failed_uploads,
 }

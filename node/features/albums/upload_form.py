@@ -28,23 +28,25 @@ TEXTS_MAX: Final = {name: field["maxLength"] for name, field in UPLOAD_FORM.item
 
 
 @asynccontextmanager
-async def received_upload(node: Node, request: Request) -> AsyncIterator[Upload]:
+async def received_upload(
+    node: Node, request: Request, texts_max: dict[str, int] = TEXTS_MAX
+) -> AsyncIterator[Upload]:
     """Stage the form's file until the block ends. Raises Problem, TooLarge, StorageFull."""
     bytes_max = node.settings.media.photo_bytes_max
-    events = form(request, bytes_max + OVERHEAD_BYTES, files=("photo",), texts=TEXTS_MAX)
+    events = form(request, bytes_max + OVERHEAD_BYTES, files=("photo",), texts=texts_max)
     file, name, fields = None, "", dict[str, str]()
     with ExitStack() as cleanup:
         async for event in events:
             match event:
-                case Field() if event.name in TEXTS_MAX and event.name not in fields:
-                    fields[event.name] = text(event.value, event.name, TEXTS_MAX[event.name])
+                case Field() if event.name in texts_max and event.name not in fields:
+                    fields[event.name] = text(event.value, event.name, texts_max[event.name])
                 case FileStart() if event.name == "photo" and file is None:
                     name = event.file_name or ""
                     file = await node.get(UploadReceiver).receive(file_chunks(events), bytes_max)
                     cleanup.callback(file.staged.abandon)
                 case Field() | FileStart():
                     raise Problem(
-                        "unknown_field", f"{event.name[:40]}: want {', '.join(UPLOAD_FORM)}, once each"
+                        "unknown_field", f"{event.name[:40]}: want photo, {', '.join(texts_max)}, once each"
                     )
         if file is None:
             raise Problem("invalid_field", "photo: the form has no file with this name")

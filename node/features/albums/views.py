@@ -9,7 +9,7 @@ from cluster.clock import now_ms
 from node.features.accounts import mention_reads
 from node.features.album_access.consent_rows import reach_of, version_of
 from node.features.album_access.reads import Shown
-from node.features.album_access.rows import has_photos, may_add, require_album
+from node.features.album_access.rows import count_waiting, has_photos, may_add, require_album
 from node.features.albums.reads import (
     Listed,
     SeenPhoto,
@@ -25,6 +25,7 @@ from node.features.feeds.tag_rule_commands import SENSITIVE, rule_of
 from node.features.posts.views import Renderer
 from node.runtime.node import ReadNode
 from node.social.audiences import EVERYONE, FOLLOWERS, NAMES, AudienceName
+from node.social.guest_links import links_of
 from node.social.keys import LikeGivenKey
 from node.social.media import FAILED
 from node.social.people import ShortUser, rfc3339, short_users
@@ -64,6 +65,7 @@ class AlbumPhotoView(msgspec.Struct, frozen=True):
     like_count: int = 0  # likes, comments and people are those of `post_id`; guests get none
     liked_by_me: bool = False
     comment_count: int = 0
+    guest: str | None = None  # the name, maybe empty, of the guest who sent it; `user` is then the owner
 
 
 class AlbumSlide(msgspec.Struct, frozen=True):
@@ -83,6 +85,7 @@ class ReachView(msgspec.Struct, frozen=True):
     version: str  # changes with these people
     held_back: int  # your uploads that some of them do not see until you agree
     reduced: int = 0  # your earlier uploads that have at most 1080 pixels and no download until you agree
+    guest_downloads: bool = False  # a link lets guests download photos, as far as their authors allow
 
 
 class AlbumView(msgspec.Struct, frozen=True):
@@ -101,6 +104,7 @@ class AlbumView(msgspec.Struct, frozen=True):
     contributors: tuple[ShortUser, ...] | None = None  # not in lists
     reach: ReachView | None = None  # for those who may add photos or have added some; not in lists
     unlinked_mentions: tuple[str, ...] = ()  # names in the text that belong to somebody else by now
+    waiting_count: int = 0  # uploads of guests; only for its owner, and not in lists
 
 
 def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> AlbumPhotoView:
@@ -138,6 +142,7 @@ def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> A
         like_count=0 if viewer == GUESTS else post.likes,
         liked_by_me=is_member and LIKES_GIVEN.has(rows, LikeGivenKey(viewer, post_id)),
         comment_count=0 if viewer == GUESTS else post.comments,
+        guest=photo.shown.photo.guest,
     )
 
 
@@ -211,7 +216,8 @@ def view_album(node: ReadNode, rows: Reader, album_id: int, viewer: int) -> Albu
     view = _view(node, rows, (album_id, album), viewer)
     takes_part = view.may_add or (viewer != NOBODY and has_photos(rows, album_id, viewer))
     reach = view_reach(rows, (album_id, album), viewer) if takes_part else None
-    return msgspec.structs.replace(view, contributors=contributors, reach=reach)
+    waiting = count_waiting(rows, album_id) if viewer == album.owner else 0
+    return msgspec.structs.replace(view, contributors=contributors, reach=reach, waiting_count=waiting)
 
 
 def view_reach(rows: Reader, listed: Listed, viewer: int) -> ReachView:
@@ -219,4 +225,7 @@ def view_reach(rows: Reader, listed: Listed, viewer: int) -> ReachView:
     audience = reach.audience or (FOLLOWERS if reach.is_private else EVERYONE)
     held_back = 0 if viewer == listed[1].owner else count_held_back(rows, listed, viewer)
     reduced = count_reduced(rows, listed[0], viewer)
-    return ReachView(NAMES[audience], bool(reach.newest_link), version_of(reach), held_back, reduced)
+    downloads = any(row.post == listed[0] and row.may_download for _, row in links_of(rows, listed[1].owner))
+    return ReachView(
+        NAMES[audience], bool(reach.newest_link), version_of(reach), held_back, reduced, downloads
+    )

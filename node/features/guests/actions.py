@@ -3,15 +3,19 @@
 Guests have no account. Their actions take a caller without a session, and the link that they have opened.
 """
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from typing import Final
 
 import trio
 
 from cluster.clock import now_ms
+from cluster.partition.commands import Refused
 from node.blobs.receiver import Received, UploadReceiver
+from node.features.album_access.rows import album_not_found
 from node.features.albums.actions import before_widening
-from node.features.albums.commands import MakeAlbumLink
+from node.features.albums.commands import MakeAlbumLink, MakeFullAlbumLink
+from node.features.albums.upload_actions import GuestSender, Upload, UploadPost, store_upload
+from node.features.albums.upload_commands import DECIDED_MAX, DecideGuestUploads
 from node.features.checks.publishing import screen_text
 from node.features.guests.commands import AddGuestPhoto
 from node.features.guests.links import Guest
@@ -57,14 +61,20 @@ async def make_link(
     return link
 
 
-async def make_album_link(caller: Caller, album: int, *, days: float | None, password: str | None) -> int:
+async def make_album_link(
+    caller: Caller, album: int, *, days: float | None, password: str | None, may_add: bool, may_download: bool
+) -> int:
     """Make a link with which guests see an album, and return its id. Raises Problem, Refused."""
     caller.require_session()  # links must end with the API key that made them
     caller.require_accepted_texts()
     password_hash = await caller.node.get(Passwords).hash(password) if password else ""
     expires_ms = now_ms() + int(days * DAY_MS) if days else 0
     await before_widening(caller, album, lambda _: True)
-    link = await caller.do(caller.home, MakeAlbumLink(caller.user, album, expires_ms, password_hash), int)
+    command = MakeAlbumLink(caller.user, album, expires_ms, password_hash)
+    if may_add or may_download or caller.node.database.level >= Level.PHOTO_APPROVALS:
+        caller.node.database.require_level(Level.PHOTO_APPROVALS)
+        command = MakeFullAlbumLink(caller.user, album, expires_ms, password_hash, may_add, may_download)
+    link = await caller.do(caller.home, command, int)
     await caller.node.database.require_visible(caller.home)
     return link
 
@@ -137,3 +147,28 @@ async def wait_for_photos(node: Node, guest: Guest, media: Collection[int]) -> N
     async with trio.open_nursery() as nursery:
         for media_id in media:
             nursery.start_soon(wait_for_variants, node, media_id)
+
+
+async def upload_to_album(owner: Caller, sender: GuestSender, upload: Upload) -> UploadPost:
+    """Let a guest's file wait for the album's owner, within `admitted`. Raises Problem, Refused."""
+    named = upload._replace(guest_name=checked_name(owner.node, upload.guest_name))
+    try:
+        return await store_upload(owner, named, sender)
+    except Refused as refusal:
+        if refusal.code in ("quota_reached", "conflict"):  # their details are for the owner alone
+            raise Problem("conflict", "there is no room for more photos of guests") from None
+        raise
+
+
+async def decide_uploads(caller: Caller, album: int, media: Sequence[int], *, accepts: bool) -> None:
+    """Accept or delete those of the photos that wait for the caller's album. Raises Problem, Refused."""
+    if accepts:
+        caller.require_accepted_texts()
+    caller.node.database.require_level(Level.PHOTO_APPROVALS)
+    home, rest = partition_of(album), tuple(media)
+    if home >= caller.node.partitions:
+        raise album_not_found(album)
+    while rest:
+        command = DecideGuestUploads(caller.user, album, rest[:DECIDED_MAX], accepts)
+        rest = rest[await caller.do(home, command, int, grows=accepts, step=str(len(rest))) :]
+    await caller.node.database.require_visible(home)

@@ -10,6 +10,7 @@ from cluster.partition.commands import Refused
 from node.features.media import upload_commands
 from node.features.posts.guest_consent_rows import FOR_EVERYONE, reach_of
 from node.social import guest_links, media
+from node.social.album_uses import is_album
 from node.social.feature_levels import Level
 from node.social.guest_photos import (
     GUEST_PHOTOS,
@@ -43,7 +44,7 @@ class AddGuestPhoto(msgspec.Struct, array_like=True, frozen=True, tag=422):
 def add_guest_photo(apply: Apply, command: AddGuestPhoto) -> int:
     user = command.user
     link = guest_links.find_link(apply, user, command.link, apply.now)
-    if link is None or not link.may_add:
+    if link is None or not link.may_add or is_album(apply, link.post):
         raise Refused("link_ended", "nobody can add photos with this link any more")
     check_text("name", command.name, NAME_MAX)
     known = photos_of(apply, link.post)

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
+from node.features.album_access.rows import WAITING_PHOTOS
 from node.social import guest_links
 from node.social.album_uses import is_album
 from node.social.guest_photos import GUEST_PHOTOS
@@ -27,3 +28,4 @@ def links_for_guests(rows: Reader, user: int) -> Iterator[Any]:
 
 
 exclude("in the documents of the posts", GUEST_PHOTOS)
+exclude("which uploads of guests wait for an album; their files are with the posts", WAITING_PHOTOS)

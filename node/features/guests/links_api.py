@@ -25,10 +25,10 @@ class NewGuestLink(Body, frozen=True):
     post_id: str | None = None  # null: your profile
     days: Annotated[float, Meta(gt=0, le=DAYS_MAX)] | None = None  # null: valid until you revoke it
     password: Annotated[str, Meta(min_length=PASSWORD_MIN, max_length=PASSWORD_MAX)] | None = None
-    may_add: bool = False  # guests may add photos to the post
+    may_add: bool = False  # guests may add photos to the post or album
     may_download: bool = False  # guests may download everything
     review: bool = False  # others see added photos only after you have accepted them
-    album_id: str | None = None  # in place of a post; guests can only look at it
+    album_id: str | None = None  # in place of a post; added photos always need your review
 
 
 class GuestLinks(msgspec.Struct, frozen=True):
@@ -53,11 +53,18 @@ async def add_link(node: Node, caller: Caller, body: NewGuestLink) -> Response:
             caller, post, days=body.days, password=body.password, may_add=body.may_add,
             may_download=body.may_download, review=body.review,
         )  # fmt: skip
-    elif post or body.may_add or body.may_download or body.review:
-        raise Problem("invalid_field", "album_id: leave out post_id, may_add, may_download and review")
+    elif post:
+        raise Problem("invalid_field", "album_id: leave out post_id")
     else:
         album = checked_id("album_id", body.album_id)
-        link = await actions.make_album_link(caller, album, days=body.days, password=body.password)
+        link = await actions.make_album_link(
+            caller,
+            album,
+            days=body.days,
+            password=body.password,
+            may_add=body.may_add,
+            may_download=body.may_download,
+        )
     for view in own_links(node, caller.user, node.urls.own):
         if view.id == str(link):
             return render(view, 201)

@@ -15,6 +15,7 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.social.feature_levels import Level
 from node.social.visibility import find_post
 from node.web.admin_shell import QUEUE
 from node.web.qr_code import qr_code
@@ -52,6 +53,7 @@ def show_links(
     return web.page(
         request, "guest_links.html", 422 if error else 200, post=post, fields=fields, error=error, days=DAYS,
         made=own_links(node, request.viewer, web.base(request)), password_min=PASSWORD_MIN,
+        has_album_rights=node.database.level >= Level.PHOTO_APPROVALS,
     )  # fmt: skip
 
 
@@ -67,8 +69,9 @@ async def make_link(node: Node, web: Web, request: Request, caller: Caller) -> R
     try:
         if album := fields.get("album"):
             link = await actions.make_album_link(
-                caller, checked_id("album_id", album), days=days, password=password
-            )
+                caller, checked_id("album_id", album), days=days, password=password,
+                may_add="may_add" in fields, may_download="may_download" in fields,
+            )  # fmt: skip
         else:
             link = await actions.make_link(
                 caller, checked_id("post_id", post) if post else 0, days=days, password=password,

@@ -8,7 +8,7 @@ another site does not reveal the address.
 """
 
 import re
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -17,13 +17,23 @@ from cluster.partition.commands import Refused
 from node.blobs.receiver import TooLarge, UploadReceiver
 from node.features.album_access.rows import require_album
 from node.features.albums.album_html import wall_values
-from node.features.albums.reads import Listed
-from node.features.albums.views import AlbumView, view_albums, view_slide
+from node.features.albums.views import view_slide
 from node.features.archives.album_downloads import send_album
 from node.features.archives.bundle_checksums import Checksums
 from node.features.archives.bundle_responses import send_post, send_profile
 from node.features.guests import actions
-from node.features.guests.links import LINK_PATH, Guest, find_guest
+from node.features.guests.links import Guest, find_guest
+from node.features.guests.page_parts import (
+    COOKIE,
+    OPEN_S,
+    OPENED,
+    PATH,
+    adding_guest,
+    guest_page,
+    is_open,
+    password_page,
+    shared_album,
+)
 from node.features.guests.views import view_guest_photos
 from node.features.posts import reads as post_pages
 from node.features.posts.guest_consent_rows import reach_of
@@ -31,7 +41,6 @@ from node.features.posts.photo_form import OVERHEAD_BYTES, file_chunks
 from node.features.posts.reads import GridCursor, SeenPost
 from node.features.posts.views import PostView, Renderer
 from node.http.bodies import Field, FileStart, form
-from node.http.forwarded import hint
 from node.http.pagination import PAGE_LIMIT, ListCursors
 from node.http.request import Request, Response, render
 from node.http.request_checks import WEB
@@ -39,16 +48,10 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.runtime.tokens import TokenError
 from node.social.guest_photos import NAME_MAX
 from node.social.visibility import GUESTS
 from node.web.shell import Web, form_fields
 from storage.rows import Reader
-
-PATH: Final = f"{LINK_PATH}/<token>"
-COOKIE: Final = "heliograph-guest"
-OPEN_S: Final = 12 * 3600  # how long the password need not be typed again: longer than a party
-OPENED: Final = "opened guest link"  # the purpose of the signature in the cookie
 
 routes = Routes(WEB)
 AT_ONCE_MAX: Final = 50  # photos of one form
@@ -63,22 +66,6 @@ class Added(NamedTuple):
     photos: int  # that were added
     refused: int  # files that are no photos
     ended: str  # the code of the problem after which the remaining photos were not read; "" if all were
-
-
-def is_open(web: Web, request: Request, guest: Guest) -> bool:
-    """Return whether the link has no password, or this browser has sent it."""
-    if not guest.link.password_hash:
-        return True
-    expires, _, signature = request.cookies.get(COOKIE, "").partition(".")
-    try:
-        web.node.signer.verify(OPENED, (guest.token,), int(expires), signature, now_s())
-    except (TokenError, ValueError):
-        return False
-    return True
-
-
-def password_page(web: Web, request: Request, guest: Guest, error: str = "", status: int = 200) -> Response:
-    return guest_page(web, request, "guest_password.html", status, guest=guest, error=error)
 
 
 @routes.add("POST", f"{PATH}/open", "Send the password of a guest link", sign_in="ignored", limit="sign_in")
@@ -105,14 +92,9 @@ async def show_shared(node: Node, web: Web, request: Request, token: str) -> Res
             listed, album = shared_album(node, rows, guest)
             wall = wall_values(node, request, rows, listed, GUESTS, guest.id)
             return guest_page(
-                web,
-                request,
-                "album.html",
-                album=album,
-                at=guest.path,
-                may_download=guest.link.may_download,
-                **wall,
-            )
+                web, request, "album.html", album=album, at=guest.path, may_download=guest.link.may_download,
+                guest_may_add=guest.link.may_add, has_sent="sent" in request.query, **wall,
+            )  # fmt: skip
         if guest.link.post:
             return post_page(node, web, request, rows, guest, guest.link.post)
         cursors = ListCursors(node.cursors, f"guests/{guest.user}", GUESTS)
@@ -157,12 +139,6 @@ async def shared_slide(node: Node, web: Web, request: Request, token: str, media
         return render(view_slide(node, rows, listed, media_id, GUESTS, guest.id))
 
 
-def shared_album(node: Node, rows: Reader, guest: Guest) -> tuple[Listed, AlbumView]:
-    """A link opens an album whatever its audience is. Raises Refused `not_found`."""
-    listed = guest.link.post, require_album(rows, guest.link.post, guest.user)
-    return listed, view_albums(node, rows, [listed], GUESTS)[0]
-
-
 def post_page(node: Node, web: Web, request: Request, rows: Reader, guest: Guest, post_id: int) -> Response:
     seen = post_pages.post_page(rows, post_id, GUESTS)
     view = view_post(node, guest, seen)
@@ -179,19 +155,10 @@ def view_post(node: Node, guest: Guest, seen: SeenPost) -> PostView:
     return node.get(Renderer).view(seen.id, seen.post, closed, GUESTS, False, now_ms())
 
 
-def guest_page(web: Web, request: Request, template: str, status: int = 200, **values: Any) -> Response:
-    response = web.page(request, template, status, bare=True, **values)
-    return response.add("X-Robots-Tag", "noindex")
-
-
 # --- adding and downloading ----------------------------------------------------------------------------
 @routes.add("POST", f"{PATH}/photos", "Add photos to a shared post", sign_in="ignored", limit="uploads")
 async def add_photos(node: Node, web: Web, request: Request, caller: Caller, token: str) -> Response:
-    guest = await find_guest(node, token)
-    if not (guest.link.may_add and is_open(web, request, guest)):
-        raise Problem("link_ended", "nobody can add photos with this link")
-    if not web.cookies.is_same_origin(request):
-        raise Problem("forbidden", "this form is from another site" + hint(node, request))
+    guest = await adding_guest(node, web, request, token, to_album=False)
     added = await receive_guest_photos(node, request, caller, guest)
     if added.ended == "link_ended":
         raise Problem("link_ended")

@@ -44,6 +44,7 @@ from node.blobs.worker_files import (
     remove_folder,
     store_variants,
 )
+from node.features.album_access.reads import guest_of
 from node.features.checks.picture_lists import PictureLists
 from node.features.media.rights_commands import rights_of
 from node.features.video import support as video_support
@@ -501,6 +502,8 @@ class JobRunner:
             with self._database.read() as rows:
                 medium = media_rows.get(rows, owner, media)  # an imported photo may have a focus and an edit
                 keeps_credits = rights_of(rows, owner).keeps_credits
+                if keeps_credits and medium is not None:  # a guest has not chosen to be named in files
+                    keeps_credits = all(guest_of(rows, post) is None for post in medium.posts)
             focus = media_rows.focus_of(medium) if medium else CENTRE
             edit = PhotoEdit(credits=True) if keeps_credits else None
             if medium is not None and medium.more is not None and medium.more.edition:

@@ -64,6 +64,7 @@ PAGES: Final = {
     **dict.fromkeys(("seats_offered", "event_moved", "seats_taken_back", "seats_expired"), "/events/{}"),
     **dict.fromkeys(("album_invited", "album_photos", "album_photo_removed"), "/albums/{}"),
     **dict.fromkeys(("first_message", "message_request", "group_added", PRIVATE_REPLY), "/messages/{}"),
+    "album_guest_photos": "/albums/{}/waiting",
     "role_moderator": "/admin/queue",
     "site_is_copy": "/admin",
     **dict.fromkeys(

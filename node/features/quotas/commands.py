@@ -45,6 +45,7 @@ AddsMedia = (
     | imports.ImportPicture
     | albums.CreateAlbumPost
     | album_uploads.CreateCaptionedAlbumPost
+    | album_uploads.AddGuestUpload
 )
 _ADDS_MEDIA: Final[dict[type, Callable[..., Any]]] = {
     **posts.COMMANDS,

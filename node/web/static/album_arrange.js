@@ -21,7 +21,7 @@ class AlbumArrange extends HTMLElement {
       for (const box of this.boxes) box.checked = checked;
       this.ends = [];
     });
-    on('[value="remove"]', (event) => this.confirmRemoval(event));
+    on('[value="remove"], [value="reject"]', (event) => this.confirmRemoval(event));
     addEventListener("pageshow", () => this.show()); // the browser may have restored a selection
     this.querySelector("[data-scripted]").hidden = false;
     this.show();
@@ -45,8 +45,9 @@ class AlbumArrange extends HTMLElement {
   async confirmRemoval(event) {
     const button = event.currentTarget;
     event.preventDefault();
-    const title = t("albums_remove_sure", { count: this.count });
-    if (await ask({ title, confirm: t("albums_remove"), danger: true })) button.form.requestSubmit(button);
+    const deletes = button.value === "reject";
+    const title = t(deletes ? "albums_guest_delete_sure" : "albums_remove_sure", { count: this.count });
+    if (await ask({ title, confirm: t(deletes ? "delete" : "albums_remove"), danger: true })) button.form.requestSubmit(button);
   }
 
   fillRange() {

@@ -1,6 +1,7 @@
 // <album-upload> sends any number of files to the path in `data-to`. If all were added, it opens the path in `data-next`.
 // The server adds no file twice, so each is sent again until it is accepted or refused for good.
 // With `data-single`, the server knows no batches, and the files keep their order by being sent one at a time.
+// The form of a guest has the field `guest_name`, which is sent with each file.
 
 import { href } from "./addresses.js";
 import { ENDED, Unreachable, calm, transferSigned } from "./api.js";
@@ -14,7 +15,8 @@ const AGAIN_MS_MAX = 15000;
 const FAULTS_MAX = 3; // responses with status 500 for one file, which may be their cause
 const NAMES_MAX = 20; // of files that were not sent, in one message
 // After these, no later file would be accepted.
-const FINAL = ["conflict", "quota_reached", "storage_full", "new_account_limit", "forbidden", "not_found", "suspended", "texts_not_accepted"];
+const FINAL = ["conflict", "quota_reached", "storage_full", "new_account_limit", "forbidden", "not_found", "suspended", "texts_not_accepted",
+  "link_ended", "text_not_allowed"];
 const NEVER = new AbortController().signal;
 const stay = (event) => event.preventDefault();
 
@@ -41,6 +43,7 @@ class AlbumUpload extends HTMLElement {
   added = new Set(); // ids of photos; equal files have the same
 
   connectedCallback() {
+    this.guestName = this.querySelector('[name="guest_name"]');
     const input = this.querySelector('[type="file"]');
     const take = () => {
       this.add([...input.files]);
@@ -61,7 +64,7 @@ class AlbumUpload extends HTMLElement {
   add(files) {
     if (!files.length) return;
     const batch = batchOf(files);
-    this.waiting.push(...files.map((file, index) => ({ file, batch, index, share: 0 })));
+    this.waiting.push(...files.map((file, index) => ({ file, batch, index, guest: this.guestName?.value, share: 0 })));
     this.chosen += files.length;
     this.advance();
   }
@@ -93,6 +96,7 @@ class AlbumUpload extends HTMLElement {
   async send(upload) {
     const form = new FormData();
     if (!("single" in this.dataset)) for (const name of ["batch", "index"]) form.append(name, upload[name]);
+    if (upload.guest) form.append("guest_name", upload.guest);
     form.append("photo", upload.file);
     const onprogress = (bytes) => {
       upload.share = Math.min(1, bytes / upload.file.size);
@@ -128,7 +132,9 @@ class AlbumUpload extends HTMLElement {
   }
 
   cause(error) {
-    if (error.code === "conflict") return t("albums_full");
+    if (error.code === "conflict") return t(this.guestName ? "albums_guest_full" : "albums_full");
+    if (error.code === "link_ended") return t("albums_guest_ended");
+    if (error.code === "text_not_allowed") return t("albums_guest_other_name");
     if (error.code === "invalid_media") return failureText(error.message, error.message.match(/\d+/)?.[0]);
     if (error.code === "unsupported_media" && error.message.includes("only photos")) return t("albums_file_video");
     return error.status === 413 ? t("problem_too_large") : problemText(error); // a proxy sends no code
@@ -148,7 +154,7 @@ class AlbumUpload extends HTMLElement {
     const line = [...this.sending].find((upload) => upload.line)?.line;
     const count = this.sending.size
       ? t("albums_position", { position: this.ended + 1, all: this.chosen })
-      : t("albums_added", { count: this.added.size });
+      : t(this.guestName ? "albums_guest_sent" : "albums_added", { count: this.added.size });
     this.querySelector('[role="status"]').replaceChildren(count, ...(line ? [" · ", ...line] : []));
   }
 }

@@ -23,6 +23,8 @@ def test_a_post_is_shared_and_downloaded(tmp_path):
         ada.type("share", "revoke", link)
         assert httpx.get(link, trust_env=False).status_code == 410
         ada.type("share", "create", code=2)
+        ada.type("share", "--album", f"{url}/albums/1", "--add", code=3)
+        ada.type("share", "--album", f"{url}/albums/1/2", code=2)
         for what, name in ((post, "post.zip"), ("@ada", "ada.zip")):
             made = ada.json("download", what, "--output", tmp_path / name)
             with zipfile.ZipFile(made["file"]) as found:

@@ -4,7 +4,7 @@ import pytest
 import trio
 
 from cluster.members import meta_rows
-from node.features.albums import upload_actions, upload_turns
+from node.features.albums import photos_api, upload_actions, upload_turns
 from node.features.media.job_runner import JobRunner
 from tests.node.node_fixture import large_picture, picture, running
 from tests.node.web.visitors import Visitor, csrf_of
@@ -99,6 +99,27 @@ async def test_slow_workers_hold_back_no_post_and_a_late_failure_leaves_nothing(
                 await trio.sleep(0.1)
         assert await ids(ada, album) == good
         assert (await ada.ask("GET", f"/v1/posts/{broken['post_id']}")).status_code == 404
+
+
+@pytest.mark.slow
+async def test_a_file_is_added_although_its_request_is_cancelled(node, monkeypatch):
+    scope = trio.CancelScope()
+
+    async def cancel(*_):
+        scope.cancel()
+        await trio.sleep_forever()
+
+    async def upload(*arguments):
+        with scope:
+            await upload_actions.upload_photo(*arguments)
+        raise upload_actions.Problem("too_slow")
+
+    monkeypatch.setattr(upload_actions, "wait_for_variants", cancel)
+    monkeypatch.setattr(photos_api, "upload_photo", upload)
+    ada = await node.sign_up("ada")
+    album = await new_album(ada)
+    await send(ada, album, 1, status=408)
+    assert len(await ids(ada, album)) == 1
 
 
 async def test_uploaders_take_turns(autojump_clock):

@@ -1,0 +1,83 @@
+"""Adds the files of a form without scripts to an album, for members and for guests."""
+
+import secrets
+from collections.abc import AsyncIterator, Awaitable, Callable
+from typing import Any, Final
+
+from cluster.clock import now_s
+from cluster.partition.commands import Refused
+from node.blobs.receiver import TooLarge, UploadReceiver
+from node.features.albums.page_parts import explain
+from node.features.albums.upload_actions import (
+    GuestSender,
+    Upload,
+    admitted,
+    clean_name,
+    limit_key,
+)
+from node.features.posts.photo_form import file_chunks
+from node.http.bodies import FileStart
+from node.http.request import Request
+from node.runtime.caller import Caller
+from node.runtime.problems import Problem
+from node.web.shell import Web
+
+AT_ONCE_MAX: Final = 50  # files of one form without scripts
+# Problem code, words of its detail, and the text for both. `static/problems.js` has these for scripts.
+CAUSES: Final = (
+    ("invalid_media", "damaged or cut short", "photo_damaged"),
+    ("invalid_media", "may be incomplete", "photo_damaged"),
+    ("invalid_media", "megapixels", "photo_pixels"),
+    ("invalid_media", "no large preview", "photo_no_preview"),
+    ("invalid_media", "cannot read JPEG XL", "photo_no_jxl"),
+    ("invalid_media", "32 bits per colour", "photo_too_deep"),
+    ("invalid_field", "is empty", "albums_file_empty"),
+    ("unsupported_media", "only photos", "albums_file_video"),
+    ("conflict", "photos of guests", "albums_guest_full"),
+    ("text_not_allowed", "", "albums_guest_other_name"),
+    ("rate_limited", "", "rate_limited"),
+)
+
+
+async def add_files(
+    caller: Caller,
+    web: Web,
+    request: Request,
+    events: AsyncIterator[Any],
+    add: Callable[[Upload], Awaitable[object]],
+    require_room: Callable[[], Awaitable[None]] | None = None,
+    guest: GuestSender | None = None,
+) -> tuple[list[str], int]:
+    """Add the files of a form. Return a line for each that cannot be used, and the number of the others."""
+    node, bytes_max = caller.node, caller.node.settings.media.photo_bytes_max
+    errors, added, batch = list[str](), 0, secrets.token_hex(4)
+    async for event in events:
+        if not isinstance(event, FileStart):
+            continue
+        name = clean_name(event.file_name or "")
+        try:
+            if added or errors:  # the route has counted the first file
+                node.limits.take("album_uploads", [limit_key(caller, guest)], now_s())
+            if require_room:
+                await require_room()
+            with admitted(caller, guest):
+                received = await node.get(UploadReceiver).receive(file_chunks(events), bytes_max)
+                try:
+                    if name or received.size:  # a form without a chosen file has an empty one
+                        await add(Upload(received, name, batch=batch, rank=added))
+                        added += 1
+                finally:
+                    received.staged.abandon()
+        except TooLarge:
+            errors.append(f"{name}: {web.words(request)('albums_file_large', megabytes=bytes_max // 10**6)}")
+        except (Refused, Problem) as refusal:
+            errors.append(f"{name}: {_cause(web, request, refusal)}")
+    return errors, added
+
+
+def _cause(web: Web, request: Request, refusal: Refused | Problem) -> str:
+    """Say why a file was not added. Raises the refusal if it is not about the file."""
+    for code, words, key in CAUSES:
+        if refusal.code == code and words in refusal.detail:
+            return web.words(request)(key)
+    return explain(web, request, refusal)
