@@ -11,6 +11,7 @@ from node.features.posts.commands import begin_deletion
 from node.social import grids
 from node.social.keys import GridStartKey, PostKey
 from node.social.media import has_room
+from node.social.media_jobs import note_failed_upload
 from node.social.records import GRID_STARTS, GRIDS, POSTS, GridStart
 from node.social.state_machine import encode
 from node.social.visibility import is_gone, require_active_user
@@ -18,7 +19,7 @@ from storage.ids import partition_of
 from storage.keys import after
 from storage.rows import Reader
 
-POSTS_PER_PIECE: Final = 500  # three changes each
+POSTS_PER_PIECE: Final = 400  # four changes each
 DELETED_MAX: Final = 200  # uploads of one request
 
 
@@ -74,6 +75,7 @@ def move_uploads(apply: Apply, work: MoveUploads) -> MoveUploads | None:
         post_id, post = PostKey.decode(key).post, POSTS.codec.decode(key, value)
         if grids.is_album_only(post) and GRIDS.has(apply, grids.grid_key(post_id, post)):
             grids.set_apart(apply, post_id, post)
+        note_failed_upload(apply, post_id, post)
     return MoveUploads(post_id) if len(stored) == POSTS_PER_PIECE else None
 
 

@@ -4,7 +4,9 @@ import pytest
 
 from cluster.members import meta_rows
 from cluster.partition.commands import FEATURE_LEVEL
-from node.features.albums.commands import CreateAlbumPost
+from node.features.album_access.rows import stored_order
+from node.features.albums.commands import AddAlbumPhotos, AlbumChoices, CreateAlbum, CreateAlbumPost
+from node.features.albums.upload_commands import DeleteFailedUploads
 from node.features.deletion.commands import DeleteAccount
 from node.features.home.upload_commands import DeleteUploads, SetUploadsApart, next_move_ms
 from node.features.posts.choices import Choices
@@ -12,6 +14,7 @@ from node.features.posts.commands import EditPost
 from node.features.posts.reads import grid_page
 from node.operations.maintenance.check_rows import check_counts
 from node.social import grids, people
+from node.social.media_jobs import FAILED_UPLOAD_MS
 from storage.ids import partition_of
 from tests.node.features.albums.test_pages import upload
 from tests.node.features.discovery.test_search import until
@@ -30,6 +33,15 @@ def stored(network, user, *, is_ready=True):
     if is_ready:
         network.make_ready(media)
     return post
+
+
+def failed_upload(network, user):
+    post = stored(network, user, is_ready=False)
+    media = network.row(post).media[0].media
+    network.advance_to_due(media)
+    network.claim(media)
+    network.fail(media, permanent=True)
+    return post, media
 
 
 def choose(network, user, post, **choices):
@@ -79,6 +91,18 @@ def test_earlier_uploads_leave_the_profile(network, ann, bob, count):
     passed = network.run(ann, DeleteUploads(ann, tuple(uploads[:200])))
     assert len(list(grids.upload_places(network.rows, ann, grids.TOP))) == count - passed < count
     assert profile(network, ann, ann) == (1, [post])
+
+
+def test_earlier_uploads_that_failed_leave_their_albums(network, ann):
+    network.level = 10
+    album = network.run(ann, CreateAlbum(ann, AlbumChoices(title="Walk")))
+    network.run(ann, AddAlbumPhotos(ann, album, (failed_upload(network, ann),)))
+    network.level = FEATURE_LEVEL
+    network.run(ann, SetUploadsApart())
+    network.now += FAILED_UPLOAD_MS
+    assert network.run(ann, DeleteFailedUploads()) == 1
+    network.settle()
+    assert stored_order(network.rows, album) == []
 
 
 async def listed(user, **query):
