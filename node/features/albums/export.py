@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from node.features.album_access.consent_rows import AGREED, FULL_SIZES, GIVEN
-from node.features.album_access.reads import find_shown
+from node.features.album_access.reads import find_shown, has_full_size
 from node.features.album_access.rows import (
     ALBUM_ORDERS,
     ALBUM_PHOTOS,
@@ -14,7 +14,7 @@ from node.features.album_access.rows import (
     USER_ALBUMS,
     may_see,
 )
-from node.features.albums.reads import shown_order
+from node.features.albums.reads import file_name, shown_order
 from node.social.album_uses import ALBUM_USES, AlbumKey
 from node.social.audiences import NAMES
 from node.social.sections import exclude, is_visible, link, section, username_of
@@ -48,6 +48,9 @@ def albums(rows: Reader, user: int) -> Iterator[Any]:
                     "by": photo.author.username,
                     "number": photo.post.media.index(photo.medium),  # among the media of its post, from 0
                     "cover": photo.medium.media == album.cover,
+                    "name": file_name(photo, user),
+                    "full_size": has_full_size(rows, key.album, photo.photo),
+                    "guest": photo.photo.more.guest if photo.photo.more else None,
                 }
                 for photo in photos
             ],

@@ -6,6 +6,7 @@ and Refused.
 
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
+from itertools import groupby, islice
 from typing import Final, get_args
 
 import msgspec
@@ -14,12 +15,14 @@ from cluster.partition.commands import Refused
 from node.features.accounts.actions import choose_indexing, update_profile
 from node.features.accounts.mention_reads import names_in
 from node.features.album_access.consent_rows import reach_of
-from node.features.album_access.rows import Album, stored_order
+from node.features.album_access.rows import Album, AlbumPhotoMore, stored_order
 from node.features.albums import actions as albums
 from node.features.albums.commands import ADDED_MAX, AddAlbumPhotos, AlbumChoices
 from node.features.albums.reads import Listed, own_albums
+from node.features.albums.upload_actions import clean_name
+from node.features.albums.upload_commands import AddAlbumUpload
 from node.features.blocks.actions import block
-from node.features.checks.publishing import before_publishing
+from node.features.checks.publishing import before_publishing, screen_text
 from node.features.discovery.actions import choose_feed_order, follow_tag
 from node.features.follows.actions import mute
 from node.features.imports.formats.planned import CollectedPost, PlannedCollection, PlannedSettings
@@ -169,7 +172,7 @@ async def _take_album(
     audience, database = BY_NAME[planned.audience], caller.node.database
     with database.read() as rows:
         found = [
-            (post, media, item.cover)
+            (post, media, item)
             for post, item in items
             if (media := _photo(rows, caller.user, post, item.number))
         ]
@@ -178,14 +181,36 @@ async def _take_album(
             return False  # its owner has changed who sees it, and would not expect more photos in it
     choices = AlbumChoices(planned.title, None, audience, planned.open, planned.newest_first)
     album_id, album = known or (await albums.create_album(caller, choices), Album(caller.user, planned.title))
-    photos = tuple((post, media) for post, media, _ in found[:: -1 if planned.newest_first else 1])
-    for start in range(0, len(photos), ADDED_MAX):
-        await caller.do(caller.home, AddAlbumPhotos(caller.user, album_id, photos[start : start + ADDED_MAX]))
+    await _add_photos(caller, album_id, found[:: -1 if planned.newest_first else 1])
     text = None if album.text else planned.text or None
-    cover = None if album.cover else next((media for _, media, is_cover in found if is_cover), None)
+    cover = None if album.cover else next((media for _, media, item in found if item.cover), None)
     await expect_foreign_text(caller, album_id, text or "")
     await albums.change_album(caller, album_id, AlbumChoices(text=text, cover=cover))
     return known is None
+
+
+async def _add_photos(caller: Caller, album_id: int, photos: list[tuple[int, int, CollectedPost]]) -> None:
+    """Append the photos that the album lacks. Below level 11, uploads lose their names and the full size."""
+    database = caller.node.database
+    with database.read() as rows:
+        present = set(stored_order(rows, album_id))
+    missing = (photo for photo in photos if photo[1] not in present)
+    for is_full_size, run in groupby(missing, lambda photo: photo[2].full_size):
+        if is_full_size and database.level >= Level.PHOTO_APPROVALS:
+            for post, media, item in run:
+                more = AlbumPhotoMore(clean_name(item.name), True, guest=_guest_name(caller, item.guest))
+                await caller.do(caller.home, AddAlbumUpload(caller.user, album_id, post, media, more))
+            continue
+        while some := tuple((post, media) for post, media, _ in islice(run, ADDED_MAX)):
+            await caller.do(caller.home, AddAlbumPhotos(caller.user, album_id, some))
+
+
+def _guest_name(caller: Caller, name: str | None) -> str | None:
+    """Return a guest's name, or "" if this site does not allow its words."""
+    try:
+        return name and ("" if screen_text(caller.node, name) else clean_name(name))
+    except Problem:
+        return ""
 
 
 def _photo(rows: Reader, user: int, post_id: int, number: int) -> int:

@@ -7,6 +7,7 @@ from typing import Any, Final, get_args
 
 import msgspec
 
+from node.features.albums.commands import TITLE_MAX
 from node.features.archives.documents import SOURCE, ArchivedMedium, ArchivedPost, Index, import_mark
 from node.features.imports.formats.planned import (
     GUESTS_WAIT,
@@ -66,6 +67,9 @@ class _Listed(msgspec.Struct):
     by: str = ""
     number: int | None = None  # older archives only list a post once for each of its photos
     cover: bool = False
+    name: str = ""
+    full_size: bool = False
+    guest: str | None = None
 
 
 class _Album(msgspec.Struct):
@@ -248,7 +252,8 @@ def albums(_document: str, items: list[Any]) -> Iterator[Planned]:
         for photo in album.photos:
             if photo.by == album.owner:
                 number = seen[photo.post] if photo.number is None else photo.number
-                photos.append(CollectedPost(_source_id(photo.post), number, photo.cover))
+                upload = photo.name[:TITLE_MAX], photo.full_size, photo.guest and photo.guest[:TITLE_MAX]
+                photos.append(CollectedPost(_source_id(photo.post), number, photo.cover, *upload))
                 seen[photo.post] += 1
         own = {(photo.post, photo.number) for photo in photos}
         namesakes = sum(not own or not own.isdisjoint(other) for other in older[album.title])

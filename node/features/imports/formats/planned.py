@@ -142,6 +142,10 @@ class CollectedPost(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkn
     post: Annotated[str, Meta(max_length=20)]  # its `source_id`, which clients replace by its id here
     number: Annotated[int, Meta(ge=0)] = 0  # of a photo among the media of the post
     cover: bool = False
+    # Of an upload to an album:
+    name: Annotated[str, Meta(max_length=TITLE_MAX)] = ""
+    full_size: bool = False
+    guest: Annotated[str, Meta(max_length=TITLE_MAX)] | None = None
 
 
 class PlannedCollection(msgspec.Struct, frozen=True, forbid_unknown_fields=True):

@@ -271,7 +271,9 @@ async def furnished(node, folder):
     choices = {"title": "Walk", "text": "With @mia", "audience": "close_friends", "order": "newest_first"}
     album = f"/v1/albums/{(await ada.call('POST', '/v1/albums', json=choices))['id']}"
     await ada.call("POST", f"{album}/photos", json={"post_ids": [quiet["id"]]})
-    await ada.call("POST", f"{album}/uploads", files={"photo": picture((4, 5, 6))}, data={"alt": "Upload"})
+    await ada.call(
+        "POST", f"{album}/uploads", files={"photo": ("Up.jpg", picture((4, 5, 6)))}, data={"alt": "Upload"}
+    )
     await ada.call("PATCH", album, json={"cover_id": quiet["media"][0]["id"]})
     story = await ada.call("POST", "/v1/stories", json={"media_id": await uploaded(ada), "caption": "Story"})
     await node.settled()
@@ -344,6 +346,8 @@ async def test_a_private_account_comes_back_with_all_its_choices(node, tmp_path,
         [album] = (await user.call("GET", f"{own}/albums"))["albums"]
         photos = (await user.call("GET", f"/v1/albums/{album['id']}/photos"))["photos"]
         assert [photo["alt"] or photo["caption"] for photo in photos] == ["Upload", "Quiet"]
+        reach = (await user.call("GET", f"/v1/albums/{album['id']}"))["reach"]
+        assert (photos[0]["name"], reach["reduced"]) == ("Up.jpg", 0)
         assert (
             album["audience"] == "close_friends" and (await fan.call("GET", f"{own}/albums"))["albums"] == []
         )
