@@ -150,9 +150,10 @@ def require_paint_after_two_round_trips(browser, photo_url):
     page.wait_for_function("(url) => window.seen.url === url", arg=photo_url)
 
 
-def test_few_bytes_are_loaded_before_the_first_photo(visit, active_user, tell):
+def loaded_before_photos(visit, person, path=""):
+    """Return the sizes of the files that a page needs, by their addresses."""
     with visit(PHONE) as browser:
-        browser.open_session(active_user)
+        browser.open_session(person)
         state = browser.context.storage_state()
     with visit(PHONE, storage_state=state, service_workers="block") as browser:
         page = browser.page()
@@ -163,12 +164,16 @@ def test_few_bytes_are_loaded_before_the_first_photo(visit, active_user, tell):
         network.on(
             "Network.loadingFinished", lambda e: sizes.update({e["requestId"]: e["encodedDataLength"]})
         )
-        page.goto(browser.url)
+        page.goto(browser.url + path)
         page.wait_for_load_state("networkidle")
         # Counts all files that are requested before the first photos are complete.
         later = set(page.evaluate(REQUESTED_AFTER_LOAD))
         frame = {urls[one]: size for one, size in sizes.items() if "/media/" not in urls.get(one, "/media/")}
-        frame = {address: size for address, size in frame.items() if address not in later}
-        tell(f"{sum(frame.values())} bytes in {len(frame)} requests")
-        assert len(frame) > 10
-        assert sum(frame.values()) <= BEFORE_PHOTO_BYTES_MAX
+        return {address: size for address, size in frame.items() if address not in later}
+
+
+def test_few_bytes_are_loaded_before_the_first_photo(visit, active_user, tell):
+    frame = loaded_before_photos(visit, active_user)
+    tell(f"{sum(frame.values())} bytes in {len(frame)} requests")
+    assert len(frame) > 10
+    assert sum(frame.values()) <= BEFORE_PHOTO_BYTES_MAX

@@ -19,14 +19,14 @@ LIMITS = ("sign_up", "sign_in", "writes", "uploads", "reads")
 
 
 @contextmanager
-def running(data, *settings, is_small=True, port=0):
+def running(data, *settings, is_small=True, port=0, has_limits=False):
     """Run a node on `data` with free ports, and yield its URL. A small node has few partitions and no reader
     processes. It is stopped with SIGTERM and must exit with 0."""
     command = [*HELIOGRAPH, "node", "run", "--data", str(data)]
     command += ["--http", f"127.0.0.1:{port}", "--admin", "127.0.0.1:0", "--set", "logs.format=json"]
-    limits = (f"limits.{name}_count=100000" for name in LIMITS)
+    limits = [*(f"limits.{name}_count=100000" for name in LIMITS), *NO_LIMITS_FOR_NEW_ACCOUNTS]
     command += ["--set", "http.processes=1"] if is_small else []
-    for setting in (*CHEAP_PASSWORDS, *limits, *NO_LIMITS_FOR_NEW_ACCOUNTS, *settings):
+    for setting in (*CHEAP_PASSWORDS, *(() if has_limits else limits), *settings):
         command += ["--set", setting]
     variables = environment(FEW_PARTITIONS=str(PARTITIONS)) if is_small else environment()
     process = subprocess.Popen(command, stderr=subprocess.PIPE, text=True, env=variables)

@@ -63,9 +63,8 @@ class Album(msgspec.Struct, frozen=True, omit_defaults=True):
     cover: int = 0  # a medium; 0: the first one
     event: int = 0
     photos: int = 0  # with those that some viewers may not see
-    full_links_from: int = (
-        0  # guest links from this id on show all sizes; 0: none does. Only from level 11 on
-    )
+    # Guest links from this id on show all sizes; 0: none does. Only from level 11 on.
+    full_links_from: int = 0
 
 
 class AlbumPhotoMore(msgspec.Struct, frozen=True, omit_defaults=True):

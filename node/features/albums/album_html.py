@@ -10,7 +10,8 @@ from node.runtime.node import ReadNode
 from node.web.lists import list_of
 from storage.rows import Reader
 
-PAGE_PHOTOS: Final = 60  # their signed URLs hardly compress
+PAGE_PHOTOS: Final = 90
+FIRST_PHOTOS: Final = 24  # of the first page, which with its scripts stays below 60 KB
 
 
 def wall_values(
@@ -18,7 +19,9 @@ def wall_values(
 ) -> dict[str, Any]:
     """Return the page of photos that the request asks for. `link` is that of a guest."""
     cursors, after = list_of(node, request, f"album/{listed[0]}", tuple[int, int])
-    photos, last = reads.photos_page(rows, listed, viewer, after, PAGE_PHOTOS, link)
+    photos, last = reads.photos_page(
+        rows, listed, viewer, after, PAGE_PHOTOS if after else FIRST_PHOTOS, link
+    )
     return {
         "photos": [view_photo(node, rows, photo, viewer) for photo in photos],
         "cursor": cursors.next(last),

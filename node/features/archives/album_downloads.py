@@ -31,7 +31,7 @@ from storage.rows import Reader
 MADE_WITHIN_S: Final = 45.0  # for one file; proxies usually end a response that is silent for a minute
 TRIES_MAX: Final = 3  # to make one file; then a smaller one takes its place
 MADE_AHEAD: Final = 2  # files; so few that readers of single photos hardly wait
-NAME_MAX: Final = 40  # characters of a title or an uploaded file's name; file systems allow 255 bytes
+NAME_MAX: Final = 30  # characters of a title or an uploaded file's name; file systems allow 255 bytes
 _UNSAFE: Final = re.compile(r"[^\w -]+")
 
 
@@ -62,7 +62,9 @@ def album_items(rows: Reader, photos: Iterable[Shown], viewer: int) -> list[Down
         medium = media_rows.get(rows, *photo) if is_downloadable(rows, shown, viewer) else None
         if medium is not None and photo.media not in items:
             stem = _safe(PurePosixPath(file_name(shown, viewer)).stem)
-            name = "-".join(filter(None, (f"{len(items) + 1:04}", shown.author.username, stem)))
+            guest = shown.photo.guest
+            author = shown.author.username if guest is None else _safe(f"guest {guest}")
+            name = "-".join(filter(None, (f"{len(items) + 1:04}", author, stem)))
             items[photo.media] = DownloadItem(name, photo, medium, offers_originals(shown.post), True)
     return list(items.values())
 

@@ -11,7 +11,7 @@ import msgspec
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.features.accounts.held_text_rows import HELD_PROFILES, HeldProfileKey
-from node.features.album_access.reads import find_open_post
+from node.features.album_access.reads import find_open_post, guest_of
 from node.features.album_access.rows import (
     ALBUM_PHOTOS,
     ALBUMS,
@@ -210,6 +210,7 @@ class ReportedItem(msgspec.Struct, frozen=True):
     messages: tuple[SeenMessage, ...] = ()  # a reported message with those around it, the oldest first
     event: SeenEvent | None = None  # None also if it does not exist any more
     comment_photos: tuple[MessagePhoto, ...] = ()  # also forbidden ones
+    guest: str | None = None  # the name, maybe empty, of a guest who sent the post to its author's album
     album: SeenAlbum | None = None  # None also if it does not exist any more
 
 
@@ -433,6 +434,7 @@ class Moderated:
             comment=comment,
             appeal=appeal,
             guest_photos=guest_photos,
+            guest=guest_of(self._rows, item_id) if item.kind == POST else None,
             waiting_texts=waiting,
             messages=self._messages(item_id) if item.kind == MESSAGE else (),
             event=event,

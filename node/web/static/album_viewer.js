@@ -3,7 +3,7 @@
 
 import { href } from "./addresses.js";
 import { call, pause } from "./api.js";
-import { conceal, h, icon, me } from "./dom.js";
+import { conceal, h, icon, me, svg } from "./dom.js";
 import { like, waiting } from "./likes.js";
 import { problemText } from "./problems.js";
 import { Viewer, fileFor } from "./viewer.js";
@@ -11,13 +11,14 @@ import { t } from "./words.js";
 
 const INTERVALS_S = [3, 5, 10, 30];
 const USUAL_S = 5;
-const IDLE_MS = 2500; // until a slideshow hides its buttons
+const IDLE_MS = 2500; // until the bars fade
 const FRESH_MS = 60000; // an older slide is requested again
 const SHARP_WITHIN_MS = 10000; // a slideshow waits so long for the next file
 const TURNS_MAX = 10; // that wait for their photos, while a key is held down
 const LARGE = 2; // the largest file that always exists
 
-const nameOf = ({ user }) => user.display_name || user.username;
+const nameOf = ({ user, guest }) => (typeof guest === "string" ? t("albums_guest_credit", { name: guest }).trim() : user.display_name || user.username);
+const pauseIcon = () => svg("svg", { class: "icon", viewBox: "0 0 24 24", "aria-hidden": "true" }, svg("path", { d: "M7 6h3v12H7zM14 6h3v12h-3z" }));
 
 /** Request a photo, and begin to load the file that fills the screen. */
 async function load(album, id) {
@@ -70,6 +71,7 @@ class AlbumViewer extends Viewer {
     if (!button?.isConnected) return;
     event.preventDefault();
     button.click();
+    this.wake();
   }
 
   present(slide, by) {
@@ -155,6 +157,7 @@ class AlbumViewer extends Viewer {
   play(isPlaying) {
     this.isPlaying = isPlaying;
     this.player.ariaPressed = String(isPlaying);
+    this.player.replaceChildren(isPlaying ? pauseIcon() : icon("play"));
     this.status.ariaLive = isPlaying ? "off" : "polite";
     conceal(this.interval, !isPlaying, this.stage);
     this.keepScreenOn();
@@ -170,7 +173,7 @@ class AlbumViewer extends Viewer {
   wake() {
     clearTimeout(this.idle);
     this.dialog.classList.remove("idle");
-    if (this.isPlaying) this.idle = setTimeout(() => this.dialog.classList.add("idle"), IDLE_MS);
+    if (this.isPlaying || matchMedia("(hover: hover)").matches) this.idle = setTimeout(() => this.dialog.classList.add("idle"), IDLE_MS);
   }
 
   keepScreenOn() {

@@ -1,6 +1,10 @@
 // The pages of an album and of its photos: they open the viewer, lead on with keys and fingers, and load more photos.
 
 import { href } from "./addresses.js";
+import { ask } from "./announce.js";
+import { call } from "./api.js";
+import { h } from "./dom.js";
+import { t } from "./words.js";
 
 const SWIPE_PX = 50;
 const album = document.querySelector("[data-slides]").dataset;
@@ -13,7 +17,7 @@ async function open(photo, plays) {
   if (isOpen) return;
   isOpen = true;
   try {
-    const { viewAlbum } = await import("./album_viewer.js"); // photos come first
+    const [{ viewAlbum }] = await Promise.all([import("./album_viewer.js"), import(`./words/${document.documentElement.lang}-albums.js`)]);
     const last = await viewAlbum(album, photo, plays);
     if (wall) wall.querySelector(`[data-photo="${last}"]`)?.focus();
     else if (last !== photo) location.assign(pageOf(last));
@@ -37,6 +41,15 @@ addEventListener("keydown", (event) => {
   const by = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
   const isInUse = isOpen || event.defaultPrevented || event.target.closest("input, textarea, dialog");
   if (by && !(isInUse || event.altKey || event.ctrlKey || event.metaKey)) step(by);
+});
+
+// A caption is written without leaving the album.
+document.querySelector("[data-caption]")?.addEventListener("click", async (event) => {
+  event.preventDefault();
+  const { dataset, textContent: title } = event.currentTarget;
+  const field = h("textarea", { rows: 3, dir: "auto", "aria-label": title }, dataset.caption);
+  const act = () => call("PATCH", `/v1/posts/${dataset.post}`, { body: { caption: field.value } });
+  if (await ask({ title, confirm: t("save"), fields: [field], act })) location.reload();
 });
 
 for (const frame of document.querySelectorAll(".frame, .album-photo")) {

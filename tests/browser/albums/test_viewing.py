@@ -4,10 +4,11 @@ import pytest
 from playwright.sync_api import expect
 
 from cli.drawings import landscape
+from node.features.albums.album_html import FIRST_PHOTOS
 from tests.browser.api_users import speck
 from tests.browser.conftest import DESK, PHONE
 from tests.browser.test_photographs import MADE_MS, swipe
-from tests.browser.test_quality import serious_findings
+from tests.browser.test_quality import BEFORE_PHOTO_BYTES_MAX, loaded_before_photos, serious_findings
 
 pytestmark = pytest.mark.no_service_worker
 
@@ -95,3 +96,24 @@ def test_a_guest_swipes(visit, people, url):
         expect(page.locator(".viewer footer")).to_contain_text("<b>Bridge</b>")
         expect(page.locator(".viewer .like")).to_have_count(0)
         assert not serious_findings(page)
+
+
+def test_a_caption_is_written_within_the_album(visit, people):
+    ada = people("ada")
+    path, [photo] = album_with(ada, [speck(1)])
+    with visit(PHONE) as browser:
+        page = browser.sign_in(ada, f"{path}/{photo['id']}")
+        page.get_by_role("link", name="Add a caption").click()
+        page.get_by_role("textbox", name="Add a caption").fill("The #bridge")
+        page.get_by_role("dialog").get_by_role("button", name="Save").click()
+        expect(page.locator(".album-bar + .single .caption")).to_have_text("The #bridge")
+        page.goto(f"{browser.url}/p/{photo['post_id']}")
+        expect(page.get_by_role("link", name="Walk")).to_have_attribute("href", path)
+        assert not serious_findings(page)
+
+
+def test_few_bytes_are_loaded_before_the_first_photo(visit, people):
+    ada = people("ada")
+    path, photos = album_with(ada, [landscape(seed, (700, 400)) for seed in range(FIRST_PHOTOS + 1)])
+    for page in (path, f"{path}/{photos[0]['id']}"):
+        assert sum(loaded_before_photos(visit, ada, page).values()) <= BEFORE_PHOTO_BYTES_MAX
