@@ -78,8 +78,16 @@ reposts          .        .      .       x      x       x    .     x      x
 # The list suggests, so it leaves out muted people, whose albums still open. An album for "everyone" is for
 # those who see its owner's posts, and never widens the audience of a photo from a post.
 albums           x        .      .       x      x       x    .     x      x
+search albums    x        .      .       x      x       x    .     x      x
 album            x        .      .       x      x       x    x     x      x
 album photos     x        .      .       x      x       x    x     x      .
+# An upload has the audience of its album.
+upload           x        .      .       x      x       x    x     x      x
+upload page      x        .      .       x      x       x    x     x      x
+upload post      x        .      .       x      x       x    x     x      x
+upload comments  x        .      .       x      x       x    x     x      x
+upload likes     x        .      .       x      x       x    x     x      x
+album download   x        .      .       x      x       x    x     x      x
 # The same for events. One tells where its organiser will be and when, so "everyone" means followers if the
 # account is private, and a limited account must not reach strangers with events instead of posts.
 events           x        .      .       x      x       x    .     x      x
@@ -125,6 +133,7 @@ class Cast:
     def __init__(self, node, vic, friend, people):
         self.node, self.vic, self.friend, self.people = node, vic, friend, people
         self.posts, self.stories, self.albums, self.events = {}, {}, {}, {}
+        self.uploads = {}  # the path of an album, and its photo
 
     async def meet(self):
         """Everybody does the same."""
@@ -181,6 +190,9 @@ class Cast:
             album = await one.call("POST", "/v1/albums", json={"title": f"album-{name}"})
             self.albums[name] = path = f"/v1/albums/{album['id']}"
             await one.call("POST", f"{path}/photos", json={"post_ids": [self.posts[name]["id"]]})
+            path = f"/albums/{(await one.call('POST', '/v1/albums', json={'title': 'dingo'}))['id']}"
+            files = {"photo": picture((9 * number, 70, 7))}
+            self.uploads[name] = path, await one.call("POST", f"/v1{path}/uploads", files=files)
             event = {"title": f"walk-{name}", "starts_at": starts, "seats": 2}
             self.events[name] = (await one.call("POST", "/v1/booking/events", json=event))["id"]
 
@@ -256,6 +268,7 @@ class Cast:
             [self.people[name].id for name, post in self.posts.items() if post["id"] in posts],
         )
         yield "albums", await get("/v1/albums")
+        yield "search albums", await get("/v1/search", q="dingo", kind="albums")
         yield "events", await get("/v1/booking/events")
         yield "ranked feed", await get("/v1/feed", order="ranked")
         await self.vic.call("POST", "/v1/tags/wombat/follow")
@@ -288,6 +301,7 @@ class Cast:
     async def pages(self, name):
         """Pairs (row of the table, whether vic gets it)."""
         user, post, story = self.people[name].id, self.posts[name]["id"], self.stories[name]
+        album, upload = self.uploads[name]
         for row, path in {
             "account": f"/v1/users/{user}",
             "account by name": f"/v1/users/by-name/zz_{name}",
@@ -305,6 +319,12 @@ class Cast:
             "atom feed": f"/@zz_{name}/feed.atom",
             "album": self.albums[name],
             "album photos": f"{self.albums[name]}/photos",
+            "upload": f"/v1{album}/photos/{upload['id']}",
+            "upload page": f"{album}/{upload['id']}",
+            "upload post": f"/v1/posts/{upload['post_id']}",
+            "upload comments": f"/v1/posts/{upload['post_id']}/comments",
+            "upload likes": f"/v1/posts/{upload['post_id']}/likes",
+            "album download": f"/v1{album}/download",
             "event": f"/v1/booking/events/{self.events[name]}",
             "event page": f"/events/{self.events[name]}",
             "event calendar": f"/v1/booking/events/{self.events[name]}/calendar",
@@ -325,8 +345,9 @@ async def check_matrix(node):
     await cast.meet()
     await cast.share()
     with trio.fail_after(SETTLED_TIMEOUT_S):  # until the index has followed
-        while len((await cast.get("/v1/search", q="quokka", kind="posts"))["posts"]) < len(RELATIONS):
-            await trio.sleep(0.05)
+        for kind, text in (("posts", "quokka"), ("albums", "dingo")):
+            while len((await cast.get("/v1/search", q=text, kind=kind))[kind]) < len(RELATIONS):
+                await trio.sleep(0.05)
     await cast.part()
     found = {row: cast.named_in(content) async for row, content in cast.lists()}
     for name in RELATIONS:

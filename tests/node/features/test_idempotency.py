@@ -94,7 +94,7 @@ class Requests:
         if "{highlight_id}" in path:
             made = {name: self.fields[name] for name in ("title", "story_ids")}
             self.fields["highlight_id"] = (await self.ada.call("POST", "/v1/highlights", json=made))["id"]
-        if path.startswith("/v1/albums"):
+        if path.startswith("/v1/album"):
             await self.prepare_album(path)
         if "{collection_id}" in path:
             made = await self.ada.call("POST", "/v1/saved/collections", json={"name": "Light"})
@@ -117,6 +117,10 @@ class Requests:
         """Create an album of ada, with a photo if the route needs one."""
         self.fields |= {"title": "Walk", "position": 1}
         self.fields["album_id"] = (await self.ada.call("POST", "/v1/albums", json={"title": "Old"}))["id"]
+        if path.endswith(("/sort", "/move", "/remove", "/delete", "/accept", "/reject")):
+            uploads = f"/v1/albums/{self.fields['album_id']}/uploads"
+            photo = await self.ada.call("POST", uploads, files={"photo": picture()})
+            self.fields |= {"by": "name", "photo_ids": [photo["id"]], "post_ids": [photo["post_id"]]}
         if "/photos" in path:
             self.fields["post_ids"] = [self.fields.get("post_id") or (await self.ada.post_photo())["id"]]
         if "{media_id}" in path:

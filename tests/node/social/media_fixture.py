@@ -340,7 +340,9 @@ class MediaNetwork(SocialNetwork):
             assert sorted(listed) == sorted(own)
             places = [place for place, _ in grids.places(rows, author, grids.TOP, own=False)]
             assert places == sorted(places, reverse=True)
-            assert len(places) == sum(bool(all_posts[i].published) for i in own)
+            uploads = {post for _, post in grids.upload_places(rows, author, grids.TOP)}
+            assert all(grids.is_album_only(all_posts[i]) for i in uploads)
+            assert len(places) == sum(bool(all_posts[i].published) for i in own - uploads)
         scheduled = {(k.at_ms, k.post) for k, _ in all_rows(rows, t.SCHEDULED)}
         times = {i: p.more.publish_at_ms for i, p in all_posts.items() if p.more}
         assert scheduled == {(at_ms, i) for i, at_ms in times.items() if at_ms}

@@ -12,8 +12,11 @@ from node.features.albums.commands import (
     AgreeToReach,
     AlbumChoices,
     CreateAlbum,
+    MakeFullAlbumLink,
     SetContributor,
 )
+from node.features.albums.consent_commands import AgreeToFullSize
+from node.features.albums.upload_commands import DeleteFailedUploads
 from node.features.announcements.commands import ReadAnnouncement
 from node.features.archives import commands as archives
 from node.features.blocks.commands import BlockUser
@@ -69,6 +72,7 @@ from node.social.blob_references import PROVISIONAL
 from node.social.findings import PictureChecks, Review
 from node.social.guest_links import MakeGuestLink
 from node.social.keys import POST_ROWS
+from node.social.media_jobs import FAILED_UPLOAD_MS
 from node.social.mentions import PersonTag
 from node.social.newcomers import Use, UseAllowance
 from node.social.people import user_view
@@ -80,6 +84,8 @@ from node.social.webhook_rows import Result, Undelivered, WebhookState
 from storage.part_list import PART_BYTES
 from storage.rows import Overlay
 from tests.node.features.booking.booking_fixture import SECRET, Box, terms
+from tests.node.features.guests.test_album_commands import offer
+from tests.node.features.home.test_uploads import failed_upload
 from tests.node.social.media_fixture import EVERY_TABLE, JPEG, KEPT_AFTER_DELETION, MediaNetwork, parts
 from tests.node.social.moderation_fixture import decide
 from tests.node.social.sign_in_fixture import LETTER, add_app, add_passkey, confirm, mail_of, with_app
@@ -170,6 +176,14 @@ def share_albums(network, owner, other):
         post = network.post(user)
         network.run(owner, AddAlbumPhotos(user, album, ((post, network.row(post).media[0].media),)))
     network.run(owner, AgreeToReach(other, album, ""))
+    network.run(owner, AgreeToFullSize(other, album, True))
+    waiting, _ = offer(
+        network, owner, network.run(owner, MakeFullAlbumLink(owner, album, 0, "", True, False))
+    )
+    network.run(owner, likes.Like(owner, waiting))
+    failed_upload(network, owner)
+    network.now += FAILED_UPLOAD_MS
+    network.run(owner, DeleteFailedUploads())
     network.run(owner, ReadAnnouncement(owner, 1, (1,)))
 
 
