@@ -2,7 +2,7 @@
 TooLarge."""
 
 from collections.abc import AsyncIterable, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 import msgspec
 import trio
@@ -32,6 +32,7 @@ from node.social.records import Media, PhotoEdit
 from storage.ids import partition_of
 
 log = get_logger("media")
+JOB_INTERVAL_S: Final = 0.25  # between two looks at a job: a node without its partition is not notified
 
 
 class Promise(NamedTuple):
@@ -75,9 +76,12 @@ async def wait_for_variants(node: Node, media: int, timeout_s: float | None = No
     with job_runner.expected(media) as done:
         job_runner.wake(media)
         with trio.move_on_after(timeout_s or node.settings.media.photo_wait_s):
-            is_current = await node.database.catch_up(None, (partition_of(media),))
-            if not is_current or job_runner.attempt_of(media) is not None:
-                await done.wait()
+            while not done.is_set():
+                is_current = await node.database.catch_up(None, (partition_of(media),))
+                if is_current and job_runner.attempt_of(media) is None:
+                    return
+                with trio.move_on_after(JOB_INTERVAL_S):
+                    await done.wait()
 
 
 async def wait_for_media(node: Node, owner: int, media: Sequence[int]) -> None:
