@@ -120,7 +120,7 @@ def notify_mentioned(apply: Apply, post_id: int, author: int) -> None:
     if mentioned is None or not mentioned.waiting:
         return
     seen = tuple(
-        person for person in mentioned.waiting if person != author and may_notify(apply, post_id, person)
+        person for person in mentioned.waiting if person != author and _may_notify(apply, post_id, person)
     )
     for person in seen:
         stored_notifications.notify(apply, person, "mention", by=author, post=post_id)
@@ -157,7 +157,7 @@ def _put(apply: Apply, post_id: int, before: PostMentions, after: PostMentions) 
         POST_MENTIONS.put(apply, PostMentionsKey(post_id), after)
 
 
-def may_notify(apply: Apply, post_id: int, person: int) -> bool:
+def _may_notify(apply: Apply, post_id: int, person: int) -> bool:
     """Return whether the person may see the post. Only albums know who sees an upload, so anybody is notified
     of one, and the notification is checked when it is read."""
     post = POSTS.get(apply, PostKey(post_id))
@@ -233,7 +233,7 @@ def _sees_comment(apply: Apply, post_id: int, comment_id: int, person: int) -> b
     kept = COMMENT_AUDIENCES.get(apply, CommentAudienceKey(post_id, comment_id))
     is_in_album = kept is not None and kept.album is not None
     is_addressed = is_in_album or not withheld_comments(apply, post_id, [comment_id], person)
-    return is_addressed and may_notify(apply, post_id, person)
+    return is_addressed and _may_notify(apply, post_id, person)
 
 
 def _people(links: CommentLinks, post_author: int, author: int) -> list[int]:

@@ -23,15 +23,10 @@ async def find_album(caller: Caller, post: int, *, album: int = 0, comment: int 
     """Return the album in which the caller sees an upload: that of the comment, the named one, or the one
     with the narrowest audience. Raises Refused `conflict` if there is one, but older nodes in the cluster."""
     database, user = caller.node.database, caller.user
-    if partition_of(post) >= caller.node.partitions:
+    if not await _catch_up(caller, post):
         return None
-    await database.require_current(partition_of(post))
     with database.read() as rows:
-        partitions = album_partitions(rows, post)
-    for partition in partitions:
-        await database.require_current(partition)
-    with database.read() as rows:
-        if not partitions or remote_among(rows, [user]):
+        if remote_among(rows, [user]):
             return None
         if comment:
             written = album_of_comment(rows, post, comment)
@@ -49,6 +44,28 @@ async def find_album(caller: Caller, post: int, *, album: int = 0, comment: int 
     if albums:
         database.require_level(Level.PHOTO_APPROVALS)
     return max(albums, key=lambda within: AUDIENCES.index(within.audience), default=None)
+
+
+async def album_viewers(caller: Caller, post: int, users: set[int]) -> tuple[int, ...]:
+    """Return those of the users who see the post in an album; nobody while the cluster has older nodes."""
+    database = caller.node.database
+    if database.level < Level.PHOTO_APPROVALS or not await _catch_up(caller, post):
+        return ()
+    with database.read() as rows:
+        return tuple(user for user in sorted(users) if any(in_albums(rows, post, user)))
+
+
+async def _catch_up(caller: Caller, post: int) -> bool:
+    """Wait until this node has the present rows of a post's albums. Returns whether it is in any."""
+    database = caller.node.database
+    if partition_of(post) >= caller.node.partitions:
+        return False
+    await database.require_current(partition_of(post))
+    with database.read() as rows:
+        partitions = album_partitions(rows, post)
+    for partition in partitions:
+        await database.require_current(partition)
+    return bool(partitions)
 
 
 async def album_after(refusal: Refused, caller: Caller, post: int, *, comment: int = 0) -> InAlbum:

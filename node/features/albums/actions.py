@@ -1,14 +1,21 @@
 """What people do with albums. Each action returns when its result can be read, and raises Problem or
 Refused."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from typing import Any
 
 import msgspec
 
 from node.features.album_access.consent_rows import is_public, reach_of
-from node.features.album_access.rows import Album, album_not_found, require_open_album, require_own_album
+from node.features.album_access.rows import (
+    Album,
+    AlbumPhotoMore,
+    album_not_found,
+    require_open_album,
+    require_own_album,
+)
 from node.features.albums.commands import (
+    ADDED_MAX,
     PHOTOS_MAX,
     AddAlbumPhotos,
     AlbumChoices,
@@ -19,7 +26,7 @@ from node.features.albums.commands import (
     RemoveAlbumPhoto,
     SetContributor,
 )
-from node.features.albums.reads import own_albums, uploads_of_others
+from node.features.albums.reads import own_albums, upload_details, uploads_of_others
 from node.features.albums.upload_commands import AddAlbumUpload
 from node.features.checks.publishing import before_publishing, use_allowance
 from node.runtime.caller import Caller
@@ -84,15 +91,35 @@ async def add_posts(caller: Caller, album_id: int, post_ids: Sequence[int]) -> N
     await caller.node.database.require_current(caller.home)
     with caller.node.database.read() as rows:
         posts = {post_id: require_own_post(rows, post_id, caller.user) for post_id in post_ids}
-    photos = tuple(
-        (post_id, entry.media)
-        for post_id, post in posts.items()
-        for entry in post.media
-        if entry.type.startswith("image/")
-    )
-    if not photos:
-        raise Problem("invalid_field", "post_ids: want at least one post with a photo")
-    await send_photos(caller, AddAlbumPhotos(caller.user, album_id, photos))
+        photos = [
+            (post_id, entry.media, upload_details(rows, post_id, entry.media))
+            for post_id, post in posts.items()
+            for entry in post.media
+            if entry.type.startswith("image/")
+        ]
+    if not 1 <= len(photos) <= ADDED_MAX:
+        raise Problem("invalid_field", f"post_ids: want posts with 1 to {ADDED_MAX} photos in all")
+    await add_photos(caller, album_id, photos)
+
+
+async def add_photos(
+    caller: Caller, album_id: int, photos: Iterable[tuple[int, int, AlbumPhotoMore | None]]
+) -> None:
+    """Append photos of the caller, each with its post and medium. Below level 11, details are dropped."""
+    keeps_details = caller.node.database.level >= Level.PHOTO_APPROVALS
+    commands: list[AddAlbumPhotos | AddAlbumUpload] = []
+    for post, media, more in photos:
+        last = commands[-1] if commands else None
+        if more is not None and keeps_details:
+            commands.append(AddAlbumUpload(caller.user, album_id, post, media, more))
+        elif isinstance(last, AddAlbumPhotos) and len(last.photos) < ADDED_MAX:
+            commands[-1] = AddAlbumPhotos(caller.user, album_id, (*last.photos, (post, media)))
+        else:
+            commands.append(AddAlbumPhotos(caller.user, album_id, ((post, media),)))
+    # Others get access to a photo once its post names the album.
+    for number, command in enumerate(commands):
+        await send_to_album(caller, album_id, command, step=f"photos {number}", delivered_to=caller.home)
+    await caller.node.database.require_visible(caller.home)
 
 
 async def require_room(caller: Caller, album_id: int) -> None:
@@ -103,12 +130,6 @@ async def require_room(caller: Caller, album_id: int) -> None:
     with database.read() as rows:
         if require_open_album(rows, album_id, caller.user).photos >= PHOTOS_MAX:
             raise Problem("conflict", f"an album has at most {PHOTOS_MAX} photos")
-
-
-async def send_photos(caller: Caller, command: AddAlbumPhotos | AddAlbumUpload) -> None:
-    """Add photos, and wait until their posts name the album, through which others get access to them."""
-    await send_to_album(caller, command.album, command, delivered_to=caller.home)
-    await caller.node.database.require_visible(caller.home)
 
 
 async def before_widening(caller: Caller, album_id: int, widens: Callable[[Album], bool]) -> None:

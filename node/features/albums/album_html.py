@@ -15,14 +15,22 @@ FIRST_PHOTOS: Final = 24  # of the first page, which with its scripts stays belo
 
 
 def wall_values(
-    node: ReadNode, request: Request, rows: Reader, listed: Listed, viewer: int, link: int = 0
+    node: ReadNode,
+    request: Request,
+    rows: Reader,
+    listed: Listed,
+    viewer: int,
+    link: int = 0,
+    *,
+    may_download: bool = True,
 ) -> dict[str, Any]:
-    """Return the page of photos that the request asks for. `link` is that of a guest."""
+    """Return the page of photos that the request asks for. `link` is that of a guest, with `may_download`."""
     cursors, after = list_of(node, request, f"album/{listed[0]}", tuple[int, int])
     photos, last = reads.photos_page(
         rows, listed, viewer, after, PAGE_PHOTOS if after else FIRST_PHOTOS, link
     )
     return {
         "photos": [view_photo(node, rows, photo, viewer) for photo in photos],
+        "has_download": may_download and reads.has_download(rows, listed, viewer, link),
         "cursor": cursors.next(last),
     }

@@ -18,6 +18,7 @@ from node.features.album_access.rows import (
     Album,
     AlbumPhoto,
     AlbumPhotoKey,
+    AlbumPhotoMore,
     Batch,
     EventAlbumKey,
     SiteAlbumKey,
@@ -165,6 +166,22 @@ def file_name(shown: Shown, viewer: int) -> str:
     """Return the name of an uploaded file, which only its author and the album's owner get."""
     more = shown.photo.more
     return more.name if more and viewer in (shown.photo.by, shown.owner) else ""
+
+
+def upload_details(rows: Reader, post_id: int, media: int) -> AlbumPhotoMore | None:
+    """Return the name and the consent with which a photo was uploaded, if an album still has them."""
+    for use, _ in list(islice(ALBUM_USES.scan(rows, post_id), READ_MAX)):
+        photo = ALBUM_PHOTOS.get(rows, AlbumPhotoKey(use.album, media))
+        if photo is not None and (more := photo.more):
+            return AlbumPhotoMore(more.name, more.is_full_size, guest=more.guest)
+    return None
+
+
+def has_download(rows: Reader, listed: Listed, viewer: int, link: int) -> bool:
+    """Return whether the viewer may download any of the first PHOTOS_READ_MAX photos."""
+    order = shown_order(rows, listed) if viewer != NOBODY else []
+    photos = _seen(rows, listed, order, range(len(order)), viewer, link)
+    return any(photo.shown and is_downloadable(rows, photo.shown, viewer) for photo in photos)
 
 
 def count_reduced(rows: Reader, album_id: int, user: int) -> int:

@@ -16,10 +16,9 @@ from cluster.partition.commands import Refused
 from node.blobs.receiver import Received, UploadReceiver
 from node.features.album_access.reads import guest_of
 from node.features.album_access.rows import AlbumPhotoMore
-from node.features.albums.actions import check_texts, send_photos
-from node.features.albums.commands import AddAlbumPhotos, CreateAlbumPost, upload_mark
+from node.features.albums.actions import add_photos, check_texts
+from node.features.albums.commands import CreateAlbumPost, upload_mark
 from node.features.albums.upload_commands import (
-    AddAlbumUpload,
     AddGuestUpload,
     CreateCaptionedAlbumPost,
     require_room_for_guest,
@@ -151,11 +150,8 @@ async def store_upload(
 
 async def add_upload(caller: Caller, album_id: int, stored: UploadPost, upload: Upload) -> None:
     """Put the post of an upload into an album. Below level 11 it goes to the end, without its name."""
-    if caller.node.database.level < Level.PHOTO_APPROVALS:
-        await send_photos(caller, AddAlbumPhotos(caller.user, album_id, ((stored.post, stored.media),)))
-        return
     more = AlbumPhotoMore(clean_name(upload.name), True, upload.batch, upload.rank)
-    await send_photos(caller, AddAlbumUpload(caller.user, album_id, stored.post, stored.media, more))
+    await add_photos(caller, album_id, [(stored.post, stored.media, more)])
 
 
 def clean_name(name: str) -> str:

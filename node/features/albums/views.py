@@ -19,7 +19,6 @@ from node.features.albums.reads import (
     find_cover,
     is_downloadable,
     photo_with_neighbours,
-    photos_page,
 )
 from node.features.feeds.tag_rule_commands import SENSITIVE, rule_of
 from node.features.posts.views import Renderer
@@ -74,7 +73,6 @@ class AlbumSlide(msgspec.Struct, frozen=True):
     photo: AlbumPhotoView
     previous_id: str | None
     next_id: str | None
-    first_id: str | None  # where a slideshow begins again
 
 
 class ReachView(msgspec.Struct, frozen=True):
@@ -170,9 +168,7 @@ def view_slide(
     """`link` is that of a guest. Raises Refused `not_found`."""
     photo, *neighbours = photo_with_neighbours(rows, listed, media, viewer, link)
     before, after = (str(other) if other else None for other in neighbours)
-    start, _ = photos_page(rows, listed, viewer, None, 1, link)
-    first = str(start[0].media) if start else None
-    return AlbumSlide(view_photo(node, rows, photo, viewer), before, after, first)
+    return AlbumSlide(view_photo(node, rows, photo, viewer), before, after)
 
 
 def view_albums(node: ReadNode, rows: Reader, albums: Iterable[Listed], viewer: int) -> tuple[AlbumView, ...]:

@@ -17,7 +17,7 @@ from node.features.album_access.reads import Listed, Shown, find_shown
 from node.features.albums.reads import file_name, is_downloadable, shown_order
 from node.features.archives.bundle import Bundle, BundledFile
 from node.features.archives.bundle_checksums import Checksums
-from node.features.archives.bundle_responses import BundleBody, send_items, zip_headers
+from node.features.archives.bundle_responses import BundleBody, require_all_restored, send_items, zip_headers
 from node.features.archives.downloads import DownloadItem, bundled, missing_file
 from node.features.media.derived_files import DerivedFiles
 from node.features.media.derived_queue import Photo
@@ -80,8 +80,12 @@ async def send_full_sizes(
         raise Problem("forbidden", "there is no photo here that its author offers as a download")
     if not any(missing_file(item, viewer) for item in items):
         return await send_items(node, request, checksums, items, viewer, name)
-    body = GrowingBody(node, checksums, [] if request.method == "HEAD" else items, viewer)
-    return Response(200, body, zip_headers(name))
+    sent = [] if request.method == "HEAD" else items
+    originals = [
+        item.medium.original for item in sent if item.photo.owner == viewer or missing_file(item, viewer)
+    ]
+    await require_all_restored(node, originals, viewer)
+    return Response(200, GrowingBody(node, checksums, sent, viewer), zip_headers(name))
 
 
 class GrowingBody:

@@ -156,17 +156,17 @@ async def send_items(
         return Response(decided.status, b"", headers)
     client = f"user:{request.signed.user}" if request.signed else request.address
     checksums.check(client, zip_file.checksummed(decided.start, decided.length), decided.length)
-    await _require_restored(node, zip_file, viewer)
+    await require_all_restored(node, [file.blob for file in zip_file.files], viewer)
     pieces = zip_file.pieces(decided.start, decided.length)
     return Response(decided.status, BundleBody(node, zip_file, pieces, checksums), headers)
 
 
-async def _require_restored(node: Node, bundle: Bundle, viewer: int) -> None:
+async def require_all_restored(node: Node, blobs: list[bytes], viewer: int) -> None:
     """Request archived originals while the response can still say so. Later ones interrupt the download."""
     restoring = None
-    for file in bundle.files[-PER_USER_MAX:]:
+    for blob in blobs[-PER_USER_MAX:]:
         try:
-            await require_restored(node, file.blob, viewer)
+            await require_restored(node, blob, viewer)
         except Restoring as problem:
             restoring = problem
     if restoring is not None:

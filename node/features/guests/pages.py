@@ -90,9 +90,11 @@ async def show_shared(node: Node, web: Web, request: Request, token: str) -> Res
     with node.database.read() as rows:
         if guest.is_album:
             listed, album = shared_album(node, rows, guest)
-            wall = wall_values(node, request, rows, listed, GUESTS, guest.id)
+            wall = wall_values(
+                node, request, rows, listed, GUESTS, guest.id, may_download=guest.link.may_download
+            )
             return guest_page(
-                web, request, "album.html", album=album, at=guest.path, may_download=guest.link.may_download,
+                web, request, "album.html", album=album, at=guest.path,
                 guest_may_add=guest.link.may_add, has_sent="sent" in request.query, **wall,
             )  # fmt: skip
         if guest.link.post:

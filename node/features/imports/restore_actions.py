@@ -6,7 +6,6 @@ and Refused.
 
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
-from itertools import groupby, islice
 from typing import Final, get_args
 
 import msgspec
@@ -17,10 +16,9 @@ from node.features.accounts.mention_reads import names_in
 from node.features.album_access.consent_rows import reach_of
 from node.features.album_access.rows import Album, AlbumPhotoMore, stored_order
 from node.features.albums import actions as albums
-from node.features.albums.commands import ADDED_MAX, AddAlbumPhotos, AlbumChoices
+from node.features.albums.commands import AlbumChoices
 from node.features.albums.reads import Listed, own_albums
 from node.features.albums.upload_actions import clean_name
-from node.features.albums.upload_commands import AddAlbumUpload
 from node.features.blocks.actions import block
 from node.features.checks.publishing import before_publishing, screen_text
 from node.features.discovery.actions import choose_feed_order, follow_tag
@@ -179,9 +177,11 @@ async def _take_album(
         known = _same_album(rows, caller.user, planned, {media for _, media, _ in found})
         if known and not _has_reach(rows, known, audience):
             return False  # its owner has changed who sees it, and would not expect more photos in it
+        present = set(stored_order(rows, known[0])) if known else set()
     choices = AlbumChoices(planned.title, None, audience, planned.open, planned.newest_first)
     album_id, album = known or (await albums.create_album(caller, choices), Album(caller.user, planned.title))
-    await _add_photos(caller, album_id, found[:: -1 if planned.newest_first else 1])
+    photos = [(post, media, _details(caller, item)) for post, media, item in found if media not in present]
+    await albums.add_photos(caller, album_id, photos[:: -1 if planned.newest_first else 1])
     text = None if album.text else planned.text or None
     cover = None if album.cover else next((media for _, media, item in found if item.cover), None)
     await expect_foreign_text(caller, album_id, text or "")
@@ -189,20 +189,10 @@ async def _take_album(
     return known is None
 
 
-async def _add_photos(caller: Caller, album_id: int, photos: list[tuple[int, int, CollectedPost]]) -> None:
-    """Append the photos that the album lacks. Below level 11, uploads lose their names and the full size."""
-    database = caller.node.database
-    with database.read() as rows:
-        present = set(stored_order(rows, album_id))
-    missing = (photo for photo in photos if photo[1] not in present)
-    for is_full_size, run in groupby(missing, lambda photo: photo[2].full_size):
-        if is_full_size and database.level >= Level.PHOTO_APPROVALS:
-            for post, media, item in run:
-                more = AlbumPhotoMore(clean_name(item.name), True, guest=_guest_name(caller, item.guest))
-                await caller.do(caller.home, AddAlbumUpload(caller.user, album_id, post, media, more))
-            continue
-        while some := tuple((post, media) for post, media, _ in islice(run, ADDED_MAX)):
-            await caller.do(caller.home, AddAlbumPhotos(caller.user, album_id, some))
+def _details(caller: Caller, item: CollectedPost) -> AlbumPhotoMore | None:
+    if not item.full_size:
+        return None
+    return AlbumPhotoMore(clean_name(item.name), True, guest=_guest_name(caller, item.guest))
 
 
 def _guest_name(caller: Caller, name: str | None) -> str | None:

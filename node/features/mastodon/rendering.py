@@ -15,6 +15,7 @@ from msgspec import Raw
 
 from cluster.clock import now_ms
 from node.features.accounts import mention_reads
+from node.features.album_access.reaction_rows import album_of_comment
 from node.features.feeds import tag_rule_commands
 from node.features.feeds.repost_commands import UNLISTED, may_repost, repost_reach, reposts_of, shows_repost
 from node.features.mastodon.account_rendering import AccountRendering
@@ -250,6 +251,8 @@ class Rendering(AccountRendering):
         of_post = self._cached(post_id, NOBODY).visibility
         photos = comment_photos(self.rows, post_id, comment_id, comment.author) if marks.photos else {}
         is_restricted = of_post == "private" or bool(comment_audience(self.rows, post_id, comment_id))
+        if is_restricted and (album := album_of_comment(self.rows, post_id, comment_id)):
+            is_restricted = bool(album.audience)
         scan = REPLIES.scan(self.rows, post_id, comment_id)
         replies = {key.comment for key, _ in islice(scan, REPLIES_READ_MAX)}
         return Status(

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from node.features.album_access.reaction_rows import album_of_comment
 from node.features.mastodon.entities import Status
 from node.features.mastodon.posting import NO_REPLY_MEDIA, NewStatus
 from node.features.mastodon.rendering import Rendering
@@ -53,7 +54,8 @@ async def reply(caller: Caller, new: NewStatus, target: Target, base: str) -> St
         is_private = user_view(rows, caller.user, caller.user, node.avatar_url).private
         is_usually_private = is_private or preference_commands.read(rows, caller.user).audience
         post = require_visible_post(rows, target.post, caller.user)
-        audience = reply_audience(rows, target.post, post, target.comment)
+        album = album_of_comment(rows, target.post, target.comment)
+        audience = album.audience if album else reply_audience(rows, target.post, post, target.comment)
     visibility = new.visibility or ("private" if is_usually_private else "public")
     can_restrict = node.database.level >= Level.PHOTO_APPROVALS
     if visibility not in ("public", "unlisted") and not (audience and can_restrict):
@@ -63,7 +65,7 @@ async def reply(caller: Caller, new: NewStatus, target: Target, base: str) -> St
         target.post,
         new.text,
         target.comment,
-        audience=audience if can_restrict else EVERYONE,
+        audience=audience if can_restrict and not album else EVERYONE,
         is_unlisted=not audience and keeps_unlisted(caller, visibility),
     )
     await node.database.require_visible(partition_of(target.post))

@@ -3,6 +3,7 @@ Refused."""
 
 from collections.abc import Sequence
 
+from node.features.album_access.actions import album_viewers
 from node.features.people_tags.commands import (
     ApproveTags,
     DecideTag,
@@ -35,7 +36,9 @@ async def tag_people(caller: Caller, post: int, tags: Sequence[PersonTag]) -> No
         require_local(rows, {tag.user for tag in tags}, "tagged")
     if database.level < Level.PHOTO_APPROVALS and await _needs_new_approval(caller, post, tags):
         database.require_level(Level.PHOTO_APPROVALS)
-    command = TagPeople(caller.user, post, tuple(tags))
+    command = TagPeople(
+        caller.user, post, tuple(tags), await album_viewers(caller, post, {tag.user for tag in tags})
+    )
     await caller.do(partition_of(post), command, grows=bool(tags), delivered_to=ALL_DESTINATIONS)
     await database.require_visible(partition_of(post))
 

@@ -25,10 +25,10 @@ from node.features.people_tags.rows import (
 from node.social import stored_notifications
 from node.social.feature_levels import Level
 from node.social.keys import CountsKey, PostKey
-from node.social.mentions import PEOPLE_TAGS, PeopleTags, PeopleTagsKey, PersonTag, TellTagged, may_notify
+from node.social.mentions import PEOPLE_TAGS, PeopleTags, PeopleTagsKey, PersonTag, TellTagged
 from node.social.records import COUNTS, POSTS
 from node.social.state_machine import encode
-from node.social.visibility import muted, require_active_user, require_own_post
+from node.social.visibility import find_post, muted, require_active_user, require_own_post
 from storage.ids import partition_of
 from storage.rows import PRESENT, Reader
 
@@ -43,6 +43,7 @@ class TagPeople(msgspec.Struct, array_like=True, frozen=True, tag=1300):
     actor: int
     post: int
     tags: tuple[PersonTag, ...]
+    album_viewers: tuple[int, ...] = ()  # tagged people who see the post in an album. Only from level 11 on
 
 
 class DecideTag(msgspec.Struct, array_like=True, frozen=True, tag=1301):
@@ -115,14 +116,14 @@ def tag_people(apply: Apply, command: TagPeople) -> None:
             if old != new:
                 MOVED_TAGS.put(apply, MovedTagKey(command.post, user), PRESENT)
                 apply.send(partition_of(user), encode(TagsMoved(user, command.post, post.author, old, new)))
-    tell_tagged(apply, TellTagged(command.post))
+    tell_tagged(apply, TellTagged(command.post), command.album_viewers)
 
 
 def media_with(tags: Iterable[PersonTag], user: int) -> tuple[int, ...]:
     return tuple(sorted(tag.media for tag in tags if tag.user == user))
 
 
-def tell_tagged(apply: Apply, work: TellTagged) -> None:
+def tell_tagged(apply: Apply, work: TellTagged, album_viewers: tuple[int, ...] = ()) -> None:
     row, post = PEOPLE_TAGS.get(apply, PeopleTagsKey(work.post)), POSTS.get(apply, PostKey(work.post))
     if row is None:
         return
@@ -133,7 +134,7 @@ def tell_tagged(apply: Apply, work: TellTagged) -> None:
             apply.send(partition_of(user), encode(TaggedPostGone(user, work.post)))
     elif post.published:
         waiting = dict.fromkeys(tag.user for tag in row.tags if tag.user not in row.told)
-        new = tuple(user for user in waiting if may_notify(apply, work.post, user))
+        new = tuple(user for user in waiting if user in album_viewers or find_post(apply, work.post, user))
         for user in new:
             apply.send(partition_of(user), encode(Tagged(user, work.post, post.author)))
         _put(apply, work.post, PeopleTags(row.tags, row.told + new))

@@ -47,8 +47,10 @@ def people_in(
     states = TAGGED.get_many(rows, [TaggedKey(user, post_id) for user in users])
     views = []
     for tag in tags:
-        state = _state_of(rows, post_id, post, tag, states.get(TaggedKey(tag.user, post_id)))
-        if tag.user in users and (state == SHOWN or viewer in (post.author, tag.user)):
+        state = _state_of(rows, post_id, tag, states.get(TaggedKey(tag.user, post_id)))
+        # A person who could not see an upload when they were tagged has nothing to decide.
+        decides = viewer == tag.user and (TaggedKey(viewer, post_id) in states or not is_upload(post))
+        if tag.user in users and (state == SHOWN or viewer == post.author or decides):
             views.append(PersonTagView(users[tag.user], str(tag.media), tag.x, tag.y, state))
     return views
 
@@ -68,9 +70,7 @@ def posts_with(
         may_match = stored == state or TAG_PHOTOS.has(rows, TagPhotosKey(user, key.post))
         post = find_open_post(rows, key.post, viewer) if may_match else None
         tags = _tags_of(rows, key.post, post) if post and post.published else ()
-        if post and any(
-            tag.user == user and _state_of(rows, key.post, post, tag, stored) == state for tag in tags
-        ):
+        if any(tag.user == user and _state_of(rows, key.post, tag, stored) == state for tag in tags):
             posts.append(key.post)
     return posts, None
 
@@ -85,14 +85,12 @@ def tagged_media(rows: Reader, post_id: int, user: int) -> tuple[int, ...]:
     return tuple(tag.media for tag in _tags_of(rows, post_id, post) if tag.user == user) if post else ()
 
 
-def _state_of(rows: Reader, post_id: int, post: Post, tag: PersonTag, stored: str | None) -> State:
+def _state_of(rows: Reader, post_id: int, tag: PersonTag, stored: str | None) -> State:
     """Return the state of one tag. `stored` is that of the whole post, if the person knows of it."""
     if stored is None:
         return WAITING
     if stored == REMOVED:
         return REMOVED
-    if is_upload(post) and find_open_post(rows, post_id, tag.user) is None:  # they could not remove it
-        return WAITING
     if photos := TAG_PHOTOS.get(rows, TagPhotosKey(tag.user, post_id)):
         return SHOWN if tag.media in photos.approved else WAITING
     return WAITING if MOVED_TAGS.has(rows, MovedTagKey(post_id, tag.user)) else cast(State, stored)

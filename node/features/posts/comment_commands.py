@@ -98,7 +98,7 @@ class AddComment(msgspec.Struct, array_like=True, frozen=True, tag=170):
     # `Level.PHOTO_APPROVALS` on.
     audience: str = EVERYONE
     is_unlisted: bool = False  # from the same level on. Replies to such a comment are unlisted, too
-    album: InAlbum | None = None  # a reply is in the album of the comment that it answers
+    album: InAlbum | None = None  # of a reply: that of the comment that it answers
 
 
 class Added(msgspec.Struct, array_like=True, frozen=True):
@@ -157,7 +157,7 @@ def make_comment(apply: Apply, command: AddComment, *, has_photos: bool = False)
     if command.answers:
         if comment_for(apply, post_id, command.answers, author, album) is None:
             raise Refused("not_found", f"there is no comment {command.answers} under this post")
-        album = _narrowed(album_of_comment(apply, post_id, command.answers), album)
+        album = album and _narrowed(album_of_comment(apply, post_id, command.answers), album)
     audience = new_audience(apply, post_id, post, command.audience, command.answers)
     comment_id = apply.mint()
     keep_audience(apply, post_id, comment_id, author, audience, album)

@@ -28,7 +28,9 @@ routes = Routes("posts")
 class NewComment(Body, frozen=True):
     text: Annotated[str, msgspec.Meta(min_length=1, max_length=comment_commands.COMMENT_MAX)]
     reply_to: str | None = None  # the id of the comment that it answers
-    album_id: str | None = None  # for an upload: whose viewers read it; by default its narrowest album
+    # For an upload: the album whose viewers read it. By default the narrowest one, unless the upload has an
+    # audience of its own that includes you.
+    album_id: str | None = None
 
 
 class Comments(msgspec.Struct, frozen=True):

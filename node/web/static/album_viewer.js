@@ -48,7 +48,7 @@ class AlbumViewer extends Viewer {
     this.player = button("play", "albums_slideshow", () => this.play(!this.isPlaying));
     this.screen = button("expand", "expand", () => this.fill(!document.fullscreenElement));
     this.heart = Object.assign(button("heart", "like", () => this.like()), { className: "like" });
-    this.talk = h("a", { onclick: () => this.slide.photo.id === album.current && this.dialog.close() });
+    this.talk = h("a", { onclick: (event) => this.showComments(event) });
     this.cover = h("button", { class: "button", type: "button", onclick: () => this.setCovered(false) }, t("sensitive"));
     this.interval = h(
       "select",
@@ -92,6 +92,14 @@ class AlbumViewer extends Viewer {
     this.ahead = id && { id, at: Date.now(), slide: load(this.album, id).catch(() => null) };
   }
 
+  /** The photo's page takes the place of the viewer in the history. */
+  showComments(event) {
+    if (event.ctrlKey || event.metaKey || event.shiftKey) return;
+    event.preventDefault();
+    if (this.slide.photo.id === this.album.current) this.dialog.close();
+    else location.replace(this.talk.href);
+  }
+
   setCovered(isCovered) {
     this.stage.classList.toggle("covered", isCovered);
     conceal(this.cover, !isCovered, this.stage);
@@ -121,7 +129,7 @@ class AlbumViewer extends Viewer {
     this.turns += 1;
     this.turning = this.turning.then(async () => {
       try {
-        const slide = (await this.neighbour(by)) ?? (isAutomatic && (await this.find(this.slide.first_id, 1)));
+        const slide = (await this.neighbour(by)) ?? (isAutomatic && (await this.find(await this.album.first(), 1)));
         if (slide && isAutomatic) await Promise.race([Promise.allSettled([slide.image.decode()]), pause(SHARP_WITHIN_MS)]);
         if (slide && this.dialog.open && (this.isPlaying || !isAutomatic)) this.present(slide, by);
       } catch (error) {
@@ -200,7 +208,7 @@ class AlbumViewer extends Viewer {
   }
 }
 
-/** Show an album (the data of `album_data`) from one photo on. Resolves with the photo that was shown last. */
+/** Show an album from one photo on, and resolve with the last one. `album` has the data of `album_data`, and `first`. */
 export async function viewAlbum(album, photo, plays) {
   const viewer = new AlbumViewer(album);
   const first = await viewer.find(photo, 1);
@@ -210,6 +218,8 @@ export async function viewAlbum(album, photo, plays) {
   addEventListener("heliograph-likes", ({ detail }) => viewer.liked(detail), { signal });
   document.addEventListener("fullscreenchange", () => viewer.filled(), { signal });
   document.addEventListener("visibilitychange", () => viewer.keepScreenOn(), { signal });
+  addEventListener("popstate", () => viewer.dialog.close(), { signal });
+  history.pushState({ isViewing: true }, ""); // going back closes the viewer
   const closed = viewer.open();
   viewer.present(first, 1);
   viewer.play(plays);
@@ -218,5 +228,9 @@ export async function viewAlbum(album, photo, plays) {
   listeners.abort();
   viewer.play(false);
   await viewer.fill(false);
+  if (history.state?.isViewing) {
+    history.back();
+    await new Promise((resolve) => addEventListener("popstate", resolve, { once: true }));
+  }
   return viewer.slide.photo.id;
 }

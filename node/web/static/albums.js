@@ -7,18 +7,29 @@ import { h } from "./dom.js";
 import { t } from "./words.js";
 
 const SWIPE_PX = 50;
+const PAGE_WITHIN_MS = 30000;
 const album = document.querySelector("[data-slides]").dataset;
 const wall = document.querySelector(".album-wall");
 const pageOf = (photo) => href(`${album.at}/${photo}`);
 const step = (by) => document.querySelector(`.album-step[rel="${by < 0 ? "prev" : "next"}"]`)?.click();
 let isOpen = false;
 
+/** Resolves with a page of this site as a document, or with null. */
+function loadPage(url) {
+  const request = Object.assign(new XMLHttpRequest(), { responseType: "document", timeout: PAGE_WITHIN_MS });
+  request.open("GET", url);
+  request.send();
+  return new Promise((resolve) => request.addEventListener("loadend", () => resolve(request.response)));
+}
+
+const first = async () => (await loadPage(href(album.at)))?.querySelector("[data-photo]")?.dataset.photo;
+
 async function open(photo, plays) {
   if (isOpen) return;
   isOpen = true;
   try {
     const [{ viewAlbum }] = await Promise.all([import("./album_viewer.js"), import(`./words/${document.documentElement.lang}-albums.js`)]);
-    const last = await viewAlbum(album, photo, plays);
+    const last = await viewAlbum({ ...album, first }, photo, plays);
     if (wall) wall.querySelector(`[data-photo="${last}"]`)?.focus();
     else if (last !== photo) location.assign(pageOf(last));
   } catch (error) {
@@ -62,24 +73,23 @@ for (const frame of document.querySelectorAll(".frame, .album-photo")) {
   });
 }
 
-if (wall && !("guest" in album)) addEventListener("load", () => import("./signed.js"));
+// Photos come first; these scripts can wait.
+addEventListener("load", () => {
+  if (wall && !("guest" in album)) import("./signed.js");
+  if (document.querySelector("post-comments")) import("./comments.js");
+});
 
 // The wall grows by the photos of the next page. If that fails, the link to it stays.
 const more = wall && document.querySelector(".rest a");
-const nearEnd = new IntersectionObserver((entries) => {
+const nearEnd = new IntersectionObserver(async (entries) => {
   if (!entries.at(-1).isIntersecting) return;
   nearEnd.disconnect();
-  const request = Object.assign(new XMLHttpRequest(), { responseType: "document" });
-  request.addEventListener("load", () => {
-    const page = request.response;
-    if (!page?.querySelector("[data-slides]")) return;
-    wall.append(...page.querySelectorAll(".album-wall > a"));
-    const next = page.querySelector(".rest a");
-    if (!next) return more.remove();
-    more.href = next.href;
-    nearEnd.observe(more);
-  });
-  request.open("GET", more.href);
-  request.send();
+  const page = await loadPage(more.href);
+  if (!page?.querySelector("[data-slides]")) return;
+  wall.append(...page.querySelectorAll(".album-wall > a"));
+  const next = page.querySelector(".rest a");
+  if (!next) return more.remove();
+  more.href = next.href;
+  nearEnd.observe(more);
 }, { rootMargin: "800px" });
 if (more) nearEnd.observe(more);

@@ -13,7 +13,7 @@ import { t } from "./words.js";
 const TAKES_OVER = {
   "photo-feed": "./photo_feed.js",
   "photo-post": "./photo_post.js",
-  "post-comments": "./comments.js",
+  "body:not(.albums-page) post-comments": "./comments.js",
   "follow-button": "./follow.js",
   "block-button": "./follow.js",
   "photo-grid": "./lists.js",

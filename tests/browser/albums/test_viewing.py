@@ -43,7 +43,7 @@ def test_keys_lead_through_the_photos_in_their_full_size(visit, people):
         assert not serious_findings(page)
         page.get_by_role("link", name="0 comments").click()
         page.wait_for_url(f"**/{photos[1]['id']}#comments")
-        page.wait_for_selector("html[data-ready]", state="attached")
+        page.wait_for_selector("post-comments:defined")
         expect(page.locator("photo-post .like")).to_have_attribute("aria-pressed", "true")
         page.fill("#say", "Fine light")
         with page.expect_response("**/comments") as sent:
@@ -51,6 +51,9 @@ def test_keys_lead_through_the_photos_in_their_full_size(visit, people):
         assert path.endswith(sent.value.json()["album_id"])
         expect(page.locator(".comment:not(.sending)")).to_contain_text("Fine light")
         assert not serious_findings(page)
+        page.locator(".expand").click()
+        page.locator(".viewer").get_by_role("link", name="1 comment").click()
+        expect(page.locator(".viewer")).to_have_count(0)
         page.locator(".expand").click()
         at_photo(page, 2)
         page.keyboard.press("ArrowRight")
@@ -75,6 +78,10 @@ def test_a_slideshow_fills_the_screen_follows_the_album_and_begins_again(visit, 
         for photo in (*photos[1:], photos[0]):
             page.clock.run_for(5000)
             expect(page.locator(".viewer.idle")).to_have_attribute("data-shown", photo["id"])
+        ada.call("POST", f"/v1{path}/remove", json={"photo_ids": [photo["id"] for photo in photos[:2]]})
+        browser.expected.append("404")
+        page.clock.fast_forward(61_000)  # the slide that was requested ahead is too old by then
+        expect(page.locator(".viewer")).to_have_attribute("data-shown", photos[2]["id"])
         page.keyboard.press(" ")
         expect(page.locator(".viewer").get_by_label("Slideshow")).to_have_attribute("aria-pressed", "false")
         page.get_by_role("button", name="Close").click()
@@ -96,6 +103,9 @@ def test_a_guest_swipes(visit, people, url):
         expect(page.locator(".viewer footer")).to_contain_text("<b>Bridge</b>")
         expect(page.locator(".viewer .like")).to_have_count(0)
         assert not serious_findings(page)
+        page.go_back()
+        expect(page.locator(".viewer")).to_have_count(0)
+        expect(page.locator(".album-wall a").last).to_be_focused()
 
 
 def test_a_caption_is_written_within_the_album(visit, people):

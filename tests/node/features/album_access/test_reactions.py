@@ -9,6 +9,7 @@ from PIL import Image
 from cluster.members import meta_rows
 from node.features.album_access.reaction_rows import noticed_uploads
 from node.features.album_access.reads import find_open_post
+from node.features.albums import upload_actions
 from node.features.albums.commands import RemoveAlbumPhoto
 from node.features.albums.consent_commands import AgreeToFullSize
 from node.features.albums.reads import count_reduced
@@ -17,6 +18,7 @@ from node.features.posts.commands import DeletePost
 from node.features.posts.comment_commands import AddComment
 from node.features.posts.like_commands import Like, Unlike
 from node.social.audiences import ME, InAlbum
+from tests.node.cluster_fixture import distributed_cluster
 from tests.node.features.albums.test_consent import Shared
 from tests.node.features.albums.test_pages import news, upload
 from tests.node.node_fixture import picture, running
@@ -180,3 +182,49 @@ async def test_an_earlier_upload_gains_likes_but_the_full_size_only_with_consent
         assert (await node.http.get(f"{guest_path}/download")).status_code == 404
         for_guests = (await node.http.get(f"{guest_path}/photos/{photo['id']}")).json()["photo"]
         assert (for_guests["files"][-1]["width"], for_guests["like_count"]) == (1080, 0)
+
+
+async def test_a_wider_album_shows_no_tag_that_its_person_never_saw(node):
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    album = await new_album(ada)
+    photo = await upload(ada, album, 0)
+    path, tags = f"/v1/posts/{photo['post_id']}/people", [{"user_id": ben.id, "media_id": photo["id"]}]
+    await ada.call("PUT", path, json={"people": tags})
+    await ada.call("PATCH", album, json={"audience": "everyone"})
+    assert (await ben.call("GET", path))["people"] == await news(ben) == []
+    await ada.call("PUT", path, json={"people": tags})
+    assert await news(ben) == ["tag"] and (await node.http.get(path)).json()["people"]
+
+
+async def test_an_upload_keeps_its_name_and_size_in_a_further_album(node):
+    ada = await node.sign_up("ada")
+    photo, best = await upload(ada, await new_album(ada), 0), await new_album(ada)
+    view = await ada.call("POST", f"{best}/photos", json={"post_ids": [photo["post_id"]]})
+    assert (view["cover"]["name"], view["reach"]["reduced"]) == ("photo.jpg", 0)
+
+
+@pytest.mark.slow
+async def test_the_reply_of_an_author_has_the_audience_that_it_claims(node):
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    album = await new_album(ada, ben, audience="everyone")
+    post = f"/v1/posts/{(await upload(ben, album, 0))['post_id']}"
+    comment = await ada.call("POST", f"{post}/comments", json={"text": "Fine"})
+    reply = {"status": "Thanks", "in_reply_to_id": comment["id"]}
+    assert await status(ben, "POST", "/api/v1/statuses", json={**reply, "visibility": "private"}) == 422
+    assert (await ben.call("POST", "/api/v1/statuses", json=reply))["visibility"] == "public"
+    await ada.call("PATCH", album, json={"audience": "me"})
+    await ada.call("DELETE", f"{album}/contributors/{ben.id}")
+    late = await ben.call("POST", f"{post}/comments", json={"text": "Late", "reply_to": comment["id"]})
+    assert late["audience"] == "me" and await texts(ada, post) == ["Thanks", "Fine"]
+
+
+@pytest.mark.slow
+async def test_nodes_without_the_partitions_take_uploads_and_likes(tmp_path, monkeypatch):
+    for name in ("WAIT_FACTOR", "WAIT_S_MAX"):  # a request ends only if its node notices the job's end
+        monkeypatch.setattr(upload_actions, name, 3600)
+    async with distributed_cluster(tmp_path, "abc", replication_factor=1) as members:
+        album = await new_album(*[await members[0].node.sign_up(name) for name in ("ada", "ben")])
+        for number, member in enumerate(members):
+            ada, ben = await member.node.sign_in("ada"), await member.node.sign_in("ben")
+            photo = await ben.call("POST", f"{album}/uploads", files={"photo": picture((80 * number, 0, 0))})
+            assert (await ada.call("POST", f"/v1/posts/{photo['post_id']}/like"))["like_count"] == 1

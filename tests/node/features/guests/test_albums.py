@@ -180,7 +180,8 @@ async def test_a_forbidden_picture_cannot_be_accepted(tmp_path):
         album = await new_album(ada)
         await import_list(node, f"type,value\nmd5,{md5(listed).hexdigest()}\n", category="child_safety")
         assert (await offer(node, await link_to(ada, album, may_add=True), listed))["state"] == "waiting"
-        [photo], [_] = await waiting(ada, album), await queue(node)
+        [photo], [case] = await waiting(ada, album), await queue(node)
+        assert case["items"][0]["guest"] is not None
         await decide(ada, album, "accept", [photo])
         assert (photo["state"], photo["files"], await ids(ada, album)) == ("hidden", [], [])
 
