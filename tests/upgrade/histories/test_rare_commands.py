@@ -8,11 +8,13 @@ from node.features.accounts.indexing_commands import SetIndexing, wants_indexing
 from node.features.accounts.push_subscription_commands import DEVICES_MAX, Subscribe, subscriptions_of
 from node.features.accounts.session_commands import Opened, OpenSession
 from node.features.albums.commands import AlbumChoices, CreateAlbum, MakeAlbumLink
+from node.features.albums.upload_commands import CreateCaptionedAlbumPost
 from node.features.archives.commands import FailArchive, RequestArchive
 from node.features.backup_schedule.commands import Schedule, StoreSchedule, read_schedule
 from node.features.cdn import commands as cdn
 from node.features.certificates import commands as certificates
 from node.features.follows.repeated_commands import NoteRequest
+from node.features.home import upload_commands as own_uploads
 from node.features.imports.commands import ImportPicture
 from node.features.mastodon.push_commands import SubscribeApp
 from node.features.notifications.alert_commands import REMINDER_MS, AlertAdmin
@@ -21,12 +23,14 @@ from node.features.site import logo_commands
 from node.features.topics.state.offsets import DeleteGroup
 from node.features.topics.state.queues import OpenQueue
 from node.social import blob_references as blobs
+from node.social import grids
 from node.social.key_generations import EndKeys, ReplaceKeys, generations
 from node.social.keys import SITE_PARTITION
 from node.social.photo_sizes import LOGO_NAMES
 from node.social.session_details import AppChoices
 from node.social.stored_notifications import STORED_NOTIFICATIONS
 from tests.cluster.members.test_edge_nodes import BOB, EVE, founded
+from tests.node.features.home.test_uploads import stored
 from tests.node.social.sign_in_fixture import LETTER, MONTH_MS, confirm, password
 from tests.node.social.social_fixture import refused
 
@@ -267,3 +271,21 @@ def test_a_standby_needs_its_level_and_stays_a_standby():
     assert [admit(Admit, EVE), admit(AdmitStandby, BOB)] == ["conflict"] * 2
     assert meta_rows.was_standby(group.rows, EVE)
     assert group.do(Revoke(EVE)) == "ok" and not meta_rows.was_standby(group.rows, EVE)
+
+
+def test_an_upload_has_its_caption(network, ann):
+    blob = network.picture()
+    network.store_blob(blob, 77, ann)
+    command = CreateCaptionedAlbumPost(ann, blob, "image/jpeg", 1000, 77, "", "#lake", ("lake",), ())
+    post, _ = network.run(ann, command)
+    assert (network.row(post).caption, network.row(post).hashtags) == ("#lake", ("lake",))
+
+
+def test_work_moves_the_rest_of_earlier_uploads(network, ann, monkeypatch):
+    monkeypatch.setattr(own_uploads, "POSTS_PER_PIECE", 1)
+    level, network.level = network.level, 10
+    posts = {stored(network, ann), stored(network, ann)}
+    network.level = level
+    network.run(ann, own_uploads.SetUploadsApart())
+    network.settle()
+    assert {post for _, post in grids.upload_places(network.rows, ann, grids.TOP)} == posts
