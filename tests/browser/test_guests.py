@@ -107,12 +107,15 @@ def test_a_contributor_uploads_photos_and_the_owner_arranges_them(visit, people,
 
         owner.goto(page.url)
         owner.locator(".album-wall a").first.click()
-        owner.wait_for_load_state()
+        expect(owner.get_by_text("1 of 5")).to_be_visible()
         owner.keyboard.press("ArrowRight")
         expect(owner.get_by_text("2 of 5")).to_be_visible()
+        second = f"photo_{owner.locator('.viewer').get_attribute('data-shown')}"
+        owner.goto(f"{page.url}/arrange")
+        owner.check(f"[name={second}]")
         owner.get_by_label("Position in the album").fill("5")
         owner.get_by_role("button", name="Move", exact=True).click()
-        expect(owner.get_by_text("5 of 5")).to_be_visible()
+        expect(owner.locator(".album-picks input").last).to_have_attribute("name", second)
         assert not serious_findings(owner)
         page.goto(f"{url}/albums")
         assert not serious_findings(page)
