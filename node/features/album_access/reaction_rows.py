@@ -1,4 +1,4 @@
-"""What the partition of an upload checks and notes when somebody likes it or comments on it in an album."""
+"""Checks and notes likes and comments in albums, in the partition of the upload."""
 
 from typing import Final
 

@@ -38,7 +38,6 @@ from node.social.visibility import (
     hidden_between,
     is_gone,
     is_limited,
-    listed,
     withheld_comments,
 )
 from storage.ids import partition_of
@@ -215,14 +214,3 @@ def open_comment(rows: Reader, post_id: int, comment_id: int, viewer: int) -> Co
     """Return a comment, or None if it is absent, held, or among the viewer's `closed_comments`."""
     comment = COMMENTS.get(rows, CommentKey(post_id, comment_id))
     return None if comment is None or closed_comments(rows, post_id, [comment_id], viewer) else comment
-
-
-def shows_open_comment(rows: Reader, post_id: int, comment_id: int, viewer: int) -> bool:
-    """Return whether the viewer may see a comment, its post and its writer."""
-    comment = open_comment(rows, post_id, comment_id, viewer)
-    if comment is None or find_open_post(rows, post_id, viewer) is None:
-        return False
-    writer = USERS.get(rows, UserKey(comment.author))
-    if writer is None or not account_access(rows, comment.author, viewer).account:
-        return False
-    return bool(listed(rows, {comment.author: writer}, viewer))

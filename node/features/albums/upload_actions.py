@@ -59,7 +59,7 @@ class GuestSender(NamedTuple):
 
 
 class Upload(NamedTuple):
-    """A file that has arrived. Whoever received it abandons it afterwards, whatever the outcome."""
+    """A received file. The caller abandons it afterwards, also after an error."""
 
     file: Received
     name: str = ""

@@ -1,4 +1,4 @@
-"""What the pages for guests share: their path, the checks of a link's password, and their frame."""
+"""The path, the password checks and the frame that the pages for guests share."""
 
 from typing import Any, Final
 

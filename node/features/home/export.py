@@ -1,4 +1,4 @@
-"""What archives contain of the rows of this feature."""
+"""Excludes the index of album uploads from archives."""
 
 from node.social.grids import UPLOAD_GRIDS
 from node.social.sections import exclude

@@ -1,4 +1,4 @@
-"""What a decision deletes at once, because it cannot be hidden: events, topics and albums."""
+"""Deletes events, topics and albums for a decision, because they cannot be hidden."""
 
 from typing import Final
 
