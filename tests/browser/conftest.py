@@ -25,7 +25,7 @@ from tests.cli.live import Certificate, running
 BROWSER = os.environ.get("HELIOGRAPH_BROWSER", "")
 # The same engine without windows and toolbars, in which a page costs a third of the time.
 SHELL = shutil.which("chromium-headless-shell") or BROWSER
-collect_ignore_glob = [] if BROWSER else ["test_*.py"]
+collect_ignore_glob = [] if BROWSER else ["test_*.py", "*/test_*.py"]
 
 PHONE = {
     "viewport": {"width": 390, "height": 844},
