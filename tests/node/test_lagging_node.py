@@ -1,5 +1,7 @@
 """A node that cannot tell whether it has the newest rows never says for good that something is missing."""
 
+from itertools import filterfalse
+
 import pytest
 import trio
 
@@ -10,9 +12,10 @@ from node.runtime.database import Database
 from storage.ids import partition_of
 from tests import late
 from tests.node.cluster_fixture import READY_S, invited, ready, running_cluster
-from tests.node.features.archives.test_api import made
-from tests.node.node_fixture import picture, running, spread_blobs
+from tests.node.features.archives.test_api import made, opened
+from tests.node.node_fixture import PARTITIONS, picture, running, spread_blobs
 from tests.node.test_any_node import session_at
+from tests.node.test_cluster import well
 
 
 async def test_a_node_without_a_leader_asks_clients_to_try_again(tmp_path):
@@ -63,26 +66,42 @@ async def test_a_new_photo_is_not_denied_while_another_node_publishes_it(tmp_pat
             assert (await edge.http.get(shown.json()["photo_url"])).status_code == 200
 
 
+class Lag:
+    """Followers get no entries of `partitions`: all of them, or only `node`."""
+
+    def __init__(self, monkeypatch):
+        self.partitions, self.node, self._patch = set(), None, monkeypatch
+        step, deliver = MultiRaft.step, MultiRaft.deliver
+
+        def lags(rafts, partition):
+            return partition in self.partitions and self.node in (None, rafts.me)
+
+        def step_unless_lagging(rafts, sender, messages):
+            step(rafts, sender, [message for message in messages if not lags(rafts, message.group)])
+
+        def deliver_unless_lagging(rafts, partition, *relayed):
+            if not lags(rafts, partition):
+                deliver(rafts, partition, *relayed)
+
+        monkeypatch.setattr(MultiRaft, "step", step_unless_lagging)
+        monkeypatch.setattr(MultiRaft, "deliver", deliver_unless_lagging)
+        monkeypatch.setattr(builder, "CHECK_INTERVAL_S", 0.02)
+        monkeypatch.setattr("node.runtime.database.CURRENT_TIMEOUT_S", READY_S)
+
+    def end_on_demand(self):
+        """From now on, a partition stops lagging when a node requires its newest rows."""
+        require_current = Database.require_current
+
+        async def end_lag(database, *partitions):
+            self.partitions.difference_update(partitions)
+            await require_current(database, *partitions)
+
+        self._patch.setattr(Database, "require_current", end_lag)
+
+
 @pytest.mark.slow
 async def test_a_ready_archive_is_served_by_a_node_that_lacks_the_row_of_its_plan(tmp_path, monkeypatch):
-    step, deliver, require_current = MultiRaft.step, MultiRaft.deliver, Database.require_current
-    lagging = set()
-
-    def step_unless_lagging(rafts, sender, messages):
-        step(rafts, sender, [message for message in messages if message.group not in lagging])
-
-    def deliver_unless_lagging(rafts, partition, *relayed):
-        if partition not in lagging:
-            deliver(rafts, partition, *relayed)
-
-    async def end_lag(database, *partitions):
-        lagging.difference_update(partitions)
-        await require_current(database, *partitions)
-
-    monkeypatch.setattr(MultiRaft, "step", step_unless_lagging)
-    monkeypatch.setattr(MultiRaft, "deliver", deliver_unless_lagging)
-    monkeypatch.setattr(builder, "CHECK_INTERVAL_S", 0.02)
-    monkeypatch.setattr("node.runtime.database.CURRENT_TIMEOUT_S", READY_S)
+    lag = Lag(monkeypatch)
     async with running_cluster(tmp_path, "a") as (a,):
         ada = await a.node.sign_up("ada")
         while partition_of(int(ada.id)) == 0:
@@ -90,12 +109,39 @@ async def test_a_ready_archive_is_served_by_a_node_that_lacks_the_row_of_its_pla
         async with running(tmp_path / "e", "cluster.edge=true", token=await invited(a)) as edge:
             await ready(edge)
             spread_blobs(1)  # the plan's row is then in partition 0
-            lagging.add(0)
+            lag.partitions.add(0)
             archive, at_edge = await made(ada.ask, "/v1/archives"), session_at(edge, ada)
             path = f"/v1/archives/{archive['id']}"
             with trio.fail_after(READY_S):
                 while '"ready"' not in (await at_edge.ask("GET", path)).text:
                     await trio.sleep(0.02)
-            monkeypatch.setattr(Database, "require_current", end_lag)
+            lag.end_on_demand()
             answer = await at_edge.ask("GET", f"{path}/file")
             assert (answer.status_code, len(answer.content)) == (200, archive["size"]), answer.text
+
+
+@pytest.mark.slow
+async def test_an_archive_has_the_comment_of_a_member_who_is_new_to_its_node(tmp_path, monkeypatch):
+    lag, engines, run = Lag(monkeypatch), [], builder.ArchiveBuilder.run
+
+    async def note_engine(task, partitions):
+        engines.append(task.database.router.engine)
+        await run(task, partitions)
+
+    monkeypatch.setattr(builder.ArchiveBuilder, "run", note_engine)
+    async with running_cluster(tmp_path, "abc") as members:
+        await well(members[0], 3)
+        await members[0].until(lambda: all(any(map(engine.leads, range(PARTITIONS))) for engine in engines))
+        ada = await members[0].node.sign_up("ada")
+        post, home = await ada.post_photo(), partition_of(int(ada.id))
+        await members[0].until(lambda: any(engine.leads(home) for engine in engines))
+        leader = next(engine for engine in engines if engine.leads(home))
+        other = members[engines.index(leader) - 1].node
+        lag.node, lag.partitions = leader.me, set(filterfalse(leader.leads, range(PARTITIONS)))
+        bob = await other.sign_up("bob")
+        while partition_of(int(bob.id)) not in lag.partitions:
+            bob = await other.sign_up(f"{bob.name}b")
+        await bob.call("POST", f"/v1/posts/{post['id']}/comments", json={"text": "Lovely light"})
+        lag.end_on_demand()
+        ask = session_at(other, ada).ask
+        assert b"Lovely light" in (await opened(ask, await made(ask, "/v1/archives"))).read("posts/0001.json")

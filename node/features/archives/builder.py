@@ -131,6 +131,7 @@ class ArchiveBuilder(LeaderTask):
             for due in self._due(partitions):
                 try:
                     if due.archive.state == WAITING:
+                        await self._catch_up(due.owner, partitions)
                         await self._build_or_fail(due)
                         self._woken.set()  # others may have expired or been requested meanwhile
                         break
@@ -160,6 +161,13 @@ class ArchiveBuilder(LeaderTask):
     async def _do(self, due: Due, command: msgspec.Struct) -> None:
         await self.database.do(partition_of(due.owner), command, grows=False)
         await self.database.visible(partition_of(due.owner))
+
+    async def _catch_up(self, owner: int, partitions: Sequence[int]) -> None:
+        """Files and commenters have their rows in other partitions. If those lag here, the archive would
+        lack the newest. A partition without a leader is skipped, so that it does not stop all archives."""
+        reachable = list(filter(self.database.is_reachable, partitions))
+        await self.database.relayed(partition_of(owner), reachable)
+        await self.database.require_current(*reachable)
 
     async def _build_or_fail(self, due: Due) -> None:
         """An archive that cannot be made fails, so that it does not hold up the archives of others."""
