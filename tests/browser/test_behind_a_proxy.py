@@ -13,6 +13,7 @@ from playwright.sync_api import expect
 
 from tests.browser.api_users import Newcomers, speck
 from tests.browser.conftest import PHONE
+from tests.chaos.processes import free_port
 from tests.cli.live import Person, running
 
 GUIDE = Path(__file__).parents[2] / "docs/operators/proxy.md"
@@ -24,11 +25,6 @@ OTHER = "location = /other { default_type text/html; return 200 '<link rel=icon 
 KEPT = "async () => [localStorage, sessionStorage].flatMap(Object.keys).concat(await caches.keys())"
 
 pytestmark = pytest.mark.skipif(PROGRAM is None, reason="nginx is not installed")
-
-
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as found:
-        return found.getsockname()[1]
 
 
 @contextmanager

@@ -12,6 +12,7 @@ from cluster.peers.client import Peer
 from cluster.replication import leader_tasks
 from cluster.simulation.network import Weather
 from cluster.simulation.scheduler import MS
+from storage.ids import partition_of
 from tests.cluster.simulation.busy_cluster import BusyCluster
 from tests.node.cluster_fixture import distributed_cluster, running_cluster
 from tests.node.test_cluster import well
@@ -104,6 +105,8 @@ async def test_a_like_with_distributed_rows_takes_at_most_four_requests(tmp_path
         ada = await members[0].node.sign_up("ada")
         path, methods = f"/v1/posts/{(await ada.post_photo())['id']}/like", ("POST", "DELETE") * 10
         bob = await members[0].node.sign_up("bob")
+        while partition_of(int(bob.id)) == 0:  # every node holds it, and a learner cannot compare terms
+            bob = await members[0].node.sign_up(f"{bob.name}b")
         await applied(members)
         monkeypatch.setattr(Peer, "call", counted)
         for member in members:

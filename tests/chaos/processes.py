@@ -45,7 +45,10 @@ def heliograph(*words, root=ROOT):
 
 
 def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as listener:
+    """Return a port on which a server can listen. A closed connection lingers on it, so for a minute the
+    system does not choose it for another socket."""
+    with socket.create_server(("127.0.0.1", 0)) as listener, socket.create_connection(listener.getsockname()):
+        listener.accept()[0].close()
         return listener.getsockname()[1]
 
 
