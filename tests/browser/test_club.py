@@ -162,6 +162,12 @@ def test_firefox_opens_menus_crops_tags_contributes_and_books(in_firefox, club):
     page.open(f"/albums/{album['id']}/add")
     page.choose_photos("#photo", 3)
     page.until("document.body.innerText.includes('3 photos were added')")
+    page.open(f"/albums/{album['id']}")
+    page.use(".album-wall a")
+    page.use(".viewer [role=status]", "1 of 3", action="")
+    page.use(".viewer button", "Next")
+    page.until("document.querySelector('.viewer [role=status]').textContent.includes('2 of 3')")
+    page.until("document.querySelector('.stage img:not(.coming)')?.naturalWidth")
 
     wanted = {"title": "Walk", "starts_at": "2099-01-02T18:00:00Z", "seats": 5}
     event = bob.call("POST", "/v1/booking/events", json=wanted)

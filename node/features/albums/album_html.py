@@ -2,8 +2,8 @@
 
 from typing import Any, Final
 
+from node.features.album_access.reads import Listed
 from node.features.albums import reads
-from node.features.albums.reads import Listed
 from node.features.albums.views import view_photo
 from node.http.request import Request
 from node.runtime.node import ReadNode

@@ -4,12 +4,12 @@ import re
 import unicodedata
 from typing import Literal
 
-from node.features.album_access.reads import find_shown
+from node.features.album_access.reads import Listed, find_shown
 from node.features.album_access.rows import (
     ALBUM_PHOTOS,
     AlbumPhotoKey,
 )
-from node.features.albums.reads import Listed, shown_order
+from node.features.albums.reads import shown_order
 from node.social import media as media_rows
 from node.social.album_uses import is_upload
 from node.social.people import rfc3339

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
 from node.features.album_access.consent_rows import consent_for, includes, is_narrower, reach_of
-from node.features.album_access.reads import Shown, find_shown, has_full_size
+from node.features.album_access.reads import Listed, Shown, find_shown, has_full_size
 from node.features.album_access.rows import (
     ALBUM_PHOTOS,
     ALBUMS,
@@ -15,7 +15,6 @@ from node.features.album_access.rows import (
     SITE_ALBUMS,
     USER_ALBUMS,
     WAITING_PHOTOS,
-    Album,
     AlbumPhoto,
     AlbumPhotoKey,
     AlbumPhotoMore,
@@ -47,7 +46,6 @@ READ_MAX: Final = 300  # albums read for one page; then it ends short, with a cu
 PHOTOS_READ_MAX: Final = 1000  # the same for photos: more than one hidden author adds at once
 COVERS_READ_MAX: Final = 10  # photos among which a cover is looked for
 
-Listed = tuple[int, Album]
 WaitingCursor = tuple[int, int, int]  # the first medium of a photo's batch, its rank, and its medium
 PhotoCursor = tuple[int, int]  # the last photo passed, and its position, which counts if it was removed
 
@@ -116,7 +114,8 @@ def event_album(rows: Reader, organiser: int, event: int, viewer: int) -> Listed
 
 # --- photos; callers check the access to the album -------------------------------------------------------
 def is_hidden_upload(rows: Reader, post_id: int, viewer: int) -> bool:
-    """Return whether the post is an upload that neither its own audience nor an album opens to the viewer."""
+    """Return whether the post is an upload that neither its own audience nor an album opens to the viewer.
+    Unlike `in_albums`, this ignores blocks, so that a block prevents no report."""
     post = POSTS.get(rows, PostKey(post_id))
     if (
         post is None

@@ -8,10 +8,9 @@ import msgspec
 from cluster.clock import now_ms
 from node.features.accounts import mention_reads
 from node.features.album_access.consent_rows import reach_of, version_of
-from node.features.album_access.reads import Shown
+from node.features.album_access.reads import Listed, Shown
 from node.features.album_access.rows import count_waiting, has_photos, may_add, require_album
 from node.features.albums.reads import (
-    Listed,
     SeenPhoto,
     count_held_back,
     count_reduced,

@@ -3,8 +3,8 @@
 from typing import Any, Final
 
 from cluster.clock import now_s
+from node.features.album_access.reads import Listed
 from node.features.album_access.rows import require_album
-from node.features.albums.reads import Listed
 from node.features.albums.views import AlbumView, view_albums
 from node.features.guests.links import LINK_PATH, Guest, find_guest
 from node.http.forwarded import hint

@@ -14,10 +14,11 @@ from cluster.partition.commands import Refused
 from node.features.accounts.actions import choose_indexing, update_profile
 from node.features.accounts.mention_reads import names_in
 from node.features.album_access.consent_rows import reach_of
+from node.features.album_access.reads import Listed
 from node.features.album_access.rows import Album, AlbumPhotoMore, stored_order
 from node.features.albums import actions as albums
 from node.features.albums.commands import AlbumChoices
-from node.features.albums.reads import Listed, own_albums
+from node.features.albums.reads import own_albums
 from node.features.albums.upload_actions import clean_name
 from node.features.blocks.actions import block
 from node.features.checks.publishing import before_publishing, screen_text
