@@ -9,7 +9,7 @@ from typing import Final
 import msgspec
 
 from cluster.partition.apply import Apply
-from node.social.keys import PostKey
+from node.social.keys import POST_ROWS, PostKey
 from node.social.records import POSTS, Post
 from node.social.state_machine import encode
 from storage.ids import partition_of
@@ -32,7 +32,12 @@ class AlbumUseKey(Key, kind=0xA2):
     media: U64
 
 
+class UploadGuestKey(Key, kind=0x23, family=POST_ROWS):
+    post: Id
+
+
 ALBUM_USES: Final = Table(AlbumUseKey, Codec(Present))
+UPLOAD_GUESTS: Final = Table(UploadGuestKey, Codec(str))  # the name, maybe empty; it outlasts the album
 
 
 class AlbumPhotoGone(msgspec.Struct, array_like=True, frozen=True, tag=1400):
@@ -53,6 +58,11 @@ def is_upload_in_album(rows: Reader, post_id: int) -> bool:
     return post is not None and is_upload(post) and any(ALBUM_USES.scan(rows, post_id))
 
 
+def guest_of(rows: Reader, post_id: int) -> str | None:
+    """Return the name of the guest who sent this upload to an album, or None."""
+    return UPLOAD_GUESTS.get(rows, UploadGuestKey(post_id))
+
+
 def is_album(rows: Reader, id: int) -> bool:
     return rows.get(AlbumKey(id).encode()) is not None
 
@@ -64,4 +74,6 @@ def forget_post(apply: Apply, post: int) -> bool:
     for key in uses:
         ALBUM_USES.delete(apply, key)
         apply.send(partition_of(key.album), encode(AlbumPhotoGone(key.album, post, key.media)))
+    if guest_of(apply, post) is not None:
+        UPLOAD_GUESTS.delete(apply, UploadGuestKey(post))
     return not uses

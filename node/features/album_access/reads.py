@@ -16,16 +16,15 @@ from node.features.album_access.consent_rows import FULL_SIZES, FullSizeKey, con
 from node.features.album_access.rows import (
     ALBUM_PHOTOS,
     ALBUMS,
-    WAITING_PHOTOS,
     Album,
     AlbumPhoto,
     AlbumPhotoKey,
-    WaitingPhotoKey,
     may_see,
 )
-from node.social.album_uses import ALBUM_USES, AlbumKey, is_upload
+from node.social.album_uses import ALBUM_USES, AlbumKey, guest_of, is_upload
 from node.social.audiences import COMMENT_AUDIENCES
 from node.social.guest_links import find_link, links_of
+from node.social.hiding import REVIEW
 from node.social.keys import CommentAudienceKey, CommentKey, PostKey, UserKey
 from node.social.records import COMMENTS, POSTS, USERS, Comment, Post, PostMedia, PostMore, User
 from node.social.visibility import (
@@ -119,15 +118,11 @@ def album_partitions(rows: Reader, post_id: int) -> set[int]:
     return {partition_of(key.album) for key, _ in islice(ALBUM_USES.scan(rows, post_id), USES_READ_MAX)}
 
 
-def guest_of(rows: Reader, post_id: int) -> str | None:
-    """Return the name of the guest who sent this upload to an album, or None. Reads the author's rows."""
-    for use, _ in list(islice(ALBUM_USES.scan(rows, post_id), USES_READ_MAX)):
-        if partition_of(use.album) == partition_of(post_id):
-            waiting = WAITING_PHOTOS.get(rows, WaitingPhotoKey(use.album, use.media))
-            photo = waiting or ALBUM_PHOTOS.get(rows, AlbumPhotoKey(use.album, use.media))
-            if photo is not None and photo.guest is not None:
-                return photo.guest
-    return None
+def is_guest_upload_in_review(rows: Reader, post_id: int) -> bool:
+    """Return whether a guest sent this upload, and a moderator has yet to see it. The case is about the
+    album's owner, and only the post shows that it came from a guest."""
+    post = POSTS.get(rows, PostKey(post_id)) if guest_of(rows, post_id) is not None else None
+    return post is not None and post.more is not None and post.more.hidden == REVIEW
 
 
 def find_for_guests(rows: Reader, post_id: int, media_id: int, now_ms: int) -> Post | None:

@@ -26,6 +26,7 @@ from node.features.album_access.consent_rows import (
     reach_of,
     version_of,
 )
+from node.features.album_access.reads import is_guest_upload_in_review
 from node.features.album_access.rows import (
     ALBUM_ORDERS,
     ALBUM_PHOTOS,
@@ -450,7 +451,7 @@ def put_photo(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, consent: Cons
 
 
 def reject_waiting(apply: Apply, key: WaitingPhotoKey, photo: AlbumPhoto) -> None:
-    """Delete a guest's upload. Its post stays if the owner shows it elsewhere by now."""
+    """Delete a guest's upload. Its post stays if the owner shows it elsewhere, or moderators need it."""
     _end_waiting(apply, key, photo)
     ALBUM_USES.delete(apply, AlbumUseKey(photo.post, key.album, key.media))
     post = POSTS.get(apply, PostKey(photo.post))
@@ -459,6 +460,7 @@ def reject_waiting(apply: Apply, key: WaitingPhotoKey, photo: AlbumPhoto) -> Non
         and not is_gone(post)
         and grids.is_album_only(post)
         and not any(ALBUM_USES.scan(apply, photo.post))
+        and not is_guest_upload_in_review(apply, photo.post)
     ):
         begin_deletion(apply, photo.post, post)
 

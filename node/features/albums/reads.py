@@ -29,7 +29,7 @@ from node.features.album_access.rows import (
     stored_order,
 )
 from node.features.media.rights_commands import may_download
-from node.social.album_uses import ALBUM_USES, AlbumKey, is_upload
+from node.social.album_uses import ALBUM_USES, AlbumKey, guest_of, is_upload
 from node.social.keys import PostKey, UserKey
 from node.social.media import FAILED
 from node.social.records import POSTS, USERS, Post
@@ -168,12 +168,14 @@ def file_name(shown: Shown, viewer: int) -> str:
 
 
 def upload_details(rows: Reader, post_id: int, media: int) -> AlbumPhotoMore | None:
-    """Return the name and the consent with which a photo was uploaded, if an album still has them."""
+    """Return the name and the consent with which a photo was uploaded, if an album still has them.
+    A guest is always credited."""
     for use, _ in list(islice(ALBUM_USES.scan(rows, post_id), READ_MAX)):
         photo = ALBUM_PHOTOS.get(rows, AlbumPhotoKey(use.album, media))
         if photo is not None and (more := photo.more):
             return AlbumPhotoMore(more.name, more.is_full_size, guest=more.guest)
-    return None
+    guest = guest_of(rows, post_id)
+    return None if guest is None else AlbumPhotoMore(is_full_size=True, guest=guest)
 
 
 def has_download(rows: Reader, listed: Listed, viewer: int, link: int) -> bool:
@@ -255,7 +257,11 @@ def waiting_page(
     for key, photo in WAITING_PHOTOS.scan(rows, album_id):
         photos[firsts.setdefault(batch_of(photo) or key.media, key.media), rank_of(photo), key.media] = photo
     rest = [(at, place) for at, place in enumerate(sorted(photos), 1) if after is None or place > after]
-    page = [SeenPhoto(place[2], at, _waiting(rows, place[2], photos[place])) for at, place in rest[:limit]]
+    page = [
+        SeenPhoto(place[2], at, _waiting(rows, place[2], photos[place]))
+        for at, place in rest[:limit]
+        if (post := POSTS.get(rows, PostKey(photos[place].post))) and post.status != FAILED
+    ]
     return page, rest[limit - 1][1] if len(rest) > limit else None
 
 

@@ -14,7 +14,6 @@ import trio
 from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
 from node.blobs.receiver import Received, UploadReceiver
-from node.features.album_access.reads import guest_of
 from node.features.album_access.rows import AlbumPhotoMore
 from node.features.albums.actions import add_photos, check_texts
 from node.features.albums.commands import CreateAlbumPost, upload_mark
@@ -31,7 +30,7 @@ from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import resolve_mentions
 from node.social import newcomers
-from node.social.album_uses import ALBUM_USES, is_upload
+from node.social.album_uses import ALBUM_USES, guest_of, is_upload
 from node.social.feature_levels import Level
 from node.social.hashtags import hashtags
 from node.social.keys import ImportKey, PostKey
@@ -177,7 +176,9 @@ def _earlier_post(caller: Caller, file: Received, guests_of: int) -> UploadPost 
     with caller.node.database.read() as rows:
         for blob in blobs:
             known = IMPORTS.get(rows, ImportKey(caller.user, upload_mark(blob, guests_of)))
-            if known is not None and (post := POSTS.get(rows, PostKey(known.post))) is not None:
+            if known is None or (guests_of and not any(ALBUM_USES.scan(rows, known.post, guests_of))):
+                continue  # a guest's photo that has left the album must wait again
+            if (post := POSTS.get(rows, PostKey(known.post))) is not None:
                 return UploadPost(known.post, post.media[0].media, is_new=False)
     return None
 

@@ -37,18 +37,18 @@ from node.features.albums.commands import (
     put_order,
     put_photo,
     reject_waiting,
-    upload_mark,
 )
 from node.features.albums.reads import acceptable_post
 from node.features.posts.commands import CAPTION_MAX, begin_deletion
-from node.social.album_uses import ALBUM_USES, AlbumKey, AlbumUseKey
+from node.social.album_uses import ALBUM_USES, UPLOAD_GUESTS, AlbumKey, AlbumUseKey, UploadGuestKey
 from node.social.guest_links import find_link
 from node.social.guest_photos import NAME_MAX
-from node.social.keys import ImportKey, PostKey
+from node.social.keys import PostKey
 from node.social.media import check_text, has_room
 from node.social.media_jobs import FAILED_UPLOADS, is_failed_upload
-from node.social.records import IMPORTS, POSTS
+from node.social.records import POSTS
 from node.social.stored_notifications import STORED_NOTIFICATIONS, notify
+from node.social.visibility import is_gone
 from storage.ids import time_of
 from storage.rows import PRESENT, Reader
 
@@ -109,8 +109,19 @@ def add_album_upload(apply: Apply, command: AddAlbumUpload) -> None:
     if ALBUM_PHOTOS.has(apply, key):
         return
     _insert(apply, album_id, album, {command.media: AlbumPhoto(command.post, user, command.more)})
+    if user == album.owner and command.more.guest is not None:  # as after an import
+        _credit_guest(apply, command.post, command.more)
     if user != album.owner and not _was_notified(apply, album.owner, user, album_id):
         notify(apply, album.owner, "album_photos", by=user, subject=album_id, text=album.title)
+
+
+def _credit_guest(apply: Apply, post_id: int, more: AlbumPhotoMore) -> bool:
+    """Store the guest's name with a post of this partition. Returns False if the post is deleted."""
+    post = POSTS.get(apply, PostKey(post_id))
+    if post is None or is_gone(post):
+        return False
+    UPLOAD_GUESTS.put(apply, UploadGuestKey(post_id), more.guest or "")
+    return True
 
 
 def _insert(apply: Apply, album_id: int, album: Album, uploads: dict[int, AlbumPhoto]) -> None:
@@ -159,9 +170,9 @@ def add_guest_upload(apply: Apply, command: AddGuestUpload) -> tuple[int, int]:
     owner = command.author
     album_id, album = require_room_for_guest(apply, owner, command.link, apply.now)
     check_text("name", command.more.guest or "", NAME_MAX)
-    is_repeated = IMPORTS.has(apply, ImportKey(owner, upload_mark(command.hash, album_id)))
     post, media = create_album_post(apply, command, guests_of=album_id)
-    if not is_repeated:
+    is_repeated = ALBUM_USES.has(apply, AlbumUseKey(post, album_id, media))
+    if not is_repeated and _credit_guest(apply, post, command.more):
         newest = next(WAITING_PHOTOS.scan(apply, album_id, reverse=True), None)
         if newest is None or time_of(newest[0].media) <= apply.now - QUIET_MS:
             notify(apply, owner, "album_guest_photos", by=0, subject=album_id, text=album.title)

@@ -3,6 +3,7 @@
 Guests have no account. Their actions take a caller without a session, and the link that they have opened.
 """
 
+import re
 from collections.abc import Collection, Sequence
 from typing import Final
 
@@ -36,6 +37,7 @@ from node.social.validation import has_control
 from storage.ids import partition_of
 
 PASSWORD_MIN: Final = 6  # characters; attempts are limited, and one needs the link to make any
+DIRECTION_MARKS: Final = re.compile("[\u202a-\u202e\u2066-\u2069]")  # could reverse "(guest)" after a name
 
 
 async def make_link(
@@ -117,7 +119,7 @@ async def try_password(caller: Caller, guest: Guest, password: str) -> bool:
 def checked_name(node: Node, text: str) -> str:
     """Return a guest's name as it is stored. Raises Problem text_not_allowed, also for a text that a
     moderator would have to read first."""
-    name = " ".join(text.split())[:NAME_MAX]
+    name = " ".join(DIRECTION_MARKS.sub("", text).split())[:NAME_MAX]
     if has_control(name) or screen_text(node, name) is not None:
         raise Problem("text_not_allowed", "name: choose another one")
     return name

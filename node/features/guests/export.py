@@ -5,7 +5,8 @@ from typing import Any
 
 from node.features.album_access.rows import WAITING_PHOTOS
 from node.social import guest_links
-from node.social.album_uses import is_album
+from node.social.album_uses import UPLOAD_GUESTS, guest_of, is_album
+from node.social.grids import TOP, upload_places
 from node.social.guest_photos import GUEST_PHOTOS
 from node.social.people import rfc3339
 from node.social.sections import exclude, link, section
@@ -25,6 +26,14 @@ def links_for_guests(rows: Reader, user: int) -> Iterator[Any]:
             "made_at": rfc3339(guest_link.made_ms),
             "expires_at": rfc3339(guest_link.expires_ms) if guest_link.expires_ms else None,
         }
+
+
+@section("guest_uploads", UPLOAD_GUESTS, own=True)
+def uploads_of_guests(rows: Reader, user: int) -> Iterator[Any]:
+    """The guests who sent uploads, also those that wait or are in no album."""
+    for _, post_id in upload_places(rows, user, TOP):
+        if (guest := guest_of(rows, post_id)) is not None:
+            yield {"post": link(post_id), "guest": guest}
 
 
 exclude("in the documents of the posts", GUEST_PHOTOS)

@@ -14,7 +14,7 @@ from cluster.partition.commands import Refused
 from node.features.accounts import mention_reads, waiting_account_commands
 from node.features.accounts.directory import SEARCH_MAX, find_people, list_name
 from node.features.accounts.indexing_commands import wants_indexing
-from node.features.album_access.reads import cut_down, find_shown, guest_of, in_albums
+from node.features.album_access.reads import cut_down, find_shown, in_albums
 from node.features.album_access.rows import require_album
 from node.features.albums.page_parts import ALBUM, ALBUMS
 from node.features.albums.views import view_albums, view_slide
@@ -57,7 +57,7 @@ from node.runtime.problems import Problem
 from node.runtime.remote_lookup import RemoteOrigins
 from node.runtime.site_settings import OFF
 from node.social import people, visibility
-from node.social.album_uses import is_upload
+from node.social.album_uses import guest_of, is_upload
 from node.social.conversation_rows import messaging_of
 from node.social.people import NOBODY, AvatarUrl, PeoplePage, UserView, rfc3339
 from node.social.records import Post
@@ -180,7 +180,7 @@ def _show_post(
         people=people_in(rows, post_id, row, viewer, node.avatar_url),
         is_pinned=row.author == viewer and post_id in pinned(rows, viewer, viewer),
         is_reposted=has_reposted(rows, viewer, post_id), may_repost=may_repost(rows, post_id, row, viewer),
-        switches=switches_of(rows, post_id), origin=origin, guest=guest_of(rows, post_id) if albums else None,
+        switches=switches_of(rows, post_id), origin=origin, guest=guest_of(rows, post_id),
         photos=view_guest_photos(node, rows, post_id, int(post.user.id), viewer) if is_addressed else (),
         story=find_author(rows, int(post.user.id), viewer, now_ms()) if viewer else None,
     )  # fmt: skip

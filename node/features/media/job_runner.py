@@ -44,7 +44,6 @@ from node.blobs.worker_files import (
     remove_folder,
     store_variants,
 )
-from node.features.album_access.reads import guest_of
 from node.features.checks.picture_lists import PictureLists
 from node.features.media.rights_commands import rights_of
 from node.features.video import support as video_support
@@ -61,6 +60,7 @@ from node.runtime.database import ALL_DESTINATIONS, Database
 from node.runtime.logs import get_logger
 from node.social import media as media_rows
 from node.social import media_jobs
+from node.social.album_uses import guest_of
 from node.social.feature_levels import Level
 from node.social.keys import JobDueKey, JobKey
 from node.social.media_jobs import STALE, DueJob

@@ -11,7 +11,7 @@ import msgspec
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.features.accounts.held_text_rows import HELD_PROFILES, HeldProfileKey
-from node.features.album_access.reads import find_open_post, guest_of
+from node.features.album_access.reads import find_open_post
 from node.features.album_access.rows import (
     ALBUM_PHOTOS,
     ALBUMS,
@@ -43,7 +43,7 @@ from node.http.withheld_files import is_evidence
 from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
 from node.social import people
-from node.social.album_uses import AlbumKey, is_upload
+from node.social.album_uses import AlbumKey, guest_of, is_upload
 from node.social.audiences import CLOSE, ME, audience_of
 from node.social.conversation_rows import find_reported
 from node.social.findings import ALBUM, COMMENT, DECISION, EVENT, GUEST_PHOTO, MESSAGE, POST, USER

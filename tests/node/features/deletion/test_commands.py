@@ -402,13 +402,16 @@ def test_a_deleted_post_leaves_no_row_that_names_it():
     network.run(post, LikeComment(ada, made, True))
     network.run(post, SetPostSwitches(ada, post, True, None))
     decide(network, ben, "hide", ("comment", made))
+    album = network.run(ada, CreateAlbum(ada, AlbumChoices(title="Walk")))
+    upload, _ = offer(network, ada, network.run(ada, MakeFullAlbumLink(ada, album, 0, "", True, False)))
     network.settle()
     of_posts = {table.key for table in EVERY_TABLE if table.key.prefix(0)[2] == POST_ROWS}
     assert of_posts <= written, "this test does not write some kind of row"
     network.delete(ada, post)
     network.delete(ada, reposted)
+    network.delete(ada, upload)
     network.settle()
-    assert not rows_with(network.rows, post)
+    assert not rows_with(network.rows, post) and not rows_with(network.rows, upload)
     # The reposter's list and the notification keep the id, and are checked against the post when they are
     # read.
     assert all(bytes.fromhex(key)[2] != POST_ROWS for key, _ in rows_with(network.rows, reposted))

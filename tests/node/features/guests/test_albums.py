@@ -10,6 +10,7 @@ from cluster.members import meta_rows
 from node.features.albums import upload_actions, upload_commands
 from tests.node.features.albums.test_uploads import CUT_SHORT, held_workers, ids, new_album, send
 from tests.node.features.archives.test_album_downloads import contents
+from tests.node.features.archives.test_api import made, opened
 from tests.node.features.checks.test_site_checks import import_list, queue
 from tests.node.features.guests.test_pages import add, shared
 from tests.node.node_fixture import large_picture, picture, running
@@ -184,6 +185,30 @@ async def test_a_forbidden_picture_cannot_be_accepted(tmp_path):
         assert case["items"][0]["guest"] is not None
         await decide(ada, album, "accept", [photo])
         assert (photo["state"], photo["files"], await ids(ada, album)) == ("hidden", [], [])
+        await decide(ada, album, "reject", [photo])
+        await node.settled()
+        [item] = (await queue(node))[0]["items"]
+        assert item["guest"] is not None and item["post"]["media"]
+        assert await waiting(ada, album) == (await ada.call("GET", "/v1/album-uploads"))["posts"] == []
+
+
+async def test_a_removed_photo_keeps_its_guest_and_can_be_sent_again(node, monkeypatch):
+    monkeypatch.setattr("node.features.archives.builder.CHECK_INTERVAL_S", 0.02)
+    ada = await node.sign_up("ada")
+    album, other = await new_album(ada), await new_album(ada)
+    link = await link_to(ada, album, may_add=True)
+    await offer(node, link, 1, guest_name="Eve\u202e")
+    await offer(node, link, CUT_SHORT, 422)
+    [photo] = await waiting(ada, album)
+    archive = await opened(ada.ask, await made(ada.ask, "/v1/archives"))
+    assert b'"Eve"' in archive.read("data/guest_uploads.json")
+    await decide(ada, album, "accept", [photo])
+    await ada.call("DELETE", f"{album}/photos/{photo['id']}")
+    await node.settled()
+    await ada.call("POST", f"{other}/photos", json={"post_ids": [photo["post_id"]]})
+    assert [moved["guest"] for moved in (await ada.call("GET", f"{other}/photos"))["photos"]] == ["Eve"]
+    await offer(node, link, 1, guest_name="Eve")
+    assert [again["id"] for again in await waiting(ada, album)] == [photo["id"]]
 
 
 async def test_the_forms_work_without_scripts(node, monkeypatch):
