@@ -131,8 +131,7 @@ class ArchiveBuilder(LeaderTask):
             for due in self._due(partitions):
                 try:
                     if due.archive.state == WAITING:
-                        await self._catch_up(due.owner, partitions)
-                        await self._build_or_fail(due)
+                        await self._build_or_fail(due, partitions)
                         self._woken.set()  # others may have expired or been requested meanwhile
                         break
                     await self._do(due, archives.DeleteArchive(due.owner, due.id))
@@ -169,9 +168,10 @@ class ArchiveBuilder(LeaderTask):
         await self.database.relayed(partition_of(owner), reachable)
         await self.database.require_current(*reachable)
 
-    async def _build_or_fail(self, due: Due) -> None:
+    async def _build_or_fail(self, due: Due, partitions: Sequence[int]) -> None:
         """An archive that cannot be made fails, so that it does not hold up the archives of others."""
         try:
+            await self._catch_up(due.owner, partitions)
             await self._build(due)
         except Exception as error:  # noqa: BLE001  # reported
             cause: BaseException = error
