@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 import msgspec
+from markupsafe import Markup, escape
 
 from node.http.negotiation import best_language
 from node.runtime.text_input import decode
@@ -40,6 +41,8 @@ class Words:
         text = self.texts[key]
         if isinstance(text, dict):
             text = text["one" if values.get("count") == 1 else "other"]
+        if "date" in values and isinstance(values["date"], Markup):  # an element of `dates.py`
+            text = escape(text)
         return text.format_map(values) if values else text
 
 

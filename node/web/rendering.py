@@ -17,6 +17,7 @@ from markupsafe import Markup
 
 from node.runtime.byte_cache import ByteCache
 from node.social.audiences import BY_NAME
+from node.web import dates
 from node.web.assets import Assets
 from node.web.i18n import Catalogue, Words
 from node.web.linked_text import linked
@@ -83,7 +84,7 @@ class Pages:
         )  # fmt: skip
         environment.filters.update(
             linked=partial(linked, root=root), hue=lambda user_id: int(user_id) % HUES,
-            initial=lambda name: name[:1].upper(), date=lambda written: written[:10],
+            initial=lambda name: name[:1].upper(), date=dates.date, date_time=dates.date_time, ago=dates.ago,
         )  # fmt: skip
         environment.globals.update(
             href=self.href, asset=cache(lambda name: self.href(assets.url(name))), modules=MODULES,

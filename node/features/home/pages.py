@@ -61,6 +61,7 @@ from node.social.album_uses import guest_of, is_upload
 from node.social.conversation_rows import messaging_of
 from node.social.people import NOBODY, AvatarUrl, PeoplePage, UserView, rfc3339
 from node.social.records import Post
+from node.web.dates import date
 from node.web.lists import list_of, user_named
 from node.web.rendering import OpenGraph, shortened, split_posts
 from node.web.shell import Web
@@ -111,7 +112,7 @@ def post_page(
         rows, viewer, post_id
     )
     if removal is not None:
-        reason = t("removed_on", date=rfc3339(removal.at_ms)[:10], reason=removal.reason)
+        reason = t("removed_on", date=date(rfc3339(removal.at_ms)), reason=removal.reason)
         return web.message(
             request, t("removed_post"), reason, 410, "/settings/decisions", t("appeal"), rows=rows
         )

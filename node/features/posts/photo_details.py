@@ -2,8 +2,11 @@
 
 from collections.abc import Sequence
 
+from markupsafe import Markup
+
 from node.features.media.detail_views import FactsView
 from node.features.posts.views import MediaView
+from node.web.dates import date_time
 
 
 def fact_lines(media: Sequence[MediaView]) -> list[tuple[int, str]]:
@@ -21,7 +24,7 @@ def fact_lines(media: Sequence[MediaView]) -> list[tuple[int, str]]:
     lines += [
         (number, [part for part in parts if part not in shared]) for number, parts in parts_by_photo.items()
     ]
-    return [(number, " · ".join(parts)) for number, parts in lines if parts]
+    return [(number, Markup(" · ").join(parts)) for number, parts in lines if parts]
 
 
 def _parts(facts: FactsView) -> list[str]:
@@ -31,6 +34,6 @@ def _parts(facts: FactsView) -> list[str]:
         facts.aperture and f"f/{facts.aperture:g}",
         facts.shutter_speed and f"{facts.shutter_speed} s",
         facts.iso and f"ISO {facts.iso}",
-        facts.taken and facts.taken.replace("T", " ")[:16],
+        facts.taken and date_time(facts.taken[:16]),
     )
     return [part for part in parts if part]

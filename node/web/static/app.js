@@ -7,6 +7,7 @@ import { me } from "./dom.js";
 import * as keys from "./keys.js";
 import { flush } from "./likes.js";
 import { watch } from "./newcomer.js";
+import "./times.js";
 import { t } from "./words.js";
 
 // Selectors, mostly of custom elements, and the modules that are loaded if the page has such an element.

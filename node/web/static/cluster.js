@@ -6,7 +6,7 @@ import { href } from "./addresses.js";
 import { call, pause } from "./api.js";
 import { component, h, hold, isHeld } from "./dom.js";
 import { problemText } from "./problems.js";
-import { tellTimes } from "./times.js";
+import { agoView, tellTimes } from "./times.js";
 import { language, t } from "./words.js";
 
 const EVERY_MS = 2000;
@@ -197,7 +197,7 @@ class ClusterView extends HTMLElement {
         {},
         h("p", { class: "what" }, say(letter.what)),
         h("p", { class: "hint detail" }, letter.detail),
-        h("p", { class: "hint" }, h("time", { datetime: letter.at })),
+        h("p", { class: "hint" }, agoView(letter.at)),
       ),
       h(
         "span",

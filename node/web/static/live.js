@@ -5,7 +5,7 @@
 import { ROOT, href } from "./addresses.js";
 import { pause } from "./api.js";
 import { component, h } from "./dom.js";
-import { tellTimes } from "./times.js";
+import { agoView, tellTimes } from "./times.js";
 import { t } from "./words.js";
 
 const ENTRIES_MAX = 6; // events of a match
@@ -22,7 +22,7 @@ function textOf(value) {
 
 function matchView({ key, title, score, clock, entries }) {
   const lines = entries.map((one) => {
-    const when = one.clock ? h("span", { class: "hint" }, one.clock) : h("time", { class: "hint", datetime: one.time });
+    const when = h("span", { class: "hint" }, one.clock || agoView(one.time));
     return h("li", {}, when, " ", h("span", { dir: "auto" }, one.text));
   });
   const now = h("p", { class: "score" }, h("strong", { dir: "auto" }, score), " ", h("span", { dir: "auto" }, clock));

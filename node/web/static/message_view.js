@@ -4,12 +4,12 @@ import { href } from "./addresses.js";
 import { avatar, h, icon, me } from "./dom.js";
 import { linked } from "./mentions.js";
 import { sentPhoto } from "./post_view.js";
+import { agoView } from "./times.js";
 import { t } from "./words.js";
 
 // People on other servers go by their handle, so that they cannot pass for members.
 export const nameOf = (user) => (user.username.includes("@") ? user.username : user.display_name || user.username);
 export const namesOf = (users) => users.map(nameOf).join(", ");
-const dayOf = (written) => written.slice(0, 10);
 
 export function titleOf({ name, members }) {
   return name || (members.length ? namesOf(members.map(({ user }) => user)) : t("messages_group"));
@@ -42,7 +42,7 @@ export function entryView(talk, open) {
       h(
         "span",
         { class: "aside" },
-        h("time", { datetime: talk.updated_at }, dayOf(talk.updated_at)),
+        agoView(talk.updated_at),
         unread ? h("b", { class: "number", title: t("messages_unread", { count: unread }) }, unread) : null,
       ),
     ),
@@ -81,7 +81,7 @@ export function messageView(message, talk, isGroup) {
       h(
         "p",
         { class: "meta" },
-        h("time", { datetime: message.created_at }, dayOf(message.created_at)),
+        agoView(message.created_at),
         message.edited_at ? h("span", {}, t("comment_edited")) : null,
         message.like_count ? h("span", {}, t("likes", { count: message.like_count })) : null,
         !deleted && id !== "0" ? h("button", { type: "button", class: "link", "data-act": "delete" }, t("delete")) : null,

@@ -4,11 +4,11 @@ import { href } from "./addresses.js";
 import { avatar, h, icon, me } from "./dom.js";
 import { linked } from "./mentions.js";
 import { albumText, lengthText, point, shot, tilePicture } from "./pictures.js";
+import { agoView } from "./times.js";
 import { t } from "./words.js";
 
 // People on other servers go by their handle, so that they cannot pass for members.
 const nameOf = (user) => (!user.username.includes("@") && user.display_name) || user.username;
-const dayOf = (written) => written.slice(0, 10);
 
 function who(user, more = "", id = null) {
   return h(
@@ -70,7 +70,7 @@ export function postView(post) {
       "header",
       { class: "post-head" },
       who(post.user, "", `who-${post.id}`),
-      h("a", { class: "when", href: href(`/p/${post.id}`) }, h("time", { datetime: when }, dayOf(when))),
+      h("a", { class: "when", href: href(`/p/${post.id}`) }, agoView(when)),
     ),
     post.reason ? reasonView(post.reason) : null,
     post.sensitive ? h("label", { class: "cover" }, h("input", { type: "checkbox" }), ` ${t("sensitive")}`) : null,
@@ -160,7 +160,7 @@ export function notificationView({ id, type, user, post_id, page, thumbnail_url,
         text && [" ", h("span", { class: "text", dir: "auto" }, text)],
       ),
       removed && h("p", { class: "text hint", dir: "auto" }, `“${removed}”`),
-      h("p", { class: "meta" }, h("time", { datetime: created_at }, dayOf(created_at)), type === "removal" && h("a", { class: "link", href: href(page) }, t("appeal"))),
+      h("p", { class: "meta" }, agoView(created_at), type === "removal" && h("a", { class: "link", href: href(page) }, t("appeal"))),
     ),
     post_id && h("a", { class: "thumb", href: href(`/p/${post_id}${text ? "#comments" : ""}`), "aria-labelledby": `did-${id}` }, image),
   );
@@ -205,7 +205,7 @@ export function commentView(comment, author) {
       h(
         "p",
         { class: "meta" },
-        h("time", { datetime: comment.created_at }, dayOf(comment.created_at)),
+        agoView(comment.created_at),
         comment.audience ? h("span", {}, t(`comment_for_${comment.audience}`)) : null,
         comment.edited_at ? h("span", {}, t("comment_edited")) : null,
         h("span", { class: "liked" }, comment.like_count ? t("likes", { count: comment.like_count }) : null),

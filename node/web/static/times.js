@@ -1,17 +1,23 @@
-// Shows relative times, such as "3 h", with the full time as the title. The server writes only the date.
+// Writes the dates of node/web/dates.py as the reader's browser does.
 
+import { h } from "./dom.js";
 import { language, t } from "./words.js";
 
-const STEPS = [
-  [60, "second"], [60, "minute"], [24, "hour"], [7, "day"],
-];
-const whole = new Intl.DateTimeFormat(language, { dateStyle: "long", timeStyle: "short" });
-const day = new Intl.DateTimeFormat(language, { day: "numeric", month: "short" });
-const dayOfYear = new Intl.DateTimeFormat(language, { day: "numeric", month: "short", year: "numeric" });
-const coming = new Intl.DateTimeFormat(language, { weekday: "short", day: "numeric", month: "short", hour: "numeric", minute: "2-digit" });
+const STEPS = [[60, "second"], [60, "minute"], [24, "hour"], [7, "day"]];
+const AGAIN_MS = 60000; // while the page is visible
+const writer = (style) => new Intl.DateTimeFormat(undefined, style).format;
+const month = writer({ year: "numeric", month: "short" });
+const day = writer({ dateStyle: "medium" });
+const whole = writer({ dateStyle: "medium", timeStyle: "short" });
 
-function ago(then, now) {
-  let value = Math.max(0, (now - then) / 1000);
+/** A date with its time. */
+export const written = (moment) => whole(new Date(moment));
+
+/** Like the filter `ago`. */
+export const agoView = (at) => h("time", { datetime: at, "data-style": "ago" }, at.slice(0, 10));
+
+function ago(then) {
+  let value = Math.max(0, (Date.now() - then) / 1000);
   for (const [most, unit] of STEPS) {
     if (value < most) {
       if (unit === "second") return t("now");
@@ -19,19 +25,20 @@ function ago(then, now) {
     }
     value /= most;
   }
-  return (then.getFullYear() === now.getFullYear() ? day : dayOfYear).format(then);
+  return day(then);
 }
-
-const AGAIN_MS = 60000; // while the page is visible
 
 /** Update all `time` elements in `root`. */
 export function tellTimes(root = document) {
-  const now = new Date();
-  for (const element of root.querySelectorAll("time[datetime]")) {
-    const then = new Date(element.dateTime);
-    const text = "coming" in element.dataset ? coming.format(then) : ago(then, now);
+  for (const element of root.querySelectorAll("time[data-style]")) {
+    const at = element.dateTime;
+    const hasTime = at.includes("T");
+    const then = new Date(hasTime ? at : `${`${at}-01`.slice(0, 10)}T12:00`); // a day is the same in all zones
+    const write = hasTime ? { ago, date: day, date_time: whole }[element.dataset.style] : { 7: month, 10: day }[at.length];
+    if (!write || isNaN(then)) continue;
+    const text = write(then);
     if (element.textContent !== text) element.textContent = text;
-    element.title = whole.format(then);
+    if (hasTime) element.title = whole(then);
   }
 }
 
@@ -39,4 +46,4 @@ const again = () => document.hidden || tellTimes();
 setInterval(again, AGAIN_MS);
 document.addEventListener("visibilitychange", again);
 addEventListener("pageshow", again);
-for (const card of document.querySelectorAll(".coming, .announcement")) tellTimes(card);
+tellTimes();
