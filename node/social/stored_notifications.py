@@ -54,6 +54,7 @@ StoredKind = Literal[
     "site_is_copy",  # only from Level.PHOTO_APPROVALS on
     "private_reply",  # from the same level on: a message of another server in place of a comment
     "album_guest_photos",  # from the same level on
+    "seats_booked", "seats_returned", "draw_lost",  # from the same level on
     LaterKind,
 ]  # fmt: skip
 # Nobody is named as having acted: `by` is stored as 0, after blocks and mutes were checked.
@@ -62,12 +63,12 @@ IMPERSONAL: Final = (
     *("album_deleted", "album_taken_down", "role_user", "role_moderator", "role_admin", "unsuspended"),
     *("decision_undone", "application_approved", "quota_changed", "album_uninvited", "album_photo_removed"),
     *("group_added", "group_removed", "backup_failed", "certificate_failed", "bucket_failed", "cdn_failed"),
-    *("original_ready", "site_is_copy", "album_guest_photos"),
+    *("original_ready", "site_is_copy", "album_guest_photos", "seats_booked", "seats_returned", "draw_lost"),
 )
 # A new one replaces that of the same kind, person and subject.
 REPLACING: Final = frozenset(
     ("album_invited", "album_uninvited", "album_photos", "album_photo_removed", "guest_photos", "event_moved")
-) | {"album_guest_photos"}
+) | {"album_guest_photos", "seats_booked", "seats_returned"}
 _LATER: Final = frozenset(get_args(LaterKind))
 ACCEPTED: Final = "accepted"  # a follow request
 
@@ -174,6 +175,18 @@ def notified(apply: Apply, _: int, message: Notify) -> None:
     state = msgspec.structs.replace(state, stored=state.stored + 1 - deleted)
     READ_STATES.put(apply, ReadStateKey(user), state)
     changes.announce(apply, changes.Notified(user, place))
+
+
+def has_unread(apply: Apply, user: int, kind: StoredKind, subject: int, since_ms: int) -> bool:
+    """Return whether an impersonal notification since that time is unread, in its recipient's partition."""
+    state = READ_STATES.get(apply, ReadStateKey(user)) or ReadState()
+    read = max(state.up_to, dict(state.by_person).get(user, 0))
+    for key, stored in STORED_NOTIFICATIONS.scan(apply, user):
+        if key.notification <= read or time_of(key.notification) < since_ms:
+            break
+        if (stored.kind, stored.subject) == (kind, subject):
+            return True
+    return False
 
 
 def withdrawn(apply: Apply, _: int, message: Withdraw) -> None:

@@ -36,6 +36,7 @@ from node.features.booking.rows import (
     Booking,
     BookingDueKey,
     BookingKey,
+    Event,
     EventKey,
     Request,
     RequestBatch,
@@ -43,10 +44,11 @@ from node.features.booking.rows import (
     SaleKey,
     event_not_found,
 )
+from node.social.feature_levels import Level
 from node.social.keys import CountsKey
 from node.social.records import COUNTS
 from node.social.state_machine import encode
-from node.social.stored_notifications import notify
+from node.social.stored_notifications import Notify, StoredKind, has_unread, notified, notify
 from node.social.visibility import hidden_between
 from storage.ids import partition_of
 from storage.rows import PRESENT, Reader
@@ -55,6 +57,8 @@ REQUESTS_MAX: Final = 500  # in a batch
 BATCHES_READ_MAX: Final = 200  # for one round
 SERVED_MAX: Final = 1000  # requests in one round: about 20 ms
 EXPIRED_MAX: Final = 100  # reservations of one command
+UNREAD_NOTICE_MS: Final = 600_000  # for so long, an organiser's unread notification covers further bookings
+NOTICE_ROWS: Final = 12  # changes of `_notify_organiser`
 
 replace = msgspec.structs.replace
 
@@ -151,10 +155,15 @@ def give_seats(apply: Apply, command: GiveSeats) -> None:
     office.arrived = max(batches)
     office.offer()  # free seats may still wait for work that offers them
     left: dict[int, list[Request]] = {number: [] for number in batches}
+    closing_rows = CLOSING_ROWS + len(batches) + (NOTICE_ROWS if apply.level >= Level.PHOTO_APPROVALS else 0)
+    guest = 0  # somebody besides the organiser who has booked in this round
     for served, (number, request) in enumerate(arrived):
-        has_room = served < SERVED_MAX and apply.has_room(GIVEN_ROWS + CLOSING_ROWS + len(batches))
+        has_room = served < SERVED_MAX and apply.has_room(GIVEN_ROWS + closing_rows)
         if has_room and order((number, request)) <= last:
+            booked = office.sale.booked
             office.serve(request, number)
+            if office.sale.booked > booked and request.user != office.event.organiser:
+                guest = request.user
         else:
             left[number].append(request)
     for number, requests in left.items():
@@ -164,6 +173,18 @@ def give_seats(apply: Apply, command: GiveSeats) -> None:
         elif len(requests) < len(batches[number]):
             REQUEST_BATCHES.put(apply, key, RequestBatch(tuple(requests)))
     office.close()
+    if guest:
+        _notify_organiser(apply, command.event, office.event, "seats_booked", guest)
+
+
+def _notify_organiser(apply: Apply, event_id: int, event: Event, kind: StoredKind, guest: int) -> None:
+    """Renew the organiser's one notification of this kind about the event. It is in the event's partition,
+    so a rush sends no messages, and writes nothing while the notification is recent and unread."""
+    organiser = event.organiser
+    if apply.level < Level.PHOTO_APPROVALS or guest == organiser or hidden_between(apply, organiser, guest):
+        return
+    if not has_unread(apply, organiser, kind, event_id, apply.now - UNREAD_NOTICE_MS):
+        notified(apply, apply.partition, Notify(organiser, kind, 0, 0, event_id, event.terms.title))
 
 
 def next_batch(rows: Reader, event: int) -> int | None:
@@ -190,6 +211,8 @@ def confirm_booking(apply: Apply, command: ConfirmBooking) -> None:
     BOOKINGS_DUE.delete(apply, BookingDueKey(apply.partition, booking.until_ms, event, number))
     BOOKINGS.put(apply, BookingKey(event, number), replace(booking, state=BOOKED, until_ms=0))
     SALES.put(apply, SaleKey(event), replace(sale, booked=sale.booked + len(booking.seats)))
+    if booked_event := BOOKING_EVENTS.get(apply, EventKey(event)):
+        _notify_organiser(apply, event, booked_event, "seats_booked", command.user)
 
 
 def release_booking(apply: Apply, command: ReleaseBooking) -> None:
@@ -198,6 +221,8 @@ def release_booking(apply: Apply, command: ReleaseBooking) -> None:
     if office is None or booking is None or command.user not in (booking.user, office.event.organiser):
         raise Refused("not_found", f"there is no reservation {command.number}")
     office.release(command.number, booking)
+    if booking.state == BOOKED:
+        _notify_organiser(apply, command.event, office.event, "seats_returned", command.user)
     if (
         command.notifies
         and command.user != booking.user
@@ -299,6 +324,8 @@ def attendee_gone(apply: Apply, _: int, message: AttendeeGone) -> None:
         booking = BOOKINGS.get(apply, BookingKey(event, number))
         assert booking is not None
         office.release(number, booking)
+        if booking.state == BOOKED:
+            _notify_organiser(apply, event, office.event, "seats_returned", user)
     ATTENDEES.delete(apply, key)
     office.close()
     apply.add_work(encode(OfferSeats(event)))  # a delivery has less room than a command

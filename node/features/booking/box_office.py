@@ -106,6 +106,11 @@ class BoxOffice:
     def is_drawn(self) -> bool:
         return self.event.terms.sale != DRAW or self.sale.draw == DRAWN
 
+    @property
+    def has_offers(self) -> bool:
+        """Whether `offer` has left seats for the waiting list to work, after the draw."""
+        return self._apply.now < self.event.terms.closes_ms and any(self._waiting[: self.sale.free])
+
     def place_of(self, request: Request) -> int:
         """Return the time by which the request is ordered: that of its token, but not before the opening."""
         return max(request.asked_us, self.event.terms.opens_ms * 1000)

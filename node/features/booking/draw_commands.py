@@ -31,7 +31,10 @@ from node.features.booking.rows import (
     DrawnKey,
     event_not_found,
 )
+from node.social.feature_levels import Level
 from node.social.state_machine import encode
+from node.social.stored_notifications import notify
+from node.social.visibility import hidden_between
 from storage.rows import Reader
 
 DRAWN_AT_ONCE: Final = 400  # people in one piece of work; three changes each
@@ -53,6 +56,13 @@ class ContinueDraw(msgspec.Struct, array_like=True, frozen=True, tag=964):
     event: int
     after: int
     number: int  # of the next row of entries
+
+
+class NotifyLosers(msgspec.Struct, array_like=True, frozen=True, tag=2520):
+    """Work: notify the people whom the draw left on the waiting list, and whose ids follow `after`."""
+
+    event: int
+    after: int
 
 
 def next_draw_ms(rows: Reader, partition: int) -> int | None:
@@ -106,9 +116,29 @@ def continue_draw(apply: Apply, work: ContinueDraw) -> ContinueDraw | None:
         office.close()
         return ContinueDraw(work.event, attendees[-1][0].user, work.number + 1)
     office.end_draw()
+    if apply.level >= Level.PHOTO_APPROVALS:
+        apply.add_work(encode(NotifyLosers(work.event, 0)))
     office.offer()
     office.close()
     return None
+
+
+def notify_losers(apply: Apply, work: NotifyLosers) -> NotifyLosers | None:
+    office = open_office(apply, work.event)
+    if office is None:
+        return None
+    if office.has_offers:  # the winners of a large draw do not fit into one apply
+        office.offer()
+        office.close()
+        return work
+    scan = ATTENDEES.scan(apply, work.event, beyond=AttendeeKey(work.event, work.after))
+    attendees = list(islice(scan, DRAWN_AT_ONCE))
+    for key, attendee in attendees:
+        # People who joined the waiting list after the draw have no drawn rank.
+        has_lost = attendee.line and attendee.line[2] == draw_rank(office.sale.secret, attendee.entry)
+        if has_lost and not hidden_between(apply, office.event.organiser, key.user):
+            notify(apply, key.user, "draw_lost", by=0, subject=work.event, text=office.event.terms.title)
+    return NotifyLosers(work.event, attendees[-1][0].user) if len(attendees) == DRAWN_AT_ONCE else None
 
 
 def drawn_entries(rows: Reader, event: int) -> list[bytes]:
@@ -119,4 +149,4 @@ def drawn_entries(rows: Reader, event: int) -> list[bytes]:
 
 _Functions = dict[type, Callable[..., Any]]
 COMMANDS: Final[_Functions] = {HoldDraw: hold_draw}
-WORK: Final[_Functions] = {ContinueDraw: continue_draw}
+WORK: Final[_Functions] = {ContinueDraw: continue_draw, NotifyLosers: notify_losers}

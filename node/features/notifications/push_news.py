@@ -36,7 +36,7 @@ TOPIC_OF: Final = {
 SITE: Final = "site"  # the topic of everything else: decisions, archives
 CAN_WAIT: Final = frozenset(
     {"album_photos", "guest_photos", "like", "comment_like", "repost", "follow", "request", "story_reaction"}
-) | {"album_guest_photos"}
+) | {"album_guest_photos", "seats_booked", "seats_returned"}
 
 
 class News(NamedTuple):

@@ -62,6 +62,8 @@ PAGES: Final = {
     **dict.fromkeys(("decision", "removal", "decision_undone", "unsuspended"), "/settings/decisions"),
     REACTION: "/stories/{}",
     **dict.fromkeys(("seats_offered", "event_moved", "seats_taken_back", "seats_expired"), "/events/{}"),
+    **dict.fromkeys(("draw_lost", "event_cancelled"), "/events/{}"),
+    **dict.fromkeys(("seats_booked", "seats_returned"), "/events/{}/manage"),
     **dict.fromkeys(("album_invited", "album_photos", "album_photo_removed"), "/albums/{}"),
     **dict.fromkeys(("first_message", "message_request", "group_added", PRIVATE_REPLY), "/messages/{}"),
     "album_guest_photos": "/albums/{}/waiting",
@@ -86,6 +88,8 @@ class Notification(NamedTuple):
 
 
 def page_of(kind: str, subject: int) -> str | None:
+    if kind == "event_cancelled" and not subject:  # nothing is left of the event
+        return None
     return PAGES[kind].format(subject) if kind in PAGES else None
 
 
