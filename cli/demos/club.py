@@ -97,6 +97,7 @@ class DemoClub:
         body = {
             "title": "Blue hour walk", "starts_at": starts.isoformat(), "place": "The old bridge",
             "text": "Two hours along the river. Bring a tripod and warm gloves.", "seats": 12, "hold_s": 0,
+            "ends_at": (starts + timedelta(hours=2)).isoformat(),
         }  # fmt: skip
         if len(self._posts) > 1:
             body["post_id"] = self._posts[1]["id"]  # the organiser's photo

@@ -46,6 +46,7 @@ def booking() -> None:
 @booking.command("create")
 @click.argument("title")
 @click.option("--starts", required=True, help="When the event begins, such as 2027-03-01T19:30+01:00.")
+@click.option("--ends", help="When the event ends.")
 @click.option("--seats", type=click.IntRange(1), help="How many people can come.")
 @click.option(
     "--plan",
@@ -64,6 +65,7 @@ def create(
     api: ApiClient,
     title: str,
     starts: str,
+    ends: str | None,
     seats: int | None,
     plan: Path | None,
     place: str,
@@ -86,6 +88,8 @@ def create(
         "sale": "draw" if draw else "first_come",
         "audience": "followers" if followers else "everyone",
     }
+    if ends is not None:
+        body["ends_at"] = _moment("--ends", ends)
     if opens is not None:
         body["opens_at"] = _moment("--opens", opens)
     if plan is not None:
@@ -97,6 +101,43 @@ def create(
         body["seats"] = seats
     event = api.call("POST", EVENTS, dict[str, Any], json=body)
     print_result(event, f"created the event {event['id']} with {event['seats']} seats", as_json)
+
+
+@booking.command("move")
+@click.argument("event")
+@click.option("--starts", help="When the event begins. Without --ends, it keeps its duration.")
+@click.option("--ends", help="When the event ends.")
+@click.option("--no-end", is_flag=True, help="Remove the end.")
+@click.option("--place", help="Where it is.")
+@api_command
+@json_option
+def move(
+    api: ApiClient,
+    event: str,
+    starts: str | None,
+    ends: str | None,
+    no_end: bool,
+    place: str | None,
+    as_json: bool,
+) -> None:
+    """Change the time or place of an event.
+
+    Everybody with seats and everybody who waits is notified.
+    """
+    if ends is not None and no_end:
+        raise click.UsageError("use either --ends or --no-end")
+    body: dict[str, str | None] = {"ends_at": None} if no_end else {}
+    if starts is not None:
+        body["starts_at"] = _moment("--starts", starts)
+    if ends is not None:
+        body["ends_at"] = _moment("--ends", ends)
+    if place is not None:
+        body["place"] = place
+    if not body:
+        raise click.UsageError("use --starts, --ends, --no-end or --place")
+    moved = api.call("PATCH", _path(event), dict[str, Any], json=body)
+    end = f"ends {_local(moved['ends_at'])}" if moved.get("ends_at") else "has no end"
+    print_result(moved, f"the event begins {_local(moved['starts_at'])} and {end}", as_json)
 
 
 @booking.command("list")

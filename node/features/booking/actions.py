@@ -18,41 +18,49 @@ from node.features.checks.publishing import screen_text
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.social.feature_levels import Level
 from node.social.visibility import find_post
 from storage.ids import partition_of
 
 NONCE_BYTES: Final = 16
 
 
-async def create_event(caller: Caller, terms: Terms, seats: Seats) -> int:
-    """Create an event, and return its id when it can be read."""
+async def create_event(caller: Caller, terms: Terms, seats: Seats, ends_ms: int) -> int:
+    """Create an event, and return its id when it can be read. `ends_ms` is 0 for no end."""
     caller.require_accepted_texts()
     check_not_over("closes_at", terms.closes_ms)
     _check_post(caller, terms.post)
     _check_texts(caller.node, terms)
+    if ends_ms:
+        caller.node.database.require_level(Level.PHOTO_APPROVALS)
     nonce = urandom(NONCE_BYTES)
     secret_hash = sha256(draw_secret(caller.node.signer, nonce)).digest()
-    command = CreateEvent(caller.user, terms, seats, nonce, secret_hash, in_feeds=True)
+    command = CreateEvent(caller.user, terms, seats, nonce, secret_hash, in_feeds=True, ends_ms=ends_ms)
     event_id = await caller.do(caller.home, command, int)
     await caller.node.database.require_visible(caller.home)
     return event_id
 
 
 async def change_event(
-    caller: Caller, event_id: int, changes: Mapping[str, Any], seats: Seats | None
+    caller: Caller, event_id: int, changes: Mapping[str, Any], seats: Seats | None, ends_ms: int | None
 ) -> None:
-    """Replace some fields of an event's `Terms`, and its seats unless they are None."""
+    """Replace some fields of an event's `Terms`, and its seats unless they are None. An `ends_ms` of 0
+    removes the end, and None keeps the duration."""
     caller.require_accepted_texts()
-    await _change(caller, event_id, changes, seats)
+    if ends_ms:
+        caller.node.database.require_level(Level.PHOTO_APPROVALS)
+    await _change(caller, event_id, changes, seats, ends_ms)
 
 
 async def block_seats(caller: Caller, event_id: int, seats: Seats | None) -> None:
     """Save the event's present plan with other blocked seats. That publishes nothing, so the caller need not
     have accepted the site's texts."""
-    await _change(caller, event_id, {}, seats)
+    await _change(caller, event_id, {}, seats, None)
 
 
-async def _change(caller: Caller, event_id: int, changes: Mapping[str, Any], seats: Seats | None) -> None:
+async def _change(
+    caller: Caller, event_id: int, changes: Mapping[str, Any], seats: Seats | None, ends_ms: int | None
+) -> None:
     with caller.node.database.read() as rows:
         before = find_own(rows, event_id, caller.user)[0].terms
     terms = msgspec.structs.replace(before, **changes)
@@ -60,7 +68,7 @@ async def _change(caller: Caller, event_id: int, changes: Mapping[str, Any], sea
         terms = msgspec.structs.replace(terms, closes_ms=terms.starts_ms)  # booking still ends at the start
     _check_post(caller, changes.get("post", 0))
     _check_texts(caller.node, terms)
-    command = ChangeEvent(caller.user, event_id, terms, seats, in_feeds=True, notifies=True)
+    command = ChangeEvent(caller.user, event_id, terms, seats, in_feeds=True, notifies=True, ends_ms=ends_ms)
     await caller.do(partition_of(event_id), command)
     await caller.node.database.require_visible(partition_of(event_id))
 

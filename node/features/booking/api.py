@@ -21,6 +21,7 @@ from node.features.booking.requests import (
     parse_event_change,
     parse_new_event,
 )
+from node.features.booking.rows import find_cancelled
 from node.features.booking.views import (
     BookingView,
     CheckInView,
@@ -105,8 +106,11 @@ def booking_event(node: ReadNode, rows: Reader, viewer: int, event_id: int) -> R
     problems=("not_found",),
 )  # fmt: skip
 def event_calendar(web: Web, request: Request, rows: Reader, viewer: int, event_id: int) -> Response:
-    event, _ = reads.find_visible(rows, event_id, viewer)
-    file = calendar_file(event.terms, f"{web.base(request)}{EVENTS}/{event_id}", now_ms())
+    url = f"{web.base(request)}{EVENTS}/{event_id}"
+    if cancelled := find_cancelled(rows, event_id, viewer):
+        file = calendar_file(cancelled, url, now_ms(), cancellation=web.words(request)("event_cancelled"))
+    else:
+        file = calendar_file(reads.find_visible(rows, event_id, viewer)[0], url, now_ms())
     name = f'attachment; filename="event-{event_id}.ics"'
     return Response(
         200, file, [("Content-Type", f"{CALENDAR}; charset=utf-8"), ("Content-Disposition", name)]

@@ -1,4 +1,4 @@
-"""The next events, as feeds and profiles show them; pure."""
+"""The next and the running events, as feeds and profiles show them; pure."""
 
 from collections.abc import Iterable
 from itertools import islice
@@ -35,25 +35,29 @@ class ComingEvent(msgspec.Struct, frozen=True):
 def coming_in_feed(rows: Reader, viewer: int, now_ms: int) -> tuple[ComingEvent, ...]:
     """Return the site's next events that the viewer may book, without those of muted people."""
     scan = COMING_EVENTS.scan(rows, SITE, beyond=ComingEventKey(SITE, now_ms, 0))
-    soon = [key.event for key, _ in islice(scan, READ_MAX) if key.starts_ms < now_ms + SOON_MS]
-    return _first((id, event) for id, event in _events(rows, soon) if is_listed(rows, event, viewer))
+    events = _events(rows, [key.event for key, _ in islice(scan, READ_MAX)], now_ms)
+    soon = [(id, event) for id, event in events if _next_ms(event, now_ms) < now_ms + SOON_MS]
+    return _first((id, event) for id, event in soon if is_listed(rows, event, viewer))
 
 
 def coming_of(rows: Reader, organiser: int, viewer: int, now_ms: int) -> tuple[ComingEvent, ...]:
     """Return the organiser's next events that the viewer may book."""
-    events = _events(rows, [key.event for key, _ in OWN_EVENTS.scan(rows, organiser)])
+    events = _events(rows, [key.event for key, _ in OWN_EVENTS.scan(rows, organiser)], now_ms)
     return _first(
-        (id, event)
-        for id, event in events
-        if event.terms.starts_ms >= now_ms and may_book(rows, event, viewer)
+        (id, event) for id, event in events if event.over_ms >= now_ms and may_book(rows, event, viewer)
     )
 
 
-def _events(rows: Reader, event_ids: Iterable[int]) -> list[tuple[int, Event]]:
+def _events(rows: Reader, event_ids: Iterable[int], now_ms: int) -> list[tuple[int, Event]]:
     events = BOOKING_EVENTS.get_many(rows, [EventKey(event_id) for event_id in event_ids])
     return sorted(
-        ((key.event, event) for key, event in events.items()), key=lambda row: row[1].terms.starts_ms
+        ((key.event, event) for key, event in events.items()), key=lambda row: _next_ms(row[1], now_ms)
     )
+
+
+def _next_ms(event: Event, now_ms: int) -> int:
+    """Return the start, or the end of a running event, so that a long one does not stay first for months."""
+    return event.terms.starts_ms if event.terms.starts_ms >= now_ms else event.over_ms
 
 
 def _first(events: Iterable[tuple[int, Event]]) -> tuple[ComingEvent, ...]:

@@ -1,8 +1,8 @@
 """Creating, changing and ending events.
 
-An event belongs to the partition of its organiser. Whoever ends it deletes all its rows; those who have
-seats, or wait for some, are notified, unless the event has begun already. They are also notified of a new
-time or place.
+An event belongs to the partition of its organiser. Whoever ends it deletes its rows; those who have
+seats, or wait for some, are notified, unless the event is over. They are also notified of a new time or
+place. The times of an event that its organiser cancels are kept for calendars.
 """
 
 from collections.abc import Callable, Iterator
@@ -21,15 +21,19 @@ from node.features.booking.rows import (
     BOOKING_EVENTS,
     BOOKINGS,
     BOOKINGS_DUE,
+    CANCELLED_EVENTS,
     COMING_EVENTS,
     DRAW,
     DRAWN_ENTRIES,
     DRAWS_DUE,
     ENTERING,
     FIRST_COME,
+    LONG_EVENTS,
+    OWN_CANCELLED_EVENTS,
     OWN_EVENTS,
     REQUEST_BATCHES,
     ROUNDS,
+    RUNNING_MS,
     SALES,
     SCHEDULED_EVENTS,
     SEAT_PLANS,
@@ -39,10 +43,14 @@ from node.features.booking.rows import (
     AttendeeKey,
     BookedEventKey,
     BookingDueKey,
+    CalendarEntry,
+    CancelledEventKey,
     ComingEventKey,
     DrawDueKey,
     Event,
     EventKey,
+    LongEventKey,
+    OwnCancelledEventKey,
     OwnEventKey,
     PlanRow,
     Sale,
@@ -54,6 +62,7 @@ from node.features.booking.rows import (
     Terms,
     UpcomingEventKey,
     event_not_found,
+    find_cancelled,
 )
 from node.features.booking.seating import PLACES_MAX, check_plan, place_count, unusable
 from node.social import stored_notifications
@@ -69,6 +78,8 @@ from storage.ids import partition_of
 from storage.rows import PRESENT, Table
 
 EVENTS_MAX: Final = 200  # of an organiser, with those that are over
+CANCELLED_MAX: Final = 50  # of an organiser; the oldest are forgotten
+DURATION_MS_MIN: Final = 1000  # calendar files have whole seconds
 TITLE_MAX: Final = 120  # characters
 TEXT_MAX: Final = 5000
 VENUE_MAX: Final = 200
@@ -102,6 +113,7 @@ class CreateEvent(msgspec.Struct, array_like=True, frozen=True, tag=963):
     nonce: bytes
     secret_hash: bytes
     in_feeds: bool = False  # older logs have events that no feed shows
+    ends_ms: int = 0  # 0: no end; only from `Level.PHOTO_APPROVALS` on
 
 
 class ChangeEvent(msgspec.Struct, array_like=True, frozen=True, tag=964):
@@ -113,6 +125,7 @@ class ChangeEvent(msgspec.Struct, array_like=True, frozen=True, tag=964):
     seats: Seats | None
     in_feeds: bool = False  # older logs have events that no feed shows
     notifies: bool = False  # older logs have commands that notified nobody
+    ends_ms: int | None = None  # as in `CreateEvent`; None keeps the duration
 
 
 class EndEvent(msgspec.Struct, array_like=True, frozen=True, tag=965):
@@ -146,7 +159,7 @@ class DeleteEvent(msgspec.Struct, array_like=True, frozen=True, tag=963):
 
 
 class EventScheduled(msgspec.Struct, array_like=True, frozen=True, tag=1600):
-    """Sent to the site's partition: when the event began before, and when it does now; None for no event."""
+    """Sent to the site's partition: `Event.over_ms` before and after a change; None for no event."""
 
     event: int
     before_ms: int | None
@@ -170,6 +183,9 @@ def create_event(apply: Apply, command: CreateEvent) -> int:
         raise Refused("conflict", f"you have {EVENTS_MAX} events; delete old ones first")
     event_id = apply.mint()
     event = Event(organiser, terms, apply.now, command.nonce, command.secret_hash)
+    if apply.level >= Level.PHOTO_APPROVALS:
+        _check_end(terms, command.ends_ms)
+        event = replace(event, calendar=CalendarEntry(command.ends_ms, 0, apply.now))
     BOOKING_EVENTS.put(apply, EventKey(event_id), event)
     bind_mentions(apply, event_id, "", event.terms.text)
     OWN_EVENTS.put(apply, OwnEventKey(organiser, event_id), PRESENT)
@@ -179,7 +195,7 @@ def create_event(apply: Apply, command: CreateEvent) -> int:
     office.close()
     _list(apply, event_id, None, event)
     if command.in_feeds:
-        _schedule(apply, event_id, terms.starts_ms)
+        _schedule(apply, event_id, event.over_ms)
     return event_id
 
 
@@ -193,19 +209,43 @@ def change_event(apply: Apply, command: ChangeEvent) -> None:
         _replace_seats(apply, command.event, office, command.seats)
     if terms.per_account != event.terms.per_account:
         office.note_limit(terms.per_account)
-    after = replace(event, terms=terms)
+    after = _changed(apply, event, terms, command.ends_ms)
     BOOKING_EVENTS.put(apply, EventKey(command.event), after)
     bind_mentions(apply, command.event, event.terms.text, terms.text)
     _list(apply, command.event, event, after, is_drawn=office.sale.draw != ENTERING)
     if command.in_feeds:
-        _schedule(apply, command.event, terms.starts_ms)
-    before = event.terms
-    is_moved = command.notifies and (terms.starts_ms, terms.place) != (before.starts_ms, before.place)
-    if is_moved and apply.now < max(terms.starts_ms, before.starts_ms) and apply.level >= Level.STRICT:
+        _schedule(apply, command.event, after.over_ms)
+    is_moved = command.notifies and _time_and_place(after) != _time_and_place(event)
+    if is_moved and apply.now < max(after.over_ms, event.over_ms) and apply.level >= Level.STRICT:
         apply.add_work(encode(TellMoved(command.event, 0)))
     office.event = after
     office.offer()
     office.close()
+
+
+def _changed(apply: Apply, event: Event, terms: Terms, ends_ms: int | None) -> Event:
+    """Return the event with new terms and a new end, revised if its calendar file changes."""
+    if apply.level < Level.PHOTO_APPROVALS:
+        return replace(event, terms=terms)
+    if ends_ms is None:
+        moved_ms = event.calendar.ends_ms + terms.starts_ms - event.terms.starts_ms
+        ends_ms = moved_ms if event.calendar.ends_ms and moved_ms <= TIME_MS_MAX else 0
+    _check_end(terms, ends_ms)
+    after = replace(event, terms=terms, calendar=replace(event.calendar, ends_ms=ends_ms))
+    is_reworded = (terms.title, terms.text) != (event.terms.title, event.terms.text)
+    return (
+        _revised(apply, after) if is_reworded or _time_and_place(after) != _time_and_place(event) else after
+    )
+
+
+def _revised(apply: Apply, event: Event) -> Event:
+    entry = event.calendar
+    revised_ms = max(apply.now, entry.revised_ms)  # the clocks of nodes differ
+    return replace(event, calendar=CalendarEntry(entry.ends_ms, entry.sequence + 1, revised_ms))
+
+
+def _time_and_place(event: Event) -> tuple[int, int, str]:
+    return event.terms.starts_ms, event.calendar.ends_ms, event.terms.place
 
 
 def _replace_seats(apply: Apply, event_id: int, office: BoxOffice, seats: Seats) -> None:
@@ -238,6 +278,20 @@ def end_event(apply: Apply, command: EndEvent) -> None:
     if event is None or event.organiser != command.organiser:
         raise event_not_found(command.event)
     end(apply, command.event, event, command.message[:MESSAGE_MAX])
+    if apply.level >= Level.PHOTO_APPROVALS and apply.now < event.over_ms:
+        _forget_cancelled(apply, event.organiser, keep=CANCELLED_MAX - 1)
+        remains = replace(event, terms=replace(event.terms, title="", text="", place="", post=0))
+        CANCELLED_EVENTS.put(apply, CancelledEventKey(command.event), _revised(apply, remains))
+        OWN_CANCELLED_EVENTS.put(apply, OwnCancelledEventKey(event.organiser, command.event), PRESENT)
+
+
+def _forget_cancelled(apply: Apply, organiser: int, *, keep: int) -> int:
+    """Delete the organiser's cancelled events except the newest ones, and return how many were deleted."""
+    keys = [key for key, _ in OWN_CANCELLED_EVENTS.scan(apply, organiser)][keep:]
+    for key in keys:
+        OWN_CANCELLED_EVENTS.delete(apply, key)
+        CANCELLED_EVENTS.delete(apply, CancelledEventKey(key.event))
+    return len(keys)
 
 
 def end(apply: Apply, event_id: int, event: Event, message: str = "") -> None:
@@ -248,7 +302,7 @@ def end(apply: Apply, event_id: int, event: Event, message: str = "") -> None:
     OWN_EVENTS.delete(apply, OwnEventKey(event.organiser, event_id))
     _list(apply, event_id, event, None, is_drawn=is_drawn)
     _schedule(apply, event_id, None)
-    is_over = apply.now >= event.terms.starts_ms
+    is_over = apply.now >= event.over_ms
     title = f"{event.terms.title}: {message}" if message else event.terms.title
     apply.add_work(encode(DeleteEvent(event_id, "" if is_over else title, event.organiser)))
 
@@ -265,32 +319,33 @@ def _list(
     apply: Apply, event_id: int, before: Event | None, after: Event | None, *, is_drawn: bool = False
 ) -> None:
     """Change the places of the event in the lists that are ordered by time."""
-    old, new = _upcoming(apply, event_id, before), _upcoming(apply, event_id, after)
-    if old != new:
-        if old is not None:
-            UPCOMING_EVENTS.delete(apply, old)
-        if new is not None:
-            UPCOMING_EVENTS.put(apply, new, PRESENT)
-    old_draw, new_draw = _draw_due(apply, event_id, before), _draw_due(apply, event_id, after)
-    if old_draw != new_draw and not is_drawn:
-        if old_draw is not None:
-            DRAWS_DUE.delete(apply, old_draw)
-        if new_draw is not None:
-            DRAWS_DUE.put(apply, new_draw, PRESENT)
+
+    def move(table: Table[Any, Any], key_of: Callable[[Apply, int, Event | None], Any]) -> None:
+        old, new = key_of(apply, event_id, before), key_of(apply, event_id, after)
+        if old != new:
+            if old is not None:
+                table.delete(apply, old)
+            if new is not None:
+                table.put(apply, new, PRESENT)
+
+    move(UPCOMING_EVENTS, _upcoming)
+    move(LONG_EVENTS, _long)
+    if not is_drawn:
+        move(DRAWS_DUE, _draw_due)
 
 
-def _schedule(apply: Apply, event_id: int, starts_ms: int | None) -> None:
+def _schedule(apply: Apply, event_id: int, over_ms: int | None) -> None:
     """Change the place of the event in the site's list for feeds; None removes it."""
     key = ScheduledEventKey(event_id)
     known = SCHEDULED_EVENTS.get(apply, key)
     before_ms = known.starts_ms if known else None
-    if before_ms == starts_ms or apply.level < Level.STRICT:
+    if before_ms == over_ms or apply.level < Level.STRICT:
         return
-    if starts_ms is None:
+    if over_ms is None:
         SCHEDULED_EVENTS.delete(apply, key)
     else:
-        SCHEDULED_EVENTS.put(apply, key, Scheduled(starts_ms))
-    apply.send(SITE_PARTITION, encode(EventScheduled(event_id, before_ms, starts_ms)))
+        SCHEDULED_EVENTS.put(apply, key, Scheduled(over_ms))
+    apply.send(SITE_PARTITION, encode(EventScheduled(event_id, before_ms, over_ms)))
 
 
 def event_scheduled(apply: Apply, _: int, message: EventScheduled) -> None:
@@ -302,6 +357,12 @@ def event_scheduled(apply: Apply, _: int, message: EventScheduled) -> None:
 
 def _upcoming(apply: Apply, event_id: int, event: Event | None) -> UpcomingEventKey | None:
     return UpcomingEventKey(apply.partition, event.terms.starts_ms, event_id) if event else None
+
+
+def _long(apply: Apply, event_id: int, event: Event | None) -> LongEventKey | None:
+    if event is None or event.over_ms - event.terms.starts_ms <= RUNNING_MS:
+        return None
+    return LongEventKey(apply.partition, event.over_ms, event.terms.starts_ms, event_id)
 
 
 def _draw_due(apply: Apply, event_id: int, event: Event | None) -> DrawDueKey | None:
@@ -343,6 +404,11 @@ def _check(terms: Terms) -> None:
             raise Refused("invalid_field", detail)
 
 
+def _check_end(terms: Terms, ends_ms: int) -> None:
+    if ends_ms and not terms.starts_ms + DURATION_MS_MIN <= ends_ms <= TIME_MS_MAX:
+        raise Refused("invalid_field", "ends_at: want a time after starts_at")
+
+
 def _check_seats(seats: Seats) -> None:
     if seats.plan:
         check_plan(seats.plan)
@@ -374,6 +440,7 @@ def tell_moved(apply: Apply, work: TellMoved) -> TellMoved | None:
 
 def delete_event(apply: Apply, work: DeleteEvent) -> DeleteEvent | None:
     home, event_id = apply.partition, work.event
+    stored_notifications.forget(apply, work.organiser, ("seats_booked", "seats_returned"), event_id)
     for booked, booking in _left(apply, BOOKINGS, event_id):
         if booking.until_ms:
             BOOKINGS_DUE.delete(apply, BookingDueKey(home, booking.until_ms, event_id, booked.number))
@@ -383,7 +450,10 @@ def delete_event(apply: Apply, work: DeleteEvent) -> DeleteEvent | None:
         apply.send(partition_of(key.user), encode(AttendingNoMore(key.user, event_id)))
         is_there = bool(attendee.seats or attendee.line or attendee.entered)
         if work.title and is_there and not hidden_between(apply, work.organiser, key.user):
-            stored_notifications.notify(apply, key.user, "event_cancelled", by=0, text=work.title)
+            subject = event_id if find_cancelled(apply, event_id, key.user) else 0
+            stored_notifications.notify(
+                apply, key.user, "event_cancelled", by=0, subject=subject, text=work.title
+            )
     for table in _OTHER_ROWS:
         for row, _value in _left(apply, table, event_id):
             table.delete(apply, row)
@@ -414,6 +484,8 @@ def _has_rows(apply: Apply, table: Table[Any, Any], event_id: int) -> bool:
 def leave_events_piece(apply: Apply, user: int, limit: int) -> bool:
     """End the events of an account that is being deleted, and free its seats at others. Returns whether there
     were none, so that this apply has room for something else."""
+    if _forget_cancelled(apply, user, keep=0):
+        return False
     own = [key.event for key, _ in islice(OWN_EVENTS.scan(apply, user), limit)]
     for event_id in own:
         event = BOOKING_EVENTS.get(apply, EventKey(event_id))

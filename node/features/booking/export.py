@@ -10,6 +10,7 @@ from node.features.booking.rows import (
     COMING_EVENTS,
     DRAWN_ENTRIES,
     DRAWS_DUE,
+    LONG_EVENTS,
     REQUEST_BATCHES,
     ROUNDS,
     SALES,
@@ -30,8 +31,24 @@ def events(rows: Reader, user: int) -> Iterator[Any]:
         event = booking.BOOKING_EVENTS.get(rows, booking.EventKey(key.event))
         if event is not None:
             terms = event.terms
-            times = {"starts_at": rfc3339(terms.starts_ms), "made_at": rfc3339(event.made_ms)}
-            yield {"title": terms.title, "text": terms.text, "place": terms.place, **times}
+            yield {"title": terms.title, "text": terms.text, "place": terms.place, **_times(event)}
+
+
+@section("cancelled_events", booking.CANCELLED_EVENTS, booking.OWN_CANCELLED_EVENTS)
+def cancelled_events(rows: Reader, user: int) -> Iterator[Any]:
+    """Yield the times that are kept of the events that the person has cancelled."""
+    for key, _ in booking.OWN_CANCELLED_EVENTS.scan(rows, user):
+        event = booking.CANCELLED_EVENTS.get(rows, booking.CancelledEventKey(key.event))
+        if event is not None:
+            yield {**_times(event), "cancelled_at": rfc3339(event.calendar.revised_ms)}
+
+
+def _times(event: booking.Event) -> dict[str, str | None]:
+    return {
+        "starts_at": rfc3339(event.terms.starts_ms),
+        "ends_at": rfc3339(event.calendar.ends_ms) if event.calendar.ends_ms else None,
+        "made_at": rfc3339(event.made_ms),
+    }
 
 
 @section("bookings", booking.BOOKED_EVENTS, booking.ATTENDEES, booking.BOOKINGS, own=True)
@@ -65,4 +82,4 @@ exclude(
 )
 
 
-exclude("indexes of events", COMING_EVENTS, SCHEDULED_EVENTS)
+exclude("indexes of events", COMING_EVENTS, SCHEDULED_EVENTS, LONG_EVENTS)

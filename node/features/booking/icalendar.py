@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from node.features.booking.rows import Terms
+from node.features.booking.rows import Event
 from node.social.people import rfc3339
 
 CALENDAR: Final = "text/calendar"
@@ -10,17 +10,24 @@ LINE_BYTES_MAX: Final = 75  # without the line break
 _ESCAPES: Final = str.maketrans({"\\": "\\\\", ";": "\\;", ",": "\\,"})
 
 
-def calendar_file(terms: Terms, url: str, now_ms: int) -> bytes:
-    """`url` is the page of the event, which also identifies it when it is added again. Events have no end."""
+def calendar_file(event: Event, url: str, now_ms: int, *, cancellation: str = "") -> bytes:
+    """`url` is the page of the event, which also identifies it when it is added again.
+
+    `cancellation` marks the event as cancelled, and stands in for its deleted title. `now_ms` stamps only
+    events whose last revision is unknown."""
+    terms, entry = event.terms, event.calendar
     lines = (
         "BEGIN:VCALENDAR",
         "VERSION:2.0",
         "PRODID:-//Heliograph//Events//EN",
         "BEGIN:VEVENT",
         f"UID:{_text(url)}",
-        f"DTSTAMP:{_time(now_ms)}",
+        f"DTSTAMP:{_time(entry.revised_ms or now_ms)}",
+        f"SEQUENCE:{entry.sequence}",
+        *(["STATUS:CANCELLED"] if cancellation else []),
         f"DTSTART:{_time(terms.starts_ms)}",
-        f"SUMMARY:{_text(terms.title)}",
+        *([f"DTEND:{_time(entry.ends_ms)}"] if entry.ends_ms else []),
+        f"SUMMARY:{_text(cancellation or terms.title)}",
         *([f"LOCATION:{_text(terms.place)}"] if terms.place else []),
         *([f"DESCRIPTION:{_text(terms.text)}"] if terms.text else []),
         f"URL:{url}",

@@ -46,6 +46,7 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.social.feature_levels import Level
 from node.web.lists import list_of
 from node.web.shell import Web
 from storage.rows import Reader
@@ -86,6 +87,7 @@ def form_page(
         request, "booking_form.html", 422 if error else 200, rows=rows, event=event, fields=fields,
         error=error, holds=HOLDS_S, offers=OFFERS_S, title_max=TITLE_MAX, text_max=TEXT_MAX,
         place_max=VENUE_MAX, rows_max=ROWS_MAX, row_max=ROW_PLACES_MAX, seats_max=SEATS_MAX,
+        can_end=node.database.level >= Level.PHOTO_APPROVALS,
         posts=[post for post in posts if post.published_at and post.media and post.media[0].urls],
     )  # fmt: skip
 
@@ -133,7 +135,7 @@ async def change_event(
 
 
 def read_form(fields: dict[str, str]) -> dict[str, Any]:
-    """Return the event as the API takes it, without empty fields except texts. Raises Problem
+    """Return the event as the API takes it, without empty fields except texts and the end. Raises Problem
     invalid_field."""
     values: dict[str, Any] = {name: fields.get(name, "").strip() for name in ("title", "place")}
     values["text"] = fields.get("text", "").replace("\r\n", "\n").strip()
@@ -143,6 +145,8 @@ def read_form(fields: dict[str, str]) -> dict[str, Any]:
         name: number(fields, name) for name in ("per_account", "hold_s", "offer_s") if fields.get(name)
     }
     values |= {name: read_time(fields, name) for name in TIMES if fields.get(name)}
+    if "ends_at" in fields:
+        values["ends_at"] = read_time(fields, "ends_at") if fields["ends_at"] else None
     if fields.get("kind") == "plan":
         if fields.get("rows"):
             aisles = fields.get("aisles", "").replace(",", " ").split()
@@ -186,6 +190,8 @@ def explain(web: Web, request: Request, wrong: Exception) -> str:
     detail = wrong.detail if isinstance(wrong, Problem | Refused) else str(wrong)
     if "before closes_at" in detail:
         return t("booking_opens_late")
+    if "after starts_at" in detail:
+        return t("event_ends_early")
     field = next((name for name in FIELDS if name in detail), "title")
     return t("booking_past" if "in the future" in detail else "booking_wrong", field=t(FIELDS[field]))
 
@@ -193,6 +199,7 @@ def explain(web: Web, request: Request, wrong: Exception) -> str:
 # By the names in the details of the API, the longest first; `$.title` of msgspec contains them, too.
 FIELDS: Final = {
     "starts_at": "booking_starts",
+    "ends_at": "event_ends",
     "opens_at": "booking_opens",
     "closes_at": "booking_closes",
     "per_account": "booking_per_account",

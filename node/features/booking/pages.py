@@ -13,6 +13,7 @@ from node.features.albums.views import people_on_cards, view_album
 from node.features.booking import reads, seat_actions
 from node.features.booking.reads import AHEAD_MAX, find_visible
 from node.features.booking.requests import EVENT, EVENTS, SEAT_FIELD, WantedSeats, request_seats
+from node.features.booking.rows import find_cancelled
 from node.features.booking.seat_plans import plan_piece
 from node.features.booking.views import MySeats, ReservationView, phase_of, view_event, view_events, view_own
 from node.features.feeds.post_lists import posts_of
@@ -86,6 +87,8 @@ def events_page(node: Node, web: Web, request: Request, rows: Reader, viewer: in
 
 @routes.add("GET", EVENT, "An event, its seats, and what the reader has booked", sign_in="optional")
 def event_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int, event_id: int) -> Response:
+    if find_cancelled(rows, event_id, viewer):
+        return web.page(request, "booking_cancelled.html", 404, rows=rows, event_id=event_id)
     return show_event(node, web, request, rows, event_id)
 
 

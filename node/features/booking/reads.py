@@ -1,8 +1,8 @@
 """Reads events, their bookings, waiting lists and logs; pure."""
 
 import heapq
-from collections.abc import Iterable, Iterator
-from itertools import islice, takewhile
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import chain, islice, takewhile
 from typing import Final
 
 from node.features.booking.rows import (
@@ -10,8 +10,10 @@ from node.features.booking.rows import (
     BOOKED_EVENTS,
     BOOKING_EVENTS,
     BOOKINGS,
+    LONG_EVENTS,
     OWN_EVENTS,
     ROUNDS,
+    RUNNING_MS,
     SALES,
     SEAT_PLANS,
     UPCOMING_EVENTS,
@@ -22,6 +24,7 @@ from node.features.booking.rows import (
     BookingKey,
     Event,
     EventKey,
+    LongEventKey,
     OwnEventKey,
     PlanRow,
     Round,
@@ -41,7 +44,6 @@ from node.social.records import USERS
 from node.social.visibility import hidden_between, listed, muted
 from storage.rows import Reader
 
-RUNNING_MS: Final = 6 * 3600 * 1000  # how long an event is listed after its beginning
 READ_MAX: Final = 1000  # events read for one page; then it ends short, with a cursor
 
 Found = tuple[int, Event, Sale]
@@ -57,21 +59,33 @@ def find_event(rows: Reader, event_id: int) -> tuple[Event, Sale] | None:
 
 
 def upcoming(
-    rows: Reader, partitions: Iterable[int], viewer: int, after: EventCursor | None, limit: int, now_ms: int
+    rows: Reader, partitions: Sequence[int], viewer: int, after: EventCursor | None, limit: int, now_ms: int
 ) -> tuple[list[Found], EventCursor | None]:
-    """Return the next events that the viewer may book, of everybody whom lists show, and where the next page
-    begins."""
+    """Return the running and next events that the viewer may book, of everybody whom lists show, and where
+    the next page begins."""
     events: list[Found] = []
-    places = _event_cursors(rows, partitions, after or (now_ms - RUNNING_MS, 0))
+    after, recent = after or (0, 0), (now_ms - RUNNING_MS, 0)
+    long_events = _long_events(rows, partitions, now_ms) if after < recent else ()
+    running = sorted(place for place in long_events if after < place < recent)
+    places = chain(running, _event_cursors(rows, partitions, max(after, recent)))
     last: EventCursor | None = None
     for place in islice(places, READ_MAX):
         if len(events) == limit:
             return events, last
         last = place
         event_and_sale = find_event(rows, place[1])
-        if event_and_sale is not None and is_listed(rows, event_and_sale[0], viewer):
+        if event_and_sale is None or 0 < event_and_sale[0].calendar.ends_ms <= now_ms:
+            continue
+        if is_listed(rows, event_and_sale[0], viewer):
             events.append((place[1], *event_and_sale))
     return events, last if next(places, None) else None
+
+
+def _long_events(rows: Reader, partitions: Iterable[int], now_ms: int) -> Iterator[EventCursor]:
+    """Yield the events that last longer than RUNNING_MS and are not over."""
+    for partition in partitions:
+        scan = LONG_EVENTS.scan(rows, partition, beyond=LongEventKey(partition, now_ms, 0, 0))
+        yield from [(key.starts_ms, key.event) for key, _ in islice(scan, READ_MAX)]
 
 
 def _event_cursors(rows: Reader, partitions: Iterable[int], after: EventCursor) -> Iterator[EventCursor]:

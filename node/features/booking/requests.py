@@ -61,10 +61,11 @@ class NewEvent(Body, frozen=True):
 
     title: Title
     starts_at: Moment
+    ends_at: Moment | None = None  # after `starts_at`
     text: EventText = ""
     place: Venue = ""
     opens_at: Moment | None = None  # null: now
-    closes_at: Moment | None = None  # null: when the event starts
+    closes_at: Moment | None = None  # null: when the event starts, or when it ends if it is running
     seats: SeatCount | None = None
     plan: Plan | None = None
     per_account: PerAccount = 4
@@ -76,10 +77,11 @@ class NewEvent(Body, frozen=True):
 
 
 class EventChange(Body, frozen=True):
-    """What is left out stays as it is."""
+    """What is left out stays as it is, except that the end moves with the start."""
 
     title: Title | None = None
     starts_at: Moment | None = None
+    ends_at: Moment | msgspec.UnsetType | None = msgspec.UNSET  # null removes it
     text: EventText | None = None
     place: Venue | None = None
     opens_at: Moment | None = None
@@ -126,10 +128,12 @@ def seats_of(count: int | None, plan: tuple[NewSeatRow, ...] | None) -> Seats | 
 EVENT: Final = f"{EVENTS}/<id:event_id>"
 
 
-def parse_new_event(body: NewEvent) -> tuple[Terms, Seats]:
-    """Raises Problem invalid_field."""
+def parse_new_event(body: NewEvent) -> tuple[Terms, Seats, int]:
+    """Return the terms, the seats and the end. Raises Problem invalid_field."""
     starts_ms = moment_ms("starts_at", body.starts_at)
-    closes_ms = moment_ms("closes_at", body.closes_at) if body.closes_at else starts_ms
+    ends_ms = _ends_ms(body.ends_at)
+    usual_closes_ms = ends_ms if starts_ms <= now_ms() < ends_ms else starts_ms
+    closes_ms = moment_ms("closes_at", body.closes_at) if body.closes_at else usual_closes_ms
     check_not_over("closes_at" if body.closes_at else "starts_at", closes_ms)  # names the field that was sent
     terms = Terms(
         title=body.title.strip(),
@@ -148,11 +152,11 @@ def parse_new_event(body: NewEvent) -> tuple[Terms, Seats]:
     seats = seats_of(body.seats, body.plan)
     if seats is None:
         raise Problem("invalid_field", "seats: expected a number, or a plan")
-    return terms, seats
+    return terms, seats, ends_ms
 
 
-def parse_event_change(body: EventChange) -> tuple[dict[str, Any], Seats | None]:
-    """Return the fields of `Terms` that change, and the new seats. Raises Problem invalid_field."""
+def parse_event_change(body: EventChange) -> tuple[dict[str, Any], Seats | None, int | None]:
+    """Return the fields of `Terms` that change, the new seats and end. Raises Problem invalid_field."""
     times = {"starts": body.starts_at, "opens": body.opens_at, "closes": body.closes_at}
     fields = {
         **{f"{name}_ms": moment_ms(f"{name}_at", time) for name, time in times.items() if time is not None},
@@ -167,7 +171,12 @@ def parse_event_change(body: EventChange) -> tuple[dict[str, Any], Seats | None]
         "post": None if body.post_id is msgspec.UNSET else _post_id(body.post_id),
     }
     changes = {name: value for name, value in fields.items() if value is not None}
-    return changes, seats_of(body.seats, body.plan)
+    ends_ms = None if body.ends_at is msgspec.UNSET else _ends_ms(body.ends_at)
+    return changes, seats_of(body.seats, body.plan), ends_ms
+
+
+def _ends_ms(ends_at: Moment | None) -> int:
+    return 0 if ends_at is None else moment_ms("ends_at", ends_at)
 
 
 def _post_id(text: str | None) -> int:

@@ -16,12 +16,13 @@ from cluster.partition.commands import Refused
 from node.social.keys import USER_ROWS
 from node.social.visibility import account_access, audiences
 from storage.keys import U16, U64, Descending, Id, Key
-from storage.records import Codec
+from storage.records import Codec, GrownCodec
 from storage.rows import Present, Reader, Table
 
 BOOKING_ROWS: Final = 0xE5  # rows of an event: partition | 0xE5 | event | kind | …
 
 SITE: Final = 0  # in place of an id, for rows of the site's partition
+RUNNING_MS: Final = 6 * 3600 * 1000  # how long an event without an end is listed after its beginning
 
 FIRST_COME: Final = "first_come"
 DRAW: Final = "draw"
@@ -91,6 +92,12 @@ class DrawnKey(Key, kind=0x09, family=BOOKING_ROWS):
     number: U64
 
 
+class CancelledEventKey(Key, kind=0x0A, family=BOOKING_ROWS):
+    """A cancelled event without its texts, for the file that cancels it in calendars."""
+
+    event: Id
+
+
 class BookingDueKey(Key, kind=0xF2):
     """Reservations by the time at which they expire."""
 
@@ -106,11 +113,20 @@ class UpcomingEventKey(Key, kind=0xF3):
     event: U64
 
 
+class LongEventKey(Key, kind=0x6B):
+    """Events that last longer than RUNNING_MS, so that lists find them without reading past events."""
+
+    partition: U16
+    ends_ms: U64
+    starts_ms: U64
+    event: U64
+
+
 class ComingEventKey(Key, kind=0xB8):
     """The events of all partitions again, so that a feed finds the next ones with one scan."""
 
     site: Id  # SITE
-    starts_ms: U64
+    starts_ms: U64  # `Event.over_ms`: the end, for an event that has one
     event: U64
 
 
@@ -128,6 +144,13 @@ class DrawDueKey(Key, kind=0xF4):
 
 class OwnEventKey(Key, kind=0x07, family=USER_ROWS):
     """The events that somebody organises, newest first."""
+
+    organiser: Id
+    event: Descending
+
+
+class OwnCancelledEventKey(Key, kind=0x35, family=USER_ROWS):
+    """The events that somebody has cancelled, newest first."""
 
     organiser: Id
     event: Descending
@@ -158,12 +181,26 @@ class Terms(msgspec.Struct, array_like=True, frozen=True):
     post: int  # with photos of it; 0: none
 
 
+class CalendarEntry(msgspec.Struct, array_like=True, frozen=True):
+    """The end of an event, and the revision of its calendar file. Only from `Level.PHOTO_APPROVALS` on."""
+
+    ends_ms: int = 0  # 0: no end
+    sequence: int = 0  # counts the revisions
+    revised_ms: int = 0  # 0: unknown
+
+
 class Event(msgspec.Struct, array_like=True, frozen=True):
     organiser: int
     terms: Terms
     made_ms: int
     nonce: bytes  # the secret of the draw follows from it and from the cluster's secret
     secret_hash: bytes  # SHA-256
+    calendar: CalendarEntry = CalendarEntry()
+
+    @property
+    def over_ms(self) -> int:
+        """The time from which the event counts as past."""
+        return self.calendar.ends_ms or self.terms.starts_ms
 
 
 class Sale(msgspec.Struct, array_like=True, frozen=True):
@@ -267,7 +304,10 @@ class Drawn(msgspec.Struct, array_like=True, frozen=True):
     entries: bytes  # 8 bytes each
 
 
-BOOKING_EVENTS: Final = Table(EventKey, Codec(Event))
+BOOKING_EVENTS: Final = Table(EventKey, GrownCodec(Event))
+CANCELLED_EVENTS: Final = Table(CancelledEventKey, Codec(Event))
+OWN_CANCELLED_EVENTS: Final = Table(OwnCancelledEventKey, Codec(Present))
+LONG_EVENTS: Final = Table(LongEventKey, Codec(Present))
 SALES: Final = Table(SaleKey, Codec(Sale))
 SEAT_PLANS: Final = Table(SeatPlanKey, Codec(SeatPlan))
 BOOKINGS: Final = Table(BookingKey, Codec(Booking))
@@ -294,6 +334,12 @@ def may_book(rows: Reader, event: Event, user: int) -> bool:
         return False
     audience = event.terms.audience
     return not audience or audience in audiences(rows, event.organiser, user)
+
+
+def find_cancelled(rows: Reader, event_id: int, viewer: int) -> Event | None:
+    """Return the remains of a cancelled event, if the viewer is in its audience."""
+    event = CANCELLED_EVENTS.get(rows, CancelledEventKey(event_id))
+    return event if event is not None and may_book(rows, event, viewer) else None
 
 
 def event_not_found(event: int) -> Refused:

@@ -73,6 +73,7 @@ class EventView(msgspec.Struct, frozen=True):
     text: str
     place: str
     starts_at: str
+    ends_at: str | None
     opens_at: str  # when booking begins
     closes_at: str
     phase: Phase
@@ -194,6 +195,7 @@ def _view(
         unlinked_mentions=mention_reads.in_description(rows, node.find_user, id, terms.text),
         place=terms.place,
         starts_at=rfc3339(terms.starts_ms),
+        ends_at=rfc3339(event.calendar.ends_ms) if event.calendar.ends_ms else None,
         opens_at=rfc3339(terms.opens_ms),
         closes_at=rfc3339(terms.closes_ms),
         phase=phase_of(event, sale, now_ms),

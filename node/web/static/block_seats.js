@@ -1,6 +1,5 @@
 // The page of an organiser: the seats that nobody can book are chosen like those that people book.
 
-import "./booking_times.js";
 import { SeatPlan } from "./seat_plan.js";
 
 const table = document.querySelector(".plan");

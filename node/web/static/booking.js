@@ -3,13 +3,14 @@
 import { STORED } from "./addresses.js";
 import { announce, ask } from "./announce.js";
 import { attempt, call } from "./api.js";
-import { momentText, spanText } from "./booking_times.js";
+import { spanText } from "./booking_times.js";
 import { placeView, reservationView } from "./booking_view.js";
 import { recall, retain } from "./device.js";
 import { component, conceal, h, me } from "./dom.js";
 import { Told, tellProblem } from "./problems.js";
 import { SeatPlan, seatTexts } from "./seat_plan.js";
 import { serverNow, setClock } from "./server_clock.js";
+import { written } from "./times.js";
 import { getSeats } from "./waiting_room.js";
 import { t } from "./words.js";
 
@@ -121,7 +122,7 @@ class EventBooking extends HTMLElement {
   /** Show what happens to a request, or the form if there is none. */
   tellRoom(text) {
     const isKept = this.kept && text && serverNow() >= this.state.opens;
-    const place = isKept ? t("booking_place_kept", { time: momentText(this.kept.at, "exact") }) : "";
+    const place = isKept ? t("booking_place_kept", { time: written(this.kept.at) }) : "";
     this.room.querySelector("p").textContent = `${text} ${place}`;
     if (text) this.room.hidden = false;
     conceal(this.querySelector(".wish-part"), Boolean(text), this.room.querySelector("button"));
@@ -187,6 +188,7 @@ class EventBooking extends HTMLElement {
     this.querySelector(".phase").textContent = this.phaseText();
     if (JSON.stringify([state.mine, state.entered]) !== JSON.stringify([before.mine, before.entered])) this.showMine();
     if (this.plan) this.showPlan();
+    this.showShortcut();
     if (!this.form) return;
     const part = this.querySelector(".wish-part"); // closed for people who have seats
     const isFirst = !state.mine.reservations.length;
@@ -198,6 +200,15 @@ class EventBooking extends HTMLElement {
     this.form.querySelector(".ask").textContent = t(`booking_ask_${state.phase === "planned" && this.isDraw() ? "draw" : state.phase}`);
   }
 
+  /** Update the link below the title, which leads here. */
+  showShortcut() {
+    const { mine, phase } = this.state;
+    const link = document.getElementById("to-booking");
+    const hasPlace = mine?.reservations.length || mine?.waiting;
+    link.hidden = phase === "closed" && !hasPlace;
+    if (mine) link.textContent = t(hasPlace ? "booking_list_booked" : "booking_book");
+  }
+
   canAsk() {
     const { mine, phase } = this.state;
     return mine?.seats_left > 0 && phase !== "closed" && !(mine.waiting && (mine.waiting.state === "entered" || phase === "sold_out"));
@@ -205,8 +216,8 @@ class EventBooking extends HTMLElement {
 
   phaseText() {
     const { phase, free, opens } = this.state;
-    if (phase === "planned") return `${t("booking_opens")} ${momentText(opens, "short")}`;
-    if (phase === "open") return `${t("booking_free", { count: free })}. ${t("booking_closes")} ${momentText(this.dataset.closes, "short")}`;
+    if (phase === "planned") return `${t("booking_opens")} ${written(opens)}`;
+    if (phase === "open") return `${t("booking_free", { count: free })}. ${t("booking_closes")} ${written(this.dataset.closes)}`;
     return t(`booking_phase_${phase}`);
   }
 

@@ -1,14 +1,13 @@
 // What somebody has at an event, as the templates show it (booking_event.html).
 
 import { href } from "./addresses.js";
-import { momentText } from "./booking_times.js";
 import { h } from "./dom.js";
 import { seatTexts } from "./seat_plan.js";
+import { written } from "./times.js";
 import { t } from "./words.js";
 
 const AHEAD_MAX = 200; // as many people are counted
 
-const moment = (at, form) => h("time", { datetime: at, "data-form": form }, momentText(at, form));
 function choice(value, text, seats = [], kind = " quiet") {
   const label = seats.length > 0 && `${text}: ${seatTexts(seats)}`; // several reservations have the same buttons
   return h("button", { class: `button${kind}`, name: "do", value, "aria-label": label }, text);
@@ -20,7 +19,7 @@ export function reservationView(event, one) {
     "li",
     { class: `reservation ${state}`, "data-reservation": id },
     h("p", {}, h("strong", {}, t(`booking_have_${state}`, { count })), " ", h("span", { class: "seat-names" }, seatTexts(seats))),
-    until && h("p", { class: "hint" }, t("booking_held_until"), " ", moment(until, "clock")),
+    until && h("p", { class: "hint" }, t("booking_held_until"), " ", h("time", { datetime: until }, written(until))),
     h(
       "form",
       { class: "choice", method: "post" },

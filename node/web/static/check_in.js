@@ -1,11 +1,11 @@
 // <check-in>: takes ticket codes at the door, typed or read by the camera, and shows whose they are.
 
 import { call, attempt } from "./api.js";
-import { momentText } from "./booking_times.js";
 import { canScan, scan } from "./code_scanner.js";
 import { component, h, hold, isHeld } from "./dom.js";
 import { problemText } from "./problems.js";
 import { seatTexts } from "./seat_plan.js";
+import { written } from "./times.js";
 import { t } from "./words.js";
 
 const SHOWN_MAX = 20;
@@ -56,7 +56,7 @@ class CheckIn extends HTMLElement {
       const { user, count, seats, is_first: isFirst, checked_in_at: at } = found;
       const name = user ? user.display_name || user.username : t("booking_somebody");
       const what = `${t("booking_seat_count", { count })}${seats.length ? `: ${seatTexts(seats)}` : ""}`;
-      this.tell(isFirst ? "well" : "used", name, isFirst ? what : `${t("booking_used", { time: momentText(at, "clock") })} ${what}`);
+      this.tell(isFirst ? "well" : "used", name, isFirst ? what : `${t("booking_used", { time: written(at) })} ${what}`);
       if (isFirst) this.count(count);
       this.field.value = "";
     } catch (error) {

@@ -1,7 +1,6 @@
 // The form for an event: organisers choose times in their own time zone, and the server gets them in UTC.
 
 import { h } from "./dom.js";
-import "./booking_times.js";
 
 const form = document.querySelector(".event-form");
 const fields = [...form.querySelectorAll('input[type="datetime-local"]')];

@@ -38,11 +38,21 @@ def test_an_organiser_sells_seats(ada, tmp_path):
     )
 
 
+def test_an_end_is_set_moved_and_removed(ada):
+    times = ("--starts", "2100-01-01T18:00Z", "--ends", "2100-01-01T20:00Z")
+    move = ("booking", "move", ada.json("booking", "create", "Walk", *times, "--seats", 2)["id"])
+    assert ada.json(*move, "--starts", "2100-01-05T10:00Z")["ends_at"].startswith("2100-01-05T12:00")
+    assert ada.json(*move, "--ends", "2100-01-06T10:00Z")["ends_at"].startswith("2100-01-06T10:00")
+    assert "has no end" in ada.type(*move, "--no-end", "--place", "Pier").stderr
+
+
 def test_mistakes_of_organisers_are_explained(ada):
     new = ("create", "Walk", "--starts")
     for words, code, said in (
         ((*new, "soon", "--seats", 2), 2, "is not a time"),
         ((*new, "2100-01-01"), 2, "--seats or --plan"),
+        (("move", "7"), 2, "use --starts"),
+        (("move", "7", "--ends", "2100-01-01", "--no-end"), 2, "either --ends or --no-end"),
         (("verify", "7"), 3, "there is no event 7"),
         (("bookings", "x"), 2, "is not the id of an event"),
         (("check-in", "7", "abcd-efgh"), 3, "there is no event 7"),

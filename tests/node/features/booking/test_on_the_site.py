@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from node.features.booking.icalendar import LINE_BYTES_MAX, calendar_file
-from node.features.booking.rows import Terms
+from node.features.booking.rows import Event, Terms
 from tests.node.features.albums.test_pages import news
 from tests.node.web.visitors import Visitor
 
@@ -13,7 +13,7 @@ from tests.node.web.visitors import Visitor
 def test_calendar_files_are_escaped_and_folded():
     text = "a\\b;c,d\r\nEND:VEVENT\n" + "Grüße 🔥" * 40
     terms = Terms("Walk, wet", text, "", 86_400_000, 0, 1, 1, 0, 0, "", "", 0)
-    file = calendar_file(terms, "https://example.org/events/1", 0)
+    file = calendar_file(Event(1, terms, 0, b"", b""), "https://example.org/events/1", 0)
     assert all(len(line) <= LINE_BYTES_MAX and line.decode() for line in file.split(b"\r\n")[:-1])
     lines = file.decode().replace("\r\n ", "").split("\r\n")
     assert {"SUMMARY:Walk\\, wet", "DTSTART:19700102T000000Z"} <= set(lines)
