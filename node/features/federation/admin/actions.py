@@ -1,6 +1,5 @@
 """Lists servers and changes their rules. The actions raise Problem and Refused."""
 
-import csv
 from collections.abc import Mapping
 from typing import Final, Protocol
 
@@ -74,8 +73,8 @@ async def set_rule(
 async def import_rules(caller: Caller, federation: Federation, text: str, level: str) -> RulesImported:
     try:
         new, skipped = read_list(text, level)
-    except csv.Error as error:
-        raise Problem("invalid_field", f"this is not a list of domains: {error}") from None
+    except ValueError as error:
+        raise Problem("invalid_field", f"no rule was saved: {error}") from None
     if not new:
         raise Problem("invalid_field", "; ".join(["the list has no domain", *skipped[:3]]))
     await _store(caller, federation, new)

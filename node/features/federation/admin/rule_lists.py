@@ -1,9 +1,17 @@
-"""Reads domains as admins type them, and lists of them: Mastodon's CSV, or one domain per line."""
+"""Reads domains as admins type them, and lists of them: Mastodon's CSV, or one domain per line.
+
+Nothing is guessed silently. A line with an unknown value is skipped and named. An unknown column is named,
+and the list is refused if that column may say how strict the rules are.
+"""
 
 import csv
 import re
-from itertools import dropwhile
-from typing import Final
+from collections.abc import Iterator
+from contextlib import suppress
+from io import StringIO
+from itertools import islice
+from typing import Final, NamedTuple
+from unicodedata import normalize
 
 import idna
 
@@ -17,8 +25,33 @@ _LEVELS: Final = {
     "suspend": policy.BLOCK, "silence": policy.LIMIT, "noop": policy.NO_LEVEL,
     **{level: level for level in (policy.ALLOW, policy.LIMIT, policy.BLOCK, policy.NO_LEVEL)},
 }  # fmt: skip
-_COLUMNS: Final = ("domain", "severity", "reject_media", "reject_reports", "public_comment")
-_TRUE: Final = ("true", "1", "yes", "t", "x", "wahr")
+_HEADING_ROWS: Final = 50  # titles and comments may precede the headings
+_DELIMITERS: Final = ",;\t|"
+# The columns in Mastodon's order, with their headings as `_word` writes them.
+_HEADINGS: Final = {
+    "domain": "domain domains domainname host hostname server instance instanz",
+    "severity": "severity level schweregrad stufe",
+    "reject_media": "rejectmedia rejectsmedia",
+    "reject_reports": "rejectreports rejectsreports",
+    "public_comment": "publiccomment comment reason note notes kommentar grund notiz",
+    "unused": "obfuscate privatecomment id digest date createdat updatedat",
+}
+_COLUMNS: Final = {word: column for column, words in _HEADINGS.items() for word in words.split()}
+_SWITCHES: Final = ("reject_media", "reject_reports")
+_BOOLEANS: Final = {
+    **dict.fromkeys(("true", "1", "yes", "y", "t", "x", "on", "wahr", "ja"), True),
+    **dict.fromkeys(("false", "0", "no", "n", "f", "", "-", "off", "falsch", "nein"), False),
+}
+
+
+class RuleList(NamedTuple):
+    rules: dict[str, ServerRule]  # by domain
+    skipped: list[str]  # columns and lines, each with the reason
+
+
+class _Row(NamedTuple):
+    line: int
+    cells: list[str]
 
 
 def domain_of(text: str) -> str:
@@ -37,28 +70,131 @@ def domain_of(text: str) -> str:
     return host
 
 
-def read_list(text: str, level: str) -> tuple[dict[str, ServerRule], list[str]]:
-    """Return the rules by domain, and the lines that have none. `level` is for lines without a severity.
-    Raises csv.Error."""
-    lines = text.splitlines(keepends=True)
-    first = next(dropwhile(lambda line: not line.strip() or line.startswith(("# ", "sep=")), lines), "")
-    reader = csv.reader(lines, delimiter=max(",;\t", key=first.count))
-    rules, skipped, columns = dict[str, ServerRule](), [], list(_COLUMNS)
-    for cells in reader:
-        names = [cell.strip().lstrip("#").lower() for cell in cells]
-        if "domain" in names and not rules:
-            columns = names
-        elif any(names) and not re.match("#|sep=", cells[0].strip()):
-            row = {name: cell.strip() for name, cell in zip(columns, cells, strict=False)}
+def read_list(text: str, level: str) -> RuleList:
+    """`level` is for lines without a severity. Raises ValueError if the list as a whole is not understood."""
+    text = re.sub("[\ufeff\u200b]", "", text)
+    if re.match(r"\s*(\[\s*)?\{", text):
+        raise ValueError("this is JSON; export the list as CSV or as text")
+    result, lines = RuleList({}, []), dict[str, int]()
+    # Lists that were pasted one after the other each have their own headings.
+    tables: list[tuple[_Row | None, list[_Row]]] = [(None, [])]
+    for row in _rows(text, max(_DELIMITERS, key=lambda delimiter: _fit(text, delimiter))):
+        if _is_headings(row):
+            tables.append((row, []))
+        else:
+            tables[-1][1].append(row)
+    _skip_titles(tables[0][1], result.skipped)
+    for headings, rows in tables:
+        columns = _columns(headings, rows, result.skipped) if headings else list(_HEADINGS)
+        for line, cells in rows:
+            # Of two columns with comments, the first counts.
+            values = dict(reversed(list(zip(columns, cells, strict=False))))
             try:
-                severity = row.get("severity", "").lower() or level
-                if severity not in _LEVELS:
-                    raise ValueError(f"want one of these severities: {', '.join(_LEVELS)}")
-                switches = (row.get(name, "").lower() in _TRUE for name in ("reject_media", "reject_reports"))
-                comment = plain(row.get("public_comment", ""), COMMENT_MAX, lines=False)
-                rules[domain_of(row.get("domain", ""))] = ServerRule(
-                    _LEVELS[severity], next(switches), next(switches), comment
-                )
+                if extra := next(filter(None, cells[len(columns) :]), ""):
+                    raise ValueError(f"“{_short(extra)}” has no heading")
+                domain, rule = _rule(values, level)
             except ValueError as error:
-                skipped.append(f"line {reader.line_num}: {plain(cells[0], 60, lines=False)}: {error}")
-    return rules, skipped
+                result.skipped.append(f"line {line}: {_short(values.get('domain') or cells[0])}: {error}")
+                continue
+            if result.rules.get(domain, rule) != rule:
+                result.skipped.append(f"line {lines[domain]}: {domain}: line {line} has another rule for it")
+            result.rules[domain], lines[domain] = rule, line
+    return result
+
+
+def _rows(text: str, delimiter: str) -> Iterator[_Row]:
+    """Yield the rows that are neither empty nor comments. Raises ValueError."""
+    reader = csv.reader(StringIO(text, newline=None), delimiter=delimiter, skipinitialspace=True, strict=True)
+    line = 1
+    try:
+        for cells in reader:
+            row, line = _Row(line, [cell.strip() for cell in cells]), reader.line_num + 1
+            if any(row.cells) and not _is_comment(row):
+                yield row
+    except csv.Error as error:
+        raise ValueError(f"line {line}: check its quotation marks ({error})") from None
+
+
+def _is_comment(row: _Row) -> bool:
+    """Headings may begin with "#", too. A lone "# Domains" is a comment, because severities may follow."""
+    if not row.cells[0].startswith(("#", "sep=")):
+        return False
+    if len(row.cells) == 1 or "." in row.cells[0]:
+        return True
+    return not (row.cells[1].startswith("#") or any(_word(cell) in _COLUMNS for cell in row.cells))
+
+
+def _fit(text: str, delimiter: str) -> int:
+    """Return how many cells of the first rows are understood with this delimiter."""
+    count = 0
+    with suppress(ValueError):  # reported when the list is read with the best delimiter
+        for row in islice(_rows(text, delimiter), _HEADING_ROWS):
+            count += sum(_word(cell) in _COLUMNS or _is_domain(cell) for cell in row.cells)
+    return count
+
+
+def _is_domain(cell: str) -> bool:
+    return "." in cell and not re.search(r"[\s,;|]", cell)
+
+
+def _is_headings(row: _Row) -> bool:
+    columns = {_COLUMNS.get(_word(cell)) for cell in row.cells}
+    may_be_rule = "severity" not in columns and any(_is_domain(cell.rstrip(".")) for cell in row.cells)
+    return "domain" in columns and not may_be_rule
+
+
+def _skip_titles(rows: list[_Row], skipped: list[str]) -> None:
+    """Remove the rows that precede the first rule. Raises ValueError for unknown headings."""
+    are_rules = (any(_is_domain(cell) or cell.lower() in _LEVELS for cell in row.cells) for row in rows)
+    first = next((at for at, is_rule in enumerate(are_rules) if is_rule), len(rows))
+    for line, cells in rows[:first]:
+        names = [_short(cell) for cell in cells if cell]
+        if len(names) > 1 and first < len(rows):
+            raise ValueError(f"line {line}: none of the columns “{'”, “'.join(names[:10])}” is named domain")
+        skipped.append(f"line {line}: {names[0]}: want a domain such as photos.example")
+    del rows[:first]
+
+
+def _columns(headings: _Row, rows: list[_Row], skipped: list[str]) -> list[str]:
+    """Return the meaning of each column, which is empty for an unknown one. Raises ValueError."""
+    columns = [_COLUMNS.get(_word(cell), "") for cell in headings.cells]
+    for column in ("domain", "severity", *_SWITCHES):
+        names = [_short(cell) for cell in headings.cells if _COLUMNS.get(_word(cell)) == column]
+        if len(names) > 1:
+            raise ValueError(f"the columns “{names[0]}” and “{names[1]}” both mean {column}; delete one")
+    unknown: dict[int, set[str]] = {}
+    for row in rows:
+        for at, (column, cell) in enumerate(zip(columns, row.cells, strict=False)):
+            if cell and not column:
+                unknown.setdefault(at, set()).add(cell.lower())
+    missing = [column for column in ("severity", *_SWITCHES) if column not in columns]
+    for at, values in unknown.items():
+        name = f"column “{_short(headings.cells[at])}”" if headings.cells[at] else f"column {at + 1}"
+        if "severity" in missing or (missing and values <= _BOOLEANS.keys()):
+            raise ValueError(f"{name} is unknown; name it {', '.join(missing)} or comment, or delete it")
+        skipped.append(f"{name}: its heading is unknown")
+    return columns
+
+
+def _rule(values: dict[str, str], level: str) -> tuple[str, ServerRule]:
+    """Return the domain of a line, and its rule. Raises ValueError."""
+    name, severity = values.get("domain", ""), values.get("severity") or level
+    if re.search(r"[\s,;|]", name):  # after the path of a URL, a severity would go unnoticed
+        raise ValueError("want one domain, and the same separator in all lines")
+    domain = domain_of(name)
+    if severity.lower() not in _LEVELS:
+        raise ValueError(f"the severity “{_short(severity)}” is unknown; want one of {', '.join(_LEVELS)}")
+    for column in _SWITCHES:
+        if values.get(column, "").lower() not in _BOOLEANS:
+            raise ValueError(f"{column} is “{_short(values[column])}”; want true or false")
+    media, reports = (_BOOLEANS[values.get(column, "").lower()] for column in _SWITCHES)
+    comment = plain(values.get("public_comment", ""), COMMENT_MAX, lines=False)
+    return domain, ServerRule(_LEVELS[severity.lower()], media, reports, comment)
+
+
+def _word(heading: str) -> str:
+    return re.sub(r"[\s#_:*?'-]", "", normalize("NFKC", heading).casefold())
+
+
+def _short(cell: str) -> str:
+    return plain(cell, 60, lines=False)

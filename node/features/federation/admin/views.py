@@ -42,7 +42,7 @@ class Rules(msgspec.Struct, frozen=True):
 
 class RulesImported(msgspec.Struct, frozen=True):
     count: int
-    skipped: tuple[str, ...]  # lines, each with the reason
+    skipped: tuple[str, ...]  # columns and lines, each with the reason
 
 
 class Step(msgspec.Struct, frozen=True):

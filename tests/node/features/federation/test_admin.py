@@ -89,6 +89,52 @@ def test_lists_as_people_save_them(separator):
     ) == ["a.example", "b.example", "c.example"]
 
 
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Domain,Severity,Reject media\na.example,silence,true",
+        "\ufeff# Reject-Media; # Level; # Server\rJa; Limit; a.example",
+        'sep=;\n"Domain name";"severity";"rejectMedia";;\na.example;silence;1;;',
+        "# Spam, ads, and more\n# Domains\na.example\tsilence\tx",
+    ],
+)
+def test_headings_in_any_spelling(text):
+    assert read_list(text, "block") == ({"a.example": ServerRule("limit", True)}, [])
+
+
+@pytest.mark.parametrize(
+    ("text", "named"),
+    [
+        ("domain,Treatment\na.example,mute", "Treatment"),
+        ("domain,severity,No pictures\na.example,silence,true", "No pictures"),
+        ("#where,#how,#no_reports\na.example,silence,true", "#where"),
+        ("domain,severity,Level\na.example,silence,suspend", "Level"),
+        ('domain,comment\na.example,"Spam\nb.example,Ads', "line 2"),
+        ('[{"domain": "a.example"}]', "JSON"),
+    ],
+)
+def test_an_ambiguous_list_is_refused(text, named):
+    with pytest.raises(ValueError, match=named):
+        read_list(text, "block")
+
+
+async def test_an_import_names_what_it_skips(site):
+    node = site[0]
+    text = """Blocklist
+        Domain;Severity;Reject media;Added by
+        a.example;suspend;;Kim
+        b.example;mute
+        c.example;silence;maybe
+        d.example;silence;no;Kim;surplus
+        a.example;silence;yes"""
+    headers = {"Content-Type": "text/csv"}
+    result = (await node.admin.put(f"{PATH}/rules", content=text.encode("utf-16"), headers=headers)).json()
+    names = ("Blocklist", "Added by", "mute", "maybe", "surplus", "line 3: a.example: line 7")
+    assert all(name in line for name, line in zip(names, result["skipped"], strict=True))
+    [rule] = (await node.admin.get(f"{PATH}/rules")).json()["rules"]
+    assert (rule["domain"], rule["level"], rule["rejects_media"]) == ("a.example", "limit", True)
+
+
 async def test_the_check_names_the_step_that_fails(site):
     node, peer, _ = site
     sam = peer.actor("sam", outbox=None)
