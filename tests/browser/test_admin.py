@@ -50,6 +50,7 @@ def test_an_admin_can_set_up_and_moderate_a_site(visit, tmp_path, device, script
                 assert not serious_findings(admin)
             admin.get_by_role("button", name="Create link").click()
             guest.goto(admin.locator(".entries input[readonly]").input_value())
+            expect(admin.get_by_role("button", name="Copy")).to_be_visible(visible=scripts)
             expect(guest.get_by_text("Be kind.")).to_be_visible()
             fill_account(guest, "ada")
             guest.get_by_role("button", name="Sign up").click()
