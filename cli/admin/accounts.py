@@ -137,13 +137,16 @@ def list_accounts(
 
 @account.command("suspend")
 @named
+@click.option("--reason", default="", help="Why; the member reads it when signing in.")
 @target_options
 @json_option
-def suspend(target: Target, username: str | None, user_id: str | None, as_json: bool) -> None:
-    """Hide an account and end its sessions. Its content is kept."""
+def suspend(target: Target, username: str | None, user_id: str | None, reason: str, as_json: bool) -> None:
+    """Hide an account and end its sessions. Its content is kept, and the member can appeal."""
     with admin(target) as client:
         user = find(client, username, user_id)
-        print_account(client.post(f"/v1/admin/accounts/{user['id']}/suspend", dict), as_json)
+        print_account(
+            client.post(f"/v1/admin/accounts/{user['id']}/suspend", dict, {"reason": reason}), as_json
+        )
 
 
 @account.command("unsuspend")

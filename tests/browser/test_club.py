@@ -62,11 +62,70 @@ def test_an_admin_sees_the_whole_site_and_suspends_a_member(visit, club):
         expect(page.locator(".person")).to_have_count(1)
         assert not serious_findings(page)
         page.get_by_role("link", name="Bob Birch").tap()
+        page.get_by_label("Reason").fill("Only advertisements.")
         page.get_by_role("button", name="Suspend").tap()
         expect(page.get_by_role("button", name="End the suspension")).to_be_visible()
         assert not serious_findings(page)
         page.goto(f"{url}/community")
         expect(page.locator("photo-post")).to_have_count(0)
+
+
+@pytest.mark.parametrize("scripts", [True, False], ids=["scripts", "plain"])
+def test_a_suspended_member_reads_why_and_appeals(visit, club, scripts):
+    url, ada, bob = club
+    with visit(at=url) as desk, visit(PHONE, at=url, java_script_enabled=scripts) as phone:
+        admin, member = desk.sign_in(ada, f"/admin/members/{bob.id}"), phone.page()
+
+        def sign_in():
+            member.goto(f"{url}/sign-in")
+            member.fill("#username", bob.name)
+            member.fill("#password", bob.password)
+            member.get_by_role("button", name="Sign in", exact=True).click()
+
+        def suspend_and_answer(reason, button, answer):
+            admin.get_by_label("Reason").fill(reason)
+            admin.get_by_role("button", name="Suspend").click()
+            expect(admin.locator(".suspension")).to_contain_text(reason)
+            sign_in()
+            expect(member.get_by_role("heading", name="Your account is suspended")).to_be_visible()
+            expect(member.get_by_text(reason)).to_be_visible()
+            assert not (scripts and serious_findings(member))
+            member.get_by_label("Why is this decision wrong?").fill(f"Not true: {reason}")
+            member.get_by_role("button", name="Send appeal").click()
+            expect(member.get_by_text("The moderators haven’t answered yet.")).to_be_visible()
+            admin.reload()
+            admin.get_by_role("link", name="Answer the appeal").click()
+            expect(admin.get_by_text(f"Not true: {reason}")).to_be_visible()
+            admin.get_by_label("Answer").fill(answer)
+            admin.get_by_role("button", name=button).click()
+            admin.wait_for_url("**/admin/queue?*")
+            member.reload()
+            expect(member.get_by_text(answer)).to_be_visible()
+
+        suspend_and_answer("Too many <b>lakes</b>.", "Keep the decision", "We counted twelve.")
+        expect(member.get_by_text("The moderators keep their decision.")).to_be_visible()
+        admin.goto(f"{url}/admin/members/{bob.id}")
+        admin.get_by_role("button", name="End the suspension").click()
+        suspend_and_answer("Advertisements.", "Grant the appeal", "Our mistake.")
+        expect(member.get_by_text("Your account is no longer suspended.")).to_be_visible()
+        sign_in()
+        expect(member.locator("photo-post").first).to_be_visible()
+
+
+@pytest.mark.parametrize("has_clipboard", [True, False], ids=["tls", "lan"])
+def test_an_invitation_is_copied(visit, club, has_clipboard):
+    url, ada, _ = club
+    with visit(at=url, permissions=["clipboard-write"]) as browser:
+        if not has_clipboard:
+            browser.context.add_init_script("delete Navigator.prototype.clipboard")
+        page = browser.sign_in(ada, "/admin/invitations")
+        with page.expect_navigation():
+            page.get_by_role("button", name="Create link").click()
+        page.get_by_role("button", name="Copy").click()
+        expect(page.get_by_role("status").get_by_text("Copied.")).to_be_visible()
+        expect(page.get_by_role("button", name="Copy")).to_be_focused()
+        page.press("#note", "Control+V")
+        expect(page.locator("#note")).to_have_value(page.get_by_label("Copy link").input_value())
 
 
 def wait_for(condition):

@@ -9,7 +9,9 @@ from node.features.album_access.reads import find_open_post, open_comment
 from node.features.album_access.rows import ALBUMS
 from node.features.albums.reads import is_hidden_upload
 from node.features.moderation.case_commands import check_room
-from node.features.moderation.decision_commands import Appeal, find_notice
+from node.features.moderation.decision_actions import appeal_ms
+from node.features.moderation.decision_commands import Appeal, Decided, find_notice
+from node.features.moderation.decision_messages import NO_REASON
 from node.features.moderation.message_report_commands import ReportMessage, is_reportable
 from node.features.moderation.notices import Notice
 from node.features.moderation.report_commands import (
@@ -23,6 +25,7 @@ from node.features.moderation.report_commands import (
     reports_of,
     writer_below_upload,
 )
+from node.features.moderation.suspension_commands import DecideSuspension
 from node.features.sign_in import decision_access
 from node.runtime.caller import Caller
 from node.runtime.database import ALL_DESTINATIONS
@@ -136,12 +139,19 @@ def appellant(node: Node, viewer: int, access: str) -> int:
     return viewer
 
 
-async def appeal(caller: Caller, user: int, decision_id: int, text: str) -> Notice:
-    """Appeal a decision about `user`, who comes from `appellant`, and return the decision."""
+async def appeal(caller: Caller, user: int, decision_id: int, text: str) -> tuple[int, Notice]:
+    """Appeal a decision about `user`, who comes from `appellant`, and return it with its id. The
+    user's own id stands for a suspension that has no decision yet."""
     database, home = caller.node.database, partition_of(user)
+    if decision_id == user:
+        command = DecideSuspension(user, NO_REASON, NOBODY, appeal_ms(caller.node), only_if_suspended=True)
+        decision_id = (await caller.do(home, command, Decided, by=user)).decision
+        await database.require_visible(home)
     with database.read() as rows:
         notice = find_notice(rows, user, decision_id)
         if notice is not None and not notice.appealed_ms:  # the only appeal must not be dropped
+            if notice.is_spent:
+                raise Refused("conflict", "this suspension has ended")
             check_room(rows, Finding(DECISION, decision_id, user, APPEAL, APPEAL, by=user), now_ms())
     await caller.do(home, Appeal(user, decision_id, text), by=user, delivered_to=ALL_DESTINATIONS)
     await database.require_visible(home)
@@ -149,4 +159,4 @@ async def appeal(caller: Caller, user: int, decision_id: int, text: str) -> Noti
         notice = find_notice(rows, user, decision_id)
     if notice is None:
         raise Problem("not_found", f"there is no decision {decision_id}")
-    return notice
+    return decision_id, notice

@@ -24,6 +24,7 @@ from node.features.topics.state.rows import OWN_TOPICS, OwnTopicKey, find_topic,
 from node.features.topics.state.topics import check_name
 from node.runtime.caller import Caller, is_admin
 from node.runtime.database import ALL_DESTINATIONS
+from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.site_settings import DAY_MS
 from node.social.findings import ALBUM, DECISION, EVENT, POST, TOPIC
@@ -44,6 +45,11 @@ class Ruling(NamedTuple):
 def acts_as_admin(caller: Caller) -> bool:
     """Return whether the caller is an admin, or the operator on the node's own machine."""
     return caller.is_operator or is_admin(caller.signed)
+
+
+def appeal_ms(node: Node) -> int:
+    """Return how long a new decision can be appealed."""
+    return int(node.settings.moderation.appeal_days * DAY_MS)
 
 
 # --- cases ---------------------------------------------------------------------------------------------
@@ -186,14 +192,13 @@ async def undo_decision(caller: Caller, decision_id: int) -> Logged:
 
 
 def _decision(caller: Caller, ruling: Ruling, items: tuple[Item, ...], case_id: int = 0) -> Decision:
-    appeal_ms = int(caller.node.settings.moderation.appeal_days * DAY_MS)
     actions = ruling.actions
     if items and all(item.kind == ALBUM for item in items):
         if SENSITIVE in actions:
             raise Refused("invalid_field", "actions: an album cannot be marked as sensitive; mark its photos")
         # An album cannot be hidden, and its owner must read what has happened.
         actions = tuple(REMOVE if action == HIDE else action for action in actions)
-    return Decision(actions, items, ruling.reason.strip(), caller.user, case_id, appeal_ms)
+    return Decision(actions, items, ruling.reason.strip(), caller.user, case_id, appeal_ms(caller.node))
 
 
 async def _decide_account(

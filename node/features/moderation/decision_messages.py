@@ -28,6 +28,7 @@ OF_CONTENT: Final = (HIDE, REMOVE, DELETE, SENSITIVE)  # a decision has at most 
 OF_ACCOUNT: Final = (WARN, LIMIT, SUSPEND)  # … and at most one of these
 ALONE: Final = (DISMISS, RESTORE)  # or only one of these
 REASON_MAX: Final = 1000  # characters
+NO_REASON: Final = "–"  # stored for an empty reason, which `check` refuses; it needs no translation
 
 _KINDS: Final = (POST, COMMENT, USER, MESSAGE, GUEST_PHOTO, DECISION)
 _LATER_KINDS: Final = (EVENT, TOPIC)

@@ -10,6 +10,7 @@ from typing import Final
 
 import msgspec
 
+from node.social.findings import COMMENT
 from node.social.hiding import DELETE, DISMISS, HIDE, LIMIT, MODERATION, REMOVE, REVIEW, SENSITIVE, SUSPEND
 from node.social.visibility import REMOVED
 
@@ -43,6 +44,17 @@ class Notice(msgspec.Struct, array_like=True, frozen=True):
     appealed_ms: int  # 0 without an appeal
     answer: str  # to the appeal: "" | "granted" | "rejected"
     undone_ms: int  # 0 while it stands
+
+    @property
+    def suspends(self) -> bool:
+        """Whether it is a suspension that has not ended."""
+        return SUSPEND in self.actions and bool(self.state_before) and not self.undone_ms
+
+    @property
+    def is_spent(self) -> bool:
+        """Whether it was only a suspension, which has ended, so that an appeal could change nothing."""
+        may_withhold = any(item.before == REVIEW or item.kind == COMMENT for item in self.items)
+        return self.actions == (SUSPEND,) and not self.suspends and not may_withhold
 
 
 def hidden_by(actions: Sequence[str], before: str) -> str:

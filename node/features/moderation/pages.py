@@ -107,12 +107,17 @@ def case_page(
         after, photos_after = request.query.get("after", ""), request.query.get("photos_after", "")
         view = Moderated(caller, rows).case(case_id, after, ITEMS_SHOWN, photos_after)
     open_items = [item for item in view.items if item.decision_id is None]
+    is_appeal = bool(open_items) and all(item.appeal for item in open_items)
+    # Among reports, each appeal has a form of its own, because it is answered separately.
+    appeals = [item.id for item in open_items if item.appeal and not is_appeal]
+    answer = fields if fields.get(ALL) in appeals else {}
     return admin_page(
         web, request, "moderation_case.html", error, view=view, case=view.case, after=after,
-        shown=[item.id for item in open_items], fields=fields, choices=CHOICES, reason_max=REASON_MAX,
+        shown=[item.id for item in open_items if item.id not in appeals], fields={} if answer else fields,
+        choices=CHOICES, reason_max=REASON_MAX,
         groups=groups_of(node, view.case), keepable=hold_choices(view) if is_admin else [],
         hold_days=HOLD_DAYS, holds=holds_of(node, view) if is_admin else [],
-        is_appeal=bool(open_items) and all(item.appeal for item in open_items),
+        is_appeal=is_appeal, appeals=appeals, answer=answer,
     )  # fmt: skip
 
 

@@ -24,6 +24,7 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.social.findings import MESSAGE
+from node.social.people import is_suspended
 from storage.rows import Reader
 
 routes = Routes("reports")
@@ -55,6 +56,7 @@ class OwnDecisions(msgspec.Struct, frozen=True):
     # Only followers see the account's posts: because of a decision, or while moderators look at many accounts
     # that signed up at the same time.
     limited: bool
+    suspended: bool = False
 
 
 class NewAppeal(Body, frozen=True):
@@ -87,7 +89,8 @@ def list_reports(rows: Reader, viewer: int) -> Response:
 )  # fmt: skip
 def own_decisions(node: Node, rows: Reader, viewer: int, query: AccessQuery) -> Response:
     user = actions.appellant(node, viewer, query.access)
-    return render(OwnDecisions(view_own_decisions(node, rows, user), is_account_limited(rows, user)))
+    decisions = view_own_decisions(node, rows, user)
+    return render(OwnDecisions(decisions, is_account_limited(rows, user), is_suspended(rows, user)))
 
 
 @routes.add(
@@ -106,6 +109,8 @@ async def make_appeal(
 ) -> Response:
     user = actions.appellant(node, viewer, query.access)
     async with idempotency.once(request, msgspec.json.encode(body), str(user)) as retry:
-        notice = await actions.appeal(caller_of(node, request, retry), user, decision_id, body.text)
+        decision_id, notice = await actions.appeal(
+            caller_of(node, request, retry), user, decision_id, body.text
+        )
     with node.database.read() as rows:
         return render(view_notice(node, rows, user, decision_id, notice))

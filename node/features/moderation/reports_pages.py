@@ -5,6 +5,7 @@ from typing import Final, get_args
 from cluster.partition.commands import Refused
 from node.features.moderation import actions, report_commands
 from node.features.moderation.decision_commands import APPEAL_MAX
+from node.features.moderation.decision_messages import ALONE
 from node.features.moderation.views import Category, view_own_decisions, view_reports
 from node.http.problems import checked_id
 from node.http.request import Request, Response
@@ -15,6 +16,7 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import findings
 from node.social.findings import APPEAL, FLOOD
+from node.social.people import is_suspended
 from node.web.lists import user_named
 from node.web.shell import Web, form_fields
 from storage.rows import Reader
@@ -123,15 +125,25 @@ def show_own_decisions(node: Node, web: Web, request: Request, rows: Reader) -> 
     return own_decisions_page(node, web, request, rows)
 
 
-def own_decisions_page(node: Node, web: Web, request: Request, rows: Reader, error: str = "") -> Response:
-    """`access` in the query is for people who are suspended and cannot sign in."""
+def own_decisions_page(
+    node: Node, web: Web, request: Request, rows: Reader, error: str = "", appealed: int = 0, typed: str = ""
+) -> Response:
+    """`access` in the query is for people who are suspended and cannot sign in. `typed` is an appeal
+    against the decision `appealed` that was not accepted."""
     access = request.query.get("access", "")
     user = actions.appellant(node, request.viewer, access)
     decisions = view_own_decisions(node, rows, user)
+    answers = {
+        item.id: decision
+        for decision in reversed(decisions)
+        for item in decision.items
+        if item.kind == findings.DECISION and decision.actions[0] in ALONE and not decision.undone_at
+    }
     return web.page(
         request, "own_decisions.html", 422 if error else 200, rows=rows, decisions=decisions, access=access,
-        reports=view_reports(rows, user), appeal_max=APPEAL_MAX,
-        done=DONE in request.query, error=error,
+        reports=view_reports(rows, user), appeal_max=APPEAL_MAX, answers=answers, user_id=str(user),
+        suspended=is_suspended(rows, user), done=DONE in request.query, error=error, appealed=str(appealed),
+        typed=typed,
     )  # fmt: skip
 
 
@@ -147,14 +159,18 @@ async def appeal(node: Node, caller: Caller, web: Web, request: Request, decisio
     user = actions.appellant(node, request.viewer, access)
     text = fields.get("text", "").replace("\r\n", "\n").strip()
     query = f"access={access}&" if access else ""
-    if not text or len(text) > APPEAL_MAX:
-        with node.database.read() as rows:
-            return own_decisions_page(node, web, request, rows, web.words(request)("appeal_missing"))
-    try:
-        await actions.appeal(caller, user, decision_id, text)
-    except Refused as refusal:
-        raise Problem("conflict" if refusal.code == "conflict" else "not_found") from None
-    return web.redirect(f"{OWN_DECISIONS}?{query}{DONE}")
+    t = web.words(request)
+    error = t("appeal_missing")
+    if text and len(text) <= APPEAL_MAX:
+        try:
+            await actions.appeal(caller, user, decision_id, text)
+            return web.redirect(f"{OWN_DECISIONS}?{query}{DONE}")
+        except (Refused, Problem) as refusal:
+            if refusal.code not in ("conflict", "invalid_field"):
+                raise
+            error = t("appeal_refused", reason=refusal.detail)
+    with node.database.read() as rows:
+        return own_decisions_page(node, web, request, rows, error, decision_id, text)
 
 
 @routes.add("GET", "/stories/<id:story_id>/report", "Report a story: the form")

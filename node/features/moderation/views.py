@@ -28,12 +28,14 @@ from node.features.moderation import (
     legal_hold_commands,
 )
 from node.features.moderation.case_commands import Case, CaseItem, CaseItemKey
-from node.features.moderation.decision_actions import acts_as_admin
+from node.features.moderation.decision_actions import acts_as_admin, appeal_ms
 from node.features.moderation.decision_commands import TEXTS_MAX
 from node.features.moderation.decision_log_commands import Logged
-from node.features.moderation.notices import Notice, NoticeItem
+from node.features.moderation.decision_messages import NO_REASON
+from node.features.moderation.notices import SUSPENDED, Notice, NoticeItem
 from node.features.moderation.reads import concerns, find_comment, require_case, username
 from node.features.moderation.report_commands import Report, reports_of
+from node.features.moderation.suspension_commands import find_suspension
 from node.features.posts.reply_photos import comment_photos, photo_views
 from node.features.posts.viewing import signed_urls
 from node.features.posts.views import MediaView, PostView, Renderer
@@ -47,6 +49,7 @@ from node.social.album_uses import AlbumKey, guest_of, is_upload
 from node.social.audiences import CLOSE, ME, audience_of
 from node.social.conversation_rows import find_reported
 from node.social.findings import ALBUM, COMMENT, DECISION, EVENT, GUEST_PHOTO, MESSAGE, POST, USER
+from node.social.hiding import SUSPEND
 from node.social.keys import (
     MediaKey,
     PostKey,
@@ -152,6 +155,7 @@ class DecisionNotice(msgspec.Struct, frozen=True):
     appeal: str  # its text
     answer: str  # to the appeal: "" while it is open | "granted" | "rejected"
     undone_at: str | None
+    suspension_ended: bool = False  # also by an admin, while the rest of the decision stands
 
 
 class WaitingTexts(msgspec.Struct, frozen=True):
@@ -554,7 +558,7 @@ class Moderated:
             accounts=logged.accounts,
             actions=_actions(logged.actions),
             items=logged.items,
-            reason=logged.reason,
+            reason=shown_reason(logged.reason),
             by=username(self._rows, logged.by),
             at=rfc3339(logged.at_ms),
             undone_at=rfc3339(logged.undone_ms) if logged.undone_ms else None,
@@ -568,16 +572,21 @@ def view_notice(node: ReadNode, rows: Reader, user: int, decision: int, notice: 
     return DecisionNotice(
         id=str(decision),
         actions=_actions(notice.actions),
-        reason=notice.reason,
+        reason=shown_reason(notice.reason),
         at=rfc3339(notice.at_ms),
         items=tuple(_notice_item(node, rows, user, item, user) for item in notice.items[:TEXTS_MAX]),
         item_count=len(notice.items),
-        appeal_until=rfc3339(notice.appeal_until_ms) if can_appeal else None,
+        appeal_until=rfc3339(notice.appeal_until_ms) if can_appeal and not notice.is_spent else None,
         appealed_at=rfc3339(notice.appealed_ms) if notice.appealed_ms else None,
         appeal=notice.appeal,
         answer=notice.answer,
         undone_at=rfc3339(notice.undone_ms) if notice.undone_ms else None,
+        suspension_ended=SUSPEND in notice.actions and not notice.suspends,
     )
+
+
+def shown_reason(stored: str) -> str:
+    return "" if stored == NO_REASON else stored
 
 
 def _notice_item(node: ReadNode, rows: Reader, user: int, item: NoticeItem, viewer: int) -> DecisionItem:
@@ -642,7 +651,10 @@ def view_report(subject: int, report: Report) -> ReportView:
 
 
 def view_own_decisions(node: Node, rows: Reader, user: int) -> tuple[DecisionNotice, ...]:
-    return tuple(
-        view_notice(node, rows, user, decision, notice)
-        for decision, notice in decision_commands.notices(rows, user)
-    )
+    """A suspension without a decision comes first, with the user's id and the present time."""
+    entries = list(decision_commands.notices(rows, user))
+    if people.is_suspended(rows, user) and find_suspension(rows, user) is None:
+        now = now_ms()
+        notice = Notice((SUSPEND,), "", 0, now, (), SUSPENDED, False, 0, now + appeal_ms(node), "", 0, "", 0)
+        entries.insert(0, (user, notice))
+    return tuple(view_notice(node, rows, user, *entry) for entry in entries)

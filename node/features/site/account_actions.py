@@ -6,7 +6,7 @@ Accounts that admins create do not count against sign-up limits, and have no ses
 import msgspec
 
 from cluster.partition.commands import Refused
-from node.features.accounts.commands import SetRole, SignedUp, SignUp, Suspend, Unsuspend
+from node.features.accounts.commands import SetRole, SignedUp, SignUp
 from node.features.accounts.session_commands import ResetPassword
 from node.features.deletion.commands import DeleteAccount
 from node.features.mail.mailer import Mailer
@@ -43,21 +43,9 @@ async def create_account(caller: Caller, username: str, display_name: str, passw
     return user
 
 
-async def suspend_account(caller: Caller, user: int) -> None:
-    """Hide an account and end its sessions. Raises Refused not_found, like the actions below."""
-    caller.require_admin()
-    await _change(caller, user, Suspend(user))
-    await caller.audit("suspend", _subject(caller, user))
-
-
-async def unsuspend_account(caller: Caller, user: int) -> None:
-    caller.require_admin()
-    await _change(caller, user, Unsuspend(user, notifies=True))
-    await caller.audit("unsuspend", _subject(caller, user))
-
-
 async def delete_account(caller: Caller, user: int) -> None:
-    """End an account at once; its content is deleted afterwards."""
+    """End an account at once; its content is deleted afterwards. Raises Refused not_found, like the
+    actions below."""
     caller.require_admin()
     account = await _require_account(caller, user)
     await _change(caller, user, DeleteAccount(user))

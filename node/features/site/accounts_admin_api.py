@@ -4,13 +4,16 @@ from typing import Annotated, Final, Literal
 
 import msgspec
 
+from node.features.moderation import suspension_actions
+from node.features.moderation.decision_messages import REASON_MAX
 from node.features.site import account_actions, roster
 from node.features.site.roster import Role
 from node.features.site.views import Account, read_account
 from node.http.admin_routes import AdminRoutes
+from node.http.bodies import read_whole
 from node.http.pagination import Limit
-from node.http.problems import Body
-from node.http.request import Response, empty, render
+from node.http.problems import Body, parse
+from node.http.request import Request, Response, empty, render
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -32,6 +35,10 @@ class NewAccount(Body, frozen=True):
 
 class GivenPassword(Body, frozen=True):
     password: str
+
+
+class GivenReason(Body, frozen=True):
+    reason: Annotated[str, msgspec.Meta(max_length=REASON_MAX)] | None = None  # the member reads it
 
 
 class GivenRole(Body, frozen=True):
@@ -98,11 +105,13 @@ async def account_by_id(node: Node, user_id: int) -> Response:
 
 
 @routes.add(
-    "POST", "/v1/admin/accounts/<id:user_id>/suspend", "Hide an account and end its sessions",
-    answers={200: Account}, problems=("not_found",),
+    "POST", "/v1/admin/accounts/<id:user_id>/suspend",
+    "Hide an account and end its sessions; an optional JSON body has the `reason`",
+    answers={200: Account}, problems=("not_found", "conflict", "invalid_field", "malformed_json"),
 )  # fmt: skip
-async def suspend(node: Node, caller: Caller, user_id: int) -> Response:
-    await account_actions.suspend_account(caller, user_id)
+async def suspend(node: Node, request: Request, caller: Caller, user_id: int) -> Response:
+    body = parse(GivenReason, await read_whole(request, request.http.json_bytes_max) or b"{}")
+    await suspension_actions.suspend_account(caller, user_id, body.reason or "")
     return await show(node, user_id)
 
 
@@ -111,7 +120,7 @@ async def suspend(node: Node, caller: Caller, user_id: int) -> Response:
     answers={200: Account}, problems=("not_found",),
 )  # fmt: skip
 async def unsuspend(node: Node, caller: Caller, user_id: int) -> Response:
-    await account_actions.unsuspend_account(caller, user_id)
+    await suspension_actions.unsuspend_account(caller, user_id)
     return await show(node, user_id)
 
 

@@ -4,6 +4,11 @@ import re
 from typing import Final, get_args
 
 from cluster.partition.commands import Refused
+from node.features.moderation import suspension_actions
+from node.features.moderation.case_commands import case_of
+from node.features.moderation.decision_messages import REASON_MAX
+from node.features.moderation.suspension_commands import find_suspension
+from node.features.moderation.views import view_notice
 from node.features.site import account_actions, roster
 from node.features.site.views import read_account
 from node.http.request import Request, Response
@@ -45,14 +50,24 @@ def show_member(node: Node, web: Web, request: Request, user_id: int) -> Respons
 
 
 def member_page(
-    node: Node, web: Web, request: Request, user: int, error: str = "", typed: str | None = None
+    node: Node,
+    web: Web,
+    request: Request,
+    user: int,
+    error: str = "",
+    typed: str | None = None,
+    reason: str = "",
 ) -> Response:
     with node.database.read() as rows:
         member = read_account(rows, user)
+        standing = find_suspension(rows, user)
+        suspension = view_notice(node, rows, user, *standing) if standing else None
+        case_id = case_of(rows, user) if suspension and suspension.appealed_at else None
     own = f"{member.quota_bytes / GIGABYTE:g}" if member.quota_bytes else ""
     return admin_page(
         web, request, "admin_member.html", error, member=member, roles=get_args(roster.Role),
         quota=own if typed is None else typed, usual_quota=node.settings.media.account_bytes_max,
+        suspension=suspension, case_id=case_id, reason=reason, reason_max=REASON_MAX,
     )  # fmt: skip
 
 
@@ -68,19 +83,23 @@ async def change_member(node: Node, web: Web, request: Request, caller: Caller, 
         member = read_account(rows, user_id)
     role = fields.get("role", member.role)
     if user_id == request.viewer and (wish == "suspend" or role != member.role):
-        return member_page(node, web, request, user_id, t("member_not_yourself"), typed)
+        return member_page(node, web, request, user_id, t("member_not_yourself"), fields.get("quota"))
+    reason = fields.get("reason", "").replace("\r\n", "\n").strip()
+    if wish == "suspend" and not reason:
+        return member_page(node, web, request, user_id, t("decide_reason_missing"))
     quota = round(float(size[1]) * GIGABYTE) if size else 0
     try:
         if wish == "suspend":
-            await account_actions.suspend_account(caller, user_id)
+            await suspension_actions.suspend_account(caller, user_id, reason)
         elif wish == "unsuspend":
-            await account_actions.unsuspend_account(caller, user_id)
+            await suspension_actions.unsuspend_account(caller, user_id)
         else:
             if role != member.role:
                 await account_actions.change_role(caller, user_id, role)
             if quota != member.quota_bytes:
                 await account_actions.set_quota(caller, user_id, quota)
     except Refused as refusal:
-        return member_page(node, web, request, user_id, t("member_refused", reason=refusal.detail), typed)
+        error = t("member_refused", reason=refusal.detail)
+        return member_page(node, web, request, user_id, error, fields.get("quota"), reason)
     await node.database.visible(partition_of(user_id))
     return web.redirect(f"{page}?{DONE}")

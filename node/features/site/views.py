@@ -5,6 +5,8 @@ from typing import Final, Literal
 import msgspec
 
 from cluster.clock import now_ms
+from node.features.moderation.suspension_commands import find_suspension
+from node.features.moderation.views import shown_reason
 from node.features.sign_up.views import inviter_of
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -76,6 +78,7 @@ class Account(msgspec.Struct, frozen=True):
     invitation: str  # its id; empty without one
     limited: bool  # by moderators: only accepted followers see its posts, and no list contains it
     quota_bytes: int = 0  # its own; 0: the setting `media.account_bytes_max` applies
+    suspension_reason: str = ""  # empty if it is not suspended, or none was given
 
 
 def read_text(rows: Reader, name: str) -> SiteTextView:
@@ -141,6 +144,7 @@ def read_account(rows: Reader, user: int) -> Account:
         raise user_not_found(user)
     counts = people.counts(rows, user)
     head = TIMELINE_HEADS.get(rows, TimelineHeadKey(user))
+    suspension = find_suspension(rows, user)
     return Account(
         id=str(user),
         username=account.username,
@@ -158,4 +162,5 @@ def read_account(rows: Reader, user: int) -> Account:
         invitation=str(account.more.invitation) if account.more and account.more.invitation else "",
         limited=is_limited(account),
         quota_bytes=account.more.quota_bytes if account.more else 0,
+        suspension_reason=shown_reason(suspension[1].reason) if suspension else "",
     )

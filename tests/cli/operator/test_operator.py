@@ -277,6 +277,8 @@ def test_accounts(served):
     assert result("account", "role", "ada", "--role", "admin", *data)["role"] == "admin"
     assert result("account", "suspend", "ada", *data)["state"] == "suspended"
     assert result("account", "unsuspend", "ada", *data)["state"] == "active"
+    assert result("account", "suspend", "ada", "--reason", "Ads", *data)["suspension_reason"] == "Ads"
+    assert result("account", "unsuspend", "ada", *data)["suspension_reason"] == ""
     assert (
         heliograph("account", "password", "ada", "--password-stdin", *data, stdin="short\n").returncode == 1
     )

@@ -39,7 +39,10 @@ async def test_an_admin_finds_limits_and_suspends_a_member(node):
         own = f"/admin/members/{ada.id}"
         assert (await admin.send(own, own, role="user")).status_code == 422
         assert f"{node.url}/sign-in/" in (await admin.send(page, "/admin/sign-in/link", username="mia")).text
-        assert (await admin.send(page, page, do="suspend")).status_code == 303
+        assert (await admin.send(page, page, do="suspend", reason=" ")).status_code == 422
+        assert (await admin.send(page, page, do="suspend", reason="Ads")).status_code == 303
+        late = await admin.send(page, page, do="suspend", reason="Insults")
+        assert late.status_code == 422 and "Ads" in late.text and "Insults" in late.text
         assert (await mia.ask("GET", "/v1/feed")).status_code in (401, 403)
         problem(await node.http.get(f"/v1/users/{mia.id}"), 404, "not_found")
         assert page in (await admin.get("/admin/members?state=suspended")).text
