@@ -48,6 +48,9 @@ def import_list(
     if as_json:
         print_json(report)
         return
+    for column in report["columns"]:
+        if column["heading"] and not column["meaning"]:
+            note(f"the column “{column['heading']}” is not used")
     for problem in report["problems"]:
         note(f"line {problem['line']}: {problem['detail']}")
     rows = [

@@ -8,7 +8,7 @@ from tests.cli.live import Person, running
 from tests.node.node_fixture import small_landscape
 
 PASSWORD = "correct horse battery"
-LIST = "Klassenliste\n\nName;Vorname;Klasse\nMüller;Anna;7a\n;Ben;7b\n"
+LIST = "Klassenliste\n\nName;Vorname;Klasse;Boot\nMüller;Anna;7a\n;Ben;7b\n"
 
 
 @pytest.fixture(scope="module")
@@ -37,6 +37,7 @@ def test_a_list_of_people_can_be_imported_again(operator, data, tmp_path):
     (tmp_path / "list.csv").write_bytes(LIST.encode("cp1252"))
     seen = operator.type("account", "import", tmp_path / "list.csv", "--data", data)
     assert "anna.mueller" in seen.stdout and "line 5: " in seen.stderr and "--create" in seen.stderr
+    assert "“Boot” is not used" in seen.stderr
     assert "import_accounts" not in operator.type("log", "--kind", "admin", "--data", data).stdout
     table = tmp_path / "cards.csv"
     made = operator.ask("account", "import", tmp_path / "list.csv", "--create", "--table", table)
