@@ -37,6 +37,9 @@ PARTS: Final = (
 )
 QUOTED: Final = re.compile(r"""["'](\w+)["']""")  # in scripts: among others, all keys of texts
 PUT_TOGETHER: Final = re.compile(r"`(\w+_)\$\{")  # beginnings of keys that scripts put together
+# Comments that begin a line are not sent: they would add 5 KB before the first photo.
+# Invariant: no string in these files has more than one line.
+COMMENT: Final = re.compile(rb"^ *(?://[^\n]*|/\*.*?\*/)", re.MULTILINE | re.DOTALL)
 
 
 class Asset(msgspec.Struct, frozen=True):
@@ -105,5 +108,7 @@ def _files(folder: Path) -> Iterable[Path]:
 
 def _asset(name: str, data: bytes) -> Asset:
     ending = "." + name.rpartition(".")[2]
+    if ending in (".css", ".js"):
+        data = COMMENT.sub(lambda match: b"\n" * match[0].count(b"\n"), data)  # errors name the same lines
     packed = gzip.compress(data, GZIP_LEVEL, mtime=0) if ending in COMPRESSED else None
     return Asset(TYPES[ending], data, packed)
