@@ -35,11 +35,10 @@ LINKS_KEPT_MAX: Final = 16  # languages and logos; a logo rarely changes
 PIECE_PLACEHOLDER: Final = "<!--piece {}-->"  # where a piece is inserted; escaped user text cannot contain it
 _PLACEHOLDERS: Final = re.compile(PIECE_PLACEHOLDER.format(r"(\w+)"))
 _split: Final = msgspec.json.Decoder(list[msgspec.Raw]).decode
-# The modules of a feed, most of which every page needs. Naming them lets the browser load all at once.
+# The modules that nearly every page needs. Naming them lets the browser load all at once.
 MODULES: Final = (
     "addresses.js", "announce.js", "api.js", "device.js", "dom.js", "keys.js", "likes.js", "newcomer.js",
-    "pager.js", "photo_feed.js", "photo_post.js", "problems.js", "signed.js", "times.js", "way_back.js",
-    "words.js",
+    "opened_list.js", "problems.js", "signed.js", "times.js", "words.js",
 )  # fmt: skip
 
 Frame = Sequence[str | bytes | Piece]  # the text of a page, and the names of the pieces within it

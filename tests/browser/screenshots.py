@@ -7,7 +7,9 @@ import signal
 import subprocess
 import sys
 import tempfile
+from contextlib import contextmanager
 from io import BytesIO
+from itertools import takewhile
 from pathlib import Path
 
 import av
@@ -30,15 +32,15 @@ WIDE = {**DESK, "device_scale_factor": 1}
 SMALL = {**PHONE, "device_scale_factor": 1.3}
 
 
-def demo(folder):
-    words = [*HELIOGRAPH, "demo", "--nodes", "3", "--http", "127.0.0.1:8710", "--json"]
-    process = subprocess.Popen(words, stdout=subprocess.PIPE, text=True, env=environment(TMPDIR=folder))
-    lines = []
-    for line in process.stdout:
-        lines.append(line)
-        if line == "}\n":
-            break
-    return process, json.loads("".join(lines))
+@contextmanager
+def demo(folder, *options):
+    """Run the demo, and yield its addresses and people."""
+    words, variables = [*HELIOGRAPH, "demo", "--json", *options], environment(TMPDIR=str(folder))
+    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True, env=variables) as process:
+        try:
+            yield json.loads("".join(takewhile(lambda line: line != "}\n", process.stdout)) + "}")
+        finally:
+            process.send_signal(signal.SIGINT)
 
 
 def film(path, number, size, seconds=5, rate=15):
@@ -135,17 +137,16 @@ def take_cluster(browser, made):
 
 
 def main():
-    with tempfile.TemporaryDirectory() as folder, sync_playwright() as playwright:
-        process, made = demo(folder)
-        try:
-            browser = playwright.chromium.launch(executable_path=BROWSER, args=list(FLAGS))
-            post_films(made["url"], Path(folder))
-            take_posts(browser, made["url"])
-            take_cluster(browser, made)
-            browser.close()
-        finally:
-            process.send_signal(signal.SIGINT)
-            process.wait()
+    with (
+        tempfile.TemporaryDirectory() as folder,
+        sync_playwright() as playwright,
+        demo(folder, "--nodes", "3", "--http", "127.0.0.1:8710") as site,
+    ):
+        browser = playwright.chromium.launch(executable_path=BROWSER, args=list(FLAGS))
+        post_films(site["url"], Path(folder))
+        take_posts(browser, site["url"])
+        take_cluster(browser, site)
+        browser.close()
 
 
 if __name__ == "__main__":

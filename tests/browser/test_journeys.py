@@ -107,7 +107,7 @@ def test_a_failed_upload_keeps_the_texts_and_explains_the_failure(visit, people,
         expect(page.get_by_text("a.txt isn’t a supported photo or video.")).to_be_visible()
         page.fill("#caption", "Kept")
         page.get_by_role("button", name="Post", exact=True).click()
-        alert = page.locator("new-post form > [role=alert]")
+        alert = page.locator(".posting > [role=alert]")
         expect(alert).to_contain_text("Couldn’t upload no.jpg. This file isn’t")
         expect(page.locator("#caption")).to_have_value("Kept")
         page.get_by_role("button", name="Remove: no.jpg").click()

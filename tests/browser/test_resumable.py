@@ -102,12 +102,12 @@ def test_finished_uploads_are_not_sent_again_until_there_is_a_post(visit, people
         expect(page.locator(".piece").nth(1).get_by_role("alert")).to_contain_text(
             "broken.jpg", timeout=30_000
         )
-        expect(page.locator("new-post form > [role=alert]")).to_contain_text("broken.jpg")
+        expect(page.locator(".posting > [role=alert]")).to_contain_text("broken.jpg")
         page.get_by_role("button", name="Remove: broken.jpg").click()
         problem = {"status": 422, "code": "invalid_field", "detail": "caption: no"}
         page.route("**/v1/posts", lambda route: route.fulfill(status=422, json=problem))
         publish(page)
-        expect(page.locator("new-post form > [role=alert]")).to_be_visible()
+        expect(page.locator(".posting > [role=alert]")).to_be_visible()
         page.unroute("**/v1/posts")
         page.reload()
         select_again(page, photo)
@@ -145,4 +145,4 @@ def test_a_full_disk_ends_an_upload(visit, people, url, photo):
         refuse(page, 507, "storage_full")
         page.set_input_files("#files", photo)
         publish(page)
-        expect(page.locator("new-post form > [role=alert]")).to_contain_text("out of storage space")
+        expect(page.locator(".posting > [role=alert]")).to_contain_text("out of storage space")

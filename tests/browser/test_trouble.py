@@ -379,7 +379,7 @@ def test_errors_are_shown_in_german(visit, people, url):
         page.set_input_files("#files", [NO_PICTURE])
         page.get_by_role("button", name="Posten", exact=True).click()
         message = "no.jpg konnte nicht hochgeladen werden. Diese Datei ist kein unterstütztes Foto."
-        expect(page.locator("new-post form > [role=alert]")).to_have_text(message)
+        expect(page.locator(".posting > [role=alert]")).to_have_text(message)
         page.goto(f"{url}/@{bob.name}")
         bob.call("POST", "/v1/users/me/delete", json={"password": bob.password})
         page.get_by_role("button", name="Folgen").click()
@@ -428,7 +428,7 @@ def test_an_upload_without_progress_is_cancelled(visit, people, url):
             page.set_input_files("#files", [small(15)])
         publish(page)
         page.clock.fast_forward(61_000)
-        expect(page.locator("new-post form > [role=alert]")).to_contain_text("No internet connection.")
+        expect(page.locator(".posting > [role=alert]")).to_contain_text("No internet connection.")
         page.unroute_all(behavior="ignoreErrors")
 
 
@@ -497,7 +497,7 @@ def test_a_failed_edit_keeps_the_typed_text(visit, people, url):
         page.get_by_label("Caption").fill("After")
         page.route(f"**/v1/posts/{post['id']}", lambda route: route.abort())
         page.get_by_role("button", name="Save").click()
-        expect(page.locator("form > .wrong")).to_have_text("No internet connection.")
+        expect(page.locator(".posting > .wrong")).to_have_text("No internet connection.")
         expect(page.get_by_role("button", name="Save")).to_be_focused()
         expect(page.get_by_label("Caption")).to_have_value("After")
         page.unroute_all()

@@ -216,7 +216,7 @@ def test_the_form_explains_why_a_video_is_refused(visit, people, url, clips):
             ("none.mp4", b"", "none.mp4 is empty."),
         ):
             page.set_input_files("#files", [{"name": name, "mimeType": "video/mp4", "buffer": data}])
-            expect(page.locator("new-post form > [role=alert]")).to_have_text(why)
+            expect(page.locator(".posting > [role=alert]")).to_have_text(why)
         page.set_input_files("#files", [half])
         page.get_by_role("button", name="Post", exact=True).click()
         row = page.locator(".piece")

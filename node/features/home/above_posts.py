@@ -15,7 +15,7 @@ from node.social.media import signed_until
 from storage.rows import Reader
 
 ALBUMS_SHOWN: Final = 6  # on a profile
-KEPT_MS: Final = 600_000  # how long an event may stay after it has begun
+KEPT_MS: Final = 600_000  # how long an event may stay after it is over
 
 
 class FeedTop(msgspec.Struct, frozen=True):

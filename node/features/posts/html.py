@@ -18,8 +18,7 @@ from node.web.packing import Piece
 from node.web.rendering import ENTRY_BYTES, Pages
 
 # The width of photos on the page; `style.css` must agree.
-COLUMN_SIZES: Final = "(min-width: 40rem) 37.5rem, 100vw"
-STAGE_SIZES: Final = "(min-width: 72rem) 45rem, (min-width: 40rem) 37.5rem, 100vw"
+COLUMN_SIZES: Final = "(min-width: 60rem) 48rem, (min-width: 40rem) 37.5rem, 100vw"
 
 
 class PostHtml:
@@ -28,11 +27,10 @@ class PostHtml:
         self._environment.filters.update(
             srcset=pictures.srcset, sources=pictures.sources, placeholder=pictures.placeholder,
             is_tall=pictures.is_tall, tile_sizes=pictures.tile_sizes, fact_lines=fact_lines,
+            ratio=pictures.ratio,
             length_text=videos.length_text, album_text=videos.album_text, video_json=videos.video_json,
         )  # fmt: skip
-        self._environment.globals.update(
-            column_sizes=COLUMN_SIZES, stage_sizes=STAGE_SIZES, licenses=LICENSES, fact_names=FACTS
-        )
+        self._environment.globals.update(column_sizes=COLUMN_SIZES, licenses=LICENSES, fact_names=FACTS)
 
     @cached_property
     def _macros(self) -> Any:
@@ -42,9 +40,8 @@ class PostHtml:
         """Return a post (its JSON) as HTML. The photo of the `first` post is loaded with priority; a `whole`
         post is on its own page."""
         place = b"%d%d%b\0%b" % (first, whole, words.language.encode(), raw)
-        sizes = STAGE_SIZES if whole else COLUMN_SIZES
         return self._kept.find(place) or self._keep(
-            place, self._macros.post(decode_post(raw), first, sizes, whole, words)
+            place, self._macros.post(decode_post(raw), first, COLUMN_SIZES, whole, words)
         )
 
     def tiles(self, raws: Iterable[bytes], words: Words) -> bytes:

@@ -8,7 +8,7 @@ attribute nor a `data:` URL, which the content security policy forbids. Scripts 
 import re
 from collections.abc import Sequence
 from functools import lru_cache
-from typing import Final
+from typing import Final, Protocol
 
 from blurhash import decode as blur_of
 from msgspec import structs
@@ -21,10 +21,11 @@ SQUARES_LONG: Final = 4  # along the longer edge, as many as our BlurHashes have
 SQUARES_SHORT: Final = 3
 PLACEHOLDERS_KEPT: Final = 8192  # about 500 bytes each; decoding one takes 0.1 ms
 TALLEST: Final = 1.25  # height / width of the tallest photo in the feed; taller ones are cropped
-WIDEST: Final = 4.0  # width / height; wider photos do not fill a tile anyway
-# The width of a tile; `style.css` must agree.
-TILE_REM: Final = 19.0  # from 60rem on
-TILE_VW: Final = 33.34
+# Photos in rows; `pages.css` must agree. A photo beyond these ratios gets margins.
+RATIO_PERCENT_MIN: Final = 40
+RATIO_PERCENT_MAX: Final = 600
+ROW_REM: Final = 15  # the usual height of a row, from 60rem on
+ROW_VW: Final = 33
 EDGES: Final = {size: edge for size, edge in ALL_EDGES.items() if size != THUMBNAIL}
 _EXISTING: Final = re.compile(r"/media/[0-9a-f]{64}\.")  # a file, not a URL that has one made
 
@@ -43,12 +44,28 @@ def heights(medium: MediaView) -> dict[str, int]:
     return widths(structs.replace(medium, width=medium.height, height=medium.width))
 
 
+class _Sized(Protocol):
+    @property
+    def width(self) -> int: ...
+    @property
+    def height(self) -> int: ...
+
+
+def _ratio_percent(picture: _Sized | None) -> int:
+    if picture is None or not picture.height:
+        return 100
+    return min(RATIO_PERCENT_MAX, max(RATIO_PERCENT_MIN, round(100 * picture.width / picture.height)))
+
+
+def ratio(picture: _Sized | None) -> str:
+    """Return width / height with three digits, such as "1.50". The style sheet has a rule for each digit."""
+    return f"{_ratio_percent(picture) / 100:.2f}"
+
+
 def tile_sizes(medium: MediaView) -> str:
-    """Return the `sizes` of a photo in a grid. A wide photo is cropped by its tile, so it is wider than the
-    tile."""
-    wider = min(WIDEST, max(1.0, medium.width / max(medium.height, 1)))
-    rem, vw = (round(10 * length * wider) / 10 for length in (TILE_REM, TILE_VW))
-    return f"(min-width: 60rem) {rem:g}rem, {vw:g}vw"
+    """Return the `sizes` of a photo in a row."""
+    rem, vw = (height * _ratio_percent(medium) // 100 for height in (ROW_REM, ROW_VW))
+    return f"(min-width: 60rem) {rem}rem, {min(vw, 100)}vw"
 
 
 def srcset(medium: MediaView, form: str) -> str:

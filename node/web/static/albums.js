@@ -1,26 +1,16 @@
-// The pages of an album and of its photos: they open the viewer, lead on with keys and fingers, and load more photos.
+// The pages of an album and of its photos: they open the viewer and load more photos.
 
 import { href } from "./addresses.js";
 import { ask } from "./announce.js";
 import { call } from "./api.js";
 import { h } from "./dom.js";
+import { loadPage } from "./steps.js";
 import { t } from "./words.js";
 
-const SWIPE_PX = 50;
-const PAGE_WITHIN_MS = 30000;
 const album = document.querySelector("[data-slides]").dataset;
 const wall = document.querySelector(".album-wall");
 const pageOf = (photo) => href(`${album.at}/${photo}`);
-const step = (by) => document.querySelector(`.album-step[rel="${by < 0 ? "prev" : "next"}"]`)?.click();
 let isOpen = false;
-
-/** Resolves with a page of this site as a document, or with null. */
-function loadPage(url) {
-  const request = Object.assign(new XMLHttpRequest(), { responseType: "document", timeout: PAGE_WITHIN_MS });
-  request.open("GET", url);
-  request.send();
-  return new Promise((resolve) => request.addEventListener("loadend", () => resolve(request.response)));
-}
 
 const first = async () => (await loadPage(href(album.at)))?.querySelector("[data-photo]")?.dataset.photo;
 
@@ -48,12 +38,6 @@ addEventListener("click", (event) => {
   open(opener.dataset.photo ?? album.current ?? wall.firstElementChild.dataset.photo, "slideshow" in opener.dataset);
 }, true);
 
-addEventListener("keydown", (event) => {
-  const by = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
-  const isInUse = isOpen || event.defaultPrevented || event.target.closest("input, textarea, dialog");
-  if (by && !(isInUse || event.altKey || event.ctrlKey || event.metaKey)) step(by);
-});
-
 // A caption is written without leaving the album.
 document.querySelector("[data-caption]")?.addEventListener("click", async (event) => {
   event.preventDefault();
@@ -62,16 +46,6 @@ document.querySelector("[data-caption]")?.addEventListener("click", async (event
   const act = () => call("PATCH", `/v1/posts/${dataset.post}`, { body: { caption: field.value } });
   if (await ask({ title, confirm: t("save"), fields: [field], act })) location.reload();
 });
-
-for (const frame of document.querySelectorAll(".frame, .album-photo")) {
-  let from = null;
-  frame.addEventListener("touchstart", ({ touches }) => (from = touches.length === 1 ? touches[0] : null), { passive: true });
-  frame.addEventListener("touchend", ({ changedTouches: [to] }) => {
-    if (!from || visualViewport.scale > 1) return;
-    const [x, y] = [to.clientX - from.clientX, to.clientY - from.clientY];
-    if (Math.abs(x) > Math.max(SWIPE_PX, Math.abs(y))) step(-x);
-  });
-}
 
 // Photos come first; these scripts can wait.
 addEventListener("load", () => {

@@ -7,6 +7,7 @@ import { me } from "./dom.js";
 import * as keys from "./keys.js";
 import { flush } from "./likes.js";
 import { watch } from "./newcomer.js";
+import "./opened_list.js";
 import "./times.js";
 import { t } from "./words.js";
 
@@ -15,6 +16,7 @@ const TAKES_OVER = {
   "photo-feed": "./photo_feed.js",
   "photo-post": "./photo_post.js",
   "body:not(.albums-page) post-comments": "./comments.js",
+  ".post-steps, .guest-page .post, .problem-page": "./post_steps.js",
   "follow-button": "./follow.js",
   "block-button": "./follow.js",
   "photo-grid": "./lists.js",

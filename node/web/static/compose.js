@@ -34,7 +34,7 @@ export class NewPost extends PieceList {
     this.form = this.querySelector("form");
     this.list = this.querySelector(".chosen");
     this.area = this.querySelector(".drop");
-    this.wrong = this.querySelector("form > .wrong");
+    this.wrong = this.querySelector(".posting > .wrong");
     this.status = this.querySelector(".progress");
     this.submit = this.form.querySelector("button:not([type])");
     this.stop = this.querySelector('[data-act="cancel"]');

@@ -4,7 +4,6 @@ import { href } from "./addresses.js";
 import { call } from "./api.js";
 import { component, h } from "./dom.js";
 import "./follow.js";
-import { personView, tileView } from "./post_view.js";
 import { t } from "./words.js";
 
 const PAUSE_MS = 150; // after the last key, so that fast typing sends few requests
@@ -32,11 +31,11 @@ function albumView({ id, title, owner, cover, photo_count }) {
 
 // For each kind of results: the heading, and their element.
 const KINDS = {
-  people: ["people", (users) => h("ul", { class: "people" }, users.map((user) => personView(user, "people")))],
+  people: ["people", (users, { personView }) => h("ul", { class: "people" }, users.map((user) => personView(user, "people")))],
   tags: ["explore_tags", (tags) => tagList(tags.map(({ name, post_count }) => [`/tags/${quoted(name)}`, `#${name}`, post_count]))],
   places: ["explore_places", (places) => tagList(places.map(({ name, post_count }) => [`/explore?q=${quoted(name)}&kind=posts`, name, post_count]))],
   albums: ["explore_albums", (albums) => h("ul", { class: "album-cards" }, albums.map(albumView))],
-  posts: ["explore_posts", (posts) => h("div", { class: "grid" }, posts.map(tileView))],
+  posts: ["explore_posts", (posts, { tileView }) => h("div", { class: "grid" }, posts.map(tileView))],
   comments: ["comments_title", (comments) => h("ul", { class: "people" }, comments.map(commentView))],
 };
 
@@ -60,20 +59,23 @@ class SearchPage extends HTMLElement {
     this.start.hidden = text !== "";
     if (!text) return this.found.replaceChildren();
     try {
-      this.show(text, await call("GET", `/v1/search?q=${quoted(text)}`, { signal: this.running.signal }));
+      const { signal } = this.running;
+      const views = await import("./post_view.js"); // not with the page, because its photos come first
+      signal.throwIfAborted();
+      this.show(text, await call("GET", `/v1/search?q=${quoted(text)}`, { signal }), views);
     } catch (error) {
       if (error.name !== "AbortError") this.found.replaceChildren(h("p", { class: "empty-line" }, t("load_failed")));
     }
   }
 
-  show(text, results) {
+  show(text, results, views) {
     results.albums ??= []; // nodes of earlier versions send none
     if (results.albums.length) this.albumStyles ??= this.appendChild(h("link", { rel: "stylesheet", href: this.dataset.albumStyles }));
     const sections = Object.entries(KINDS)
       .filter(([kind]) => results[kind].length)
       .map(([kind, [heading, view]]) => {
         const all = h("a", { class: "link", href: href(`/explore?q=${quoted(text)}&kind=${kind}`) }, t("explore_all"));
-        return h("section", {}, h("h2", {}, t(heading), " ", all), view(results[kind]));
+        return h("section", {}, h("h2", {}, t(heading), " ", all), view(results[kind], views));
       });
     const count = Object.keys(KINDS).reduce((sum, kind) => sum + results[kind].length, 0);
     this.querySelector("[role=status]").textContent = count ? t("explore_count", { count }) : t("explore_none");

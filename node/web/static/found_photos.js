@@ -4,7 +4,6 @@ import { href } from "./addresses.js";
 import { component, h } from "./dom.js";
 import "./follow.js";
 import { Pager } from "./pager.js";
-import { followButton, tileView } from "./post_view.js";
 import { wayBack } from "./way_back.js";
 import { t } from "./words.js";
 
@@ -15,16 +14,20 @@ function why({ type, friends, hashtag, period }) {
 }
 
 /** Like `photo_card` in templates/suggestions.html. */
-function cardView({ post, user, reason }) {
+function cardView({ post, user, reason }, { followButton, tileView }) {
+  const tile = tileView(post);
   const name = h("strong", { dir: "auto" }, user.display_name || user.username);
   const author = h("a", { class: "names", href: href(`/@${user.username}`) }, name, h("span", { class: "handle" }, why(reason)));
-  return h("li", {}, tileView(post), h("div", { class: "person" }, author, followButton(user)));
+  return h("li", { "data-ratio": tile.dataset.ratio }, tile, h("div", { class: "person" }, author, followButton(user)));
 }
 
 class FoundPhotos extends HTMLElement {
   connectedCallback() {
     const list = this.querySelector("ul");
-    const take = ({ posts }) => list.append(...posts.map(cardView));
+    const take = async ({ posts }) => {
+      const views = await import("./post_view.js"); // not with the page, because its photos come first
+      list.append(...posts.map((post) => cardView(post, views)));
+    };
     const pager = new Pager({ path: "/v1/explore", cursor: this.dataset.cursor, rest: this.querySelector(".rest"), take });
     wayBack(list, () => pager);
   }

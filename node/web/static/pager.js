@@ -23,6 +23,7 @@ export class Pager {
       },
       { rootMargin: AHEAD },
     );
+    rest.dataset.cursor = cursor; // for opened_list.js
     rest.replaceChildren();
     this.watcher.observe(rest);
     addEventListener("online", () => this.failed && this.more(), { signal: this.over.signal });
@@ -53,6 +54,7 @@ export class Pager {
       this.rest.replaceChildren();
       await this.take(page);
       if (signal.aborted) return;
+      this.rest.dataset.cursor = this.cursor ?? "";
       this.waits = this.cursor !== null && !(page.users ?? page.photos ?? page.notifications ?? page.posts).length;
       if (this.waits) this.rest.replaceChildren(h("button", { type: "button", class: "button quiet", onclick: () => this.more() }, t("older")));
     } catch {

@@ -7,10 +7,11 @@ const EDGES = { small: 320, medium: 640, large: 1080, xlarge: 2048, xxlarge: 409
 const EXISTING = /\/media\/[0-9a-f]{64}\./; // the URL of a file, not of one that is made on request
 const TALLEST = 1.25;
 const DIGITS = "0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz#$%*+,-.:;=?@[]^_{|}~";
-const COLUMN_SIZES = "(min-width: 40rem) 37.5rem, 100vw";
-const WIDEST = 4;
-const TILE_REM = 19;
-const TILE_VW = 33.34;
+const COLUMN_SIZES = "(min-width: 60rem) 48rem, (min-width: 40rem) 37.5rem, 100vw";
+const RATIO_PERCENT_MIN = 40;
+const RATIO_PERCENT_MAX = 600;
+const ROW_REM = 15;
+const ROW_VW = 33;
 
 /** The name of the text that counts the photos and videos of a post, of which so many are videos. */
 export const albumText = (videos, count) => (videos ? (videos === count ? "films" : "mixed") : "photos");
@@ -135,10 +136,15 @@ export function shot(medium, unsaid) {
   );
 }
 
+function ratioPercent(medium) {
+  return medium?.height ? Math.min(RATIO_PERCENT_MAX, Math.max(RATIO_PERCENT_MIN, rounded((100 * medium.width) / medium.height))) : 100;
+}
+
+export const ratio = (medium) => (ratioPercent(medium) / 100).toFixed(2);
+
 function tileSizes(medium) {
-  const wider = Math.min(WIDEST, Math.max(1, medium.width / Math.max(medium.height, 1)));
-  const [rem, vw] = [TILE_REM, TILE_VW].map((length) => rounded(10 * length * wider) / 10);
-  return `(min-width: 60rem) ${rem}rem, ${vw}vw`;
+  const [rem, vw] = [ROW_REM, ROW_VW].map((height) => Math.floor((height * ratioPercent(medium)) / 100));
+  return `(min-width: 60rem) ${rem}rem, ${Math.min(vw, 100)}vw`;
 }
 
 /** A photo in a grid. */

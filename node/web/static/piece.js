@@ -45,9 +45,9 @@ export class Piece {
     this.pointed = null; // the medium for which it is saved
     const hasPoint = file ? !isVideo(file) : medium.urls;
     this.focal = hasPoint && h("button", { type: "button", class: "link", "aria-label": `${t("focus")}: ${this.name}`, onclick: () => form.focus_(this) }, t("focus"));
-    const tool = (name, text, act, ...shown) => h("button", { type: "button", class: name, "aria-label": `${text}: ${this.name}`, onclick: act }, ...shown, text);
-    this.cropper = hasPoint && !isFilm && !medium?.video && tool("button quiet", t("compose_crop"), () => this.crop(), icon("crop"));
-    this.tagger = hasPoint && form.tagsPeople && tool("link", t("tag_people"), () => form.tag(this));
+    const tool = (text, act) => h("button", { type: "button", class: "link", "aria-label": `${text}: ${this.name}`, onclick: act }, text);
+    this.cropper = hasPoint && !isFilm && !medium?.video && tool(t("compose_crop"), () => this.crop());
+    this.tagger = hasPoint && form.tagsPeople && tool(t("tag_people"), () => form.tag(this));
     this.offers = h("div", { class: "offers", role: "group", "aria-label": `${t("compose_offers")}: ${this.name}` });
     this.note = h("p", { class: "hint", role: "status" });
     this.bar = h("progress", { max: 1, value: 0, hidden: true, "aria-label": this.name });
@@ -72,10 +72,10 @@ export class Piece {
       "li",
       { class: "piece", draggable: "true" },
       thumb,
+      h("div", { class: "photo-tools" }, this.cropper || null, this.tagger || null, this.focal || null),
       h(
         "div",
         {},
-        h("div", { class: "photo-tools" }, this.cropper || null, this.tagger || null, this.focal || null),
         this.note,
         h("label", { for: number }, t("alt")),
         this.alt,

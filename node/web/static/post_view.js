@@ -3,7 +3,7 @@
 import { href } from "./addresses.js";
 import { avatar, h, icon, me } from "./dom.js";
 import { linked } from "./mentions.js";
-import { albumText, lengthText, point, shot, tilePicture } from "./pictures.js";
+import { albumText, lengthText, ratio, shot, tilePicture } from "./pictures.js";
 import { agoView } from "./times.js";
 import { t } from "./words.js";
 
@@ -72,7 +72,6 @@ export function postView(post) {
       who(post.user, "", `who-${post.id}`),
       h("a", { class: "when", href: href(`/p/${post.id}`) }, agoView(when)),
     ),
-    post.reason ? reasonView(post.reason) : null,
     post.sensitive ? h("label", { class: "cover" }, h("input", { type: "checkbox" }), ` ${t("sensitive")}`) : null,
     h(
       "div",
@@ -83,6 +82,7 @@ export function postView(post) {
       post.media.map((medium) => shot(medium, t(medium.video ? "film_of" : "photo_of", { name: nameOf(post.user), count: 1 }))),
     ),
     actions(post),
+    post.reason ? reasonView(post.reason) : null,
     post.location ? h("p", { class: "location", dir: "auto" }, h("a", { href: href(`/places/${encodeURIComponent(post.location.replaceAll("/", " "))}`) }, post.location)) : null,
     post.caption ? h("p", { class: "caption", dir: "auto" }, linked(post.caption, post.hashtags, post.unlinked_mentions)) : null,
     post.first_comments?.map(firstComment),
@@ -99,7 +99,7 @@ export function tileView(post) {
     "a",
     {
       class: `tile ${post.upload_status}${post.sensitive ? " sensitive" : ""}`, href: href(`/p/${post.id}`), "data-post": post.id, "data-preview": medium?.video?.preview,
-      "aria-label": label, ...point(medium),
+      "aria-label": label, "data-ratio": ratio(medium),
     },
     medium ? tilePicture(medium) : null,
     medium && !medium.urls ? h("span", { class: "state" }, t(`state_${post.upload_status}`)) : null,

@@ -1,0 +1,66 @@
+"""The first screen of the demo's pages shows photos, and that of the composer its caption and button."""
+
+from types import SimpleNamespace
+
+import pytest
+from playwright.sync_api import expect
+
+from cli.demos.activity import PASSWORD, PEOPLE
+from cli.drawings import landscape
+from tests.browser.conftest import PHONE
+from tests.browser.screenshots import demo
+from tests.browser.test_quality import serious_findings
+
+WIDE_DESK = {"viewport": {"width": 1440, "height": 900}}
+READER = SimpleNamespace(name=PEOPLE[0], password=PASSWORD)
+pytestmark = pytest.mark.no_service_worker
+
+
+@pytest.fixture(scope="module")
+def demo_url(tmp_path_factory):
+    photos = tmp_path_factory.mktemp("photos")
+    for number in range(8):
+        (photos / f"{number}.jpg").write_bytes(landscape(number, (480, 320)))
+    with demo(tmp_path_factory.mktemp("demo"), "--http", "127.0.0.1:0", "--photos", str(photos)) as site:
+        yield site["url"]
+
+
+@pytest.mark.parametrize("locale", ["en", "de"])
+@pytest.mark.parametrize(("device", "share"), [(PHONE, 1 / 3), (WIDE_DESK, 1 / 4)], ids=["phone", "desk"])
+def test_the_feed_and_a_profile_begin_with_a_photo(visit, demo_url, device, share, locale):
+    height = device["viewport"]["height"]
+    with visit(device, at=demo_url, locale=locale) as browser:
+        page = browser.sign_in(READER)
+        photo = page.locator(".shot img").first.bounding_box()
+        assert photo["y"] < share * height
+        for selector in (":text('Welcome to the demo'):visible", ".coming", ".tray"):
+            expect(page.locator(selector)).to_be_in_viewport()
+            if device is WIDE_DESK:
+                assert page.locator(selector).bounding_box()["x"] > photo["x"] + photo["width"]
+        assert not serious_findings(page)
+        page.goto(f"{demo_url}/@{PEOPLE[1]}")
+        expect(page.locator(".board > *")).to_have_count(3)  # events, highlights and albums
+        assert page.locator(".tile img").first.bounding_box()["y"] < height / 2
+        assert not serious_findings(page)
+
+
+def test_an_announcement_opens_without_scripts(visit, demo_url):
+    with visit(PHONE, at=demo_url, java_script_enabled=False) as browser:
+        page = browser.sign_in(READER)
+        page.get_by_role("button", name="Welcome to the demo").tap()
+        expect(page.get_by_text("Everything here is deleted")).to_be_visible()
+
+
+@pytest.mark.parametrize("device", [PHONE, WIDE_DESK], ids=["phone", "desk"])
+def test_the_caption_and_the_button_stay_in_sight(visit, people, device):
+    files = [
+        {"name": f"{number}.jpg", "mimeType": "image/jpeg", "buffer": landscape(number, (200, 300))}
+        for number in range(6)
+    ]
+    with visit(device) as browser:
+        page = browser.sign_in(people("ada"), "/new")
+        page.set_input_files("#files", files)
+        for number in (0, 5):
+            page.get_by_label("Alt text").nth(number).click()
+            expect(page.get_by_label("Caption")).to_be_in_viewport(ratio=1)
+            expect(page.get_by_role("button", name="Post", exact=True)).to_be_in_viewport(ratio=1)
