@@ -118,3 +118,7 @@ class ItemReleased(msgspec.Struct, array_like=True, frozen=True, tag=309):
 
     kind: str  # "post" | "user"
     id: int
+
+
+def shown_reason(stored: str) -> str:
+    return "" if stored == NO_REASON else stored

@@ -31,7 +31,7 @@ from node.features.moderation.case_commands import Case, CaseItem, CaseItemKey
 from node.features.moderation.decision_actions import acts_as_admin, appeal_ms
 from node.features.moderation.decision_commands import TEXTS_MAX
 from node.features.moderation.decision_log_commands import Logged
-from node.features.moderation.decision_messages import NO_REASON
+from node.features.moderation.decision_messages import shown_reason
 from node.features.moderation.notices import SUSPENDED, Notice, NoticeItem
 from node.features.moderation.reads import concerns, find_comment, require_case, username
 from node.features.moderation.report_commands import Report, reports_of
@@ -583,10 +583,6 @@ def view_notice(node: ReadNode, rows: Reader, user: int, decision: int, notice: 
         undone_at=rfc3339(notice.undone_ms) if notice.undone_ms else None,
         suspension_ended=SUSPEND in notice.actions and not notice.suspends,
     )
-
-
-def shown_reason(stored: str) -> str:
-    return "" if stored == NO_REASON else stored
 
 
 def _notice_item(node: ReadNode, rows: Reader, user: int, item: NoticeItem, viewer: int) -> DecisionItem:

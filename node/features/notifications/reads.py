@@ -18,6 +18,7 @@ from node.features.archives.commands import ARCHIVE_NEWS
 from node.features.copies.reads import is_copy
 from node.features.messages.reads import find_readable
 from node.features.moderation.decision_commands import NOTICES
+from node.features.moderation.decision_messages import shown_reason
 from node.features.moderation.notices import Notice
 from node.features.moderation.removal_commands import REMOVALS, Removal
 from node.features.moderation.report_commands import ANSWERS, Answer
@@ -150,7 +151,7 @@ def _decision(place: int, user: int, notice: Notice) -> Notification:
     others."""
     subject = notice.items[0] if len(notice.items) == 1 else None
     if subject is None or subject.kind not in (POST, COMMENT) or not {REMOVE, DELETE} & set(notice.actions):
-        return Notification(place, "decision", user, 0, notice.reason)
+        return Notification(place, "decision", user, 0, shown_reason(notice.reason))
     post = subject.id if subject.kind == POST else 0
     removal = Removal(subject.kind, subject.id, post, subject.text, notice.reason, notice.by, notice.at_ms)
     return Notification(place, "removal", user, post, notice.reason, removal)

@@ -5,8 +5,8 @@ from typing import Final, Literal
 import msgspec
 
 from cluster.clock import now_ms
+from node.features.moderation.decision_messages import shown_reason
 from node.features.moderation.suspension_commands import find_suspension
-from node.features.moderation.views import shown_reason
 from node.features.sign_up.views import inviter_of
 from node.runtime.node import Node
 from node.runtime.problems import Problem

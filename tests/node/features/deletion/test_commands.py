@@ -21,7 +21,7 @@ from node.features.announcements.commands import ReadAnnouncement
 from node.features.archives import commands as archives
 from node.features.blocks.commands import BlockUser
 from node.features.booking.draw_commands import HoldDraw
-from node.features.booking.event_commands import CreateEvent, Seats
+from node.features.booking.event_commands import CreateEvent, EndEvent, Seats
 from node.features.booking.rows import PlanRow
 from node.features.comments.commands import LikeComment, SetPostSwitches
 from node.features.deletion.commands import STAGES, DeleteAccount
@@ -167,7 +167,16 @@ def create_every_kind_of_row(network, user, other):
 
 def share_albums(network, owner, other):
     """Make an event with an album to which both contribute, and read an announcement."""
-    new = CreateEvent(owner, terms(network.now, text="With @ben"), Seats(5), b"", b"", in_feeds=True)
+    new = CreateEvent(
+        owner,
+        terms(network.now, text="With @ben"),
+        Seats(5),
+        b"",
+        b"",
+        in_feeds=True,
+        ends_ms=network.now + 99 * 3600_000,
+    )
+    network.run(owner, EndEvent(owner, network.run(owner, new)))
     album = network.run(
         owner, CreateAlbum(owner, AlbumChoices(title="Walk", text="With @ben", event=network.run(owner, new)))
     )
