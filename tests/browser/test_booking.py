@@ -34,8 +34,13 @@ def test_seats_are_booked_at_the_opening_and_move_up_from_the_waiting_list(visit
             browser.expected = ["409", "DISCONNECTED"]  # somebody else has the seats; there is no network
         organiser = desk.sign_in(ada, "/events/new")
         organiser.fill("#title", "Candlelight")
-        organiser.fill("#starts_at", "2099-01-02T18:00")
-        organiser.fill("#ends_at", "2099-01-02T20:30")
+        organiser.fill("#starts_at", "2099-01-09T10:00")
+        for field in ("#ends_at", "#closes_at"):
+            organiser.fill(field, "2099-01-09T12:30")
+        for start in ("", "0002-01-02T18:00", "2099-01-02T18:00"):  # as while somebody types
+            organiser.fill("#starts_at", start)
+        for field in ("#ends_at", "#closes_at"):
+            expect(organiser.locator(field)).to_have_value("2099-01-02T20:30")
         organiser.fill("#opens_at", "2099-01-01T18:00")
         organiser.get_by_text("A seating plan").click()
         organiser.fill("#rows", "1")

@@ -62,10 +62,15 @@ async def _change(
     caller: Caller, event_id: int, changes: Mapping[str, Any], seats: Seats | None, ends_ms: int | None
 ) -> None:
     with caller.node.database.read() as rows:
-        before = find_own(rows, event_id, caller.user)[0].terms
+        event, _ = find_own(rows, event_id, caller.user)
+    before = event.terms
     terms = msgspec.structs.replace(before, **changes)
     if "closes_ms" not in changes and before.closes_ms == before.starts_ms:
         terms = msgspec.structs.replace(terms, closes_ms=terms.starts_ms)  # booking still ends at the start
+    elif terms.closes_ms == before.closes_ms == event.calendar.ends_ms:
+        closes_ms = ends_ms or before.closes_ms + terms.starts_ms - before.starts_ms
+        if "closes_ms" not in changes or closes_ms < terms.closes_ms:  # forms also send what is unchanged
+            terms = msgspec.structs.replace(terms, closes_ms=closes_ms)
     _check_post(caller, changes.get("post", 0))
     _check_texts(caller.node, terms)
     command = ChangeEvent(caller.user, event_id, terms, seats, in_feeds=True, notifies=True, ends_ms=ends_ms)

@@ -338,7 +338,7 @@ def _schedule(apply: Apply, event_id: int, over_ms: int | None) -> None:
     """Change the place of the event in the site's list for feeds; None removes it."""
     key = ScheduledEventKey(event_id)
     known = SCHEDULED_EVENTS.get(apply, key)
-    before_ms = known.starts_ms if known else None
+    before_ms = known.over_ms if known else None
     if before_ms == over_ms or apply.level < Level.STRICT:
         return
     if over_ms is None:

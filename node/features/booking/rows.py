@@ -126,7 +126,7 @@ class ComingEventKey(Key, kind=0xB8):
     """The events of all partitions again, so that a feed finds the next ones with one scan."""
 
     site: Id  # SITE
-    starts_ms: U64  # `Event.over_ms`: the end, for an event that has one
+    over_ms: U64
     event: U64
 
 
@@ -297,7 +297,7 @@ class Waiting(msgspec.Struct, array_like=True, frozen=True):
 
 
 class Scheduled(msgspec.Struct, array_like=True, frozen=True):
-    starts_ms: int
+    over_ms: int
 
 
 class Drawn(msgspec.Struct, array_like=True, frozen=True):

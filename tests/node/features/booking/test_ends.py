@@ -152,3 +152,15 @@ async def test_events_have_no_end_until_all_nodes_are_upgraded(level_10, node):
     async with Visitor(node) as visitor:
         await visitor.sign_in("ada")
         assert "ends_at" not in (await visitor.get("/events/new")).text
+
+
+async def test_booking_that_closes_at_the_end_follows_it(node):
+    ada = await node.sign_up("ada")
+    event = await ada.call("POST", EVENTS, json=WALK | END | {"closes_at": END["ends_at"]})
+    for change in (
+        {"ends_at": "2099-01-02T19:00:00Z", "closes_at": END["ends_at"]},
+        {"starts_at": "2099-01-01T10:00:00Z"},
+        END,
+    ):
+        changed = await ada.call("PATCH", f"{EVENTS}/{event['id']}", json=change)
+        assert changed["closes_at"] == changed["ends_at"]
