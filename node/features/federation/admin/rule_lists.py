@@ -25,6 +25,8 @@ _LEVELS: Final = {
     "suspend": policy.BLOCK, "silence": policy.LIMIT, "noop": policy.NO_LEVEL,
     **{level: level for level in (policy.ALLOW, policy.LIMIT, policy.BLOCK, policy.NO_LEVEL)},
 }  # fmt: skip
+# Values that begin like these show that an unknown column has severities.
+_LEVEL_STEMS: Final = (*_LEVELS, "mute", "ban", "deny", "reject", "defederate", "sperr", "gesperrt", "stumm")
 _HEADING_ROWS: Final = 50  # titles and comments may precede the headings
 _DELIMITERS: Final = ",;\t|"
 # The columns in Mastodon's order, with their headings as `_word` writes them.
@@ -84,11 +86,11 @@ def read_list(text: str, level: str) -> RuleList:
         else:
             tables[-1][1].append(row)
     _skip_titles(tables[0][1], result.skipped)
-    for headings, rows in tables:
+    for headings, table in tables:
+        rows = [row for row in table if not _is_prose(row)]
         columns = _columns(headings, rows, result.skipped) if headings else list(_HEADINGS)
         for line, cells in rows:
-            # Of two columns with comments, the first counts.
-            values = dict(reversed(list(zip(columns, cells, strict=False))))
+            values = dict(zip(columns, cells, strict=False))
             try:
                 if extra := next(filter(None, cells[len(columns) :]), ""):
                     raise ValueError(f"“{_short(extra)}” has no heading")
@@ -104,10 +106,17 @@ def read_list(text: str, level: str) -> RuleList:
 
 def _rows(text: str, delimiter: str) -> Iterator[_Row]:
     """Yield the rows that are neither empty nor comments. Raises ValueError."""
-    reader = csv.reader(StringIO(text, newline=None), delimiter=delimiter, skipinitialspace=True, strict=True)
+    lines = list(StringIO(text, newline=None))
+    reader = csv.reader(lines, delimiter=delimiter, skipinitialspace=True, strict=True)
     line = 1
     try:
-        for cells in reader:
+        while line <= len(lines):
+            try:
+                cells = next(reader)
+            except csv.Error:
+                if reader.line_num > line:  # an open quotation mark would swallow the next rules
+                    raise
+                cells = next(csv.reader([lines[line - 1]], reader.dialect, strict=False))
             row, line = _Row(line, [cell.strip() for cell in cells]), reader.line_num + 1
             if any(row.cells) and not _is_comment(row):
                 yield row
@@ -117,11 +126,17 @@ def _rows(text: str, delimiter: str) -> Iterator[_Row]:
 
 def _is_comment(row: _Row) -> bool:
     """Headings may begin with "#", too. A lone "# Domains" is a comment, because severities may follow."""
-    if not row.cells[0].startswith(("#", "sep=")):
-        return False
-    if len(row.cells) == 1 or "." in row.cells[0]:
-        return True
-    return not (row.cells[1].startswith("#") or any(_word(cell) in _COLUMNS for cell in row.cells))
+    first = row.cells[0]
+    return first.startswith("sep=") or (first.startswith("#") and (not any(row.cells[1:]) or "." in first))
+
+
+def _is_prose(row: _Row) -> bool:
+    """Return whether a row looks more like a comment with commas than like unknown headings."""
+    has_heading = any(
+        cell.startswith("#") or _COLUMNS.get(_word(cell)) in ("severity", *_SWITCHES)
+        for cell in row.cells[1:]
+    )
+    return re.match(r"#+(\s|$)", row.cells[0]) is not None and not has_heading
 
 
 def _fit(text: str, delimiter: str) -> int:
@@ -129,7 +144,8 @@ def _fit(text: str, delimiter: str) -> int:
     count = 0
     with suppress(ValueError):  # reported when the list is read with the best delimiter
         for row in islice(_rows(text, delimiter), _HEADING_ROWS):
-            count += sum(_word(cell) in _COLUMNS or _is_domain(cell) for cell in row.cells)
+            if _is_headings(row) or not _is_prose(row):
+                count += sum(_word(cell) in _COLUMNS or _is_domain(cell) for cell in row.cells)
     return count
 
 
@@ -145,13 +161,21 @@ def _is_headings(row: _Row) -> bool:
 
 def _skip_titles(rows: list[_Row], skipped: list[str]) -> None:
     """Remove the rows that precede the first rule. Raises ValueError for unknown headings."""
-    are_rules = (any(_is_domain(cell) or cell.lower() in _LEVELS for cell in row.cells) for row in rows)
+    are_rules = (
+        not row.cells[0].startswith("#")
+        and any(_is_domain(cell) or cell.lower() in _LEVELS for cell in row.cells)
+        for row in rows
+    )
     first = next((at for at, is_rule in enumerate(are_rules) if is_rule), len(rows))
-    for line, cells in rows[:first]:
-        names = [_short(cell) for cell in cells if cell]
-        if len(names) > 1 and first < len(rows):
+    has_columns = any(any(row.cells[1:]) for row in rows[first:] if not _is_prose(row))
+    for row in rows[:first]:
+        line, names = row.line, [_short(cell) for cell in row.cells if cell]
+        if len(names) > 1 and has_columns and not _is_prose(row):
             raise ValueError(f"line {line}: none of the columns “{'”, “'.join(names[:10])}” is named domain")
-        skipped.append(f"line {line}: {names[0]}: want a domain such as photos.example")
+        if not names[0].startswith("#"):
+            skipped.append(f"line {line}: {names[0]}: want a domain such as photos.example")
+        elif has_columns:
+            skipped.append(f"line {line}: {names[0]}: read as a comment, and the columns in Mastodon's order")
     del rows[:first]
 
 
@@ -162,6 +186,12 @@ def _columns(headings: _Row, rows: list[_Row], skipped: list[str]) -> list[str]:
         names = [_short(cell) for cell in headings.cells if _COLUMNS.get(_word(cell)) == column]
         if len(names) > 1:
             raise ValueError(f"the columns “{names[0]}” and “{names[1]}” both mean {column}; delete one")
+    comments = [at for at, column in enumerate(columns) if column == "public_comment"]
+    comments.sort(key=lambda at: _word(headings.cells[at]) != "publiccomment")
+    for at in comments[1:]:
+        columns[at] = "unused"
+        used = _short(headings.cells[comments[0]])
+        skipped.append(f"column “{_short(headings.cells[at])}”: the comments are taken from “{used}”")
     unknown: dict[int, set[str]] = {}
     for row in rows:
         for at, (column, cell) in enumerate(zip(columns, row.cells, strict=False)):
@@ -170,7 +200,8 @@ def _columns(headings: _Row, rows: list[_Row], skipped: list[str]) -> list[str]:
     missing = [column for column in ("severity", *_SWITCHES) if column not in columns]
     for at, values in unknown.items():
         name = f"column “{_short(headings.cells[at])}”" if headings.cells[at] else f"column {at + 1}"
-        if "severity" in missing or (missing and values <= _BOOLEANS.keys()):
+        has_levels = any(value.startswith(_LEVEL_STEMS) for value in values)
+        if ("severity" in missing and has_levels) or (missing and values <= _BOOLEANS.keys()):
             raise ValueError(f"{name} is unknown; name it {', '.join(missing)} or comment, or delete it")
         skipped.append(f"{name}: its heading is unknown")
     return columns

@@ -108,6 +108,8 @@ def test_headings_in_any_spelling(text):
         ("domain,Treatment\na.example,mute", "Treatment"),
         ("domain,severity,No pictures\na.example,silence,true", "No pictures"),
         ("#where,#how,#no_reports\na.example,silence,true", "#where"),
+        ("#Site,Reports,Media\na.example,,true", "#Site"),
+        ('domain,comment\na.example,"Spam\nb.example,"Ads"', "line 2"),
         ("domain,severity,Level\na.example,silence,suspend", "Level"),
         ('domain,comment\na.example,"Spam\nb.example,Ads', "line 2"),
         ('[{"domain": "a.example"}]', "JSON"),
@@ -116,6 +118,22 @@ def test_headings_in_any_spelling(text):
 def test_an_ambiguous_list_is_refused(text, named):
     with pytest.raises(ValueError, match=named):
         read_list(text, "block")
+
+
+@pytest.mark.parametrize(
+    ("text", "comment", "named"),
+    [
+        ("domain,notes,public_comment\na.example,Secret,Spam", "Spam", ["notes"]),
+        ("# Blocklist, updated daily, date\na.example\n# More, later", "", []),
+        ("# Spam, ads\na.example,suspend", "", ["# Spam"]),
+        ("Domain,Added\na.example,2020", "", ["Added"]),
+        ('domain,comment\na.example,"Free" speech', "Free speech", []),
+    ],
+)
+def test_harmless_oddities_do_not_refuse_a_list(text, comment, named):
+    rules, skipped = read_list(f"{text}\nb.example", "block")
+    assert rules == {"a.example": ServerRule("block", comment=comment), "b.example": ServerRule("block")}
+    assert all(name in line for name, line in zip(named, skipped, strict=True))
 
 
 async def test_an_import_names_what_it_skips(site):
