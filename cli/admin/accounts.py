@@ -144,9 +144,10 @@ def suspend(target: Target, username: str | None, user_id: str | None, reason: s
     """Hide an account and end its sessions. Its content is kept, and the member can appeal."""
     with admin(target) as client:
         user = find(client, username, user_id)
-        print_account(
-            client.post(f"/v1/admin/accounts/{user['id']}/suspend", dict, {"reason": reason}), as_json
-        )
+        suspended = client.post(f"/v1/admin/accounts/{user['id']}/suspend", dict, {"reason": reason})
+    print_account(suspended, as_json)
+    if reason and "suspension_reason" not in suspended:
+        note("the reason was not saved: this node runs an older version; repeat this after the upgrade")
 
 
 @account.command("unsuspend")

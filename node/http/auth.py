@@ -72,7 +72,7 @@ def find_session(node: ReadNode, claims: Claims, *, is_current: bool) -> Signed:
     with node.database.read() as rows:
         signed = find_known(node.hot, rows, claims)
         if signed is None and is_suspended(rows, claims.user_id):
-            raise Problem("suspended")
+            raise Problem("suspended", "This account is suspended. Sign in to read why and to appeal.")
     if signed is not None:
         return signed
     if not is_current:

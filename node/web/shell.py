@@ -10,7 +10,6 @@ from types import MappingProxyType
 from typing import Any, Final
 from urllib.parse import parse_qsl, quote, urlsplit
 
-from node.http.auth import SIGNED_OUT
 from node.http.bodies import VISITOR_BYTES_MAX, read_whole
 from node.http.conditions import SAFE
 from node.http.cookies import Cookies
@@ -118,6 +117,10 @@ class Web:
         if request.signed is not None and values.get("me", request) is not None:
             with self.node.database.read() if rows is None else nullcontext(rows) as snapshot:
                 values = {**self._reader(request, snapshot), **values}
+        elif (
+            request.by_cookie and request.path == "/" and status == 200 and self._is_suspended(request, rows)
+        ):
+            return self.problem(request, Problem("suspended"))  # instead of the front page for visitors
         theme = request.cookies.get(THEME)
         values = {
             "me": None,
@@ -139,6 +142,12 @@ class Web:
         if is_popup:
             response.headers.remove(NO_OPENER)
         return response
+
+    def _is_suspended(self, request: Request, rows: Reader | None) -> bool:
+        """Return whether the cookie of an ended session belongs to a suspended account."""
+        token = self.cookies.refresh_token(request)
+        with self.node.database.read() if rows is None else nullcontext(rows) as snapshot:
+            return token is not None and people.is_suspended(snapshot, token.user)
 
     def is_indexable(
         self, request: Request, shown: Iterable[ShortUser | UserView | None], rows: Reader | None = None
@@ -206,7 +215,7 @@ class Web:
 
     def problem(self, request: Request, problem: Problem) -> Response:
         """Render an error as a page, or redirect to the sign-in form if the session has ended."""
-        if problem.code in SIGNED_OUT:
+        if problem.code == "unauthenticated":
             return self.redirect(f"/sign-in?next={quote(return_path(request), safe='')}")
         t = self.words(request)
         # If this node has a problem, reading the user's rows might only cause it again.
@@ -215,6 +224,11 @@ class Web:
             case "forbidden" if isinstance(problem, StaleForm):
                 heading, detail = t("stale_page_old"), t("stale_form")
                 values.update(back=problem.back, action=t(problem.action))
+            case "suspended":
+                heading, detail = t("suspended"), t("suspended_more")
+                values.update(
+                    back=f"/sign-in?next={quote(return_path(request), safe='')}", action=t("sign_in")
+                )
             case "session_too_old":
                 is_own = request.path.startswith("/settings")
                 heading, detail = t("security" if is_own else "admin"), t("admin_old_session")

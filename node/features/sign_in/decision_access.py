@@ -8,6 +8,7 @@ is the same as for any other account.
 from typing import Final
 
 from cluster.clock import now_s
+from node.runtime.node import ReadNode
 from node.runtime.problems import Problem
 from node.runtime.tokens import Signer, TokenError
 from storage.ids import IdError, parse_id
@@ -19,14 +20,17 @@ _PURPOSE: Final = "decisions"
 class Suspended(Problem):
     """Somebody entered the right password of a suspended account. `access` is the token."""
 
-    def __init__(self, access: str) -> None:
-        super().__init__("suspended", f"GET /v1/decisions?access={access} shows the reason")
+    def __init__(self, access: str, site_url: str) -> None:
+        # Clients take the second word as the address of the decisions.
+        reason = f"GET /v1/decisions?access={access} shows the reason"
+        super().__init__("suspended", f"{reason}; to appeal, open {site_url}/sign-in in a browser")
         self.access = access
 
 
-def suspended(signer: Signer, user: int) -> Suspended:
+def suspended(node: ReadNode, user: int) -> Suspended:
     expires = now_s() + ACCESS_S
-    return Suspended(f"{user}.{expires}.{signer.sign(_PURPOSE, (str(user),), expires)}")
+    access = f"{user}.{expires}.{node.signer.sign(_PURPOSE, (str(user),), expires)}"
+    return Suspended(access, node.settings.http.public_url.rstrip("/"))
 
 
 def user_of(signer: Signer, access: str) -> int:

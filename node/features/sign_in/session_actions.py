@@ -98,7 +98,7 @@ class Sessions:
             check_not_waiting(self._node, user)
         check_second_factor(self._node, user, changed_ms)
         if may_appeal:
-            raise suspended(self._node.signer, user)
+            raise suspended(self._node, user)
         secret = urandom(SECRET_BYTES)
         command = session_commands.OpenSession(user, changed_ms, blake3(secret).digest(), self.expires_ms())
         return await self.enter(caller, device, user, username, command, secret)
@@ -142,7 +142,7 @@ class Sessions:
             step=session_commands.OpenSession.__name__,
         )
         if entered.is_suspended:
-            raise suspended(self._node.signer, user)
+            raise suspended(self._node, user)
         if not entered.session:
             raise Problem("wrong_code", "this code is wrong, or was used before")
         return RefreshToken(user, entered.session, secret)
@@ -303,7 +303,7 @@ class Sessions:
         database = self._node.database
         with database.read() as rows:
             if is_suspended(rows, token.user):
-                raise Problem("suspended")
+                raise Problem("suspended", "This account is suspended. Sign in to read why and to appeal.")
         command = session_commands.RefreshSession(
             token.user, token.session, token.hash, blake3(secret).digest(), self.expires_ms(),
             int(reuse_s * 1000),
@@ -316,9 +316,11 @@ class Sessions:
         return RefreshToken(token.user, token.session, secret)
 
     def is_over(self, token: RefreshToken) -> bool:
-        """Return whether the session has ended, as far as this node knows."""
+        """Return whether the session has ended, as far as this node knows. A suspension is left to
+        `renew`, which names it."""
         with self._node.database.read() as rows:
-            return SESSIONS.get(rows, SessionKey(token.user, token.session)) is None
+            session = SESSIONS.get(rows, SessionKey(token.user, token.session))
+            return session is None and not is_suspended(rows, token.user)
 
     def is_renewable(self, token: RefreshToken) -> bool:
         """Return whether `renew` would accept the token, as far as this node knows."""

@@ -80,6 +80,9 @@ def test_applications_can_be_approved_and_rejected(operator, data, tmp_path):
         "login", "cem", "--password-stdin", stdin=PASSWORD + "\n", code=4
     )
     assert "Full." in told.stderr
+    operator.ask("account", "suspend", "ben")
+    told = person.type("login", "ben", "--password-stdin", stdin=PASSWORD + "\n", code=4)
+    assert "to appeal, open /sign-in" in told.stderr
 
 
 @pytest.mark.slow

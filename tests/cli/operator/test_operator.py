@@ -17,6 +17,7 @@ import pytest
 import trio
 from click.testing import CliRunner
 
+from cli.client.admin_client import AdminClient
 from cli.main import main
 from node.runtime.settings_sources import load
 from node.server.repair_notice import repair_notice
@@ -264,6 +265,15 @@ async def test_status_of_a_node_that_repairs_its_data_without_a_fixed_admin_port
                         break
     assert done.returncode == 5 and "this node is repairing its data" in done.stderr
     assert "Is the node running?" not in done.stderr
+
+
+def test_a_reason_that_an_older_node_drops_is_noted(served, monkeypatch):
+    account = result("account", "create", "mia", "--password-stdin", "--data", served, stdin=PASSWORD)
+    words = ("account", "suspend", "mia", "--reason", "Ads", "--data", served)
+    assert not heliograph(*words).stderr
+    del account["suspension_reason"]
+    monkeypatch.setattr(AdminClient, "post", lambda *_: account)
+    assert "the reason was not saved" in heliograph(*words).stderr
 
 
 def test_accounts(served):
