@@ -30,6 +30,7 @@ from node.runtime.site_settings import DAY_MS
 from node.social.findings import ALBUM, DECISION, EVENT, POST, TOPIC
 from node.social.hiding import DELETE, DISMISS, HIDE, REMOVE, RESTORE, SENSITIVE, SUSPEND
 from node.social.keys import SITE_PARTITION, UserKey
+from node.social.people import is_suspended
 from node.social.records import USERS
 from storage.ids import partition_of, time_of
 from storage.rows import Reader
@@ -42,9 +43,32 @@ class Ruling(NamedTuple):
     reason: str  # the person reads it
 
 
+class AdminNeeded(Problem):
+    """A moderator tried to end a suspension that only admins may end."""
+
+
 def acts_as_admin(caller: Caller) -> bool:
     """Return whether the caller is an admin, or the operator on the node's own machine."""
     return caller.is_operator or is_admin(caller.signed)
+
+
+def needs_admin(caller: Caller, rows: Reader, user: int, decision_id: int) -> bool:
+    """Return whether the caller is only a moderator, and the decision a suspension that an admin made without
+    a case. The account's partition cannot check this: only the log tells it from a decision about a group."""
+    notice = find_notice(rows, user, decision_id) if user and not acts_as_admin(caller) else None
+    if notice is None or not notice.suspends or notice.items:
+        return False
+    logged = decision_log_commands.find(rows, decision_id)
+    if logged is None:  # the site's partition mints the decisions about groups
+        return partition_of(decision_id) == partition_of(user)
+    return bool(logged.user) and not logged.items
+
+
+async def _check_may_undo(caller: Caller, user: int, decision_id: int) -> None:
+    await caller.node.database.require_current(partition_of(user))
+    with caller.node.database.read() as rows:
+        if needs_admin(caller, rows, user, decision_id):
+            raise AdminNeeded("forbidden", "only admins end a suspension that an admin made without a case")
 
 
 def appeal_ms(node: Node) -> int:
@@ -93,6 +117,9 @@ async def decide_case(
     if case.kind == case_commands.ACCOUNT:
         if case.state == case_commands.DECIDED and not items:
             raise Problem("conflict", "somebody has decided this case already")
+        if RESTORE in ruling.actions:
+            for item in items:
+                await _check_may_undo(caller, case.account, item.id)
         return await _decide_account(caller, "decide_case", case.account, decision)
     command = DecideGroup(decision, acts_as_admin(caller))
     decision_id = await caller.do(SITE_PARTITION, command, int, grows=False, delivered_to=ALL_DESTINATIONS)
@@ -177,6 +204,9 @@ async def undo_decision(caller: Caller, decision_id: int) -> Logged:
         if concerns(rows, logged, caller.user):
             raise Refused("forbidden", "nobody decides about their own account")
         name = username(rows, logged.user)
+    if logged.user:
+        await _check_may_undo(caller, logged.user, decision_id)
+    with database.read() as rows:
         notice = find_notice(rows, logged.user, decision_id) if logged.user else None
     command: msgspec.Struct
     if notice is not None or (logged.actions != (DISMISS,) and logged.user):
@@ -186,6 +216,8 @@ async def undo_decision(caller: Caller, decision_id: int) -> Logged:
         home, command = SITE_PARTITION, UndoLogged(decision_id, caller.user)
     await caller.do(home, command, grows=False, delivered_to=ALL_DESTINATIONS)
     await caller.audit("undo_decision", name, str(decision_id))
+    if notice is not None and notice.suspends and not await _stays_suspended(caller, logged.user):
+        await caller.node.get(Mailer).notify(logged.user, "unsuspended")
     await database.visible(SITE_PARTITION)
     with database.read() as rows:
         return decision_log_commands.find(rows, decision_id) or logged
@@ -224,7 +256,15 @@ async def _send(caller: Caller, user: int, decision: Decision) -> int:
         await caller.node.get(Mailer).notify(user, "suspended", reason=decision.reason)
     elif RESTORE in decision.actions:
         await caller.node.get(Mailer).notify(user, "appeal_granted", reason=decision.reason)
+    elif any(item.kind == DECISION for item in decision.items) and await _stays_suspended(caller, user):
+        await caller.node.get(Mailer).notify(user, "appeal_rejected", reason=decision.reason)
     return decided.decision
+
+
+async def _stays_suspended(caller: Caller, user: int) -> bool:
+    await caller.node.database.visible(partition_of(user))
+    with caller.node.database.read() as rows:
+        return is_suspended(rows, user)
 
 
 async def _log_entry(

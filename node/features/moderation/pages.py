@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 from cluster.partition.commands import Refused
 from node.features.booking.reads import find_visible
 from node.features.moderation import case_commands, decision_actions
-from node.features.moderation.decision_actions import Ruling
+from node.features.moderation.decision_actions import AdminNeeded, Ruling, needs_admin
 from node.features.moderation.decision_messages import OF_ACCOUNT, OF_CONTENT, REASON_MAX
 from node.features.moderation.groups import members_of
 from node.features.moderation.reads import author_of, username
@@ -106,6 +106,10 @@ def case_page(
     with node.database.read() as rows:
         after, photos_after = request.query.get("after", ""), request.query.get("photos_after", "")
         view = Moderated(caller, rows).case(case_id, after, ITEMS_SHOWN, photos_after)
+        user = int(view.case.account.id) if view.case.account else 0
+        for_admins = [
+            item.id for item in view.items if item.appeal and needs_admin(caller, rows, user, int(item.id))
+        ]
     open_items = [item for item in view.items if item.decision_id is None]
     is_appeal = bool(open_items) and all(item.appeal for item in open_items)
     # Among reports, each appeal has a form of its own, because it is answered separately.
@@ -117,7 +121,7 @@ def case_page(
         choices=CHOICES, reason_max=REASON_MAX,
         groups=groups_of(node, view.case), keepable=hold_choices(view) if is_admin else [],
         hold_days=HOLD_DAYS, holds=holds_of(node, view) if is_admin else [],
-        is_appeal=is_appeal, appeals=appeals, answer=answer,
+        is_appeal=is_appeal, appeals=appeals, answer=answer, for_admins=for_admins,
     )  # fmt: skip
 
 
@@ -159,7 +163,7 @@ async def decide_case(caller: Caller, web: Web, request: Request, case_id: int) 
         texts = {
             "invalid_field": what_is_missing(fields),
             "conflict": "decide_late",
-            "forbidden": "decide_not_you",
+            "forbidden": "suspension_for_admins" if isinstance(refusal, AdminNeeded) else "decide_not_you",
         }
         if refusal.code not in texts:
             raise
@@ -222,7 +226,12 @@ def chosen_items(fields: dict[str, str]) -> list[int] | None:
 def show_decisions(caller: Caller, web: Web, request: Request) -> Response:
     with caller.node.database.read() as rows:
         decisions = Moderated(caller, rows).log(request.query.get("after", ""), PAGE)
-    return admin_page(web, request, "moderation_decisions.html", decisions=decisions)
+        for_admins = [
+            logged.id
+            for logged in decisions.decisions
+            if needs_admin(caller, rows, int(logged.user_id or 0), int(logged.id))
+        ]
+    return admin_page(web, request, "moderation_decisions.html", decisions=decisions, for_admins=for_admins)
 
 
 @routes.add("POST", f"{DECISIONS}/<id:decision_id>/undo", "Undo a decision", moderators_only=True)

@@ -168,9 +168,18 @@ async def appeal(node: Node, caller: Caller, web: Web, request: Request, decisio
         except (Refused, Problem) as refusal:
             if refusal.code not in ("conflict", "invalid_field"):
                 raise
-            error = t("appeal_refused", reason=refusal.detail)
+            error = t("appeal_refused", reason=t(why_refused(refusal)))
     with node.database.read() as rows:
         return own_decisions_page(node, web, request, rows, error, decision_id, text)
+
+
+def why_refused(refusal: Refused | Problem) -> str:
+    """Return the key of the text that explains why an appeal was not accepted."""
+    if refusal.code == "invalid_field":
+        return "appeal_invalid"
+    if "upgrade" in refusal.detail:
+        return "problem_upgrade"
+    return "appeal_later" if "try again later" in refusal.detail else "appeal_closed"
 
 
 @routes.add("GET", "/stories/<id:story_id>/report", "Report a story: the form")

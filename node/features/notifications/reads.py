@@ -17,15 +17,15 @@ from node.features.album_access.reads import find_open_post, open_comment
 from node.features.archives.commands import ARCHIVE_NEWS
 from node.features.copies.reads import is_copy
 from node.features.messages.reads import find_readable
-from node.features.moderation.decision_commands import NOTICES
-from node.features.moderation.decision_messages import shown_reason
+from node.features.moderation.decision_commands import NOTICES, find_notice
+from node.features.moderation.decision_messages import NO_REASON, shown_reason
 from node.features.moderation.notices import Notice
 from node.features.moderation.removal_commands import REMOVALS, Removal
 from node.features.moderation.report_commands import ANSWERS, Answer
 from node.features.posts.reads import visible_entries
 from node.social.conversation_rows import pair_id
 from node.social.findings import COMMENT, POST
-from node.social.hiding import DELETE, REMOVE
+from node.social.hiding import DELETE, REMOVE, RESTORE, SUSPEND
 from node.social.people import NOBODY
 from node.social.records import (
     COMMENTS,
@@ -193,6 +193,10 @@ def is_shown(rows: Reader, user: int, notification: Notification) -> Notificatio
     more. The caller has checked the user who acted."""
     if notification.kind == "site_is_copy" and not is_copy(rows):
         return None
+    if notification.kind == "decision" and not notification.text:
+        notice = find_notice(rows, user, notification.place)
+        if notice and notice.reason == NO_REASON and notice.actions in ((SUSPEND,), (RESTORE,)):
+            return None  # it is read after the suspension, whose end has its own notification
     if notification.kind in ABOUT_COMMENTS and notification.subject:
         comment = open_comment(rows, notification.post, notification.subject, user)
         if comment is None:

@@ -7,6 +7,10 @@ from cluster.members import meta_rows
 from node.features.accounts.commands import Suspend
 from node.features.moderation import suspension_actions
 from storage.ids import partition_of
+from tests.node.features.albums.test_pages import news
+from tests.node.features.answers import problem
+from tests.node.features.mail.test_api import ADDRESS, confirm
+from tests.node.mail_server import mail_server
 from tests.node.node_fixture import running
 from tests.node.operations.admin.test_cluster_page import make_admin
 from tests.node.web.visitors import Visitor
@@ -108,7 +112,7 @@ async def test_such_an_appeal_keeps_its_text_below_level_11(tmp_path, monkeypatc
         await mia.suspend_without_decision()
         assert (await mia.read()).json()["suspended"]
         page = await node.http.post(f"/settings/decisions/{mia.id}", params=mia.access, data={"text": "Why?"})
-        assert "upgrade" in page.text and "Why?</textarea>" in page.text
+        assert "The site is being upgraded" in page.text and "Why?</textarea>" in page.text
         assert (await mia.change("unsuspend"))["state"] == "active"
 
 
@@ -160,3 +164,89 @@ async def test_the_only_admin_cannot_suspend_herself(node):
     ada = await node.sign_up("ada")
     await make_admin(node, ada)
     assert (await ada.ask("POST", f"/v1/admin/accounts/{ada.id}/suspend")).status_code == 403
+
+
+async def moderator(node):
+    mod = await node.sign_up("moritz")
+    await Member(node, mod).change("role", role="moderator")
+    return mod
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("level", [10, 11])
+@pytest.mark.parametrize("is_reported", [False, True])
+async def test_a_moderator_cannot_end_an_admins_suspension(tmp_path, monkeypatch, level, is_reported):
+    monkeypatch.setattr(meta_rows, "supported_level", lambda _: level)
+    async with running(tmp_path / "node") as node, Visitor(node) as browser:
+        mia, mod = Member(node, await node.sign_up("mia")), await moderator(node)
+        if is_reported:
+            await mod.call("POST", "/v1/reports", json={"kind": "user", "id": mia.id, "category": "spam"})
+        await mia.change("suspend")
+        [decision] = await mia.decisions()
+        await mia.appeal(decision)
+        [case] = await open_cases(node)
+        problem(await mod.ask("POST", f"{ADMIN}/decisions/{decision['id']}/undo"), 403, "forbidden")
+        ruling = {"actions": ["restore"], "reason": "Sorry."}
+        problem(await mod.ask("POST", f"{ADMIN}/cases/{case['id']}/decide", json=ruling), 403, "forbidden")
+        await browser.sign_in("moritz")
+        for page in ("/admin/decisions", f"/admin/queue/{case['id']}"):
+            html = (await browser.get(page)).text
+            assert "Only admins can end" in html and "/undo" not in html and 'value="restore"' not in html
+        await grant(node)
+        await node.sign_in("mia")
+
+
+async def test_a_moderator_undoes_an_admins_decision_on_a_case(node, mia):
+    mod = await moderator(node)
+    await mod.call("POST", "/v1/reports", json={"kind": "user", "id": mia.id, "category": "spam"})
+    [case] = await open_cases(node)
+    ruling = {"actions": ["suspend"], "reason": "Ads."}
+    decision = (await node.admin.post(f"{ADMIN}/cases/{case['id']}/decide", json=ruling)).json()
+    await mod.call("POST", f"{ADMIN}/decisions/{decision['id']}/undo")
+    await node.sign_in("mia")
+
+
+@pytest.mark.parametrize("needs_renewal", [False, True])
+async def test_a_member_who_was_signed_in_reads_of_the_suspension(node, mia, needs_renewal):
+    async with Visitor(node) as browser:
+        await browser.sign_in("mia")
+        await mia.change("suspend")
+        for cookie in browser.http.cookies.jar:
+            if needs_renewal and cookie.name == "heliograph-session":
+                cookie.value = cookie.value[cookie.value.index("~") :]
+        for path in ("/", "/settings", "/v1/users/me"):
+            assert "Sign in to read why and to appeal." in (await browser.get(path, 403)).text
+        await mia.change("unsuspend")
+        await browser.get("/")
+        await browser.get("/settings", 303)
+
+
+@pytest.mark.slow
+async def test_a_rejected_appeal_and_an_undone_suspension_are_mailed(tmp_path):
+    with mail_server() as server:
+        async with running(tmp_path / "node", *server.settings) as node:
+            user = await node.sign_up("mia")
+            await confirm(node, user, server)
+
+            async def mail_after(path, **body):
+                before = len(server.mails)
+                assert (await node.admin.post(path, json=body or None)).is_success
+                return (await server.next(ADDRESS, before)).get_content()
+
+            mia = Member(node, user)
+            await mail_after(f"{mia.path}/suspend")
+            [decision] = await mia.decisions()
+            await mia.appeal(decision)
+            [case] = await open_cases(node)
+            mail = await mail_after(f"{ADMIN}/cases/{case['id']}/decide", actions=["dismiss"], reason="Ads.")
+            assert "rejected your appeal" in mail and "Ads." in mail
+            assert "has ended" in await mail_after(f"{ADMIN}/decisions/{decision['id']}/undo")
+
+
+async def test_no_notification_is_empty(node, mia):
+    await mia.change("suspend")
+    await mia.appeal((await mia.decisions())[0])
+    await mia.change("unsuspend")
+    user = await node.sign_in("mia")
+    assert await news(user) == ["unsuspended"]
+    assert (await user.call("GET", "/v1/notifications/unread"))["unread_count"] == 1
