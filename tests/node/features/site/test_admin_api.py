@@ -109,6 +109,7 @@ async def test_the_setup_link_of_a_new_site_creates_one_admin(tmp_path):
         assert made.status_code == 201 and made.json()["user"]["role"] == "admin"
         again = await node.http.post("/v1/users", json={**body, "username": "ben"})
         assert again.status_code == 403
+        await node.settled()  # a message from the account's partition counts the use
     async with running(tmp_path / "node") as node:
         assert node.addresses.setup == ""
 
