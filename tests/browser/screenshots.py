@@ -20,12 +20,11 @@ from playwright.sync_api import expect, sync_playwright
 from cli.demos.activity import PASSWORD, PEOPLE
 from cli.drawings import landscape
 from tests.browser.conftest import BROWSER, DESK, FLAGS, PHONE
-from tests.browser.menus import open_menu
 from tests.browser.test_videos import plays
 from tests.cli.live import HELIOGRAPH, Person, environment
 
 FOLDER = Path(__file__).parents[2] / "docs" / "web"
-OPERATOR, GUEST = PEOPLE[0], PEOPLE[4]
+OPERATOR, AUTHOR, GUEST = PEOPLE[0], PEOPLE[1], PEOPLE[4]
 AWAY_MS = 30_000  # for the page to show that a node is unreachable
 QUALITY = 82
 WIDE = {**DESK, "device_scale_factor": 1}
@@ -60,16 +59,24 @@ def film(path, number, size, seconds=5, rate=15):
     return path
 
 
-def post_films(url, folder):
-    """Post two videos on the command line, one of them upright."""
+def post_film(url, folder):
+    """Post a video on the command line."""
     guest = Person(url, folder / "home")
     guest.type("login", GUEST, "--password-stdin", stdin=f"{PASSWORD}\n")
     captions = folder / "ridge.srt"
     captions.write_text("1\n00:00:00,000 --> 00:00:05,000\nListen: nothing but the wind.\n")
-    tall = film(folder / "dusk.mp4", 9, (720, 1440))
-    guest.type("post", tall, "--caption", "Ten minutes later it was dark #dusk")
     wide = film(folder / "ridge.mp4", 6, (1280, 720))
     guest.type("post", wide, "--caption", "Up on the ridge", "--captions", f"en={captions}")
+
+
+def post_photos(url, folder):
+    """Fill a profile with photos of several shapes."""
+    author = Person(url, folder / "author")
+    author.type("login", AUTHOR, "--password-stdin", stdin=f"{PASSWORD}\n")
+    for number, width in enumerate((1500, 1000, 750, 1780, 1500, 667, 1330, 1500), 30):
+        path = folder / f"{number}.jpg"
+        path.write_bytes(landscape(number, (width, 1000)))
+        author.type("post", path, "--caption", "From the long way home #dusk")
 
 
 def drawn(number):
@@ -94,7 +101,7 @@ def signed_in(browser, url, name, path, **options):
     return page
 
 
-def take_posts(browser, url):
+def take_phones(browser, url):
     phone = signed_in(browser, url, GUEST, "/", **SMALL, color_scheme="dark")
     player = phone.locator("video-player").first
     player.press("c")
@@ -102,20 +109,17 @@ def take_posts(browser, url):
     player.evaluate("(one) => one.blur()")
     plays(player)
     kept(phone, "feed-phone")
-    open_menu(phone, "More")
-    phone.get_by_role("link", name="Reels").click()
-    player = phone.locator("video-player").first
-    player.get_by_role("button", name="Play").first.tap()
-    plays(player)
-    kept(phone, "reels-phone")
+    phone.goto(f"{url}/@{AUTHOR}")
+    kept(phone, "profile-phone")
     phone = signed_in(browser, url, GUEST, "/new", **SMALL, color_scheme="light")
     phone.set_input_files("#files", [drawn(number) for number in (21, 5, 12)])
     phone.get_by_label("Caption").fill("Three from the weekend")
     kept(phone, "new-phone")
-    desk = signed_in(browser, url, GUEST, "/", **WIDE, color_scheme="dark")
-    desk.locator(".talk").nth(2).click()
-    desk.wait_for_selector(".comments")
-    kept(desk, "post-desk")
+
+
+def take_desk(browser, url):
+    desk = signed_in(browser, url, OPERATOR, "/", **WIDE, color_scheme="dark")
+    kept(desk, "feed-desk")
     desk.goto(f"{url}/@{OPERATOR}")
     desk.locator(".tile").first.click()
     desk.get_by_role("button", name="Full screen").first.click()
@@ -143,8 +147,10 @@ def main():
         demo(folder, "--nodes", "3", "--http", "127.0.0.1:8710") as site,
     ):
         browser = playwright.chromium.launch(executable_path=BROWSER, args=list(FLAGS))
-        post_films(site["url"], Path(folder))
-        take_posts(browser, site["url"])
+        post_photos(site["url"], Path(folder))
+        take_desk(browser, site["url"])
+        post_film(site["url"], Path(folder))
+        take_phones(browser, site["url"])
         take_cluster(browser, site)
         browser.close()
 
