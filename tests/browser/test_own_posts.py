@@ -58,7 +58,7 @@ def test_a_draft_is_changed_and_published(visit, people, url, device):
         expect(page.locator("photo-post img")).to_have_count(2, timeout=60_000)
         take(page, f"post-{name}")
         expect(page.get_by_role("link", name="CC BY 4.0")).to_have_attribute("rel", "license")
-        expect(page.get_by_text("1954-07")).to_be_visible()
+        expect(page.get_by_text("Jul 1954")).to_be_visible()
     post = bob.call("GET", f"/v1/users/{ada.id}/photos")["photos"][0]
     assert [medium["alt"] for medium in post["media"]] == ["The second", "The third"]
     assert post["date"] == "1954-07"
@@ -98,8 +98,8 @@ def test_the_focal_point_is_chosen_with_the_keyboard_or_a_finger(visit, people, 
         expect(page.get_by_role("dialog")).to_have_count(0)
         focus = ada.call("GET", f"/v1/posts/{post['id']}")["media"][0]["focus"]
         assert focus["x"] >= 5 > focus["y"]
-        page.goto(f"{url}/@{ada.name}")
-        expect(page.locator(".tile")).to_have_attribute("data-y", "0")
+        page.goto(url)
+        expect(page.locator(".shot")).to_have_attribute("data-y", "0")
 
 
 def test_the_focal_point_of_a_new_photo_is_saved_with_its_post(visit, people, url):

@@ -440,8 +440,8 @@ def test_a_dragged_photo_moves_to_the_half_under_the_pointer(visit, people, url)
         rows = page.locator(".piece")
         expect(rows).to_have_count(3)
         box = rows.nth(0).bounding_box()
-        name = rows.nth(0).locator(".row .hint").bounding_box()
-        below = {"x": name["x"] + 5 - box["x"], "y": name["y"] + 3 - box["y"]}
+        tools = rows.nth(0).locator(".photo-tools").bounding_box()
+        below = {"x": tools["x"] + 5 - box["x"], "y": tools["y"] + 3 - box["y"]}
         assert below["y"] > box["height"] / 2
         thumb = rows.nth(2).locator(".thumb")
         thumb.drag_to(rows.nth(0), target_position=below)

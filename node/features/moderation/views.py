@@ -58,7 +58,7 @@ from node.social.keys import (
 )
 from node.social.legal_rows import Hold
 from node.social.media import album_of
-from node.social.people import rfc3339
+from node.social.people import is_suspended, rfc3339
 from node.social.publication import is_draft
 from node.social.records import (
     MEDIA,
@@ -320,7 +320,9 @@ class Moderated:
             username=account.username,
             display_name=account.display_name,
             bio=account.bio,
-            avatar_url=self._node.avatar_url(user, account.avatar) if account.avatar else None,
+            avatar_url=self._node.avatar_url(user, account.avatar)
+            if account.avatar and not is_suspended(self._rows, user)
+            else None,
             role=account.role,
             state=account.state,
             limited=is_limited(account),

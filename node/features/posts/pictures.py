@@ -63,9 +63,9 @@ def ratio(picture: _Sized | None) -> str:
 
 
 def tile_sizes(medium: MediaView) -> str:
-    """Return the `sizes` of a photo in a row."""
+    """Return the `sizes` of a photo in a row: its real width, or an estimate for browsers without `auto`."""
     rem, vw = (height * _ratio_percent(medium) // 100 for height in (ROW_REM, ROW_VW))
-    return f"(min-width: 60rem) {rem}rem, {min(vw, 100)}vw"
+    return f"auto, (min-width: 60rem) {rem}rem, {min(vw, 100)}vw"
 
 
 def srcset(medium: MediaView, form: str) -> str:

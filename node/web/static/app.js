@@ -16,13 +16,13 @@ const TAKES_OVER = {
   "photo-feed": "./photo_feed.js",
   "photo-post": "./photo_post.js",
   "body:not(.albums-page) post-comments": "./comments.js",
-  ".post-steps, .guest-page .post, .problem-page": "./post_steps.js",
+  ".post-steps, .problem-page": "./post_steps.js",
   "follow-button": "./follow.js",
   "block-button": "./follow.js",
   "photo-grid": "./lists.js",
   "people-list": "./lists.js",
   "notification-list": "./lists.js",
-  "video-player": "./video_player.js",
+  "body:not(.feed-page) video-player": "./video_player.js",
   "reel-list": "./reels.js",
   ".tile[data-preview]": "./tile_previews.js",
   "passkey-form": "./passkeys.js",
@@ -94,9 +94,10 @@ function afterPhotos() {
   if (document.querySelector(".save")) import("./saves.js").then(({ watchSaves }) => watchSaves());
 }
 // Photos come first; these scripts can wait.
-if (document.readyState === "complete") afterPhotos();
-else addEventListener("load", afterPhotos);
+const loaded = new Promise((resolve) => (document.readyState === "complete" ? resolve() : addEventListener("load", resolve)));
+loaded.then(afterPhotos);
 const wanted = Object.keys(TAKES_OVER).filter((name) => document.querySelector(name)).map((name) => TAKES_OVER[name]);
 Promise.all(wanted.map((module) => import(module)))
   .then(() => CSS.supports("field-sizing", "content") || import("./grow.js")) // after drafts have been restored
+  .then(() => document.querySelector(".feed-page video-player") && loaded.then(() => import("./video_player.js")))
   .then(() => (page.ready = ""));

@@ -19,7 +19,7 @@ export function listIn(root, address) {
 function record({ target }) {
   if (!target.closest?.("a.tile, .posts a")) return;
   const [address] = location.href.split("#");
-  const title = document.querySelector("h1")?.textContent ?? document.title;
+  const title = document.title.replace(/ · [^·]*$/, ""); // without the name of the site
   // A post that is opened in a new tab cannot read the session storage of this one.
   retain(localStorage, OPENED, { address, title, ...listIn(target.closest(".suggestions > li") ?? document, address) });
 }

@@ -144,7 +144,7 @@ export const ratio = (medium) => (ratioPercent(medium) / 100).toFixed(2);
 
 function tileSizes(medium) {
   const [rem, vw] = [ROW_REM, ROW_VW].map((height) => Math.floor((height * ratioPercent(medium)) / 100));
-  return `(min-width: 60rem) ${rem}rem, ${Math.min(vw, 100)}vw`;
+  return `auto, (min-width: 60rem) ${rem}rem, ${Math.min(vw, 100)}vw`;
 }
 
 /** A photo in a grid. */

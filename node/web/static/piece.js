@@ -72,7 +72,6 @@ export class Piece {
       "li",
       { class: "piece", draggable: "true" },
       thumb,
-      h("div", { class: "photo-tools" }, this.cropper || null, this.tagger || null, this.focal || null),
       h(
         "div",
         {},
@@ -80,7 +79,6 @@ export class Piece {
         h("label", { for: number }, t("alt")),
         this.alt,
         this.offers,
-        this.captions?.element,
         h("div", { class: "row" }, this.up, this.down, button("close", "remove", () => form.drop(this), "remove"), this.label),
         file && file.size > bytes && h("p", { class: "hint" }, t("made_smaller")),
         this.bar,
@@ -88,6 +86,8 @@ export class Piece {
         this.wrong,
         this.again,
       ),
+      h("div", { class: "photo-tools" }, this.cropper || null, this.tagger || null, this.focal || null),
+      this.captions?.element,
     );
     this.row.addEventListener("dragstart", (event) => {
       event.dataTransfer.setData("text/plain", this.name); // some browsers need data to start dragging

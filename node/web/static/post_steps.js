@@ -30,7 +30,7 @@ function show(list) {
     h(
       "div",
       { class: "post-steps" },
-      h("a", { href: list.address, dir: "auto" }, list.title),
+      h("a", { href: `${list.address}#resume`, dir: "auto" }, list.title),
       stepView(list.paths[at - 1], "prev", "left", t("key_previous")),
       stepView(list.paths[at + 1], "next", "right", t("key_next")),
     ),

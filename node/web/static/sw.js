@@ -129,7 +129,8 @@ function entered() {
 
 /** Read the user's id from a page, or null, and save the page if it is the feed. */
 async function learn(answer, url, number) {
-  if (answer.status !== 200 || !answer.headers.get("Content-Type")?.startsWith("text/html")) return null;
+  const isSuspended = answer.status === 403 && isHome(url); // the page names nobody, so the saved feed is deleted
+  if (!(answer.status === 200 || isSuspended) || !answer.headers.get("Content-Type")?.startsWith("text/html")) return null;
   if (OF_PROGRAMS.includes(url.pathname)) return null;
   const text = await answer.text();
   const user = ME.exec(text)?.[1] ?? null;
@@ -137,7 +138,7 @@ async function learn(answer, url, number) {
     if (number < learned) return;
     learned = number;
     await belongTo(user);
-    if (user === null || isStale(answer)) return;
+    if (user === null || isSuspended || isStale(answer)) return;
     if (isTicket(url)) await keepTicket(user, url.pathname, text, answer.headers);
     if (!isHome(url)) return;
     renewals += 1; // this feed is newer than one that is being renewed

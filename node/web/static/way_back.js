@@ -29,7 +29,8 @@ function leave(rows) {
 export async function wayBack(rows, pager, putBack = () => {}) {
   addEventListener("pagehide", () => leave(rows));
   const [how] = performance.getEntriesByType("navigation");
-  const place = how?.type === "back_forward" && recall(sessionStorage, PLACES)?.[address];
+  const isBack = how?.type === "back_forward" || (how?.type === "navigate" && location.hash === "#resume"); // from post_steps.js
+  const place = isBack && recall(sessionStorage, PLACES)?.[address];
   if (!place) return false;
   history.scrollRestoration = "manual";
   await putBack();

@@ -1,5 +1,6 @@
 """The first screen of the demo's pages shows photos, and that of the composer its caption and button."""
 
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
@@ -9,10 +10,14 @@ from cli.demos.activity import PASSWORD, PEOPLE
 from cli.drawings import landscape
 from tests.browser.conftest import PHONE
 from tests.browser.screenshots import demo
-from tests.browser.test_quality import serious_findings
+from tests.browser.test_quality import BEFORE_PHOTO_BYTES_MAX, loaded_before_photos, serious_findings
 
 WIDE_DESK = {"viewport": {"width": 1440, "height": 900}}
 READER = SimpleNamespace(name=PEOPLE[0], password=PASSWORD)
+IS_FOCUS_UNCOVERED = """() => {
+    const { x, y, width, height } = document.activeElement.getBoundingClientRect();
+    return document.elementFromPoint(x + width / 2, y + height / 2) === document.activeElement;
+}"""
 pytestmark = pytest.mark.no_service_worker
 
 
@@ -49,6 +54,25 @@ def test_an_announcement_opens_without_scripts(visit, demo_url):
         page = browser.sign_in(READER)
         page.get_by_role("button", name="Welcome to the demo").tap()
         expect(page.get_by_text("Everything here is deleted")).to_be_visible()
+        page.get_by_role("button", name="Close").tap()
+        expect(page.get_by_text("Everything here is deleted")).to_be_hidden()
+
+
+def test_a_feed_with_videos_loads_few_bytes_before_its_first_photo(visit, demo_url, tell):
+    size = sum(loaded_before_photos(partial(visit, at=demo_url), READER).values())
+    tell(f"{size} bytes")
+    assert size <= BEFORE_PHOTO_BYTES_MAX
+
+
+def test_a_long_bio_is_folded(visit, people):
+    ada = people("ada")
+    ada.post()
+    ada.call("PATCH", "/v1/users/me", json={"bio": "Film at weekends\n" * 15})
+    with visit(PHONE, java_script_enabled=False) as browser:
+        page = browser.sign_in(ada, f"/@{ada.name}")
+        folded = page.locator(".tile").bounding_box()["y"]
+        page.get_by_text("Whole text").tap()
+        assert folded < PHONE["viewport"]["height"] / 2 < page.locator(".tile").bounding_box()["y"]
 
 
 @pytest.mark.parametrize("device", [PHONE, WIDE_DESK], ids=["phone", "desk"])
@@ -60,7 +84,8 @@ def test_the_caption_and_the_button_stay_in_sight(visit, people, device):
     with visit(device) as browser:
         page = browser.sign_in(people("ada"), "/new")
         page.set_input_files("#files", files)
-        for number in (0, 5):
-            page.get_by_label("Alt text").nth(number).click()
+        for number in (*range(6), *reversed(range(5))):
+            page.get_by_label("Alt text").nth(number).focus()
+            assert page.evaluate(IS_FOCUS_UNCOVERED)
             expect(page.get_by_label("Caption")).to_be_in_viewport(ratio=1)
             expect(page.get_by_role("button", name="Post", exact=True)).to_be_in_viewport(ratio=1)

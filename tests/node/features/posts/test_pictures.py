@@ -72,5 +72,5 @@ def test_the_declared_heights_match_the_variants(size):
 def test_a_tile_has_the_proportions_of_its_photo_within_limits():
     shapes = [medium(300, 400), medium(300, 200), medium(9000, 100), medium(100, 9000), medium(0, 0), None]
     assert [pictures.ratio(shape) for shape in shapes] == ["0.75", "1.50", "6.00", "0.40", "1.00", "1.00"]
-    assert pictures.tile_sizes(shapes[1]) == "(min-width: 60rem) 22rem, 49vw"
-    assert pictures.tile_sizes(shapes[2]) == "(min-width: 60rem) 90rem, 100vw"
+    assert pictures.tile_sizes(shapes[1]) == "auto, (min-width: 60rem) 22rem, 49vw"
+    assert pictures.tile_sizes(shapes[2]) == "auto, (min-width: 60rem) 90rem, 100vw"
