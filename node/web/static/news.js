@@ -14,8 +14,8 @@ const GATHER_MS = 1000; // so that one request serves all tabs, and several even
 const NEWS = ["like", "comment", "follow", "notification", "reload"];
 
 /** Show the number, which the server has just sent. */
-export function tellUnread(count) {
-  retain(localStorage, UNREAD, { count, at: Date.now() });
+export function tellUnread(count, at = Date.now()) {
+  retain(localStorage, UNREAD, { count, at });
   show(count);
 }
 
@@ -42,12 +42,14 @@ async function look(since = Date.now() - FRESH_MS) {
     show(last.count);
     return;
   }
+  const at = Date.now(); // the answer may lack later events
   const answer = await fetch(href("/v1/notifications/unread")).catch(() => null); // try again later
-  if (answer?.ok) tellUnread((await answer.json()).unread_count);
+  if (answer?.ok) tellUnread((await answer.json()).unread_count, at);
 }
 
 /** Check now, after events, and regularly while there is no connection for them. */
 export function watchNews() {
+  const opened = Date.now();
   watchMessages();
   const hear = () => setTimeout(look, Math.random() * GATHER_MS, Date.now());
   for (const name of NEWS) listen(name, hear);
@@ -55,6 +57,7 @@ export function watchNews() {
   listen("messages_read", ({ conversation_id: id, user_id: by }) => by === me.id && closeShown(({ tag }) => tag === `message-${id}`));
   closeShown(({ data }) => data.url.split("#")[0] === here());
   look();
+  setTimeout(look, FRESH_MS, opened - 1); // a stored number lacks the events between two pages
   setInterval(() => "live" in document.documentElement.dataset || look(), LOOK_EVERY_MS);
   document.addEventListener("visibilitychange", () => look());
 }
