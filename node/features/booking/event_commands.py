@@ -1,6 +1,6 @@
 """Creating, changing and ending events.
 
-An event belongs to the partition of its organiser. Whoever ends it deletes its rows; those who have
+An event belongs to the partition of its organiser. Ending it deletes its rows; people who have
 seats, or wait for some, are notified, unless the event is over. They are also notified of a new time or
 place. The times of an event that its organiser cancels are kept for calendars.
 """

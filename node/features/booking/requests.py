@@ -77,7 +77,7 @@ class NewEvent(Body, frozen=True):
 
 
 class EventChange(Body, frozen=True):
-    """What is left out stays as it is, except that the end moves with the start."""
+    """Omitted fields keep their values, except that the end moves with the start."""
 
     title: Title | None = None
     starts_at: Moment | None = None

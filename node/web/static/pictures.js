@@ -105,7 +105,7 @@ function picture(medium, { src, sizes, alt }) {
 }
 
 /** The focal point, in steps for which the style sheet has rules. */
-export function point(medium) {
+function point(medium) {
   if (!medium?.focus) return {};
   const [x, y] = [medium.focus.x, medium.focus.y].map((part) => Math.floor((part + 5) / 10) * 10);
   return { "data-x": x, "data-y": y };

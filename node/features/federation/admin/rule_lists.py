@@ -1,7 +1,7 @@
 """Reads domains as admins type them, and lists of them: Mastodon's CSV, or one domain per line.
 
-Nothing is guessed silently. A line with an unknown value is skipped and named. An unknown column is named,
-and the list is refused if that column may say how strict the rules are.
+A line with an unknown value is skipped and named. An unknown column is named, and the list is refused if
+the values in that column look like severities or switches.
 """
 
 import csv
