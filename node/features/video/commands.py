@@ -32,6 +32,7 @@ from node.social.encodings import (
     repeated,
     shown_progress,
 )
+from node.social.feature_levels import Level
 from node.social.findings import PictureChecks
 from node.social.keys import EncodingKey, JobKey
 from node.social.media import NO_MORE, READY, check_text, replace
@@ -59,6 +60,8 @@ PROGRESS_STEP: Final = 5  # percent: posts are not written again for less
 CAPTIONS_MAX: Final = 20
 # For everybody who sees the post. Admins see the reason, which may name files of the server.
 FAILURE: Final = "Some sizes of this video could not be made."
+# How the reasons begin that are written for authors. Others describe the node, and are only for admins.
+FOR_AUTHORS: Final = "This video "
 LANGUAGE_MAX: Final = 35  # characters of a BCP 47 tag, as its §4.4.1 recommends
 LABEL_MAX: Final = 100
 _V = TypeVar("_V", Video, VideoRemake)
@@ -244,7 +247,8 @@ def fail_step(apply: Apply, command: FailStep) -> None:
         _write(apply, encoding.owner, command.media, medium, replace(video, remake=None))
         return
     give_up(apply, command.media, encoding, tries, reason)
-    failed = replace(video, progress=None, failure=FAILURE, early=None)
+    is_told = apply.level >= Level.PHOTO_APPROVALS and not video.renditions and reason.startswith(FOR_AUTHORS)
+    failed = replace(video, progress=None, failure=reason if is_told else FAILURE, early=None)
     _write(apply, encoding.owner, command.media, medium, failed)
 
 

@@ -27,8 +27,8 @@ from node.social.records import VideoStep
 # The number of the settings of all files made of videos. Raise it with each change that viewers see:
 # `heliograph media remake` finds the videos that were made before. 1: before there were such numbers. 2: a
 # size that is close to the original's. 3: crops, turns, wide colours, still pictures and several tracks of
-# sound as players show them.
-VIDEO_SETTINGS: Final = 3
+# sound as players show them. 4: all channels and microphones are heard, whatever their labels.
+VIDEO_SETTINGS: Final = 4
 SEGMENT_S: Final = 4  # between key frames, which all sizes have at the same times
 FIRST_SEGMENT_S: Final = 2  # so that a new video can be played soon; the second one ends at SEGMENT_S
 PIECE_S: Final = 20  # starting a piece costs 0.25 CPU seconds, and losing one costs all of it

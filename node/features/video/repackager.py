@@ -7,14 +7,14 @@ leaves to them. So only the units are kept that a player needs.
 """
 
 from collections.abc import Iterator
+from contextlib import ExitStack
 from fractions import Fraction
 from heapq import merge
 from pathlib import Path
-from typing import Any, Final, cast
+from typing import Any, Final
 
 import av
 import av.error
-from av.audio.frame import AudioFrame
 from av.audio.stream import AudioStream
 from av.bitstream import BitStreamFilterContext
 from av.container import InputContainer, OutputContainer
@@ -26,7 +26,7 @@ from node.features.video.fragments import without_user_data
 from node.features.video.jobs import CopyStreams, MadePlain, MakePlain, StreamFiles
 from node.features.video.parts_file import PartsFile
 from node.features.video.recipes import SEGMENT_S
-from node.features.video.sound import SAMPLES_PER_S, Mixer
+from node.features.video.sound import SAMPLES_PER_S, Mixer, decoded
 from node.features.video.streams import LATE_S_MAX, MICROSECONDS, PLAIN, Original, opened, refusing
 from node.images.variant_specs import ImageRefused
 
@@ -37,8 +37,13 @@ SEGMENT_US_MIN: Final = SEGMENT_US - MICROSECONDS // 2
 # Table 7-1 of H.264: slices, their parameters, and the ends of pictures and of the stream.
 ONLY_PICTURES: Final = "filter_units=pass_types=1-5|7-11"
 PLAIN_HEAD_BYTES: Final = 4 << 20  # of an ordinary file; for a minute, 100 KB would do
+UNUSABLE_SOUND: Final = "This video has sound that cannot be converted; export it with AAC in stereo"
 SOUND_BIT_S: Final = 128_000
-SOUND_CHANNELS_MAX: Final = 2  # of sound that is copied
+# Of AAC that is copied, as its AudioSpecificConfig numbers them: 48 to 8 kHz, and mono or stereo. With 0, a
+# program config element describes the channels, which not all browsers read.
+COPIED_RATES: Final = range(3, 12)
+COPIED_LAYOUTS: Final = (1, 2)
+CHECKED_EVERY: Final = 16  # packets of copied sound; decoding all would cost more than the copy
 # What decoders need before the first sample that is heard. Editors keep more of what was cut off.
 PRIMING_S_MAX: Final = Fraction(1, 10)
 
@@ -46,6 +51,14 @@ PRIMING_S_MAX: Final = Fraction(1, 10)
 def copy_streams(job: CopyStreams) -> StreamFiles:
     """Write the sound as one fragmented file, and the pictures as another if `copies_video`. A file is empty
     if there is nothing for it. Raises ImageRefused."""
+    try:
+        return _write_streams(job, may_copy_sound=True)
+    except _SoundChanges:
+        job.paths()[1].unlink(missing_ok=True)
+        return _write_streams(job, may_copy_sound=False)
+
+
+def _write_streams(job: CopyStreams, *, may_copy_sound: bool) -> StreamFiles:
     video, sound = job.paths()
     file = PartsFile(job.source, job.parts)
     try:
@@ -53,8 +66,8 @@ def copy_streams(job: CopyStreams) -> StreamFiles:
             writers: dict[int, StreamCopy | SoundEncoder] = {}
             if job.copies_video:
                 writers[original.video.index] = StreamCopy(original, original.video, video)
-            if can_copy_sound(original):
-                writers[original.sounds[0].index] = StreamCopy(original, original.sounds[0], sound)
+            if may_copy_sound and can_copy_sound(original):
+                writers[original.sounds[0].index] = _CheckedSound(original, sound)
             elif original.sounds:
                 writers |= dict.fromkeys(
                     (track.index for track in original.sounds), SoundEncoder(original, sound)
@@ -64,18 +77,19 @@ def copy_streams(job: CopyStreams) -> StreamFiles:
         file.close()
     files = StreamFiles(described(video), described(sound))
     if job.copies_video and not files.video.size:
-        raise ImageRefused("No picture of this video can be copied.")
+        raise ImageRefused("This video has no picture that can be copied.")
     return files
 
 
 def _copy(original: Original, writers: "dict[int, StreamCopy | SoundEncoder]") -> None:
     if not writers:
         return
-    for packet in original.packets(*(original.container.streams[index] for index in writers)):
-        if packet.dts is not None or packet.pts is not None:
-            writers[packet.stream.index].add(packet)
-    for writer in set(writers.values()):
-        writer.close()
+    with ExitStack() as stack:
+        for writer in set(writers.values()):
+            stack.callback(writer.close)
+        for packet in original.packets(*(original.container.streams[index] for index in writers)):
+            if packet.dts is not None or packet.pts is not None:
+                writers[packet.stream.index].add(packet)
 
 
 def can_copy_sound(original: Original) -> bool:
@@ -86,12 +100,13 @@ def can_copy_sound(original: Original) -> bool:
     sound = original.sounds[0]
     codec = sound.codec_context
     late = original.time(sound.start_time, sound.time_base) if sound.start_time and sound.time_base else 0
+    config = int.from_bytes((codec.extradata or b"")[:2], "big")
     return (
         codec.name == "aac"
         and codec.profile == "LC"
-        and bool(codec.extradata)
+        and config >> 7 & 15 in COPIED_RATES
+        and config >> 3 & 15 in COPIED_LAYOUTS
         and original.container.format.name.startswith(("mov", "matroska"))  # others have inexact times
-        and codec.channels <= SOUND_CHANNELS_MAX
         and late <= LATE_S_MAX
     )
 
@@ -164,6 +179,31 @@ class StreamCopy:
             self._container.close()
 
 
+class _SoundChanges(Exception):
+    """The sound is not throughout what its head says, so browsers would stop playing a copy."""
+
+
+class _CheckedSound(StreamCopy):
+    """Copies the sound. Raises _SoundChanges."""
+
+    def __init__(self, original: Original, path: Path) -> None:
+        track = original.sounds[0]
+        super().__init__(original, track, path)
+        self._shape = track.sample_rate, track.channels
+        self._packets = 0
+
+    def add(self, packet: "Packet[Any]") -> None:
+        if packet.has_sidedata("new_extradata"):
+            raise _SoundChanges
+        if not packet.is_discard and not packet.is_corrupt:
+            self._packets += 1
+            if self._packets % CHECKED_EVERY == 0:
+                shapes = {(frame.sample_rate, frame.layout.nb_channels) for frame in decoded(packet)}
+                if shapes != {self._shape}:
+                    raise _SoundChanges
+        super().add(packet)
+
+
 class SoundEncoder:
     """Encodes the sound as AAC. Finished sound is never cut into pieces, because their joins would be
     audible. `first`: the sample with which it begins, of SAMPLES_PER_S. `kept`: the times of the packets to
@@ -182,18 +222,13 @@ class SoundEncoder:
         self._has_frames = False
 
     def add(self, packet: "Packet[Any]") -> None:
-        try:
-            decoded = cast(list[AudioFrame], packet.decode())
-        except av.error.MemoryError:
-            raise
-        except av.error.FFmpegError:  # damaged; decoders have many codes for that
-            return
-        for frame in decoded:
+        for frame in decoded(packet):
             if frame.pts is not None and frame.time_base:
                 frame.pts -= round(self._begin / frame.time_base)
+            with refusing(UNUSABLE_SOUND):
+                for mixed in self._mixer.push(packet.stream.index, frame):
+                    self._write(self._encoder.encode(mixed))
             self._has_frames = True
-            for mixed in self._mixer.push(packet.stream.index, frame):
-                self._write(self._encoder.encode(mixed))
 
     def _write(self, packets: "list[Packet[Any]]") -> None:
         for packet in packets:

@@ -7,7 +7,7 @@ are lists that name other files.
 import errno
 import os
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
 from fractions import Fraction
 from typing import Any, Final, NamedTuple
@@ -21,8 +21,9 @@ from av.sidedata.sidedata import Type
 from av.video.frame import VideoFrame
 from av.video.stream import VideoStream
 
+from node.features.video.parts_file import PartsFile
 from node.features.video.recipes import WORKER_PROCESSORS_MAX
-from node.features.video.sound import heard_tracks
+from node.features.video.sound import damaged_tracks, heard_tracks, known_tracks
 from node.images.variant_specs import ImageRefused
 
 FORMATS: Final = {  # MIME type → FFmpeg's demuxer
@@ -79,15 +80,15 @@ class Crop(NamedTuple):
 
 
 class Original:
-    """An open original with the streams that are shown."""
+    """An open original with the streams that are shown. `damaged`: indexes of tracks of sound."""
 
-    def __init__(self, container: InputContainer) -> None:
+    def __init__(self, container: InputContainer, damaged: Collection[int]) -> None:
         self.container = container
         self.video = _main_video(container)
         self.crop = _crop(container, self.video)
         self.video.thread_type = "AUTO"
         self.video.codec_context.thread_count = THREADS
-        self.sounds = heard_tracks(container)
+        self.sounds = heard_tracks(container, damaged)
         # Recordings may begin at any time; here they begin at 0.
         self.begin = Fraction(container.start_time or 0, MICROSECONDS)
 
@@ -127,12 +128,21 @@ class Original:
 
 
 @contextmanager
-def opened(file: Any, mime: str) -> Iterator[Original]:
-    """Open the original `file`, a path or a file object. Raises ImageRefused if it has no pictures."""
-    with refusing("This video cannot be read. It may be incomplete; upload it again"):
-        container = av.open(file, "r", format=FORMATS[mime], metadata_errors="replace")
+def opened(file: PartsFile, mime: str) -> Iterator[Original]:
+    """Open the original `file`. Raises ImageRefused if it has no pictures."""
+    container, damaged = _open(file, mime), set[int]()
+    if len(known_tracks(container)) > 1:
+        with container:
+            damaged = damaged_tracks(container)
+        file.seek(0)
+        container = _open(file, mime)  # seeking would miss the sound before the first picture
     with container:
-        yield Original(container)
+        yield Original(container, damaged)
+
+
+def _open(file: PartsFile, mime: str) -> InputContainer:
+    with refusing("This video cannot be read. It may be incomplete; upload it again"):
+        return av.open(file, "r", format=FORMATS[mime], metadata_errors="replace")
 
 
 def _main_video(container: InputContainer) -> VideoStream:

@@ -158,6 +158,21 @@ def fail(network, media_id, step, piece, **options):
     network.run(media_id, videos.FailStep(media_id, step, "/srv/x: it broke", piece=piece, **options))
 
 
+@pytest.mark.parametrize(
+    ("level", "reason", "is_told"),
+    [
+        (11, "This video cannot be decoded.", True),
+        (10, "This video cannot be decoded.", False),
+        (11, "/srv/x", False),
+    ],
+)
+def test_the_author_learns_why_no_size_can_be_made(network, level, reason, is_told):
+    network.level = level
+    made = network.begin_video(network.sign_up("ada"), (SMALL,))
+    network.run(made.media[0], videos.FailStep(made.media[0], 0, reason, tries_max=1))
+    assert shown(network, made).failure == (reason if is_told else videos.FAILURE)
+
+
 def test_a_piece_that_fails_too_often_ends_the_encoding_until_an_admin_retries_it(network):
     ada = network.sign_up("ada")
     made = network.begin_video(ada, (SMALL, BOTH))

@@ -295,7 +295,7 @@ def test_the_tracks_that_players_play_are_heard(tmp_path, name, tracks, expected
 def test_sound_goes_on_when_its_channels_and_its_rate_change(tmp_path):
     parts = []
     for start, (layout, hertz, rate) in enumerate(
-        [("stereo", (400, 500), 44_100), ("5.1", (600,) * 6, 48_000)]
+        [("stereo", (400, 500), 44_100), ("5.1", (600, 600, 600, 0, 600, 600), 48_000)]
     ):
         encoder = av.CodecContext.create("ac3", "w")
         encoder.sample_rate, encoder.layout, encoder.format = rate, layout, "fltp"
