@@ -22,6 +22,8 @@ NOT_FOUND: Final = 3
 DENIED: Final = 4
 UNREACHABLE: Final = 5
 JOINERS: Final = "\u200c\u200d"  # harmless: they join emoji and Persian letters
+# A character, or a flag that is spelled with tags, as that of Wales is.
+SIGN: Final = re.compile("\U0001f3f4[\U000e0020-\U000e007e]{1,8}\U000e007f|.", re.DOTALL)
 INDENT: Final = "  "  # before each further line of a message
 # Characters above this are emoji or letters, even if they are newer than this version of Python.
 EMOJI_FIRST: Final = 0x1F000
@@ -125,7 +127,9 @@ def note(text: str) -> None:
 def printable(text: str) -> str:
     """Return the text on one line. Line ends, tabs and special spaces become spaces; characters that a
     terminal would interpret, reorder or hide become `·`."""
-    return "".join(letter if letter.isprintable() else _visible(letter) for letter in text)
+    return "".join(
+        sign if sign.isprintable() or len(sign) > 1 else _visible(sign) for sign in SIGN.findall(text)
+    )
 
 
 def message(text: str) -> str:

@@ -1,4 +1,4 @@
-"""Decodes text from users and programs: request bodies, settings, files and standard input.
+"""Decodes and cleans text from users and programs: request bodies, settings, files and standard input.
 
 Text is UTF-8, unless a byte-order mark or a declared character set names another encoding. Other text is
 rejected with a message that says which encoding it seems to have. Guessing the encoding could store wrong
@@ -7,6 +7,8 @@ letters without anybody noticing. Files that a person checks, or whose language 
 """
 
 import codecs
+import re
+import unicodedata
 from typing import BinaryIO, Final
 
 # The longer marks come first, because the mark of UTF-32 begins with that of UTF-16.
@@ -22,6 +24,16 @@ CODEC_PREFIXES: Final = (
     *("ascii", "big5", "cp", "euc", "gb", "iso8859", "koi8", "mac", "shift_jis", "utf-16", "utf-32", "utf-8"),
 )
 LINE_BYTES_MAX: Final = 64 * 1024  # of the first line of a file, which has a password or a token
+JOINER: Final = "\u200d"
+# Controls, overrides of the direction, and what XML cannot hold. `str.isprintable` also rejects joiners, the
+# tags of flags, and every character that is newer than Python.
+_UNWANTED: Final = re.compile(
+    r"(\U0001f3f4[\U000e0020-\U000e007e]{1,8}\U000e007f)|[\x00-\x08\x0e-\x1f\x7f-\x84\x86-\x9f\u202a-\u202e"
+    r"\u2066-\u206f\ud800-\udfff\ufeff\ufff9-\ufffb\ufffe\uffff\U000e0000-\U000e007f]"
+)
+_SHAPELESS: Final = re.compile(r"[\s\xad\u061c\u180e\u200b-\u200f\u2060-\u2065\ufe00-\ufe0f]*")
+_ATTACHED: Final = re.compile(r"[\u200c\u200d\U0001f3fb-\U0001f3ff\U000e0020-\U000e007f]")
+_FLAG_LETTERS: Final = "".join(map(chr, range(0x1F1E6, 0x1F200)))  # two of them are a flag
 
 
 class NotText(ValueError):
@@ -59,6 +71,28 @@ def first_line(file: BinaryIO) -> str:
     if raw.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         raw += file.read(LINE_BYTES_MAX)  # readline may cut a UTF-16 character in half
     return decode(raw).partition("\n")[0].removesuffix("\r")
+
+
+def cleaned(text: str, length_max: int, *, lines: bool = False) -> str:
+    """Return the text with single spaces and without control characters, `cut` to a length."""
+    text = _UNWANTED.sub(r"\1", text.lstrip()[: 4 * length_max])
+    text = "\n".join(" ".join(line.split()) for line in (text.splitlines() if lines else [text]))
+    text = cut(text.strip(), length_max).rstrip()
+    return "" if _SHAPELESS.fullmatch(text) else text
+
+
+def cut(text: str, length_max: int) -> str:
+    """Return up to `length_max` code points, without splitting an emoji, or a letter and its marks."""
+    if len(text) <= length_max:
+        return text
+    end = length_max
+    while end > 0 and (
+        text[end - 1] == JOINER or _ATTACHED.match(text, end) or unicodedata.category(text[end])[0] == "M"
+    ):
+        end -= 1
+    if text[end] in _FLAG_LETTERS:
+        end -= (end - len(text[:end].rstrip(_FLAG_LETTERS))) % 2
+    return text[: end or length_max]
 
 
 def _decoded(raw: bytes, name: str) -> str:

@@ -9,6 +9,7 @@ from xml.etree.ElementTree import Element, SubElement, tostring
 from markupsafe import escape
 
 from node.features.posts.views import PostView
+from node.runtime.text_input import cut
 
 NAMESPACE: Final = "http://www.w3.org/2005/Atom"
 NEVER: Final = "1970-01-01T00:00:00Z"  # when a feed without posts was updated
@@ -26,7 +27,7 @@ def document(base: str, path: str, own_path: str, title: str, posts: Sequence[Po
     for post in posts:
         entry, url, name = SubElement(feed, "entry"), f"{base}/p/{post.id}", _name(post)
         line = post.caption.strip().partition("\n")[0]
-        heading = (line if len(line) <= TITLE_MAX else line[: TITLE_MAX - 1] + "…") or name
+        heading = (line if len(line) <= TITLE_MAX else cut(line, TITLE_MAX - 1) + "…") or name
         _texts(
             entry,
             id=url,

@@ -6,6 +6,7 @@ from html.parser import HTMLParser
 from typing import Final
 
 from node.features.federation.addresses import host_of, origin_of
+from node.runtime.text_input import cut
 from node.social.text_links import Mention, find_links
 
 # The parser is quadratic for some input, so the rest is cut off. No text that we keep needs more.
@@ -59,7 +60,7 @@ def shortened(text: str, length_max: int, ending: str = "") -> str:
     if len(text) <= length_max:
         return text
     ending = f"… {ending}" if 0 < len(ending) < length_max // 2 else "…"
-    return text[: length_max - len(ending)].rstrip() + ending
+    return cut(text, length_max - len(ending)).rstrip() + ending
 
 
 def text_of(html: str, host: str, own_host: str) -> str:

@@ -28,6 +28,7 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.rate_limits import refused
+from node.runtime.text_input import cut
 from node.social.api_keys import MakeGuestLinkWithKey
 from node.social.feature_levels import Level
 from node.social.guest_links import MakeGuestLink, RevokeGuestLink
@@ -119,7 +120,7 @@ async def try_password(caller: Caller, guest: Guest, password: str) -> bool:
 def checked_name(node: Node, text: str) -> str:
     """Return a guest's name as it is stored. Raises Problem text_not_allowed, also for a text that a
     moderator would have to read first."""
-    name = " ".join(DIRECTION_MARKS.sub("", text).split())[:NAME_MAX]
+    name = cut(" ".join(DIRECTION_MARKS.sub("", text).split()), NAME_MAX)
     if has_control(name) or screen_text(node, name) is not None:
         raise Problem("text_not_allowed", "name: choose another one")
     return name

@@ -9,6 +9,7 @@ from cluster.clock import now_ms
 from node.features.posts.views import Renderer
 from node.features.stories.views import view_story
 from node.runtime.node import ReadNode
+from node.runtime.text_input import cut
 from node.social.conversation_rows import POST, STORY, Attachment
 from node.social.keys import UserKey
 from node.social.people import ShortUser, short_users
@@ -41,7 +42,7 @@ def preview_post(node: ReadNode, rows: Reader, viewer: int, post_id: int) -> Att
         return None
     url = node.get(Renderer).thumbnail_url(post, viewer, is_closed(author) or not post.published, now_ms())
     user = short_users(rows, [post.author], node.avatar_url)[post.author]
-    return AttachedView(POST, str(post_id), user, post.caption[:TEXT_MAX], url)
+    return AttachedView(POST, str(post_id), user, cut(post.caption, TEXT_MAX), url)
 
 
 def preview_story(node: ReadNode, rows: Reader, viewer: int, story_id: int) -> AttachedView | None:
@@ -51,7 +52,7 @@ def preview_story(node: ReadNode, rows: Reader, viewer: int, story_id: int) -> A
         return None
     view = view_story(node, rows, story_id, story, viewer, now)
     url = view.media.urls.thumbnail.jpeg if view.media.urls else None
-    return AttachedView(STORY, view.id, view.user, view.caption[:TEXT_MAX], url)
+    return AttachedView(STORY, view.id, view.user, cut(view.caption, TEXT_MAX), url)
 
 
 PREVIEWS: Final[dict[str, Preview]] = {POST: preview_post, STORY: preview_story}

@@ -7,6 +7,7 @@ import msgspec
 from cluster.partition.commands import Refused
 from node.features.live_events.event_types import EventType, View
 from node.features.messages.reads import Listed, find_conversation, is_hidden
+from node.runtime.text_input import cut
 from node.social import changes
 from node.social.conversation_rows import (
     ACCEPTED,
@@ -89,7 +90,7 @@ def _sent(view: View, change: changes.MessageSent, viewer: int) -> MessageEvent 
         or listed.me.request_state != ACCEPTED
         or bool(muted(view.rows, viewer, [change.sender]))
     )
-    text = "" if message.event else message.text[:TEXT_MAX]
+    text = "" if message.event else cut(message.text, TEXT_MAX)
     return MessageEvent(
         str(change.conversation),
         str(change.message),

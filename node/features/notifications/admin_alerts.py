@@ -21,6 +21,7 @@ from node.features.notifications.alert_commands import NO_LETTER, AlertAdmin
 from node.runtime.database import Database
 from node.runtime.logs import get_logger
 from node.runtime.supervision import Backlog, Skipped
+from node.runtime.text_input import cleaned
 from node.social.keys import UserKey
 from node.social.records import NAMES, USERS
 from storage.ids import partition_of
@@ -54,7 +55,7 @@ class AdminAlerts:
         self._told_at = {told: at for told, at in self._told_at.items() if now - at < RECHECK_S}
         if digest in self._told_at:
             return True
-        detail = "".join(letter if letter.isprintable() else " " for letter in detail[:DETAIL_MAX])
+        detail = cleaned(detail, DETAIL_MAX)
         return await self.backlog.attempt(digest, partial(self._alert_all, topic, digest, detail))
 
     async def _alert_all(self, topic: Topic | Notice, cause: int, detail: str, skipped: Skipped) -> None:

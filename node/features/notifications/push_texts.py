@@ -7,6 +7,7 @@ import msgspec
 from node.features.notifications.groups import count_unread, read_state
 from node.features.notifications.push_news import SITE, News
 from node.features.notifications.reads import OF_OTHERS, REACTION, page_of
+from node.runtime.text_input import cut
 from node.social.keys import PostKey
 from node.social.people import AvatarUrl, short_users
 from node.social.records import POSTS
@@ -55,8 +56,8 @@ def make_content(rows: Reader, user: int, news: News, words: Words, avatar_url: 
     return Content(
         user=str(user),
         tag=news.tag,
-        title=title.rstrip(":")[:TITLE_MAX],
-        body=text[:TEXT_MAX],
+        title=cut(title.rstrip(":"), TITLE_MAX),
+        body=cut(text, TEXT_MAX),
         url=_url(news, person.username),
         time=time_of(news.place),
         place=str(news.place),
