@@ -464,6 +464,8 @@ def _fields(post: FoundPost) -> dict[str, Any]:
                 fields["focus"] = file.focus
             if file.edit is not None:
                 fields["edit"] = file.edit
+            if file.facts is not None:
+                fields["facts"] = file.facts
             if captions := [caption for caption in file.captions if caption.uploaded]:
                 fields["captions"] = [
                     {**(caption.uploaded or {}), "language": caption.language, "label": caption.label}

@@ -108,6 +108,7 @@ class FileOfPost(WantedFile):
     focus: tuple[int, int] | None = None
     captions: list[Captions] = []
     edit: dict[str, Any] | None = None
+    facts: dict[str, Any] | None = None
 
 
 class Comment(msgspec.Struct, frozen=True, omit_defaults=True):

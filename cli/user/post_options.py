@@ -10,7 +10,7 @@ import click
 
 from cli.client.api_client import ApiClient, api_command
 from cli.client.output import json_option, print_fields, print_json, print_table, printable
-from node.features.posts.choices import FACTS, LICENSES
+from node.features.posts.choices import ALL_FACTS, LICENSES
 from node.social.audiences import BY_NAME
 
 OPTIONS: Final = (
@@ -44,7 +44,7 @@ def _usual(command: F) -> F:
             "--show",
             "show_facts",
             multiple=True,
-            type=click.Choice([*FACTS, NOTHING]),
+            type=click.Choice([*ALL_FACTS, NOTHING]),
             help="A photo detail to show. Repeat it for each.",
         ),
         click.option("--audience", type=click.Choice([*BY_NAME]), help="Who sees the post."),

@@ -1,20 +1,22 @@
 """Reads what a photographer wrote about a photo, from XMP, IPTC and EXIF in this order, and writes its
-credits. Runs without a codec.
+credits. Runs without a codec."""
 
-All formats store XMP as plain text, so it is found without reading their structure.
-"""
-
+import re
 import struct
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from typing import Final
 from xml.sax.saxutils import escape
 
-from node.images import exif, xmp
+from node.images import exif
+from node.images.metadata.blocks import Metadata
+from node.images.metadata.fillers import is_filler
+from node.runtime.text_input import cleaned, marked_encoding
 from node.social.records import PhotoDescription
 
 DC: Final = "http://purl.org/dc/elements/1.1/"
 IPTC_CORE: Final = "http://iptc.org/std/Iptc4xmpCore/1.0/xmlns/"
-LANGUAGE: Final = "{http://www.w3.org/XML/1998/namespace}lang"
+TIFF: Final = "http://ns.adobe.com/tiff/1.0/"
+EXIF: Final = "http://ns.adobe.com/exif/1.0/"
 XMP_NAMES: Final = {
     f"{{{DC}}}title": "title",
     f"{{{DC}}}description": "caption",
@@ -23,79 +25,134 @@ XMP_NAMES: Final = {
     f"{{{DC}}}rights": "copyright",
     f"{{{IPTC_CORE}}}AltTextAccessibility": "alt",
 }
-XMP_START, XMP_END = b"<x:xmpmeta", b"</x:xmpmeta>"
+LESSER_XMP_NAMES: Final = {
+    "{http://ns.adobe.com/photoshop/1.0/}Headline": "title",
+    f"{{{TIFF}}}ImageDescription": "caption",
+    f"{{{EXIF}}}UserComment": "caption",
+}
 IIM_NAMES: Final = {5: "title", 120: "caption", 25: "keywords", 80: "creator", 116: "copyright"}  # record 2
-IIM_RESOURCE: Final = b"8BIM\x04\x04"  # of Photoshop, in JPEG files
-IIM_TAG: Final = 0x83BB  # in TIFF files
-IIM_WITHIN_BYTES: Final = 1 << 20
+IIM_HEADLINE: Final = 105
 IIM_SETS_MAX: Final = 1000
-EXIF_NAMES: Final = {0x013B: "creator", 0x8298: "copyright"}
+EXIF_NAMES: Final = {0x010E: "caption", 0xA436: "title", 0x013B: "creator", 0x8298: "copyright"}
+WINDOWS_NAMES: Final = {0x9C9B: "title", 0x9C9C: "caption", 0x9C9F: "caption", 0x9C9E: "keywords"}
+USER_COMMENT: Final = 0x9286
+DEVICE_TAGS: Final = (exif.MAKE, exif.MODEL, 0x0131)  # the last names the software
+PNG_NAMES: Final = {
+    b"title": "title",
+    b"description": "caption",
+    b"caption": "caption",
+    b"comment": "caption",
+}
+SAMPLE_BYTES: Final = 200  # of a comment, to tell its byte order
+USUAL_SHARE_MIN: Final = 0.8  # of its characters, before another order than the file's is believed
+VALUES_MAX: Final = 1000  # of a field
 LENGTHS_MAX: Final = {"title": 200, "caption": 2200, "alt": 1000, "creator": 200, "copyright": 200}
 KEYWORDS_MAX: Final = 30
 KEYWORD_MAX: Final = 64  # characters
+_BINARY: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ufffd]")
 
-Fields = dict[str, list[str]]
-
-
-def read_description(data: bytes, tags: bytes) -> PhotoDescription:
-    """Return the texts of a file with this EXIF data. Never fails: what is unreadable is left out."""
-    image = exif.read(tags).image
-    fields = {name: [_decoded(image[tag].data)] for tag, name in EXIF_NAMES.items() if tag in image}
-    for source in (_of_iim(image[IIM_TAG].data if IIM_TAG in image else _resource(data)), _of_xmp(data)):
-        fields |= {name: values for name, values in source.items() if any(map(str.strip, values))}
-    fields["creator"] = [", ".join(fields.get("creator", ()))]
-    texts = {name: _clean(fields.get(name, [""])[0], most) for name, most in LENGTHS_MAX.items()}
-    keywords = dict.fromkeys(_clean(word, KEYWORD_MAX) for word in fields.get("keywords", ()))
-    return PhotoDescription(keywords=tuple(filter(None, keywords))[:KEYWORDS_MAX], **texts)
+Fields = Iterator[tuple[str, list[str]]]  # by the names of PhotoDescription, the preferred first
 
 
-def _clean(text: str, most: int) -> str:
-    lines = (" ".join(line.split()) for line in text[: 2 * most].splitlines())
-    return "".join(sign for sign in "\n".join(lines) if sign.isprintable() or sign == "\n").strip()[:most]
+def read_description(metadata: Metadata) -> PhotoDescription:
+    """Return the first text of each kind that a person wrote."""
+    device = [
+        exif.text_of(tags.exif.image.get(tag))[:KEYWORD_MAX] for tags in metadata.tags for tag in DEVICE_TAGS
+    ]
+    texts: dict[str, str] = {}
+    keywords: tuple[str, ...] = ()
+    for name, values in _fields(metadata):
+        if name == "keywords":
+            words = dict.fromkeys(cleaned(word, KEYWORD_MAX) for word in values[:VALUES_MAX])
+            keywords = keywords or tuple(filter(None, words))[:KEYWORDS_MAX]
+        elif values and not texts.get(name):
+            text = cleaned(
+                ", ".join(values) if name == "creator" else values[0], LENGTHS_MAX[name], lines=True
+            )
+            texts[name] = "" if name in ("title", "caption") and is_filler(text, device) else text
+    return PhotoDescription(keywords=keywords, **texts)
 
 
-def _decoded(text: bytes) -> str:
-    text = text.partition(b"\0")[0]
-    try:
-        return text.decode()
-    except UnicodeDecodeError:
-        return text.decode("cp1252", "replace")
+def _fields(metadata: Metadata) -> Fields:
+    iim = _iim_sets(metadata.iim)
+    yield from ((name, metadata.properties.get(key, [])) for key, name in XMP_NAMES.items())
+    yield from ((name, iim.get(number, [])) for number, name in IIM_NAMES.items())
+    for tags in metadata.tags:
+        yield from _of_exif(tags.exif)
+    yield from ((name, metadata.properties.get(key, [])) for key, name in LESSER_XMP_NAMES.items())
+    yield "title", iim.get(IIM_HEADLINE, [])
+    yield from ((name, [metadata.png_texts.get(key, "")]) for key, name in PNG_NAMES.items())
 
 
-def _of_xmp(data: bytes) -> Fields:
-    start = data.find(XMP_START)
-    end = data.find(XMP_END, start, start + xmp.XMP_BYTES_MAX) if start >= 0 else -1
-    fields: Fields = {}
-    for described in xmp.descriptions(data[start : end + len(XMP_END)]) if end >= 0 else ():
-        fields |= {XMP_NAMES[name]: [text] for name, text in described.attrib.items() if name in XMP_NAMES}
-        for child in described:
-            if child.tag in XMP_NAMES:
-                items = sorted(child.iter(f"{{{xmp.RDF}}}li"), key=lambda li: li.get(LANGUAGE) != "x-default")
-                fields.setdefault(XMP_NAMES[child.tag], [item.text or "" for item in items or [child]])
-    return fields
+def _of_exif(tags: exif.Exif) -> Fields:
+    entries = tags.photo | tags.image
+    windows = [
+        (name, entries[tag].data.decode("utf-16-le", "ignore").partition("\0")[0])
+        for tag, name in WINDOWS_NAMES.items()
+        if tag in entries
+    ]
+    for tag, name in EXIF_NAMES.items():
+        text = exif.text_of(entries.get(tag))
+        if name != "caption" or ("title", text) not in windows:  # Windows copies the title there
+            yield name, [text]
+    if comment := entries.get(USER_COMMENT):
+        yield "caption", [_comment(comment.data, tags.order)]
+    yield from ((name, text.split(";") if name == "keywords" else [text]) for name, text in windows)
 
 
-def _resource(data: bytes) -> bytes:
-    """Return the IPTC data among the resources of Photoshop."""
-    at = data.find(IIM_RESOURCE, 0, IIM_WITHIN_BYTES)
-    if at < 0:
-        return b""
-    at += len(IIM_RESOURCE)
-    at += (int.from_bytes(data[at : at + 1], "big") + 2) & ~1  # its name
-    return data[at + 4 : at + 4 + min(int.from_bytes(data[at : at + 4], "big"), IIM_WITHIN_BYTES)]
+def _comment(stored: bytes, order: str) -> str:
+    """Decode a text whose first 8 bytes should name its encoding; empty if it is a camera's binary data."""
+    code, content = stored[:8].rstrip(b"\0 ").upper(), stored[8 : 8 * LENGTHS_MAX["caption"]]
+    if code == b"UNICODE":
+        text = content.decode(marked_encoding(content) or _unicode_encoding(content, order), "ignore")
+    elif code == b"JIS":
+        content = content.rstrip(b"\0 ")
+        if content.isascii():
+            text = (content if b"\x1b" in content else b"\x1b$B" + content).decode("iso2022_jp", "replace")
+        else:
+            text = content.decode(
+                "cp932" if any(0x80 < byte < 0xA0 for byte in content) else "euc_jp", "replace"
+            )
+    else:
+        text = exif.decoded(content if code in (b"ASCII", b"") else stored)
+        if code != b"ASCII" and b"\0" in stored.strip(b"\0 "):
+            return ""
+    text = text.partition("\0")[0]
+    return "" if _BINARY.search(text) else text
 
 
-def _of_iim(block: bytes) -> Fields:
-    fields: Fields = {}
+def _unicode_encoding(content: bytes, order: str) -> str:
+    """Return the encoding of a comment. Programs ignore the file's byte order, and EXIF 3.0 has UTF-8."""
+    narrow = content.rstrip(b"\0")
+    if b" " in narrow and not _BINARY.search(narrow.decode(errors="replace")):
+        return "utf-8"
+
+    def usual_share(encoding: str) -> float:
+        text = content[:SAMPLE_BYTES].decode(encoding, "replace").partition("\0")[0]
+        return sum(_is_usual(sign) + sign.isascii() for sign in text) / (len(text) or 1)
+
+    own, other = ("utf-16-le", "utf-16-be") if order == "<" else ("utf-16-be", "utf-16-le")
+    return other if usual_share(other) > max(usual_share(own), USUAL_SHARE_MIN) else own
+
+
+def _is_usual(sign: str) -> bool:
+    """Return False for the rare characters that swapped bytes mostly give: older character sets lack them."""
+    if sign < "\u1100" or sign in "\u200d\ufe0f" or sign >= "\U0001f000":
+        return True
+    return any(len(sign.encode(name, "ignore")) == 2 for name in ("gb2312", "shift_jis", "euc_kr"))
+
+
+def _iim_sets(block: bytes) -> dict[int, list[str]]:
+    sets: dict[int, list[str]] = {}
     at = 0
     for _ in range(IIM_SETS_MAX):
         if at + 5 > len(block) or block[at] != 0x1C:
             break
         record, number, size = struct.unpack_from(">xBBH", block, at)
-        if record == 2 and number in IIM_NAMES:
-            fields.setdefault(IIM_NAMES[number], []).append(_decoded(block[at + 5 : at + 5 + size]))
+        if record == 2:
+            sets.setdefault(number, []).append(exif.decoded(block[at + 5 : at + 5 + size]))
         at += 5 + size
-    return fields
+    return sets
 
 
 def credit_properties(description: PhotoDescription) -> str:

@@ -1,6 +1,7 @@
 """Reads and writes EXIF data, which is a TIFF structure: directories of numbered tags (TIFF 6.0, §2; EXIF
-2.32, §4.5 and §4.6)."""
+2.32, §4.5 and §4.6). BigTIFF, which has counts and offsets of 8 bytes, is read too."""
 
+import codecs
 import struct
 from typing import Final
 
@@ -9,16 +10,25 @@ import msgspec
 PREFIX: Final = b"Exif\x00\x00"
 TAGS_MAX: Final = 1000  # of a directory; cameras write up to 60
 VALUE_BYTES_MAX: Final = 1 << 20
-TYPE_BYTES: Final = {1: 1, 2: 1, 3: 2, 4: 4, 5: 8, 6: 1, 7: 1, 8: 2, 9: 4, 10: 8, 11: 4, 12: 8, 13: 4}
-NUMBERS: Final = {1: "B", 3: "H", 4: "I", 6: "b", 8: "h", 9: "i", 13: "I"}
+DIRECTORY_BYTES_MAX: Final = 16 << 20  # of all its values, which may overlap
+TYPE_BYTES: Final = {
+    1: 1, 2: 1, 3: 2, 4: 4, 5: 8, 6: 1, 7: 1, 8: 2, 9: 4, 10: 8, 11: 4, 12: 8, 13: 4,
+    16: 8, 17: 8, 18: 8, 129: 1,
+}  # fmt: skip
+NUMBERS: Final = {1: "B", 3: "H", 4: "I", 6: "b", 8: "h", 9: "i", 13: "I", 16: "Q", 17: "q", 18: "Q"}
+TEXTS: Final = (1, 2, 7, 129)  # the last type is UTF-8, of EXIF 3.0
+BIG_TIFF: Final = (b"II+\0", b"MM\0+")
+ORDERS: Final = {b"II": "<", b"MM": ">"}
 SHORT: Final = 3
 LONG: Final = 4
 UNDEFINED: Final = 7
+DOUBLE: Final = 12
 
 # Tags of the directory of the image, and of the two that it points to.
 MAKE, MODEL, ORIENTATION = 0x010F, 0x0110, 0x0112
 PHOTO_POINTER, INTEROPERABILITY_POINTER = 0x8769, 0xA005
 MAKER_NOTE: Final = 0x927C
+XMP: Final = 0x02BC
 # What a viewer needs: orientation, resolution, the position of chroma samples, the colour space, the size.
 # The last tag tells Adobe RGB from sRGB.
 SHOWN_OF_IMAGE: Final = (ORIENTATION, 0x011A, 0x011B, 0x0128, 0x0213)
@@ -40,6 +50,7 @@ class Entry(msgspec.Struct, frozen=True):
     type: int
     count: int
     data: bytes
+    at: int = 0  # the offset at which it was read
 
 
 Directory = dict[int, Entry]
@@ -72,13 +83,31 @@ class Exif(msgspec.Struct, frozen=True):
         return tuple(above / below if below else None for above, below in pairs)
 
 
+def decoded(text: bytes) -> str:
+    """Return a text that declares no encoding, up to its first NUL."""
+    if text.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
+        return text.decode("utf-16", "ignore").partition("\0")[0]
+    text = text.partition(b"\0")[0]
+    try:
+        return text.decode()
+    except UnicodeDecodeError as error:
+        if error.reason == "unexpected end of data" and not text[: error.start].isascii():
+            return text[: error.start].decode()  # it was cut to the size of its field
+        return text.decode("cp1252", "replace")
+
+
+def text_of(entry: Entry | None) -> str:
+    return decoded(entry.data) if entry and entry.type in TEXTS else ""
+
+
 def read(block: bytes) -> Exif:
     """Read a block with or without PREFIX. Never fails: unreadable tags are left out."""
     block = block.removeprefix(PREFIX)
-    order = {b"II": "<", b"MM": ">"}.get(block[:2])
-    if order is None or len(block) < 8:
+    order = ORDERS.get(block[:2])
+    if order is None or len(block) < 16:
         return Exif()
-    image = directory(block, order, _offset(block, order, 4))
+    [first] = struct.unpack_from(order + ("8xQ" if block.startswith(BIG_TIFF) else "4xI"), block)
+    image = directory(block, order, first)
     exif = Exif(order, image)
     photo = _pointed(block, exif, image, PHOTO_POINTER)
     return Exif(order, image, photo, _pointed(block, exif, photo, INTEROPERABILITY_POINTER))
@@ -95,26 +124,28 @@ def declares_adobe_rgb(block: bytes) -> bool:
     )
 
 
-def directory(block: bytes, order: str, at: int) -> Directory:
-    """Return the readable tags of the directory at an offset."""
+def directory(block: bytes, order: str, at: int, origin: int | None = None) -> Directory:
+    """Return the readable tags of the directory at an offset. That of a maker note is never BigTIFF, and the
+    offsets in it count from `origin`."""
+    is_big = origin is None and block.startswith(BIG_TIFF)
+    head, inline, layout = (8, 8, f"{order}HHQQ") if is_big else (2, 4, f"{order}HHII")
+    step, room = 4 + 2 * inline, DIRECTORY_BYTES_MAX
     entries: Directory = {}
-    count = int.from_bytes(block[at : at + 2], "little" if order == "<" else "big")
-    for start in range(at + 2, at + 2 + 12 * min(count, TAGS_MAX), 12):
-        if start + 12 > len(block):
+    count = int.from_bytes(block[at : at + head], "little" if order == "<" else "big")
+    for start in range(at + head, at + head + step * min(count, TAGS_MAX), step):
+        if at < 0 or start + step > len(block):
             break
-        tag, type_, number = struct.unpack_from(f"{order}HHI", block, start)
+        tag, type_, number, offset = struct.unpack_from(layout, block, start)
+        if tag in (MAKER_NOTE, XMP):  # previews and histories make them large, but their beginning is useful
+            number = min(number, VALUE_BYTES_MAX)
         size = TYPE_BYTES.get(type_, 0) * number
-        if not 0 < size <= VALUE_BYTES_MAX:
+        if not 0 < size <= min(VALUE_BYTES_MAX, room):
             continue
-        place = start + 8 if size <= 4 else _offset(block, order, start + 8)
-        data = block[place : place + size]
-        if len(data) == size:
-            entries.setdefault(tag, Entry(type_, number, data))
+        place = start + step - inline if size <= inline else (origin or 0) + offset
+        if 0 <= place <= len(block) - size:
+            entries.setdefault(tag, Entry(type_, number, block[place : place + size], place))
+            room -= size
     return entries
-
-
-def _offset(block: bytes, order: str, at: int) -> int:
-    return int(struct.unpack_from(f"{order}I", block, at)[0])
 
 
 def _pointed(block: bytes, exif: Exif, of: Directory, pointer: int) -> Directory:

@@ -17,6 +17,7 @@ from node.images.colour import Colours, from_code_points
 ITEMS_MAX: Final = 10_000  # a picture of 200 megapixels has some 800 tiles
 BOXES_MAX: Final = 50_000
 EXIF_BYTES_MAX: Final = 1 << 20
+XMP_ITEMS_MAX: Final = 4
 # HEVC never has more than two zero bytes in a row, and flat pictures of 12 megapixels in AV1 reach 16. A lost
 # sector has 512.
 ZEROS: Final = bytes(256)
@@ -85,6 +86,15 @@ def read(data: bytes) -> Heif:
         return Heif()
 
 
+def metadata(data: bytes) -> tuple[bytes, list[bytes]]:
+    """Return the EXIF data of the primary picture, and its items that may be XMP, which may be compressed.
+    Never fails, and reads no picture data."""
+    try:
+        return _Reader(data).metadata()
+    except (struct.error, IndexError, KeyError):
+        return b"", []
+
+
 def without_metadata(data: bytes) -> bytes:
     """Return the same file with its metadata hidden from the decoder, and with the size of its transparency,
     which old encoders left out."""
@@ -107,6 +117,22 @@ class _Reader:
 
     def read(self) -> Heif:
         return self._picture() if self._open() else Heif()
+
+    def metadata(self) -> tuple[bytes, list[bytes]]:
+        self._open()
+        of_others = {
+            source
+            for kind, source, targets in self._references
+            if kind == b"cdsc" and self._primary not in targets
+        }
+        items = [item for key, item in self._items.items() if item.kind == b"mime" and key not in of_others]
+        return self._exif(), [self._content(item) for item in items[:XMP_ITEMS_MAX]]
+
+    def _content(self, item: Item) -> bytes:
+        content = b""
+        for at, size in item.extents:
+            content += self._data[at : at + min(size, EXIF_BYTES_MAX - len(content))]
+        return content
 
     def _open(self) -> Box | None:
         data = self._data

@@ -1,8 +1,10 @@
-"""Reads the size and the EXIF data of a JPEG XL file (ISO/IEC 18181-1 and -2). Runs without a codec, which
+"""Reads the size and the metadata of a JPEG XL file (ISO/IEC 18181-1 and -2). Runs without a codec, which
 would allocate the whole picture before it tells its size."""
 
 from collections.abc import Iterator
 from typing import Final
+
+import cramjam
 
 SIGNATURE: Final = b"\xff\x0a"
 BOXES_MAX: Final = 1000
@@ -35,12 +37,24 @@ def size(data: bytes) -> tuple[int, int] | None:
     return height * RATIOS[ratio - 1][0] // RATIOS[ratio - 1][1] if ratio else edge(), height
 
 
-def exif_of(data: bytes) -> bytes:
-    """Return the EXIF data; empty if there is none, or if it is compressed."""
+def content_of(data: bytes, name: bytes, bytes_max: int) -> bytes:
+    """Return the beginning of the first box of a type, which may be compressed; empty if there is none."""
     for kind, at, end in _boxes(data):
-        if kind == b"Exif":
-            return data[at + 4 + int.from_bytes(data[at : at + 4], "big") : end]
+        if kind == name:
+            return data[at : min(end, at + bytes_max)]
+        if kind == b"brob" and data.startswith(name, at):
+            content = bytearray(bytes_max)
+            try:
+                size = cramjam.brotli.decompress_into(data[at + 4 : min(end, at + bytes_max)], content)
+            except cramjam.DecompressionError:  # it is damaged, or longer
+                return bytes(content).rstrip(b"\0")
+            return bytes(content[:size])
     return b""
+
+
+def has_box(data: bytes, name: bytes) -> bool:
+    """Return whether the file has an uncompressed box of a type."""
+    return any(kind == name for kind, _, _ in _boxes(data))
 
 
 def _boxes(data: bytes) -> Iterator[tuple[bytes, int, int]]:

@@ -1,4 +1,4 @@
-"""Reads how a photo was taken: camera, lens, exposure and time, from its EXIF data.
+"""Reads how a photo was taken: camera, lens, exposure and time, from EXIF, XMP and maker notes.
 
 Cameras pad texts with spaces and NULs, repeat the maker in the model, and write zeros, dashes or impossible
 numbers for what they do not know. The place is never read, nor the time zone, which would reveal a part of
@@ -7,30 +7,60 @@ it. Runs without a codec.
 
 import re
 import struct
-import zlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final
 
-from node.images import exif, heif, jxl, raw
-from node.images.descriptions import read_description
-from node.images.exif import PREFIX, Directory, Exif
-from node.images.probe import AVIF, HEIC, JPEG, JXL, PNG, RAW_TYPES, WEBP, MediaType
-from node.social.records import PhotoDescription, PhotoFacts
+import msgspec
 
-TEXT_MAX: Final = 100  # characters of a camera or lens; the longest in use have about 60
-SEGMENTS_MAX: Final = 2_000  # before the picture; 64 MiB of metadata are 1,000
-RAW_PROFILE: Final = b"Raw profile type exif\0"  # ImageMagick's way to store EXIF in PNG
-RAW_PROFILE_BYTES_MAX: Final = 2 << 20
-FIRST_YEAR: Final = 1826  # of the oldest photograph
+from node.images import exif, xmp
+from node.images.descriptions import EXIF, TIFF, read_description
+from node.images.exif import Directory, Exif
+from node.images.metadata import maker_notes
+from node.images.metadata.blocks import LENS_MODEL, Metadata, read_metadata
+from node.images.probe import MediaType
+from node.runtime.text_input import cleaned
+from node.social.records import FACT_MAX, FIRST_YEAR, PhotoDescription, PhotoFacts
 
-LENS_MODEL, LENS_SPECIFICATION = 0xA434, 0xA432
+LENS_MAKE, LENS_SPECIFICATION, DNG_LENS_INFO = 0xA433, 0xA432, 0xC630
+FOCAL_LENGTH, FOCAL_LENGTH_35_MM = 0x920A, 0xA405
 F_NUMBER, APERTURE = 0x829D, 0x9202
 EXPOSURE_TIME, SHUTTER_SPEED = 0x829A, 0x9201
 # ISO; the others have the value if it does not fit into the first (EXIF 2.32, §4.6.5, table 8).
 ISO_TAGS: Final = (0x8827, 0x8833, 0x8831, 0x8832)
 ISO_UNKNOWN: Final = 65_535
 TAKEN, DIGITISED = 0x9003, 0x9004
+FILM: Final = -1  # EXIF has no tag for it
+
+AUX, EXIF_EX = "http://ns.adobe.com/exif/1.0/aux/", "http://cipa.jp/exif/1.0/"
+MICROSOFT: Final = ("http://ns.microsoft.com/photo/1.0/", "http://ns.microsoft.com/photo/1.0")
+# The properties of XMP that stand for each tag, as namespace and name.
+XMP_TEXTS: Final = {
+    exif.MAKE: [(TIFF, "Make")],
+    exif.MODEL: [(TIFF, "Model")],
+    LENS_MODEL: [
+        (EXIF_EX, "LensModel"),
+        (AUX, "Lens"),
+        *((space, "LensModel") for space in (EXIF, *MICROSOFT)),
+    ],
+    LENS_MAKE: [(EXIF_EX, "LensMake"), *((space, "LensManufacturer") for space in MICROSOFT)],
+    TAKEN: [(EXIF, "DateTimeOriginal"), ("http://ns.adobe.com/photoshop/1.0/", "DateCreated")],
+    FILM: [
+        ("http://analogexif.sourceforge.net/ns/", "Film"),
+        ("http://analogexif.sourceforge.net/ns", "Film"),
+    ],
+}
+XMP_NUMBERS: Final = {
+    LENS_SPECIFICATION: [(EXIF_EX, "LensSpecification"), (AUX, "LensInfo")],
+    FOCAL_LENGTH: [(EXIF, "FocalLength")],
+    FOCAL_LENGTH_35_MM: [(EXIF, "FocalLengthIn35mmFilm")],
+    F_NUMBER: [(EXIF, "FNumber")],
+    APERTURE: [(EXIF, "ApertureValue")],
+    EXPOSURE_TIME: [(EXIF, "ExposureTime")],
+    SHUTTER_SPEED: [(EXIF, "ShutterSpeedValue")],
+    ISO_TAGS[0]: [(EXIF, "ISOSpeedRatings"), (EXIF_EX, "PhotographicSensitivity")],
+    ISO_TAGS[1]: [(EXIF_EX, "ISOSpeed"), (EXIF_EX, "RecommendedExposureIndex")],
+}
 
 # Words after which the name of a maker only says what kind of company it is.
 COMPANY: Final = frozenset(
@@ -44,123 +74,88 @@ BRANDS: Final = frozenset(
     ("pentax", "nokia", "kodak", "ricoh", "olympus", "lumix")
 )  # with other makers' names
 UNKNOWN: Final = frozenset(("", "unknown", "none", "n/a", "null", "undefined", "default", "other"))
+_NO_LENS: Final = re.compile(r"[0. -]+mm(?: f/?[0.-]+)?|no[ -]?lens|unknown\b.*|\d{5,}", re.IGNORECASE)
+_FRACTION: Final = re.compile(r"(-?\d+(?:\.\d+)?)(?:/(\d+))?")
 _TIME: Final = re.compile(r"(\d{4})\D(\d\d?)\D(\d\d?)(?:\D+(\d\d?)\D(\d\d?)(?:\D(\d\d?))?)?")
 
 
+def read_photo(data: bytes, kind: MediaType) -> tuple[PhotoDescription, PhotoFacts, PhotoFacts]:
+    """Return the texts of a file, its facts, and its standard facts (see `Processed`). Never fails: what is
+    unreadable or impossible is left out."""
+    metadata = read_metadata(data, kind)
+    standard = msgspec.structs.replace(facts_of(metadata.standard), focal_length="")
+    return read_description(metadata), _all_facts(metadata), standard
+
+
 def read_facts(data: bytes, kind: MediaType) -> PhotoFacts:
-    """Return the facts in a file of this type. Never fails: what is unreadable or impossible is left out."""
-    try:
-        return facts_of(exif.read(exif_of(data, kind)))
-    except (struct.error, ValueError, IndexError, OverflowError):
-        return PhotoFacts()
+    return _all_facts(read_metadata(data, kind))
 
 
 def description_of(data: bytes, kind: MediaType) -> PhotoDescription:
-    """Return the texts in a file of this type. Never fails."""
-    try:
-        tags = exif_of(data, kind)
-    except (struct.error, ValueError, IndexError, OverflowError):
-        tags = b""
-    return read_description(data, tags)
+    return read_description(read_metadata(data, kind))
 
 
-def exif_of(data: bytes, kind: MediaType) -> bytes:
-    """Return the file's EXIF data; empty if it has none."""
-    if kind == JPEG:
-        return _of_jpeg(data)
-    if kind in (HEIC, AVIF):
-        return heif.read(data).exif
-    if kind == PNG:
-        return next((block for name, body in png_chunks(data) if (block := _of_png(name, body))), b"")
-    if kind == WEBP:
-        return next((body for name, body in webp_chunks(data) if name == b"EXIF"), b"")
-    if kind in RAW_TYPES:
-        return raw.tags_of(data, kind) or _of_jpeg(raw.preview(data))
-    if kind == JXL:
-        return jxl.exif_of(data)
-    return b""
+def _all_facts(metadata: Metadata) -> PhotoFacts:
+    """Take each fact from the first source that has it. Any name of the lens is preferred to its range."""
+    # TIFF and DNG files may have all tags in their first directory.
+    sources = [
+        Exif(tags.exif.order, tags.exif.image, tags.exif.image | tags.exif.photo) for tags in metadata.tags
+    ]
+    sources.append(_as_tags(metadata.properties))
+    facts = {
+        name: value
+        for tags in reversed(sources)
+        for name, value in msgspec.structs.asdict(facts_of(tags)).items()
+        if value
+    }
+    facts["lens"] = next(filter(None, _lenses(metadata, sources)), "")
+    return PhotoFacts(**facts)
+
+
+def _lenses(metadata: Metadata, sources: Sequence[Exif]) -> Iterator[str]:
+    for tags in sources:
+        name, make = _lens_name(tags), _text(tags.photo, LENS_MAKE)
+        brand = make.lower().partition(" ")[0]
+        is_evident = brand in f"{name} {_text(tags.image, exif.MAKE)}".lower()
+        yield name if is_evident or not name else _camera(make, name)
+    noted = list(maker_notes.lenses(metadata))
+    yield from (cleaned(lens.name, FACT_MAX) for lens in noted if not _NO_LENS.fullmatch(lens.name))
+    for tags in sources:
+        yield from (_lens(tags.fractions(tags.photo.get(tag))) for tag in (LENS_SPECIFICATION, DNG_LENS_INFO))
+    yield from (_lens(lens.numbers) for lens in noted)
+
+
+def _as_tags(properties: xmp.Texts) -> Exif:
+    """Return the facts in XMP as the tags that they stand for."""
+    tags: Directory = {}
+    for tag, names in (XMP_TEXTS | XMP_NUMBERS).items():
+        texts = (" ".join(properties.get(f"{{{space}}}{name}", ())) for space, name in names)
+        text = cleaned(next((text for text in texts if text.strip(" -")), ""), FACT_MAX)
+        if tag in XMP_TEXTS:
+            tags[tag] = exif.Entry(exif.UNDEFINED, len(text.encode()), text.encode())
+            continue
+        pairs = ((float(above), int(below or 1)) for above, below in _FRACTION.findall(text))
+        numbers = [above / below if below else 0 for above, below in pairs]
+        tags[tag] = exif.Entry(exif.DOUBLE, len(numbers), struct.pack(f">{len(numbers)}d", *numbers))
+    return Exif(">", tags, tags)
 
 
 def facts_of(tags: Exif) -> PhotoFacts:
     image, photo = tags.image, tags.photo
     return PhotoFacts(
         camera=_camera(_text(image, exif.MAKE), _text(image, exif.MODEL)),
-        lens=_text(photo, LENS_MODEL) or _lens(tags.fractions(photo.get(LENS_SPECIFICATION))),
+        lens=_lens_name(tags) or _lens(tags.fractions(photo.get(LENS_SPECIFICATION))),
         aperture=_aperture(tags),
         shutter_speed=_shutter_speed(tags),
         iso=_iso(tags),
         taken=_time(_text(photo, TAKEN)) or _time(_text(photo, DIGITISED)),
+        focal_length=_millimetres(_first(tags, FOCAL_LENGTH) or _first(tags, FOCAL_LENGTH_35_MM)),
+        film=_text(photo, FILM),
     )
 
 
-def _of_jpeg(data: bytes) -> bytes:
-    at = 2
-    for _ in range(SEGMENTS_MAX):
-        if data[at : at + 1] != b"\xff" or data[at + 1 : at + 2] in (b"\xda", b"\xd9", b""):
-            break
-        if data[at + 1] == 0xFF:  # a fill byte
-            at += 1
-            continue
-        end = at + 2 + int.from_bytes(data[at + 2 : at + 4], "big")
-        if data[at + 1] == 0xE1 and data.startswith(PREFIX, at + 4) and end > at + 10:
-            return data[at + 4 : end]
-        at = end
-    return b""
-
-
-def png_chunks(data: bytes) -> Iterator[tuple[bytes, bytes]]:
-    """Yield the chunks besides pixels, as (type, content)."""
-    at = 8
-    for _ in range(200_000):  # as in png.py
-        if at + 8 > len(data):
-            return
-        size, kind = struct.unpack_from(">I4s", data, at)
-        if kind not in (b"IDAT", b"fdAT"):
-            yield kind, data[at + 8 : at + 8 + size]
-        at += 12 + size
-
-
-def webp_chunks(data: bytes) -> Iterator[tuple[bytes, bytes]]:
-    """Yield the chunks besides pixels, as (type, content)."""
-    at = 12
-    for _ in range(10_000):  # frames of an animation
-        if at + 8 > len(data):
-            return
-        kind, size = struct.unpack_from("<4sI", data, at)
-        if kind in (b"EXIF", b"XMP "):
-            yield kind, data[at + 8 : at + 8 + size]
-        at += 8 + size + size % 2
-
-
-def _of_png(kind: bytes, body: bytes) -> bytes:
-    if kind == b"eXIf":
-        return body
-    if kind not in (b"tEXt", b"zTXt") or not body.startswith(RAW_PROFILE):
-        return b""
-    text = body[len(RAW_PROFILE) :]
-    if kind == b"zTXt":
-        try:
-            text = zlib.decompressobj().decompress(text[1:], RAW_PROFILE_BYTES_MAX)
-        except zlib.error:
-            return b""
-    # "\nexif\n   1234\n4578696600…": the name, the number of bytes, and the bytes in hexadecimal lines.
-    parts = text.split(None, 2)
-    try:
-        return bytes.fromhex(parts[2].decode("ascii")) if len(parts) == 3 else b""
-    except ValueError:
-        return b""
-
-
 def _text(tags: Directory, tag: int) -> str:
-    entry = tags.get(tag)
-    if entry is None or entry.type not in (2, 7):
-        return ""
-    stored = entry.data.partition(b"\0")[0]
-    try:
-        text = stored.decode()
-    except UnicodeDecodeError:
-        text = stored.decode("latin-1")
-    text = " ".join("".join(letter if letter.isprintable() else " " for letter in text).split())[:TEXT_MAX]
+    text = cleaned(exif.text_of(tags.get(tag)), FACT_MAX)
     is_empty = text.lower() in UNKNOWN or not any(letter.isalnum() and letter != "0" for letter in text)
     return "" if is_empty else text
 
@@ -175,26 +170,40 @@ def _camera(make: str, model: str) -> str:
     first = model.split()[0].lower()
     if first in BRANDS or first in make.lower().split() or model.lower().startswith(brand.lower()):
         return model
-    return f"{brand} {model}"[:TEXT_MAX]
+    return f"{brand} {model}"[:FACT_MAX]
 
 
-def _lens(specification: tuple[float | None, ...]) -> str:
+def _lens(specification: Sequence[float | None]) -> str:
     """Return a name such as "24–70 mm f/2.8", from the shortest and longest focal length and their
     f-numbers."""
     if len(specification) != 4:
         return ""
-    shortest, longest, widest, _ = specification
-    if not shortest or not 0 < shortest < 10_000:
+    shortest, longest = map(_millimetres, specification[:2])
+    if not shortest:
         return ""
-    lengths = f"{shortest:g}" if not longest or longest <= shortest else f"{shortest:g}–{longest:g}"
-    return f"{lengths} mm" + (f" f/{widest:g}" if widest and 0.5 <= widest <= 100 else "")
+    is_zoom = bool(longest) and float(longest) > float(shortest)
+    stops = "–".join(dict.fromkeys(filter(None, map(_f_number, specification[2 : 3 + is_zoom]))))
+    return (f"{shortest}–{longest} mm" if is_zoom else f"{shortest} mm") + (f" f/{stops}" if stops else "")
+
+
+def _lens_name(tags: Exif) -> str:
+    name = _text(tags.photo, LENS_MODEL)
+    return "" if _NO_LENS.fullmatch(name) else name
+
+
+def _millimetres(value: float | None) -> str:
+    return f"{round(value, 2):g}" if value and 0.1 <= value < 10_000 else ""
+
+
+def _f_number(value: float | None) -> str:
+    return f"{round(value, 2 if value < 1 else 1):g}" if value and 0.5 <= value <= 1000 else ""
 
 
 def _aperture(tags: Exif) -> str:
     value = _first(tags, F_NUMBER)
     if not value and (steps := _first(tags, APERTURE)) and abs(steps) < 20:
         value = 2 ** (steps / 2)
-    return f"{value:.1f}".removesuffix(".0") if value and 0.5 <= value <= 1000 else ""
+    return _f_number(value)
 
 
 def _shutter_speed(tags: Exif) -> str:
@@ -214,9 +223,9 @@ def _first(tags: Exif, tag: int) -> float | None:
 
 def _iso(tags: Exif) -> int:
     for tag in ISO_TAGS:
-        value = next(iter(tags.numbers(tags.photo.get(tag))), 0)
-        if 0 < value < 10_000_000 and value != ISO_UNKNOWN:
-            return value
+        value = _first(tags, tag) or 0
+        if 1 <= value < 10_000_000 and value != ISO_UNKNOWN:
+            return int(value)
     return 0
 
 

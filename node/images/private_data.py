@@ -11,7 +11,7 @@ import zlib
 from typing import Final
 
 from node.images import exif, png, xmp
-from node.images.photo_facts import exif_of, png_chunks, webp_chunks
+from node.images.metadata.blocks import exif_of, png_chunks, webp_chunks
 from node.images.private_heif import without_private_items
 from node.images.private_jpeg import without_private_segments
 from node.images.private_parts import UnknownStructure

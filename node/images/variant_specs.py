@@ -96,15 +96,17 @@ class Processed(msgspec.Struct, frozen=True, tag_field="of", tag="variants"):
     listed: ListResult = NOT_CHECKED  # on the lists of forbidden pictures
     description: PhotoDescription = PhotoDescription()
     animated: bool = False  # the variants show its first frame
+    # Those of `facts` that level 10 reads: from the standard places in EXIF, without the focal length.
+    # Posts in its archives showed no others.
+    standard_facts: PhotoFacts = PhotoFacts()
 
     def files(self) -> tuple[VariantFile, ...]:
         return self.variants
 
 
-def more_about(processed: Processed) -> MediaMore:
+def more_about(facts: PhotoFacts | None) -> MediaMore:
     """Return what is stored of a photo besides its size and files."""
-    facts = processed.facts if processed.facts != PhotoFacts() else None
-    return MediaMore(facts=facts, settings=ENCODING_SETTINGS)
+    return MediaMore(facts=None if facts == PhotoFacts() else facts, settings=ENCODING_SETTINGS)
 
 
 class ImageRefused(Exception):

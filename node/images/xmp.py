@@ -1,10 +1,11 @@
-"""Reads what XMP says about HDR gain maps, and writes nothing but that and a photo's credits.
+"""Reads XMP, and writes nothing but what it says about HDR gain maps and a photo's credits.
 
 XMP is RDF in XML, in which programs store anything: places, names, serial numbers, the history of edits. A
 gain map needs a few numbers of it (Ultra HDR 1.1; Apple's HDRGainMap).
 """
 
 import re
+from contextlib import suppress
 from typing import Final
 from xml.etree import ElementTree
 
@@ -24,7 +25,11 @@ APPLE_GAIN_MAP_TYPE: Final = "urn:com:apple:photo:2020:aux:hdrgainmap"
 _NAME: Final = re.compile(r"[A-Za-z]{1,40}")
 _VALUE: Final = re.compile(r"[-+0-9.eE]{1,40}|True|False|urn:com:apple:photo:[0-9]{4}:aux:[a-z]{1,40}")
 _ORIENTATION: Final = re.compile(rb"tiff:Orientation(?:=[\"']|>)([1-8])")
+_CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f]")
+_LANGUAGE: Final = "{http://www.w3.org/XML/1998/namespace}lang"
+_WIDE_ENCODINGS: Final = ("utf-32-le", "utf-32-be", "utf-16-le", "utf-16-be")
 
+Texts = dict[str, list[str]]  # by "{namespace}name"; the default language comes first
 Properties = dict[tuple[str, str], tuple[str, ...]]  # by prefix and name
 
 
@@ -46,6 +51,33 @@ def descriptions(xmp: bytes) -> list[ElementTree.Element]:
     except (UnicodeDecodeError, ElementTree.ParseError, ValueError):
         return []
     return list(tree.iter(f"{{{RDF}}}Description"))
+
+
+def texts(xmp: bytes) -> Texts:
+    """Return the properties of the photo itself, without those of pictures that went into it. Never fails:
+    damaged XMP is read up to the damage."""
+    properties: Texts = {}
+    root = next(_beginning(xmp).iter(f"{{{RDF}}}RDF"), ())
+    for described in root:
+        properties |= {name: [text] for name, text in described.attrib.items()}
+        for child in described:
+            items = sorted(child.iterfind(f"*/{{{RDF}}}li"), key=lambda li: li.get(_LANGUAGE) != "x-default")
+            values = [item.findtext(f".//{{{RDF}}}value") or item.text or "" for item in items or [child]]
+            if values := [value for value in values if value.strip()]:
+                properties.setdefault(child.tag, values)
+    return properties
+
+
+def _beginning(xmp: bytes) -> ElementTree.Element:
+    """Return a tree with the elements before the first error."""
+    wide = (name for name in _WIDE_ENCODINGS if xmp.startswith(tuple(s.encode(name) for s in "\ufeff<\n ")))
+    text = _CONTROL.sub("", xmp.decode(next(wide, "utf-8"), "replace"))
+    builder = ElementTree.TreeBuilder()
+    tree = builder.start("packet", {})
+    if "<!DOCTYPE" not in text and "<!ENTITY" not in text:
+        with suppress(ElementTree.ParseError, ValueError):
+            ElementTree.XMLParser(target=builder).feed(text[text.find("<") :])
+    return tree
 
 
 def gain_map_properties(xmp: bytes) -> Properties:

@@ -195,6 +195,8 @@ def complete_job(apply: Apply, command: CompleteJob) -> None:
     )
     if command.more is not None and apply.level >= Level.VIDEOS:
         ready = media_rows.with_more(ready, **found_out(command.more))
+    if apply.level >= Level.PHOTO_APPROVALS and medium.more and medium.more.facts is not None:
+        ready = media_rows.with_more(ready, facts=medium.more.facts)  # those of an archive
     _remove(apply, command.media, job)
     checks.processed(apply, job.owner, command.media, ready, command.checks)
     advance(apply, job.owner, command.media, medium, ready)

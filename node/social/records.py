@@ -168,14 +168,21 @@ class PostMedia(_Record, frozen=True):
 
 
 class PhotoFacts(_More, frozen=True):
-    """How a photo was taken, as its camera wrote it; "" and 0 if unknown. Never the place."""
+    """How a photo was taken, as its file or its owner says; "" and 0 if unknown. Never the place."""
 
     camera: str = ""
     lens: str = ""
     aperture: str = ""  # the f-number: "2.8"
     shutter_speed: str = ""  # seconds: "1/250", "0.4", "30"
     iso: int = 0
-    taken: str = ""  # the camera's local time: "2024-05-17T18:30:05", or only the date
+    taken: str = ""  # local time: "2024-05-17T18:30:05", or only the date, month or year
+    focal_length: str = ""  # millimetres: "50", "4.25". This and the next from level 11 on
+    film: str = ""  # the film stock
+
+
+LATER_FACTS: Final = ("focal_length", "film")
+FACT_MAX: Final = 100  # characters; the longest names of cameras and lenses have about 60
+FIRST_YEAR: Final = 1826  # of the oldest photograph
 
 
 class PhotoDescription(_More, frozen=True):

@@ -17,6 +17,7 @@ from tests.browser.test_quality import serious_findings
 from tests.cli.live import Person, running
 from tests.node.features.federation.peers import reserved_port
 from tests.node.features.media.test_edits import has_red
+from tests.node.features.media.test_facts import SCAN
 from tests.node.images.test_more_formats import XMP, animation, halves, raw_file, saved
 
 pytestmark = pytest.mark.no_service_worker
@@ -250,3 +251,45 @@ def test_an_author_is_warned_before_a_crop_and_can_post_again(visit, open_site):
         with page.expect_request("**/resend"):
             page.get_by_role("button", name="Save").click()
         page.wait_for_url(f"{url}/p/{post['id']}")
+
+
+@pytest.mark.parametrize("device", [PHONE, DESK], ids=["phone", "desk"])
+def test_the_details_of_each_photo_are_edited(visit, people, url, device):
+    name = "phone" if device is PHONE else "desk"
+    with visit(device) as browser:
+        page = browser.sign_in(people("ada"), "/new")
+        page.set_input_files(
+            "#files", [{"name": "scan.jpg", "mimeType": "image/jpeg", "buffer": SCAN}, jpeg(1)]
+        )
+        page.get_by_role("button", name="Details: scan.jpg").click()
+        dialog = page.get_by_role("dialog")
+        save = dialog.get_by_role("button", name="Save")
+        expect(page.locator("#fact-camera")).to_have_value("Scanner")
+        page.fill("#fact-camera", "")
+        dialog.get_by_role("button", name="Fill in from the file").click()
+        expect(page.locator("#fact-camera")).to_have_value("Scanner")
+        for label, text in {"Camera": "Nikon F3", "Aperture": "wide", "Film stock": "Portra 400"}.items():
+            dialog.get_by_label(label, exact=True).fill(text)
+            dialog.get_by_label(f"Show: {label}").check()
+        dialog.get_by_label("Show: Focal length").check()
+        browser.expected = ["422"]
+        save.click()
+        expect(dialog.get_by_role("alert")).to_contain_text("Aperture: enter a value such as f/2.8")
+        take(page, f"facts-dialog-{name}")
+        assert not serious_findings(page)
+        page.fill("#fact-aperture", "f/2,8")
+        save.click()
+        page.get_by_role("button", name="Save as draft").click()
+        page.wait_for_url(f"{url}/drafts")
+        page.locator('a[href$="/edit"]').first.click()
+        page.get_by_role("button", name="Details: Photo 2 of 2").click()
+        page.fill("#fact-camera", "Nikon F3")
+        page.fill("#fact-focal_length", "50mm")
+        save.click()
+        expect(dialog).to_have_count(0)
+        take(page, f"facts-edit-{name}")
+        page.locator('[data-act="release"]').click()
+        expect(page.locator(".details p:has(b)")).to_have_text(
+            ["All photos: Nikon F3", "Photo 1: 135 mm · f/2.8 · Portra 400", "Photo 2: 50 mm"]
+        )
+        take(page, f"facts-post-{name}")

@@ -23,11 +23,11 @@ from node.social import grids, guest_photos
 from node.social.audiences import COMMENT_AUDIENCES, NAMES, AudienceName, audience_of
 from node.social.grids import Place
 from node.social.keys import CommentAudienceKey, CommentKey, MediaKey, PostKey, UserKey
-from node.social.media import edit_of, focus_of, message_of
+from node.social.media import edit_of, focus_of, is_photo, message_of
 from node.social.media import get as get_medium
 from node.social.people import rfc3339, usernames
 from node.social.publication import is_hidden, is_imported
-from node.social.records import COMMENTS, MEDIA, POSTS, USERS, Media, PhotoEdit, Post, User
+from node.social.records import COMMENTS, MEDIA, POSTS, USERS, Media, PhotoEdit, PhotoFacts, Post, User
 from node.social.story_rows import every_story
 from node.social.validation import IMPORT_MARK_BYTES
 from node.social.visibility import NOBODY, is_closed, is_gone, may_federate
@@ -64,6 +64,7 @@ class ArchivedMedium(msgspec.Struct, frozen=True):
     added_by: str = ""  # the name of the guest who added it
     edit: PhotoEdit | None = None  # what others saw of `file`, which is the whole original
     accepted: bool | None = None  # of a guest's photo: all readers of the post see it. Null in older archives
+    facts: PhotoFacts | None = None  # of a post's photo, in place of those in `file`. Null in older archives
 
 
 class ArchivedComment(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -210,7 +211,8 @@ def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, lis
     for entry in post.media:
         medium = get_medium(rows, post.author, entry.media)
         if medium is not None:
-            media.append(archived_medium(entry.media, medium, entry.alt, files))
+            file = archived_medium(entry.media, medium, entry.alt, files)
+            media.append(msgspec.structs.replace(file, facts=_facts(medium)))
     newest_comments = list(islice(comments_of(rows, post_id, post.author), COMMENTS_MAX))
     archived = ArchivedPost(
         key=key_of(post_id, post),
@@ -243,6 +245,12 @@ def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, lis
         federates=may_federate(author),
     )
     return archived, files
+
+
+def _facts(medium: Media) -> PhotoFacts | None:
+    """Return None for videos, and for photos whose facts are not read yet."""
+    facts = medium.more.facts if medium.more else None
+    return facts or (PhotoFacts() if is_photo(medium) and medium.variants else None)
 
 
 def archived_medium(media_id: int, medium: Media, alt: str, files: list[OriginalFile]) -> ArchivedMedium:

@@ -39,9 +39,10 @@ from node.features.imports.files import (
 from node.features.imports.formats.planned import NO_CHOICES, PostChoices, iso_ms
 from node.features.imports.linked_post_commands import AddLinkedPost, ClearLinkedPosts
 from node.features.imports.restore_actions import expect_foreign_text
-from node.features.media.actions import edit_photo, wait_for_variants
+from node.features.media.actions import edit_photo, facts_in_file, wait_for_variants
 from node.features.media.part_receiver import PartReceiver
 from node.features.media.rights_commands import rights_of
+from node.features.media.typed_facts import stored_values
 from node.features.posts.choices import Choices
 from node.features.posts.commands import ALBUM_MAX
 from node.features.posts.comment_commands import COMMENT_MAX
@@ -52,6 +53,7 @@ from node.runtime.caller import Caller
 from node.runtime.guarded_client import RequestFailed, UrlNotAllowed
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.runtime.text_input import cut
 from node.social import media as media_rows
 from node.social import validation
 from node.social.audiences import EVERYONE, AudienceName
@@ -60,7 +62,7 @@ from node.social.guest_photos import NAME_MAX, PHOTOS_MAX
 from node.social.hashtags import hashtags
 from node.social.keys import UserKey
 from node.social.newcomers import POSTS
-from node.social.records import USERS, PhotoEdit
+from node.social.records import USERS, PhotoEdit, PhotoFacts
 from node.social.validation import IMPORT_MARK_BYTES
 from node.social.visibility import is_closed, may_federate
 
@@ -147,10 +149,16 @@ def _command(node: Node, viewer: int, post: ImportedPost) -> ImportPost:
         raise Problem("invalid_field", "created_at: expected a time between 1970 and now")
     publish_at_ms = iso_ms(post.publish_at) if post.draft and post.publish_at else 0
     is_covered = post.sensitive and node.database.level >= Level.CONSENT
+    facts = {
+        number: PhotoFacts(**stored_values(file.facts))
+        for number, file in enumerate(post.files)
+        if file.facts
+    }
+    shows = [] if post.choices.has_facts and not facts else post.show_facts
     choices = Choices(
         date=post.date,
         license=post.license,
-        shows=None if post.show_facts is None else tuple(post.show_facts),
+        shows=None if shows is None else tuple(shows),
         offers_original=post.original_download,
         draft=post.draft,
         audience=audience_given(post.audience),
@@ -169,19 +177,20 @@ def _command(node: Node, viewer: int, post: ImportedPost) -> ImportPost:
         for comment in post.comments
     )
     audiences = tuple(audience_given(comment.audience) or EVERYONE for comment in post.comments)
-    if any(audiences):
+    if any(audiences) or facts:
         node.database.require_level(Level.PHOTO_APPROVALS)
     texts = (
         post.caption,
         post.location,
         *(file.alt for file in post.files),
         *(comment.text for comment in comments),
+        *(text for given in facts.values() for text in (given.camera, given.lens, given.film)),
     )
     return ImportPost(
         viewer, bytes.fromhex(post.key), at_ms, post.caption, post.location, hashtags(post.caption), files,
         post.sensitive, choices, screen_text(node, *texts), details, comments,
         post.unpublished, caption_sizes(node, viewer, post.files), post.choices.comments_off,
-        post.choices.reposts_off, edits, audiences if any(audiences) else (),
+        post.choices.reposts_off, edits, audiences if any(audiences) else (), tuple(facts.items()),
     )  # fmt: skip
 
 
@@ -234,6 +243,7 @@ async def create_post(caller: Caller, post: ImportedPost) -> imports.Imported:
     if not is_known:  # a repeated import does not count again
         await use_allowance(caller, POSTS, (post.caption,))
         await _edit_uploads(caller, command)
+        command = await _with_facts_of_uploads(caller, command)
     quota, has_switches = node.get(UploadReceiver).quota, node.database.level >= Level.CONSENT
     imported = await caller.do(caller.home, quota.limited(user, command), imports.Imported, retry=None)
     if (command.comments_off or command.reposts_off) and not has_switches:
@@ -278,6 +288,24 @@ async def _edit_uploads(caller: Caller, command: ImportPost) -> None:
         if edit != usual and is_still:
             await wait_for_variants(caller.node, media, PICTURE_TIMEOUT_S)
             await edit_photo(caller, media, edit, edit.credits)
+
+
+async def _with_facts_of_uploads(caller: Caller, command: ImportPost) -> ImportPost:
+    """Apply `imported_facts.py` to resumable uploads, which were processed before their post was known."""
+    shows = command.choices.shows if command.choices else None
+    if not shows or command.facts or caller.node.database.level < Level.PHOTO_APPROVALS:
+        return command
+    facts = []
+    for number, file in enumerate(command.files):
+        if not file.media:
+            continue
+        await caller.node.database.require_current(caller.home)
+        with caller.node.database.read() as rows:
+            medium = media_rows.get(rows, caller.user, file.media)
+        if medium is not None and media_rows.is_photo(medium):
+            await wait_for_variants(caller.node, file.media, PICTURE_TIMEOUT_S)
+            facts.append((number, await facts_in_file(caller, file.media, shows)))
+    return msgspec.structs.replace(command, facts=tuple(facts))
 
 
 async def queue_post(caller: Caller, post: ImportedPost) -> int | None:
@@ -334,13 +362,13 @@ async def take_profile(
             picture_error = error
             taken.remove("picture")
     if "bio" in taken:
-        await expect_foreign_text(caller, 0, bio.strip()[: validation.BIO_MAX])
+        await expect_foreign_text(caller, 0, cut(bio.strip(), validation.BIO_MAX))
     if taken:
-        name = " ".join(display_name.split())[: validation.DISPLAY_NAME_MAX]
+        name = cut(" ".join(display_name.split()), validation.DISPLAY_NAME_MAX)
         await update_profile(
             caller,
             display_name=name if "display_name" in taken else None,
-            bio=bio.strip()[: validation.BIO_MAX] if "bio" in taken else None,
+            bio=cut(bio.strip(), validation.BIO_MAX) if "bio" in taken else None,
             avatar=avatar or AVATAR_KEPT,
         )
     kept = tuple(field for field, is_given in given.items() if is_given and own[field])

@@ -66,6 +66,7 @@ from node.social.records import (
     Comment,
     Media,
     PhotoEdit,
+    PhotoFacts,
     Post,
     PostOf,
     Video,
@@ -143,6 +144,7 @@ class ImportPost(msgspec.Struct, array_like=True, frozen=True, tag=400):
     edits: tuple[tuple[int, PhotoEdit], ...] = ()  # by the number of a file that is not processed yet
     # In the order of the comments; empty if none is restricted. Only from `Level.PHOTO_APPROVALS` on.
     comment_audiences: tuple[str, ...] = ()
+    facts: tuple[tuple[int, PhotoFacts], ...] = ()  # by the number of a file; checked as for `SetFacts`
 
 
 class AddImportedPhotos(msgspec.Struct, array_like=True, frozen=True, tag=870):
@@ -274,6 +276,7 @@ def _album(
     provisional: dict[int, int] = {}
     captions: dict[int, tuple[ImportedCaption, ...]] = {}
     edits = dict(command.edits) if apply.level >= Level.CONSENT else {}
+    facts = dict(command.facts) if apply.level >= Level.PHOTO_APPROVALS else {}
     for number, file in enumerate(command.files):
         details = command.details[number] if command.details else NO_DETAILS
         focus = details.focus
@@ -284,7 +287,7 @@ def _album(
             after = replace(medium, alt=file.alt or medium.alt)
             if focus and media_rows.is_photo(medium):
                 after = media_rows.with_more(after, focus=focus, settings=0)  # its thumbnail is outdated
-            album[file.media] = (medium, after)
+            album[file.media] = (medium, _with_facts(after, facts.get(number)))
             provisional[file.media] = 0
             captions[file.media] = details.captions
             continue
@@ -293,10 +296,18 @@ def _album(
             medium = media_rows.with_more(medium, focus=focus)
         if number in edits and media_rows.is_photo(medium):
             medium = _edited(apply, command.author, medium, edits[number])
-        album[media_id] = (None, medium)
+        album[media_id] = (None, _with_facts(medium, facts.get(number)))
         provisional[media_id] = file.provisional
         captions[media_id] = details.captions
     return album, provisional, captions
+
+
+def _with_facts(medium: Media, facts: PhotoFacts | None) -> Media:
+    return (
+        media_rows.with_more(medium, facts=facts)
+        if facts is not None and media_rows.is_photo(medium)
+        else medium
+    )
 
 
 def _edited(apply: Apply, owner: int, medium: Media, edit: PhotoEdit) -> Media:

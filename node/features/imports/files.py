@@ -11,6 +11,7 @@ from node.blobs.receiver import Stored
 from node.features.imports.commands import FileDetails, ImportedCaption, ImportedFile
 from node.features.media.edit_commands import ANGLE_MAX
 from node.features.media.focal_point_commands import PERCENT_MAX
+from node.features.media.typed_facts import TypedFacts
 from node.features.posts.field_types import Alt
 from node.features.video.actions import LANGUAGE, WEBVTT
 from node.features.video.commands import CAPTIONS_MAX, LABEL_MAX, LANGUAGE_MAX
@@ -58,6 +59,7 @@ class NewFile(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fi
     focus: tuple[Percent, Percent] | None = None  # what crops must show: from the left and from the top
     captions: Annotated[list[NewCaptions], Meta(max_length=CAPTIONS_MAX)] = []
     edit: NewEdit | None = None  # as in the plan
+    facts: TypedFacts | None = None  # in place of all that the file has
 
 
 class StoredFile(msgspec.Struct, frozen=True):

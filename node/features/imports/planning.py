@@ -153,6 +153,13 @@ def _guarded(node: Node, post: PlannedPost, *, restores: bool, is_closed: bool) 
     more of it, or show it to more people."""
     if post.members_only and node.site.view().readers != MEMBERS:
         post = replace(post, choices=replace(post.choices, private=True))
+    if node.database.level < Level.PHOTO_APPROVALS:  # the files may have facts that their owner cleared
+        post = replace(
+            post,
+            files=tuple(replace(file, facts=None) for file in post.files),
+            show_facts=() if post.choices.has_facts else post.show_facts,
+            choices=replace(post.choices, has_facts=False),
+        )
     if not (restores and node.database.level >= Level.CONSENT):
         post = replace(
             post,

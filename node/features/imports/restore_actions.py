@@ -34,7 +34,7 @@ from node.features.pins.actions import pin_post
 from node.features.pins.commands import PINS_MAX, pinned
 from node.features.posts import preference_commands
 from node.features.posts.actions import change_preferences
-from node.features.posts.choices import FACTS, LICENSES, NONE, Choices
+from node.features.posts.choices import LICENSES, NONE, Choices, known_facts
 from node.features.posts.preference_commands import Preferences
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
@@ -71,7 +71,7 @@ async def take_settings(caller: Caller, settings: PlannedSettings) -> list[str]:
     await set_rights(caller, settings.downloads if is_narrower else None, settings.keep_credits or None)
     if not settings.search_engines:
         await choose_indexing(caller, is_allowed=False)
-    if (choices := _preferences(settings, usual)) != NONE:
+    if (choices := _preferences(settings, usual, database.level)) != NONE:
         await change_preferences(caller, choices)
     if settings.approve_tags:
         await require_approval(caller, is_required=True)
@@ -89,7 +89,7 @@ async def take_settings(caller: Caller, settings: PlannedSettings) -> list[str]:
     return taken
 
 
-def _preferences(settings: PlannedSettings, usual: Preferences) -> Choices:
+def _preferences(settings: PlannedSettings, usual: Preferences, level: int) -> Choices:
     """Return the narrower audience, and the other preferences if the account has none."""
     audience = BY_NAME[settings.audience]
     narrower = Choices(
@@ -100,7 +100,7 @@ def _preferences(settings: PlannedSettings, usual: Preferences) -> Choices:
     return msgspec.structs.replace(
         narrower,
         license=settings.license if settings.license in LICENSES and LICENSES[settings.license][1] else None,
-        shows=tuple(name for name in settings.show_facts if name in FACTS) or None,
+        shows=tuple(name for name in settings.show_facts if name in known_facts(level)) or None,
         offers_original=settings.original_download or None,
     )
 

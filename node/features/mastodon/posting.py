@@ -17,7 +17,7 @@ from node.features.media.edit_commands import own_medium
 from node.features.messages import actions as messages
 from node.features.messages.reads import Located, photos_of
 from node.features.posts import actions, preference_commands
-from node.features.posts.choices import ALL_RIGHTS_RESERVED, FACTS, Choices
+from node.features.posts.choices import ALL_FACTS, ALL_RIGHTS_RESERVED, Choices
 from node.features.posts.commands import ALBUM_MAX, CAPTION_MAX
 from node.features.posts.field_types import Alt
 from node.features.posts.switch_rows import switches_of
@@ -155,7 +155,7 @@ def _narrowest(posts: list[Retracted]) -> Choices:
         audience=audiences.narrowest(*(post.audience for post in posts)),
         stays_local=any(post.stays_local for post in posts),
         license=licenses.pop() if len(licenses) == 1 else ALL_RIGHTS_RESERVED,
-        shows=tuple(fact for fact in FACTS if all(fact in post.shows for post in posts)),
+        shows=tuple(fact for fact in ALL_FACTS if all(fact in post.shows for post in posts)),
         offers_original=all(post.offers_original for post in posts),
     )
 

@@ -14,11 +14,14 @@ from node.features.checks.edit_locks import require_unlocked
 from node.features.checks.publishing import screen_text
 from node.features.media.edit_commands import DiscardMedium, MakeTemporary, SetAlt, check_edit, own_medium
 from node.features.media.editor import PhotoEditor
+from node.features.media.fact_commands import SetFacts, editable_facts
 from node.features.media.focal_point_commands import SetFocus
+from node.features.media.imported_facts import facts_as_shown
 from node.features.media.job_runner import JobRunner
 from node.features.media.part_receiver import PartReceiver
 from node.features.media.remaker import Remaker
 from node.features.media.rights_commands import Downloads, LimitDownloads, SetRights, rights_of
+from node.features.media.typed_facts import TypedFacts, stored_values
 from node.features.media.upload_commands import Promised, PromiseUpload, Stored, StoreUpload
 from node.images.probe import BY_MIME, MP4, VIDEO, VIDEO_TYPES, MediaType, declared
 from node.runtime.caller import Caller
@@ -28,7 +31,7 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import media as media_rows
 from node.social.feature_levels import Level
-from node.social.records import Media, PhotoEdit
+from node.social.records import Media, PhotoEdit, PhotoFacts
 from storage.ids import partition_of
 
 log = get_logger("media")
@@ -215,6 +218,33 @@ async def unedited_photo(caller: Caller, media: int) -> bytes:
     if not media_rows.is_photo(medium) or media_rows.is_apart(medium) or medium.state != media_rows.READY:
         raise Problem("conflict", f"medium {media} is no photo of yours that is ready")
     return await caller.node.get(PhotoEditor).unedited(caller.user, medium)
+
+
+async def set_facts(caller: Caller, media: int, typed: TypedFacts) -> None:
+    """Set or clear facts of a photo. Posts show only the kinds that their author chose. A text that a
+    moderator would have to read is refused."""
+    caller.require_accepted_texts()
+    caller.node.database.require_level(Level.PHOTO_APPROVALS)
+    values = stored_values(typed)
+    medium = await _processed(caller, media)
+    before = editable_facts(medium)
+    changed = {name: value for name, value in values.items() if value != getattr(before, name)}
+    if not changed:
+        return
+    facts = PhotoFacts(**changed)
+    if screen_text(caller.node, facts.camera, facts.lens, facts.film) is not None:
+        raise Problem("text_not_allowed", "facts: these words are not allowed on this site in photo details")
+    if medium.posts:
+        await require_unlocked(caller, medium.posts)
+    await caller.do(caller.home, SetFacts(caller.user, media, tuple(changed), facts), step=f"facts {media}")
+    await caller.node.database.require_visible(caller.home)
+
+
+async def facts_in_file(caller: Caller, media: int, shown: Sequence[str] = ()) -> PhotoFacts:
+    """Read the facts of a photo from its original again. `shown` is that of `facts_as_shown`."""
+    medium = await _processed(caller, media)
+    editable_facts(medium)
+    return facts_as_shown(await caller.node.get(PhotoEditor).read_again(caller.user, medium), shown)
 
 
 async def set_alt(caller: Caller, media: int, alt: str) -> None:

@@ -7,6 +7,7 @@ import msgspec
 from node.features.media import actions
 from node.features.media.detail_views import FactsView, Focus, facts_view, focus_view
 from node.features.media.focal_point_commands import PERCENT_MAX
+from node.features.media.typed_facts import TypedFacts
 from node.http.media_files import FILE_POLICY, PRIVATE
 from node.http.problems import Body
 from node.http.request import Response, render
@@ -33,6 +34,7 @@ class NewFocus(Body, frozen=True):
 class MediumChange(Body, frozen=True):
     focus: NewFocus | msgspec.UnsetType | None = msgspec.UNSET  # null: the centre
     alt: Annotated[str, msgspec.Meta(max_length=media.ALT_MAX)] | None = None  # for its next post
+    facts: TypedFacts | None = None  # those that are left out stay
 
 
 class Crop(Body, frozen=True):
@@ -112,10 +114,13 @@ def medium(rows: Reader, viewer: int, media_id: int) -> Response:
 
 
 @routes.add(
-    "PATCH", "/v1/media/<id:media_id>", "Choose the point that thumbnails show, or the alt text",
-    body=MediumChange, answers={200: OwnMedium}, problems=("not_found", "conflict", "text_not_allowed"),
+    "PATCH", "/v1/media/<id:media_id>", "Change the focal point, the alt text or the facts",
+    body=MediumChange, answers={200: OwnMedium},
+    problems=("not_found", "conflict", "edit_locked", "invalid_field", "text_not_allowed"),
 )  # fmt: skip
 async def change_medium(caller: Caller, body: MediumChange, media_id: int) -> Response:
+    if body.facts is not None:
+        await actions.set_facts(caller, media_id, body.facts)
     if body.alt is not None:
         await actions.set_alt(caller, media_id, body.alt)
     if body.focus is not msgspec.UNSET:
@@ -145,6 +150,15 @@ async def edit_photo(caller: Caller, body: Edit, media_id: int) -> Response:
 async def unedited_photo(caller: Caller, media_id: int) -> Response:
     headers = {"Content-Type": "image/jpeg", "Cache-Control": PRIVATE, "Content-Security-Policy": FILE_POLICY}
     return Response(200, await actions.unedited_photo(caller, media_id), list(headers.items()))
+
+
+@routes.add(
+    "GET", "/v1/media/<id:media_id>/file-facts", "The facts in the file of one of your photos, read again",
+    answers={200: FactsView}, limit="uploads",
+    problems=("not_found", "conflict", "invalid_media", "unavailable"),
+)  # fmt: skip
+async def file_facts(caller: Caller, media_id: int) -> Response:
+    return render(facts_view(await actions.facts_in_file(caller, media_id)) or FactsView())
 
 
 @routes.add(

@@ -13,7 +13,9 @@ class FactsView(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     aperture: float | None = None  # the f-number
     shutter_speed: str | None = None  # seconds: "1/250", "0.4", "30"
     iso: int | None = None
-    taken: str | None = None  # the camera's local time: "2024-05-17T18:30:05", or only the date
+    taken: str | None = None  # local time: "2024-05-17T18:30:05", or only the date, month or year
+    focal_length: float | None = None  # millimetres
+    film: str | None = None  # the film stock
 
 
 class Focus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
@@ -24,7 +26,7 @@ class Focus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def facts_view(facts: PhotoFacts | None) -> FactsView | None:
-    if facts is None:
+    if facts is None or facts == PhotoFacts():
         return None
     return FactsView(
         facts.camera or None,
@@ -33,6 +35,8 @@ def facts_view(facts: PhotoFacts | None) -> FactsView | None:
         facts.shutter_speed or None,
         facts.iso or None,
         facts.taken or None,
+        float(facts.focal_length) if facts.focal_length else None,
+        facts.film or None,
     )
 
 

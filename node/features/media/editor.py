@@ -14,7 +14,7 @@ from node.blobs.worker_files import HINDERED, ORIGINAL, PhotoFiles, join_parts, 
 from node.features.checks.picture_lists import PictureLists
 from node.features.media.edit_commands import EditPhoto
 from node.images.jobs import MakeDerived, MakeVariants
-from node.images.variant_specs import CENTRE, UNEDITED, ImageRefused
+from node.images.variant_specs import CENTRE, UNEDITED, ImageRefused, Processed
 from node.images.worker_pool import FAILED_TRIES, Pool
 from node.runtime.logs import get_logger
 from node.runtime.problems import Problem
@@ -61,6 +61,11 @@ class PhotoEditor:
         async with self._original(medium, owner) as folder:
             result = await self._pool.run(MakeDerived(folder / ORIGINAL, folder / "made", (UNEDITED,)))
             return await trio.to_thread.run_sync(result.made[0].path.read_bytes)
+
+    async def read_again(self, owner: int, medium: Media) -> Processed:
+        """Return what a worker finds in the original. The files of the result do not exist any more."""
+        async with self._original(medium, owner) as folder:
+            return await self._pool.run(MakeVariants(folder / ORIGINAL, folder / "made"))
 
     @asynccontextmanager
     async def _original(self, medium: Media, owner: int) -> AsyncIterator[Path]:

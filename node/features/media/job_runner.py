@@ -45,6 +45,7 @@ from node.blobs.worker_files import (
     store_variants,
 )
 from node.features.checks.picture_lists import PictureLists
+from node.features.media.imported_facts import facts_as_shown, shown_by_imports
 from node.features.media.rights_commands import rights_of
 from node.features.video import support as video_support
 from node.features.video.commands import CompleteVideo
@@ -501,6 +502,7 @@ class JobRunner:
             lists = await self._lists.current()
             with self._database.read() as rows:
                 medium = media_rows.get(rows, owner, media)  # an imported photo may have a focus and an edit
+                shown = shown_by_imports(rows, medium) if medium else set()
                 keeps_credits = rights_of(rows, owner).keeps_credits
                 if keeps_credits and medium is not None:  # a guest has not chosen to be named in files
                     keeps_credits = all(guest_of(rows, post) is None for post in medium.posts)
@@ -520,7 +522,9 @@ class JobRunner:
             log.warning("job_failed", media=str(media), attempt=job.attempt, reason=str(error))
             tries = self._tries
             return media_jobs.FailJob(media, job.attempt, str(error), False, tries.most, tries.backoff_ms)
-        more, listed = more_about(processed), processed.listed
+        has_all_facts = self._engine.level >= Level.PHOTO_APPROVALS
+        facts = facts_as_shown(processed, shown) if has_all_facts else processed.standard_facts
+        more, listed = more_about(facts), processed.listed
         if self._engine.level >= Level.STRICT:
             description = None if processed.description == PhotoDescription() else processed.description
             more = msgspec.structs.replace(

@@ -197,7 +197,8 @@ class Remaker(LeaderTask):
         job = MakeVariants(folder / ORIGINAL, folder / "made", focus_of(medium), edit=edit_of(medium))
         processed = await self._pool.run(job)
         variants = await store_variants(self._receiver, media, owner, processed)
-        more = more_about(processed)
+        # Facts are read only once: the owner may have changed them, and posts must reveal nothing new.
+        more = more_about(facts=None)
         command = ReplaceVariants(owner, media, source_of(medium), processed.placeholder, variants, more)
         await self._database.do(partition_of(media), command, delivered_to=ALL_DESTINATIONS)
         with self._database.read() as rows:

@@ -172,16 +172,22 @@ async def resend_post(caller: Caller, post: int) -> None:
 
 async def change_preferences(caller: Caller, choices: Choices) -> None:
     """Make these choices of licence, facts, originals and audience the defaults of the caller's new posts."""
+    _require_known_facts(caller.node, choices)
     with caller.node.database.read() as rows:
         before = preference_commands.read(rows, caller.user)
     after = Preferences(
         before.license if choices.license is None else checked_license(choices.license),
-        before.shows if choices.shows is None else checked_facts(choices.shows),
+        before.shows if choices.shows is None else checked_facts(choices.shows, caller.node.database.level),
         before.offers_original if choices.offers_original is None else choices.offers_original,
         before.audience if choices.audience is None else choices.audience,
     )
     await caller.do(caller.home, SetPreferences(caller.user, after))
     await caller.node.database.require_visible(caller.home)
+
+
+def _require_known_facts(node: Node, choices: Choices) -> None:
+    if choices.shows and any(name in records.LATER_FACTS for name in choices.shows):
+        node.database.require_level(Level.PHOTO_APPROVALS)
 
 
 async def _check_texts(
@@ -306,6 +312,7 @@ def _with_mentions(
     empty."""
     if choices.is_covered is not None or choices.stays_local:
         node.database.require_level(Level.STRICT)
+    _require_known_facts(node, choices)
     users = None if caption is None else mentioned(node, caption, unlinked)
     if choices == NONE and not users:
         return None

@@ -11,11 +11,12 @@ from node.features.media.rights_commands import rights_of
 from node.features.posts import preference_commands
 from node.social.audiences import NAMES, checked_audience
 from node.social.feature_levels import Level
-from node.social.records import PhotoFacts, PostMore
+from node.social.records import PostMore
 from node.social.validation import date_ms
 from storage.rows import Reader
 
-FACTS: Final = PhotoFacts.__struct_fields__
+FACTS: Final = ("camera", "lens", "aperture", "shutter_speed", "iso", "taken")  # below level 11
+ALL_FACTS: Final = ("camera", "lens", "focal_length", "aperture", "shutter_speed", "iso", "film", "taken")
 
 # Licences by their SPDX identifiers, which other programs know. The first is the default, "".
 ALL_RIGHTS_RESERVED: Final = "all-rights-reserved"
@@ -61,11 +62,16 @@ def checked_license(name: str) -> str:
     return "" if name == ALL_RIGHTS_RESERVED else name
 
 
-def checked_facts(names: tuple[str, ...]) -> tuple[str, ...]:
+def known_facts(level: int) -> tuple[str, ...]:
+    return ALL_FACTS if level >= Level.PHOTO_APPROVALS else FACTS
+
+
+def checked_facts(names: tuple[str, ...], level: int) -> tuple[str, ...]:
     """Return the names in a fixed order. Raises Refused `invalid_field`."""
-    if unknown := [name for name in names if name not in FACTS]:
-        raise Refused("invalid_field", f"show_facts: {unknown[0][:40]!r}, want some of {', '.join(FACTS)}")
-    return tuple(name for name in FACTS if name in names)
+    known = known_facts(level)
+    if unknown := [name for name in names if name not in known]:
+        raise Refused("invalid_field", f"show_facts: {unknown[0][:40]!r}, want some of {', '.join(known)}")
+    return tuple(name for name in known if name in names)
 
 
 def new_more(apply: Apply, author: int, choices: Choices | None) -> PostMore:
@@ -77,10 +83,10 @@ def new_more(apply: Apply, author: int, choices: Choices | None) -> PostMore:
         license=usual.license, shows=usual.shows, offers_original=usual.offers_original,
         audience=usual.audience,
     )  # fmt: skip
-    return changed_more(more, choices or NONE)
+    return changed_more(more, choices or NONE, apply.level)
 
 
-def changed_more(more: PostMore, choices: Choices) -> PostMore:
+def changed_more(more: PostMore, choices: Choices, level: int) -> PostMore:
     """Apply all choices except those about drafts. Raises Refused `invalid_field`."""
     if choices.date is not None:
         if choices.date:
@@ -89,7 +95,7 @@ def changed_more(more: PostMore, choices: Choices) -> PostMore:
     if choices.license is not None:
         more = replace(more, license=checked_license(choices.license))
     if choices.shows is not None:
-        more = replace(more, shows=checked_facts(choices.shows))
+        more = replace(more, shows=checked_facts(choices.shows, level))
     if choices.offers_original is not None:
         more = replace(more, offers_original=choices.offers_original)
     if choices.audience is not None:

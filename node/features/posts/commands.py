@@ -317,7 +317,7 @@ def edit_post(apply: Apply, command: EditPost) -> None:
         entries = tuple(replace(entry, alt=alts.get(entry.media, entry.alt)) for entry in post.media)
         edited = replace(edited, media=entries)
     if command.choices is not None:
-        more = changed_more(post.more or NO_POST_MORE, command.choices)
+        more = changed_more(post.more or NO_POST_MORE, command.choices, apply.level)
         edited = replace(edited, more=None if more == NO_POST_MORE else more)
     edited = _with_cover(apply, command.post, edited, command.choices)
     choose_local(apply, command.post, post, command.choices)

@@ -5,7 +5,7 @@ from typing import Annotated, Final
 import msgspec
 
 from node.features.posts import commands as posts
-from node.features.posts.choices import FACTS, LICENSES
+from node.features.posts.choices import ALL_FACTS, LICENSES
 from node.social import audiences
 from node.social.audiences import AudienceName
 from node.social.media import ALT_MAX
@@ -20,10 +20,10 @@ Alt = Annotated[str, msgspec.Meta(max_length=ALT_MAX)]
 License = Annotated[str, msgspec.Meta(max_length=NAME_MAX, extra_json_schema={"enum": [*LICENSES]})]
 
 
-Fact = Annotated[str, msgspec.Meta(max_length=NAME_MAX, extra_json_schema={"enum": [*FACTS]})]
+Fact = Annotated[str, msgspec.Meta(max_length=NAME_MAX, extra_json_schema={"enum": [*ALL_FACTS]})]
 
 
-Facts = Annotated[list[Fact], msgspec.Meta(max_length=len(FACTS))]
+Facts = Annotated[list[Fact], msgspec.Meta(max_length=len(ALL_FACTS))]
 
 
 Date = Annotated[str, msgspec.Meta(max_length=DATE_MAX)]

@@ -10,7 +10,7 @@ from functools import cached_property
 from typing import Any, Final
 
 from node.features.posts import pictures, videos
-from node.features.posts.choices import FACTS, LICENSES
+from node.features.posts.choices import ALL_FACTS, LICENSES
 from node.features.posts.photo_details import fact_lines
 from node.features.posts.views import decode_post
 from node.web.i18n import Words
@@ -30,7 +30,7 @@ class PostHtml:
             ratio=pictures.ratio,
             length_text=videos.length_text, album_text=videos.album_text, video_json=videos.video_json,
         )  # fmt: skip
-        self._environment.globals.update(column_sizes=COLUMN_SIZES, licenses=LICENSES, fact_names=FACTS)
+        self._environment.globals.update(column_sizes=COLUMN_SIZES, licenses=LICENSES, fact_names=ALL_FACTS)
 
     @cached_property
     def _macros(self) -> Any:

@@ -14,7 +14,7 @@ def fact_lines(media: Sequence[MediaView]) -> list[tuple[int, str]]:
     number of its photo. What all photos of an album have in common comes first, once, with the number 0."""
     parts_by_photo = {number: _parts(medium.facts) for number, medium in enumerate(media, 1) if medium.facts}
     shared: list[str] = []
-    if len(parts_by_photo) > 1:
+    if len(parts_by_photo) == len(media) > 1:
         shared = [
             part
             for part in next(iter(parts_by_photo.values()))
@@ -28,12 +28,15 @@ def fact_lines(media: Sequence[MediaView]) -> list[tuple[int, str]]:
 
 
 def _parts(facts: FactsView) -> list[str]:
+    focal_length = f"{facts.focal_length:g} mm" if facts.focal_length else ""
     parts = (
         facts.camera,
         facts.lens,
+        focal_length != facts.lens and focal_length,
         facts.aperture and f"f/{facts.aperture:g}",
         facts.shutter_speed and f"{facts.shutter_speed} s",
         facts.iso and f"ISO {facts.iso}",
+        facts.film,
         facts.taken and date_time(facts.taken[:16]),
     )
     return [part for part in parts if part]

@@ -68,8 +68,8 @@ class Import {
       if (!this.wanted.has(path)) this.wanted.set(path, []);
       this.wanted.get(path).push({ waiting, ...use });
     };
-    for (const [place, { path, alt, focus, edit, captions = [] }] of files.entries()) {
-      add(path, { alt, keep: (stored) => (waiting.files[place] = { ...stored, alt, ...(focus && { focus }), ...(edit && { edit }) }) });
+    for (const [place, { path, alt, focus, edit, facts, captions = [] }] of files.entries()) {
+      add(path, { alt, keep: (stored) => (waiting.files[place] = { ...stored, alt, ...(focus && { focus }), ...(edit && { edit }), ...(facts && { facts }) }) });
       for (const { path: text, language, label } of captions) {
         add(text, { to: "captions", type: "text/vtt", keep: ({ file }) => waiting.captions[place].push({ file, language, label }) });
       }

@@ -5,8 +5,9 @@ import { announce } from "./announce.js";
 import { attempt, call, put } from "./api.js";
 import { chooseEdit, edited, loaded } from "./crop.js";
 import { markOf } from "./draft.js";
-import { h, icon } from "./dom.js";
+import { h, hold, icon, isHeld } from "./dom.js";
 import { saveFocus } from "./focus.js";
+import { chooseFacts, saveFacts } from "./photo_facts.js";
 import { fitting, isVideo, typeOf } from "./photo_types.js";
 import { CaptionFiles, previewOf } from "./new_video.js";
 import { isProcessed, processed } from "./own_media.js";
@@ -17,7 +18,10 @@ import { t } from "./words.js";
 const MB = 1e6;
 const RESUMABLE_BYTES = 8 * 1024 * 1024; // from which an upload continues after an interruption
 
-const hashtagOf = (keyword) => `#${keyword.replace(/[^\p{L}\p{M}\p{N}_]/gu, "")}`;
+const hashtagOf = (keyword) => `#${(keyword.match(/[\p{L}\p{N}_]\p{M}*(?:[\u200c\u200d](?=\p{L}))?/gu) ?? []).join("")}`;
+
+/** The beginning of a text, without half an emoji at its end. */
+const cut = (text, most) => text.slice(0, (Intl.Segmenter && new Intl.Segmenter().segment(text).containing(most)?.index) ?? most);
 
 export class Piece {
   /** `bytes`: the maximum size of the file. A photo that a post already has is a `medium` with a name, without a file. */
@@ -33,6 +37,8 @@ export class Piece {
     this.preview = this.source || (medium.urls?.large.jpeg ?? ""); // what others will see
     this.edit = null; // as the API takes it
     this.edited = null; // the medium for which it is saved
+    this.facts = {}; // the details that the author changed
+    this.detailed = null; // the medium for which they are saved
     this.tags = []; // of people
     this.early = new AbortController(); // of the upload before the author posts
     this.mark = file ? markOf(file) : ""; // identifies its alt text in the draft
@@ -48,6 +54,8 @@ export class Piece {
     const tool = (text, act) => h("button", { type: "button", class: "link", "aria-label": `${text}: ${this.name}`, onclick: act }, text);
     this.cropper = hasPoint && !isFilm && !medium?.video && tool(t("compose_crop"), () => this.crop());
     this.tagger = hasPoint && form.tagsPeople && tool(t("tag_people"), () => form.tag(this));
+    this.factBoxes = [...form.querySelectorAll('[name="fact"]')];
+    this.detailer = hasPoint && !isFilm && this.factBoxes.length > 0 && tool(t("compose_facts"), () => this.changeFacts());
     this.offers = h("div", { class: "offers", role: "group", "aria-label": `${t("compose_offers")}: ${this.name}` });
     this.note = h("p", { class: "hint", role: "status" });
     this.bar = h("progress", { max: 1, value: 0, hidden: true, "aria-label": this.name });
@@ -86,7 +94,7 @@ export class Piece {
         this.wrong,
         this.again,
       ),
-      h("div", { class: "photo-tools" }, this.cropper || null, this.tagger || null, this.focal || null),
+      h("div", { class: "photo-tools" }, this.cropper || null, this.tagger || null, this.focal || null, this.detailer || null),
       this.captions?.element,
     );
     this.row.addEventListener("dragstart", (event) => {
@@ -175,6 +183,32 @@ export class Piece {
     this.show(URL.createObjectURL(await edited(image, edit)));
   }
 
+  /** Let the author edit the details, once the server has read those in the file. */
+  async changeFacts() {
+    if (this.form.under || isHeld(this.detailer)) return;
+    hold(this.detailer, true);
+    try {
+      await (this.storing ?? this.begin());
+      await this.sendFacts(this.early.signal);
+      const medium = await processed(this.media, this.early.signal);
+      if (medium.state !== "ready") throw new Told(t(medium.state === "failed" ? "photo_unusable" : "processing"));
+      if (this.form.under) return;
+      Object.assign(this.facts, await chooseFacts(medium, `${t("compose_facts")}: ${this.name}`, this.factBoxes));
+      this.detailed = medium.id;
+    } catch (error) {
+      if (error.name !== "AbortError") announce(problemText(error), { wrong: true });
+    } finally {
+      hold(this.detailer, false);
+    }
+  }
+
+  /** Save the changed details for a file that was uploaded again. */
+  async sendFacts(signal) {
+    if (!Object.keys(this.facts).length || this.detailed === this.media || !(await isProcessed(this.media, signal))) return;
+    await saveFacts(this.media, this.facts, signal);
+    this.detailed = this.media;
+  }
+
   // --- what the server finds in the file
   async inspect() {
     const { media } = this;
@@ -199,7 +233,7 @@ export class Piece {
     const { caption: written } = this.form.form.elements;
     const button = ([name, text, field]) => {
       const use = ({ target }) => {
-        field.value = [field.value.trim(), text].filter(Boolean).join("\n").slice(0, field.maxLength);
+        field.value = cut([field.value.trim(), text].filter(Boolean).join("\n"), field.maxLength);
         field.dispatchEvent(new Event("input", { bubbles: true }));
         (target.nextSibling ?? field).focus();
         target.remove();
@@ -254,6 +288,7 @@ export class Piece {
       await call("PUT", `/v1/media/${this.media}/edit`, { body: this.edit, signal });
       [this.edited, this.pointed] = [this.media, null];
     }
+    await this.sendFacts(signal);
     await this.captions?.send(this.media, signal);
     if (!this.point || this.pointed === this.media || !(await isProcessed(this.media, signal))) return;
     await saveFocus(this.media, this.point);

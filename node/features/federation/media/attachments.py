@@ -30,7 +30,7 @@ TABLE_BYTES_PER_MS: Final = 2  # by which an ordinary MP4 file may exceed the fr
 _LICENSE_TITLES: Final = {"CC0-1.0": "Public Domain (CC0)", "PDM-1.0": "Public Domain"}
 _EXIF: Final = {  # FEP-ee3a
     "camera": "Model", "lens": "LensModel", "aperture": "FNumber", "shutter_speed": "ExposureTime",
-    "iso": "PhotographicSensitivity", "taken": "DateTime",
+    "iso": "PhotographicSensitivity", "taken": "DateTime", "focal_length": "FocalLength",
 }  # fmt: skip
 
 

@@ -139,6 +139,7 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
                 archived.reposts_off,
                 archived.private,
                 archived.federates,
+                bool(archived.show_facts) and any(file.facts is not None for file in files),
             ),
             members_only=archived.members_only,
             unguarded=unguarded,
@@ -153,7 +154,9 @@ def _files(media: Iterable[ArchivedMedium]) -> Iterator[PlannedFile]:
                 PlannedCaptions(text.file, text.language, text.label) for text in medium.captions
             )
             edit = medium.edit or PhotoEdit()
-            yield PlannedFile(medium.file, medium.alt, focus=medium.focus, captions=captions, edit=edit)
+            yield PlannedFile(
+                medium.file, medium.alt, focus=medium.focus, captions=captions, edit=edit, facts=medium.facts
+            )
 
 
 def _is_cropped(archived: ArchivedPost) -> bool:

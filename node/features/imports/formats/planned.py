@@ -13,9 +13,10 @@ from node.features.archives.documents import import_mark
 from node.features.imports.formats.quotes import PlannedComment
 from node.features.media.rights_commands import Downloads
 from node.features.posts.commands import CAPTION_MAX, LOCATION_MAX, OLD_ALBUM_MAX
+from node.runtime.text_input import cut
 from node.social.audiences import AudienceName
 from node.social.people import rfc3339
-from node.social.records import PhotoEdit
+from node.social.records import PhotoEdit, PhotoFacts
 
 MILLISECONDS_FROM: Final = 10**11  # a larger number cannot be seconds since 1970
 LATEST_MS: Final = 253_402_300_799_000  # the last second of the year 9999
@@ -65,6 +66,7 @@ class PlannedFile(msgspec.Struct, frozen=True):
     focus: tuple[int, int] | None = None  # percent from the left and from the top
     captions: tuple[PlannedCaptions, ...] = ()
     edit: PhotoEdit | None = None  # what others saw of the file; None: unknown
+    facts: PhotoFacts | None = None  # in place of those in the file
 
 
 class PlannedGuestPhoto(msgspec.Struct, frozen=True):
@@ -81,6 +83,7 @@ class PostChoices(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
     reposts_off: bool = False
     private: bool = False  # it becomes a draft unless the account is private
     federates: bool = True  # False: it is local-only unless the account has opted out
+    has_facts: bool = False  # it shows the `facts` of its files, or none if the client does not send them
 
 
 NO_CHOICES: Final = PostChoices()
@@ -266,7 +269,7 @@ def post(
     if not 0 < at_ms <= LATEST_MS or len(identity) > IDENTITY_MAX:
         yield SkippedItem(name, UNREADABLE)
         return
-    first_line = caption.partition("\n")[0][:NAME_MAX]
+    first_line = cut(caption.partition("\n")[0], NAME_MAX)
     count = -(-len(files) // OLD_ALBUM_MAX)
     notes = [SHORTENED] if len(caption) > CAPTION_MAX or len(location) > LOCATION_MAX else []
     notes += [SPLIT] if count > 1 else []
@@ -309,7 +312,7 @@ def name_of(caption: str, files: list[PlannedFile]) -> str:
 
 
 def shortened(text: str, length_max: int) -> str:
-    return text if len(text) <= length_max else text[: length_max - 1] + "…"
+    return text if len(text) <= length_max else cut(text, length_max - 1) + "…"
 
 
 def unix_ms(number: float) -> int:

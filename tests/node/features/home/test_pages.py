@@ -127,7 +127,8 @@ def test_what_all_photos_of_an_album_have_in_common_is_shown_once():
 
     one, other = FactsView(camera="Canon", iso=100), FactsView(camera="Canon", iso=400)
     assert fact_lines(media(one)) == [(1, "Canon · ISO 100")]
-    assert fact_lines(media(one, None, other)) == [(0, "Canon"), (1, "ISO 100"), (3, "ISO 400")]
+    assert fact_lines(media(one, other)) == [(0, "Canon"), (1, "ISO 100"), (2, "ISO 400")]
+    assert fact_lines(media(one, None, other)) == [(1, "Canon · ISO 100"), (3, "Canon · ISO 400")]
     assert fact_lines(media(one, one)) == [(0, "Canon · ISO 100")]
     assert fact_lines(media(one, FactsView(camera="Leica"))) == [(1, "Canon · ISO 100"), (2, "Leica")]
 

@@ -61,8 +61,8 @@ FIELDS = {
         "alt": "alt", "original": "file",
     },
     MediaMore: {
-        **dict.fromkeys(("facts", "derived", "settings", "description", "edition", "animated"), MADE_AGAIN),
-        "video": "captions", "caption_sizes": "captions", "focus": "focus", "edit": "edit",
+        **dict.fromkeys(("derived", "settings", "description", "edition", "animated"), MADE_AGAIN),
+        "video": "captions", "caption_sizes": "captions", "focus": "focus", "edit": "edit", "facts": "facts",
         "album": "guest_photos", "message": "messages need their readers", "remote": "only of other servers",
         "retracted": "only for a redraft on this site",
     },
@@ -85,7 +85,7 @@ OTHER_VALUES = {
     "publish_at": "2096-01-01T00:00:00Z", "warning": "a", "guest_photos": [{"file": "g.jpg"}],
     "federates": False, "alt": "a", "file": "b.jpg", "focus": [1, 2], "edit": {"turns": 1},
     "captions": [{"language": "en", "label": "", "file": "a.vtt"}], "downloads": "posts",
-    "search_engines": False,
+    "search_engines": False, "facts": {},
 }  # fmt: skip
 
 

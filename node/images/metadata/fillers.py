@@ -1,0 +1,48 @@
+"""Recognises what cameras and programs write into the fields for titles and captions."""
+
+import re
+from collections.abc import Iterable
+from typing import Final
+
+_MAKERS: Final = (
+    "agfa|benq|canon|casio|epson|fuji|fujifilm|ge|hp|jvc|kodak|konica|kyocera|leica|lg|minolta|nikon|olympus|om|"
+    "panasonic|pentax|polaroid|praktica|ricoh|rollei|samsung|sanyo|sigma|sony|toshiba|vivitar"
+)
+_DEVICE: Final = "digital|still|video|camera|camcorder|dsc|csc|pictures?|image|system"
+# Each pattern must match the whole text.
+_FILLERS: Final = (
+    rf"(?:(?:{_MAKERS}) )+(?:(?:{_DEVICE}) ?)+|(?-i:{_MAKERS.upper()})|(?-i:(?:[A-Z]+ )?DIGITAL CAMERA)",
+    r"digital (?:still ?)?(?:camera|image)|dsc|camera|jpe?g|picture|image|my beautiful picture",
+    r"default|untitled|unknown|none|null|\(null\)|undefined|n/a|no (?:title|description|comment)|screenshot",
+    r"(?:user ?)?comments?|(?:image ?)?description|binary comment|(?:charset=)?\"?(?:ascii|unicode)\"?",
+    r"exif[_ ]?jpe?g\w*|exif[_ ]image|[\s0?_.*=-]*|<[^<>]*(?:samsung|digimax|kenox|vluu)[^<>]*>",
+    r"dcf \d\.\d|gcm_tag|(?:\w++: ?-?\d++ ){4}.*",
+    # Phones name their modes.
+    r"(?-i:(?:dav|cof|sdr|hdr|hdrpl|mde|rhdr|nor|ozn|oznor|bty|btf|fbt|rbt|rpt|ptr|edf|edh|dig|smart|qrf)"
+    r"(?:_\w+|[A-Z]{2}|mdn|hdr)?)|(?:oplus|oppo)_\d+|mediatek camera application|(?:lavc|aedc)[\d.]+",
+    # Files.
+    r"(?:dcim[\\/]|[a-z]:\\).*|\S+\.(?:jpe?g|tiff?|png|heic|dng)|_?(?:img|dsc[fn]?|dji|gopr|pxl)[_\d-]{4,}",
+    # Programs.
+    r"(?:created|processed|made|edited|optimi[sz]ed|compressed|scanned|generated|file written) (?:with|by) "
+    r"(?:the )?(?:gimp|vsco|snapseed|adobe|photoshop|picsart|canva|inkscape|krita|jpeg|vuescan|moldiv)\b.*",
+    r"processed with vscocam.*|creator: gd-jpeg.*|lead technologies inc.*",
+    r"acd systems digital imaging|applemark",
+    # Data, which may have a place or a serial number in it.
+    r"\{\s*\".*|<\?xml.*|(?=.*\d)[0-9a-f-]{16,}|\S*\ufffd.*",
+    r"(?:[\w.-]++ ?= ?[^\s;,=]*+[\s;,]++){2}[\w.-]+ ?=.*",
+    r"(?:[\w -]++: ?(?:[-\d.]++|null); ?\n?){2}.*",
+    r".*\b(?:fileterIntensity|sceneMode|cct_value|hw-remosaic):.*",
+)
+_FILLER: Final = re.compile("|".join(_FILLERS), re.IGNORECASE | re.DOTALL)
+
+
+def is_filler(text: str, device_names: Iterable[str]) -> bool:
+    """Return whether no person wrote this cleaned text. `device_names` are maker, model and software."""
+    device = set(" ".join(device_names).lower().split())
+    words = set(text.lower().split())
+    names_device = (
+        bool(words & device)
+        and words <= device | set(_DEVICE.split("|"))
+        and not (text.isalpha() and text.istitle())
+    )  # "Apple"
+    return names_device or _FILLER.fullmatch(text) is not None
