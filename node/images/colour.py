@@ -185,12 +185,38 @@ def compact_profile(colours: Colours) -> bytes:
     return head + struct.pack(">I", len(tags)) + table + blocks
 
 
+def with_srgb_curves(profile: bytes) -> bytes:
+    """Return an ICC profile with the same primaries and the curve of sRGB; empty if it describes its colours
+    by tables."""
+    entries = _entries(profile)
+    if any(tag.startswith((b"A2B", b"D2B", b"B2A", b"B2D")) for tag in entries):
+        return b""
+    curve = _curve_tag(SRGB)
+    changed = bytearray(profile + bytes(-len(profile) % 4) + curve)
+    struct.pack_into(">I", changed, 0, len(changed))
+    for tag, entry in entries.items():
+        if tag.endswith(b"TRC"):
+            struct.pack_into(">II", changed, entry + 4, len(changed) - len(curve), len(curve))
+    return bytes(changed)
+
+
+def _entries(profile: bytes) -> dict[bytes, int]:
+    """Return where the table of an ICC profile lists each tag: its name, offset and size."""
+    count = min(int.from_bytes(profile[128:132], "big"), TAGS_MAX)
+    return {profile[at : at + 4]: at for at in range(132, min(132 + 12 * count, len(profile) - 11), 12)}
+
+
+def from_xyz(primaries: Primaries) -> Matrix:
+    """Return the matrix from the XYZ of ICC profiles to linear RGB."""
+    return _invert(_multiply(_adaptation(_white(primaries), D50), _to_xyz(primaries)))
+
+
 def exceeds_srgb(profile: bytes) -> bool:
     """Return whether an ICC profile with a matrix describes clearly stronger colours than sRGB has."""
     colorants = _colorants(profile)
     if colorants is None:
         return False
-    to_srgb = _invert(_multiply(_adaptation(_white(BT709), D50), _to_xyz(BT709)))
+    to_srgb = from_xyz(BT709)
     return any(min(_apply(to_srgb, colorant)) < -STRONGER for colorant in colorants)
 
 
@@ -198,8 +224,8 @@ def _colorants(profile: bytes) -> tuple[Vector, Vector, Vector] | None:
     """Return the XYZ values of red, green and blue (ICC.1:2010, §8.3.3); None if the profile has no
     matrix."""
     colorants: dict[bytes, Vector] = {}
-    for entry in range(132, min(132 + 12 * TAGS_MAX, len(profile) - 11), 12):
-        tag, at = profile[entry : entry + 4], int.from_bytes(profile[entry + 4 : entry + 8], "big")
+    for tag, entry in _entries(profile).items():
+        at = int.from_bytes(profile[entry + 4 : entry + 8], "big")
         if tag in (b"rXYZ", b"gXYZ", b"bXYZ") and len(profile) >= at + 20:
             x, y, z = struct.unpack_from(">iii", profile, at + 8)
             colorants[tag] = x / 65_536, y / 65_536, z / 65_536
@@ -209,16 +235,13 @@ def _colorants(profile: bytes) -> tuple[Vector, Vector, Vector] | None:
 def declared_by(profile: bytes) -> Colours | None:
     """PQ or HLG, if an ICC profile declares it in its `cicp` tag (ICC.1:2022, §9.2.17); the profile's own
     tables are only an approximation."""
-    if len(profile) < 132:
+    entry = _entries(profile).get(b"cicp")
+    if entry is None:
         return None
-    count = min(int.from_bytes(profile[128:132], "big"), TAGS_MAX)
-    for entry in range(132, min(132 + 12 * count, len(profile) - 11), 12):
-        if profile[entry : entry + 4] == b"cicp":
-            at = int.from_bytes(profile[entry + 4 : entry + 8], "big")
-            points = profile[at + 8 : at + 10]
-            colours = from_code_points(*points) if len(points) == 2 else None
-            return colours if colours and colours.is_hdr else None
-    return None
+    at = int.from_bytes(profile[entry + 4 : entry + 8], "big")
+    points = profile[at + 8 : at + 10]
+    colours = from_code_points(*points) if len(points) == 2 else None
+    return colours if colours and colours.is_hdr else None
 
 
 def light(colours: Colours, code: float) -> float:

@@ -22,7 +22,7 @@ import msgspec
 from PIL import Image, ImageChops, ImageFile, UnidentifiedImageError
 
 from node.images import exif, heif, jpeg, jxl, png, raw, webp
-from node.images.colour import ADOBE_RGB_COLOURS, Colours, packing
+from node.images.colour import ADOBE_RGB_COLOURS, Colours, icc_profile, packing
 from node.images.probe import (
     AVIF,
     AVIF_BRANDS,
@@ -42,6 +42,7 @@ from node.images.probe import (
     sniff,
 )
 from node.images.variant_specs import SCALED, THUMBNAIL, ImageRefused
+from node.images.web_colours import loses_shadows
 
 # The published bounds; the worker's memory limit is made for them. Phones and stitched panoramas reach 200
 # megapixels, as JPEG, which is decoded at a fraction of its size.
@@ -51,7 +52,6 @@ DEEP_PIXELS_MAX = 50_000_000  # of PQ and HLG pictures decoded with more than ei
 COEFFICIENT_BYTES_MAX = 1300 << 20  # what a progressive JPEG keeps in memory: 200 megapixels in full colour
 BLOCK_PIXELS = 64  # HEVC and AV1 code whole blocks, at most this wide, and crop what is over
 FRAMES_MAX = 1_000  # of a film in AVIF, whose index is read whole; only the first frame is used
-FILE_BYTES_MAX = 64 * 1024 * 1024  # read whole into memory; the largest photo that a node takes
 
 ISPE = b"\x00\x00\x00\x14ispe\x00\x00\x00\x00"  # box of 20 bytes, version 0; width and height follow
 # Pillow and its plugin only look at the first brand, which may name any standard that the file conforms to.
@@ -127,6 +127,7 @@ class Source(msgspec.Struct):
     profile: bytes = b""
     colours: Colours | None = None
     passed_over: tuple[str, ...] = ()
+    bits: int = 8  # per colour
 
 
 def decode(data: bytes, edge: int = SCALED[-1].edge) -> Original:
@@ -153,13 +154,14 @@ def decode(data: bytes, edge: int = SCALED[-1].edge) -> Original:
     width, height = picture.size
     _check_header(kind, picture)
     try:
-        plain, colours = _pixels(kind, picture, source)
+        plain, profile, colours = _pixels(kind, picture, source)
     except DECODER_ERRORS as error:
         refusal = _refusal(kind, error)
         mended = png.with_new_checksum(source.data) if kind is PNG else b""
         if not mended or not _decodes(kind, mended):
             raise refusal from error
-        plain, colours = _pixels(kind, _open(kind, mended), source)
+        source.data = mended
+        plain, profile, colours = _pixels(kind, _open(kind, mended), source)
     if plain.size != (width, height):
         # The size in a HEIC container was checked, but the codec may return another one.
         raise ImageRefused(
@@ -168,19 +170,28 @@ def decode(data: bytes, edge: int = SCALED[-1].edge) -> Original:
         )
     orientation, passed_over = _orientation(picture, source)
     return Original(
-        kind, plain, width, height, orientation, _profile(picture, source), colours,
-        source.passed_over + passed_over,
-    )  # fmt: skip
+        kind, plain, width, height, orientation, profile, colours, source.passed_over + passed_over
+    )
 
 
-def _pixels(kind: MediaType, picture: Image.Image, source: Source) -> tuple[Image.Image, Colours | None]:
-    """Decode the pixels. Returns them and their colours."""
-    colours = source.colours
+def _pixels(
+    kind: MediaType, picture: Image.Image, source: Source
+) -> tuple[Image.Image, bytes, Colours | None]:
+    """Decode the pixels. Returns them, their profile and their colours."""
+    profile, colours = _profile(picture, source), source.colours
     can_be_deep = kind is HEIC and picture.width * picture.height <= DEEP_PIXELS_MAX
     if can_be_deep and colours and colours.is_hdr:
-        return _deep(source.data, colours)
+        packed, colours = _deep(source.data, colours)
+        return packed, profile, colours
+    bits = picture.info.get("bit_depth", source.bits)
+    if bits > 8 and not (colours and colours.is_hdr):
+        declared = icc_profile(colours) if colours else profile
+        if loses_shadows(declared):
+            from node.images.deep_samples import decode_deep
+
+            return *decode_deep(kind, source.data, bits, declared), None
     picture.load()
-    return _plain(picture), colours
+    return _plain(picture), profile, colours
 
 
 def is_animated(data: bytes, kind: MediaType) -> bool:
@@ -259,15 +270,33 @@ def _decode_preview(data: bytes, kind: MediaType, edge: int) -> Original:
 
 
 def _decode_tiff(data: bytes) -> Original:
-    """Decode the first page. Pillow turns it upright."""
-    picture = _open(TIFF, data)
-    _check_header(TIFF, picture)
-    profile = _profile(picture, Source(b""))
+    """Decode the first page that is no thumbnail."""
     try:
-        picture.load()
-        return _upright(TIFF, picture, profile)
+        if (picture := _open_usual_tiff(data)) is not None:
+            _check_header(TIFF, picture)
+            profile, orientation = _profile(picture, Source(b"")), UPRIGHT
+            picture.load()  # it also turns the picture upright
+        else:
+            from node.images import tiff
+
+            page = tiff.main_page(data)
+            _check_size(TIFF, page.imagewidth, page.imagelength)
+            picture, profile, orientation = tiff.decode_page(page)
+        plain = _plain(picture)
     except DECODER_ERRORS as error:
         raise _refusal(TIFF, error) from error
+    is_adobe_rgb = not profile and plain.mode == "RGB" and exif.declares_adobe_rgb(data)
+    colours = ADOBE_RGB_COLOURS if is_adobe_rgb else None
+    return Original(TIFF, plain, *plain.size, orientation, profile, colours, ())
+
+
+def _open_usual_tiff(data: bytes) -> Image.Image | None:
+    from node.images.usual_tiff import open_if_usual
+
+    try:
+        return open_if_usual(data)
+    except DECODER_ERRORS:
+        return None  # the other library reads it, or finds the reason
 
 
 def _decode_jxl(data: bytes, edge: int) -> Original:
@@ -278,26 +307,26 @@ def _decode_jxl(data: bytes, edge: int) -> Original:
         )
     from pillow_jxl import Decoder
 
-    size = jxl.size(data)
-    if size is None:
+    header = jxl.header(data)
+    if header is None:
         raise ImageRefused(_damaged(JXL, "its header is invalid"))
-    if size[0] * size[1] > PIXELS_MAX:
-        raise ImageRefused(_too_many_pixels(JXL))
+    _check_size(JXL, header.width, header.height)
     try:
         is_jpeg, info, pixels, profile, _ = Decoder(num_threads=DECODING_THREADS)(data)
         if is_jpeg:
             return msgspec.structs.replace(_decode_jpeg(bytes(pixels), edge), type=JXL)
-        picture = Image.frombytes(info.mode, (info.width, info.height), pixels)
-        return _upright(JXL, picture, bytes(profile or b""))
+        profile, bits = bytes(profile or b""), header.bits
+        # The plugin rounds colours to eight bits, and names no matching mode for some deep greys.
+        if bits > 8 and (info.mode not in ("RGB", "RGBA", "I;16") or loses_shadows(profile)):
+            from node.images.deep_samples import decode_deep
+
+            del pixels
+            picture, profile = decode_deep(JXL, data, bits, profile)
+        else:
+            picture = _plain(Image.frombytes(info.mode, (info.width, info.height), pixels))
+        return Original(JXL, picture, *picture.size, UPRIGHT, profile, None, ())
     except DECODER_ERRORS as error:
         raise _refusal(JXL, error) from error
-
-
-def _upright(kind: MediaType, picture: Image.Image, profile: bytes) -> Original:
-    if picture.mode in ("F", "I"):  # nothing says which number is white
-        raise ImageRefused(f"This {kind.name} image has 32 bits per colour; export it with 8 or 16.")
-    profile = b"" if picture.mode == "LAB" else profile  # it becomes sRGB
-    return Original(kind, _plain(picture), *picture.size, UPRIGHT, profile, None, ())
 
 
 def _open_jpeg(parsed: jpeg.Jpeg, data: bytes) -> Image.Image:
@@ -379,6 +408,7 @@ def _plain(picture: Image.Image) -> Image.Image:
     if picture.mode in ("L", "LA", "RGB", "RGBA", "CMYK"):
         return picture
     if picture.mode.startswith("I;16"):  # converting alone would clip all above 255 to white
+        picture = picture if picture.mode == "I;16" else picture.convert("I")  # of the other byte order
         return picture.point(lambda level: level * EIGHT_OF_SIXTEEN_BITS + 0.5).convert("L")
     if picture.mode == "1":
         return picture.convert("L")
@@ -405,7 +435,7 @@ def _from_png(data: bytes) -> Source:
     parsed = png.read(data)
     return Source(
         parsed.picture, parsed.lost, parsed.exif, profile=parsed.profile, colours=parsed.colours,
-        passed_over=parsed.passed_over,
+        passed_over=parsed.passed_over, bits=parsed.bits,
     )  # fmt: skip
 
 
@@ -443,7 +473,7 @@ def _from_container(data: bytes) -> Source:
     readable = heif.without_metadata(data)
     if readable[8:12] not in OPENED_BRANDS:
         readable = readable[:8] + (b"avif" if sniff(data[:SNIFF_BYTES]) is AVIF else b"heic") + readable[12:]
-    return Source(readable, parsed.lost, orientation=orientation, colours=parsed.colours)
+    return Source(readable, parsed.lost, orientation=orientation, colours=parsed.colours, bits=parsed.bits)
 
 
 def _orientation_of_stored(exif: bytes, width: int, height: int) -> int:
@@ -468,12 +498,15 @@ def _open(kind: MediaType, data: bytes) -> Image.Image:
         raise _refusal(kind, error) from error
 
 
-def _check_header(kind: MediaType, picture: Image.Image) -> None:
-    width, height = picture.size
+def _check_size(kind: MediaType, width: int, height: int) -> None:
     if width < 1 or height < 1:
         raise ImageRefused(f"This {kind.name} image is {width} × {height} pixels; it must have at least one.")
     if width * height > pixels_max(kind):
         raise ImageRefused(_too_many_pixels(kind))
+
+
+def _check_header(kind: MediaType, picture: Image.Image) -> None:
+    _check_size(kind, *picture.size)
     if kind is AVIF and getattr(picture, "n_frames", 1) > FRAMES_MAX:
         raise ImageRefused(
             f"This {kind.name} image has more than {FRAMES_MAX} frames, which is the limit; "
@@ -495,7 +528,8 @@ def _orientation(picture: Image.Image, source: Source) -> tuple[int, tuple[str, 
             picture.info["exif"] = source.exif
         if source.xmp:
             picture.info["xmp"] = source.xmp
-        value = picture.getexif().get(ORIENTATION_TAG, UPRIGHT)
+        # The method of PNG files would decode pixels that another library has decoded already.
+        value = Image.Image.getexif(picture).get(ORIENTATION_TAG, UPRIGHT)
     except DECODER_ERRORS as error:
         return UPRIGHT, (f"unreadable EXIF: {type(error).__name__}",)
     if isinstance(value, int) and 1 <= value <= 8:
@@ -535,7 +569,6 @@ OPENERS: dict[MediaType, Callable[[BytesIO], Image.Image]] = {
     JPEG: lambda file: Image.open(file, formats=["JPEG"]),
     PNG: lambda file: Image.open(file, formats=["PNG"]),
     GIF: lambda file: Image.open(file, formats=["GIF"]),
-    TIFF: lambda file: Image.open(file, formats=["TIFF"]),
     WEBP: _open_webp,
     AVIF: _open_avif,
     HEIC: _open_heic,
@@ -581,6 +614,10 @@ def _refusal(kind: MediaType, error: Exception) -> ImageRefused:
         said = "its header is invalid"  # Pillow's own message contains the address of an object
     else:
         said = str(error).split("\n")[0][:120] or type(error).__name__
+    if isinstance(error, NotImplementedError):
+        return ImageRefused(
+            f"This {kind.name} image has a layout which is not supported ({said}); export it as JPEG."
+        )
     if "memory" in said.lower() and "security limit" not in said.lower():
         raise MemoryError(said) from error
     return ImageRefused(_damaged(kind, said))

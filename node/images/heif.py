@@ -25,6 +25,7 @@ ERASED: Final = b"\xff" * 512  # erased flash memory reads like this
 FIRST_WITHOUT_PIXELS: Final = 32  # of the types of HEVC's units
 HEADER_BYTES: Final = 1024  # of an AV1 picture; its sequence header comes first
 METADATA: Final = frozenset((b"Exif", b"mime", b"uri "))
+AV1_HIGH_DEPTH, AV1_TWELVE_BITS = 0x40, 0x20  # in the third byte of its configuration
 ESSENTIAL: Final = frozenset((b"av1C", b"hvcC", b"irot", b"imir", b"clap", b"a1op", b"lsel"))
 IGNORED: Final = b"skip"  # as the type of an item or a box: decoders skip unknown ones
 UNDECLARED: Final[CodePoints] = (UNSPECIFIED, UNSPECIFIED)
@@ -59,6 +60,7 @@ class Heif(msgspec.Struct):
     lost: str = ""
     width: int = 0
     height: int = 0
+    bits: int = 8  # per colour, of AV1; the decoder of HEVC reports its own
 
 
 def boxes(data: bytes, at: int, end: int) -> Iterator[Box]:
@@ -295,6 +297,9 @@ class _Reader:
         for box in primary.properties:
             if box.kind == b"ispe":
                 parsed.width, parsed.height = struct.unpack_from(">II", self._data, box.body + 4)
+        for box in (tiles[0] if tiles else primary).properties:
+            if box.kind == b"av1C" and (flags := self._data[box.body + 2]) & AV1_HIGH_DEPTH:
+                parsed.bits = 12 if flags & AV1_TWELVE_BITS else 10
         if points := self._code_points([primary, *tiles[:1]]):
             parsed.colours = from_code_points(*points)
         parsed.exif = self._exif()

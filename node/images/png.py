@@ -16,7 +16,7 @@ import msgspec
 from node.images.colour import BT709, Colours, Primaries, from_code_points, measured
 
 SIGNATURE: Final = b"\x89PNG\r\n\x1a\n"
-CHUNKS_MAX: Final = 200_000  # encoders write pixels in pieces of 8 KiB and more: 8,000 of them in 64 MiB
+CHUNKS_MAX: Final = 200_000  # encoders write pixels in pieces of 8 KiB and more: 65,000 in 512 MiB
 TEXT_BYTES_MAX: Final = 256 << 10  # of a text that may hold the orientation
 PROFILE_BYTES_MAX: Final = 4 << 20
 INFLATE_BYTES: Final = 1 << 20  # at once
@@ -45,6 +45,7 @@ class Png(msgspec.Struct):
     profile: bytes = b""
     colours: Colours | None = None
     passed_over: tuple[str, ...] = ()
+    bits: int = 8  # per colour
 
 
 class Chunk(msgspec.Struct):
@@ -77,6 +78,7 @@ def read(data: bytes) -> Png:
     """Read a file. Never fails: an invalid structure gives a result that a decoder will reject."""
     parsed = Png()
     parts: list[bytes | memoryview] = [SIGNATURE]
+    texts: list[bytes | memoryview] = []
     others: dict[bytes, memoryview] = {}
     header = b""
     pixels_doubtful = False
@@ -95,16 +97,18 @@ def read(data: bytes) -> Png:
                     parsed.lost = "the checksum of PLTE is wrong"
         elif chunk.kind in (b"tEXt", b"zTXt") and bytes(chunk.body[:22]) == b"Raw profile type exif\0":
             if (text := _text(chunk)) is not None:
-                parts += _packed(b"tEXt", text)
+                texts += _packed(b"tEXt", text)
         elif chunk.kind == b"iTXt" and bytes(chunk.body[:19]) == b"XML:com.adobe.xmp\0\0":
             if len(chunk.body) <= TEXT_BYTES_MAX and chunk.is_sound:
-                parts += _packed(b"iTXt", chunk.body)
+                texts += _packed(b"iTXt", chunk.body)
         elif chunk.is_whole:
             others.setdefault(chunk.kind, chunk.body)
     parts += _packed(b"IEND", b"")
+    parts[4:4] = texts  # right after the header, so that they are known without decoding the pixels
     parsed.picture = b"".join(parts)
     if pixels_doubtful and not _inflates(data, header):
         parsed.lost = "the checksum of the pixels is wrong"
+    parsed.bits = int.from_bytes(header[8:9], "big")
     parsed.exif = bytes(others.get(b"eXIf", b""))
     if b"cICP" in others and len(others[b"cICP"]) == 4:
         parsed.colours = from_code_points(others[b"cICP"][0], others[b"cICP"][1])

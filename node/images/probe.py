@@ -9,6 +9,8 @@ it decodes. Signatures: JPEG ISO/IEC 10918-1 B.1.1.3, PNG (W3C) §5.2, GIF89a §
 import msgspec
 
 SNIFF_BYTES = 256  # a file type box with some sixty brands still fits; writers use three to ten
+# The largest photo that is decoded, whatever the settings allow: a worker reads it whole into memory.
+PHOTO_BYTES_MAX = 512 << 20
 
 PNG_SIGNATURE = b"\x89PNG\r\n\x1a\n"
 WEBP_FIRST_CHUNKS = (b"VP8 ", b"VP8L", b"VP8X")
@@ -44,8 +46,7 @@ RAW_TYPES = (TIFF, CR2, CR3, RAF, ORF, RW2)  # those that may have sensor data
 SIGNATURES = {
     b"\xff\x0a": JXL,
     b"\x00\x00\x00\x0cJXL \r\n\x87\n": JXL,
-    b"II*\x00": TIFF,
-    b"MM\x00*": TIFF,
+    **dict.fromkeys((b"II*\x00", b"MM\x00*", b"II+\x00", b"MM\x00+"), TIFF),  # the last two: BigTIFF
     b"FUJIFILMCCD-RAW": RAF,
     **dict.fromkeys((b"IIRO", b"IIRS", b"MMOR"), ORF),
     b"IIU\x00": RW2,
@@ -167,7 +168,6 @@ OTHERS: tuple[tuple[bytes, str], ...] = (
     (b"%PDF-", "a PDF document"),
     (b"PK\x03\x04", "a ZIP archive or an office document"),
     (b"BM", "a BMP image"),
-    *((start, "a BigTIFF image") for start in (b"II+\x00", b"MM\x00+")),
     (b"\x00\x00\x00\x0cjP  ", "a JPEG 2000 image"),
     (b"8BPS", "a Photoshop document"),
     (b"\x00\x00\x01\x00", "an icon"),

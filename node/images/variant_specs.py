@@ -22,8 +22,8 @@ MIME = {"webp": "image/webp", "jpeg": "image/jpeg", "avif": "image/avif"}
 
 # The number of the settings in `encoding.py` and `variants.py`. Raise it with each change that readers see:
 # `heliograph media remake` finds the photos that were made before. 2: the colours of HDR photos. 3: Adobe RGB
-# that only EXIF declares.
-ENCODING_SETTINGS = 3
+# that only EXIF declares. 4: layouts of TIFF, and the shadows of linear files.
+ENCODING_SETTINGS = 4
 
 
 Point = tuple[int, int]  # in percent from the left and from the top of the upright picture

@@ -27,12 +27,12 @@ from node.images.colour import (
     packing,
     sdr_table,
 )
-from node.images.decode import CODECS, FILE_BYTES_MAX, LYING, Original, brightest_channel, is_animated
+from node.images.decode import CODECS, LYING, Original, brightest_channel, is_animated
 from node.images.descriptions import credit_properties
 from node.images.edits import UPRIGHT_BY, decode_edited
 from node.images.list_matching import ForbiddenPictures
-from node.images.photo_facts import description_of, read_facts
-from node.images.probe import JPEG, WEBP
+from node.images.photo_facts import description_of, read_photo
+from node.images.probe import JPEG, PHOTO_BYTES_MAX, WEBP
 from node.images.variant_specs import (
     CENTRE,
     FORMATS,
@@ -78,8 +78,8 @@ def make_variants(
     """
     data = read_original(source)
     original = decode_published(data, edit)
-    description, animated = description_of(data, original.type), is_animated(data, original.type)
-    facts = read_facts(data, original.type)
+    description, facts, standard_facts = read_photo(data, original.type)
+    animated = is_animated(data, original.type)
     del data  # it needs as much memory as a small picture
     passed_over = list(original.passed_over)
     pictures = _scale_all(original, passed_over, focus)
@@ -106,6 +106,7 @@ def make_variants(
         variants=variants,
         passed_over=tuple(passed_over),
         facts=facts,
+        standard_facts=standard_facts,
         description=description,
         animated=animated,
         listed=ForbiddenPictures(lists).find(lambda: (source.read_bytes(),), (flat[id(pictures[MEASURED])],)),
@@ -121,13 +122,11 @@ def decode_published(data: bytes, edit: PhotoEdit | None, edge: int = SCALED[-1]
 
 def read_original(source: Path) -> bytes:
     """Return the bytes of an original. Raises ImageRefused if there are too many, and OSError."""
-    with source.open("rb") as file:
-        data = file.read(FILE_BYTES_MAX + 1)
-    if len(data) > FILE_BYTES_MAX:
+    if source.stat().st_size > PHOTO_BYTES_MAX:
         raise ImageRefused(
-            f"The file has more than {FILE_BYTES_MAX} bytes, the most that is decoded; send a smaller one."
+            f"The file has more than {PHOTO_BYTES_MAX} bytes, the most that is decoded; send a smaller one."
         )
-    return data
+    return source.read_bytes()
 
 
 def scaled_size(width: int, height: int, recipe: Recipe) -> tuple[int, int]:

@@ -7,17 +7,19 @@ all others by the profile that is embedded in the file. Runs in worker processes
 
 from functools import lru_cache
 from io import BytesIO
-from itertools import product
+from itertools import pairwise, product
 from typing import Final
 
 from PIL import Image, ImageChops, ImageCms
 
-from node.images.colour import DISPLAY_P3, Colours, compact_profile, exceeds_srgb
+from node.images.colour import DISPLAY_P3, Colours, compact_profile, declared_by, exceeds_srgb
 
 PROFILE: Final = "icc_profile"  # in `Image.info`; absent for sRGB, which needs no profile
 P3_PROFILE: Final = compact_profile(Colours(DISPLAY_P3))
 TRANSFORMS_KEPT: Final = 8
 UNCHANGED: Final = 1  # of 255: the difference that a transform between equal colour spaces may make
+DARK_LEVELS: Final = 32  # of 255
+STEP_MAX: Final = 2  # in sRGB, between neighbours among them; the gamma of 1.8 in ProPhoto RGB reaches it
 INTENT: Final = ImageCms.Intent.RELATIVE_COLORIMETRIC
 FLAGS: Final = ImageCms.Flags.BLACKPOINTCOMPENSATION
 
@@ -45,6 +47,24 @@ def in_web_colours(picture: Image.Image, profile: bytes, passed_over: list[str])
         raise RuntimeError("the colour transform returned nothing")
     converted.info = {PROFILE: P3_PROFILE} if is_wide else {}
     return converted
+
+
+def loses_shadows(profile: bytes) -> bool:
+    """Return whether eight bits are too coarse for the dark parts of a picture with this profile, as for
+    linear data. An unusable profile is reported later, by `in_web_colours`."""
+    space = {b"GRAY": "L", b"RGB ": "RGB"}.get(profile[16:20])
+    if space is None or declared_by(profile):
+        return False
+    greys = Image.frombytes("L", (DARK_LEVELS, 1), bytes(range(DARK_LEVELS))).convert(space)
+    try:
+        source = ImageCms.ImageCmsProfile(BytesIO(profile))
+        exact = ImageCms.buildTransform(
+            source, _srgb(), space, "RGB", INTENT, FLAGS | ImageCms.Flags.NOOPTIMIZE
+        )
+    except (ImageCms.PyCMSError, OSError, ValueError, TypeError):
+        return False
+    levels = exact.apply(greys).convert("L").tobytes()
+    return any(lighter - darker > STEP_MAX for darker, lighter in pairwise(levels))
 
 
 def in_srgb(picture: Image.Image) -> Image.Image:

@@ -497,6 +497,7 @@ def _environment() -> dict[str, str]:
         "PYTHONDONTWRITEBYTECODE": "1",
         "LANG": SYSTEM_LANGUAGE,
         "MALLOC_ARENA_MAX": "1",  # one thread; further arenas only reserve address space
+        "OPENBLAS_NUM_THREADS": "1",  # NumPy would start a thread, with its buffers, for each core
     }
 
 

@@ -276,8 +276,8 @@ class Media(Struct, frozen=True, forbid_unknown_fields=True):
     """Photos: limits on their size and on the cost of decoding them."""
 
     photo_bytes_max: Annotated[
-        Bytes, _note("bytes of an uploaded photo; photos above 64 MiB are never decoded")
-    ] = 64 * MIB
+        Bytes, _note("bytes of an uploaded photo; photos above 512 MiB are never decoded")
+    ] = 256 * MIB
     video_bytes_max: Annotated[Bytes, _note("bytes of an uploaded video; at most 8 GiB can be stored")] = (
         4 * GIB
     )

@@ -14,7 +14,7 @@ TOLERANCE = 1.1
 UNLOADED = (
     *("httpx", "httpcore", "anyio", "rich", "pygments", "jwt", "nacl", "fido2", "segno", "smtplib", "quart"),
     *("werkzeug", "cryptography.x509", "cryptography.hazmat.primitives.serialization"),
-    *("PIL", "pillow_heif", "av", "numpy", "onnxruntime", "cramjam", "crc32c"),
+    *("PIL", "pillow_heif", "av", "numpy", "onnxruntime", "cramjam", "crc32c", "tifffile", "imagecodecs"),
     *("node.features.kafka.connection", "node.simulation", "cluster.simulation", "cli.admin", "cli.user"),
 )
 PROGRAM = """

@@ -16,7 +16,7 @@ from node.features.pins.commands import PINS_MAX
 from node.features.posts.commands import ALBUM_MAX, CAPTION_MAX, OLD_ALBUM_MAX
 from node.features.site.views import read_text
 from node.features.video import support as video_support
-from node.images.probe import BY_MIME, VIDEO_TYPES
+from node.images.probe import BY_MIME, PHOTO_BYTES_MAX, VIDEO_TYPES
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.site_settings import APPROVAL, CLOSED, INVITATION, OPEN, welcome_changed_ms
@@ -31,7 +31,6 @@ LANGUAGES: Final = ("en", "de")
 NO_CONTACT: Final = ""  # apps need a text, and operators have not chosen to publish `mail.sender`
 URL_CHARACTERS: Final = 23  # what apps count for any link
 IMAGE_PIXELS_MAX: Final = 50_000_000  # what workers decode in every format
-IMAGE_BYTES_MAX: Final = 64 << 20  # workers decode no larger file, whatever the settings allow
 VIDEO_PIXELS_MAX: Final = 16_000_000  # what workers decode
 VIDEO_RATE_MAX: Final = 1000  # above the slow motion of phones; workers drop frames, and refuse no rate
 NUMBER_MAX: Final = 2**31 - 1  # apps for Android read limits as numbers of 32 bits
@@ -137,7 +136,7 @@ def _configuration(node: Node, root: str) -> dict[str, Any]:
         "media_attachments": {
             "supported_mime_types": [*BY_MIME, *OTHER_IMAGE_TYPES, *videos],
             "description_limit": ALT_MAX,
-            "image_size_limit": min(media.photo_bytes_max, IMAGE_BYTES_MAX),
+            "image_size_limit": min(media.photo_bytes_max, PHOTO_BYTES_MAX),
             "image_matrix_limit": IMAGE_PIXELS_MAX,
             "video_size_limit": min(media.video_bytes_max, NUMBER_MAX),
             "video_frame_rate_limit": VIDEO_RATE_MAX,

@@ -23,6 +23,7 @@ from node.blobs.worker_files import HINDERED, ORIGINAL, PhotoFiles, join_parts, 
 from node.features.media.derived_commands import AddDerived
 from node.features.media.derived_queue import DerivedQueue, Photo, Task
 from node.images.jobs import DerivedFile, MakeDerived
+from node.images.probe import PHOTO_BYTES_MAX
 from node.images.variant_specs import ImageRefused
 from node.images.worker_pool import FAILED_TRIES, Pool, PoolSettings
 from node.runtime.database import ALL_DESTINATIONS, Database
@@ -38,7 +39,7 @@ from storage.part_list import PART_BYTES
 
 log = get_logger("media")
 
-ORIGINAL_BYTES_MAX: Final = 65 << 20  # an original has at most 64 MiB, and hardly grows
+ORIGINAL_BYTES_MAX: Final = PHOTO_BYTES_MAX + (1 << 20)  # an original hardly grows
 READ_BYTES: Final = 1 << 20
 TASKS_MAX: Final = 2  # at once: while the files of one are stored, the worker makes those of the next
 UPLOADS_DELAY_S: Final = 5.0  # how long a task waits for new uploads to be processed, at most

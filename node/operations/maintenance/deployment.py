@@ -14,7 +14,7 @@ from node.runtime.settings import Settings
 EXTRAS: Final = {
     "video": ("av>=18,<19",),
     "jxl": ("pillow-jxl-plugin>=1.3.8",),
-    "classifier": ("onnxruntime>=1.20", "numpy>=2"),
+    "classifier": ("onnxruntime>=1.20",),
 }
 IMAGE_MARKER: Final = Path(sys.prefix, "is-image")  # the Dockerfile creates it
 LOCKS: Final = (  # in a checkout, and where pip installs it

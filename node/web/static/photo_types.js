@@ -16,7 +16,7 @@ const CODECS = { av01: "image/avif", hvc1: "image/heic" };
 const OLD_QUICKTIME = ["moov", "mdat", "wide", "free", "skip", "pnot"]; // files without a type begin with one of these boxes
 const CONTAINERS = ["mif1", "msf1", "mif2", "miaf"];
 // The server tells the kinds of raw files apart.
-const TIFF_OR_RAW = ["II*\0", "MM\0*", "FUJIFILMCCD-RAW", "IIRO", "IIRS", "MMOR", "IIU\0"];
+const TIFF_OR_RAW = ["II*\0", "MM\0*", "II+\0", "MM\0+", "FUJIFILMCCD-RAW", "IIRO", "IIRS", "MMOR", "IIU\0"];
 
 // Files that people select by mistake, with the keys of their names.
 const OTHERS = [

@@ -100,7 +100,7 @@ def test_tiff_and_jpeg_xl_are_upright_and_offered_without_private_data(tmp_path,
 
 def test_the_size_of_jpeg_xl_is_checked_before_it_is_decoded():
     for size in ((64, 32), (37, 601), (48, 36)):
-        assert jxl.size(saved(halves(*size), "JXL", effort=1)) == size
+        assert jxl.header(saved(halves(*size), "JXL", effort=1)) == (*size, 8)
     square = 3 << 1 | 19_999 << 3 | 1 << 33
     with pytest.raises(ImageRefused, match="megapixels"):
         decode(jxl.SIGNATURE + square.to_bytes(14, "little"))

@@ -48,7 +48,7 @@ async def processed(user, data, version="v2", **form):
 
 @pytest.mark.parametrize(
     ("setting", "limits"),
-    [(None, (64 << 20, 2**31 - 1)), (8 << 30, (64 << 20, 2**31 - 1)), (1 << 20, (1 << 20, 1 << 20))],
+    [(None, (256 << 20, 2**31 - 1)), (8 << 30, (512 << 20, 2**31 - 1)), (1 << 20, (1 << 20, 1 << 20))],
 )
 async def test_limits_fit_into_32_bits(tmp_path, setting, limits):
     flags = [f"media.{kind}_bytes_max={setting}" for kind in ("photo", "video") if setting]
@@ -62,7 +62,6 @@ async def test_limits_fit_into_32_bits(tmp_path, setting, limits):
 
 
 def test_limits_are_those_of_the_workers():
-    assert instance_views.IMAGE_BYTES_MAX == decode.FILE_BYTES_MAX
     assert instance_views.IMAGE_PIXELS_MAX == decode.DEEP_PIXELS_MAX
     assert instance_views.VIDEO_PIXELS_MAX == inspection.PIXELS_MAX
     assert all(map(probe.declared, instance_views.OTHER_IMAGE_TYPES))

@@ -17,6 +17,7 @@ from node.images import probe
 from node.social import media as media_rows
 from node.social.records import MediaMore, PhotoEdit
 from tests.node.features.answers import problem
+from tests.node.images.test_deep_samples import FIELDS, stored, tiff_file
 from tests.node.images.test_more_formats import XMP, animation, halves, raw_file, saved
 from tests.node.social.social_fixture import refused
 
@@ -170,3 +171,14 @@ def test_an_import_does_not_publish_what_was_cropped_away(network, ann):
     ((archived, _),) = read_posts(network.rows, [post])
     (planned,) = heliograph.posts("", [msgspec.to_builtins(archived)])
     assert (planned.draft, planned.notes) == (True, ("not_cropped",))
+
+
+@pytest.mark.slow
+async def test_a_tiff_of_12_megapixels_with_16_bits_is_published_with_the_default_limits(node):
+    ada = await node.sign_up("ada")
+    data = tiff_file(stored(FIELDS).repeat(1500, 0).repeat(2000, 1), planar=True)
+    assert len(data) > 72_000_000
+    post = await ada.call("POST", "/v1/posts", json={"media_ids": [(await uploaded(ada, data))["id"]]})
+    await node.settled()
+    shown = Image.open(BytesIO((await ada.ask("GET", post["media"][0]["urls"]["large"]["jpeg"])).content))
+    assert shown.getpixel((1000, 800)) == pytest.approx(tuple(FIELDS[1, 1]), abs=3)

@@ -350,7 +350,7 @@ async def test_an_upload_must_have_the_announced_size_and_be_an_image(node):
     refusal = await node.http.put(url, content=html)
     problem(refusal, 415, "unsupported_media")
     assert "this is a web page" in refusal.text
-    most = 64 * 2**20
+    most = 256 * 2**20
     for body, status, code in (
         ({"content_type": "image/jpeg", "size": most + 1}, 413, "too_large"),
         ({"content_type": "image/jpeg", "size": 0}, 422, "invalid_field"),
