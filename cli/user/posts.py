@@ -25,7 +25,16 @@ from cli.client.resumable import RESUMABLE_BYTES, Patience, UnfinishedUploads, u
 from cli.client.retries import steady, steady_call
 from cli.user.captions import CaptionOption, Captions, captions_option, read_captions, send_captions
 from cli.user.post_options import Options, as_form, post_options
-from node.images.probe import SNIFF_BYTES, SUPPORTED_TYPES, VIDEO, name_of, sniff, sniff_video
+from node.images.probe import (
+    BY_MIME,
+    RAW_TYPES,
+    SNIFF_BYTES,
+    SUPPORTED_TYPES,
+    VIDEO,
+    name_of,
+    sniff,
+    sniff_video,
+)
 
 ALBUM_MAX: Final = 20  # media per post in the API
 BLOCK_BYTES: Final = 64 << 10  # read and counted by the progress bar at once
@@ -146,7 +155,7 @@ def post(
     chosen = check_photos(photos, described)
     subtitles = read_captions(captions, [photo.is_video for photo in chosen])
     words = {"caption": caption, "location": location}
-    if len(chosen) == 1 and not chosen[0].is_resumable:
+    if len(chosen) == 1 and not chosen[0].is_resumable and BY_MIME[chosen[0].content_type] not in RAW_TYPES:
         number = _post_photo(api, chosen[0], {**words, **as_form(options)})
     else:
         number = _post_album(api, chosen, {**words, **options}, subtitles)
@@ -318,6 +327,11 @@ def _check_processed(api: ApiClient, media: list[str], photos: list[LocalPhoto],
                 words = "is uploaded, but still being processed. Run the same command again later"
                 raise Failure(f"{photo.path} {words}")
             time.sleep(POLL_INTERVAL_S)
+        if (preview := uploaded.get("raw_preview")) and preview["small"]:
+            note(
+                f"{photo.path} is a raw file with a small preview: others get only "
+                f"{preview['width']} × {preview['height']} pixels. For more, export it as JPEG or TIFF"
+            )
     if reasons:
         UnfinishedUploads(api.home).forget(reasons)
         raise Failure("\n".join([*reasons.values(), result + _without(len(reasons), photos)]))

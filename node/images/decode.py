@@ -112,6 +112,7 @@ class Original(msgspec.Struct, frozen=True):
     colours: Colours | None
     passed_over: tuple[str, ...]
     xmp: bytes = b""  # for the files that are made of it
+    raw_preview: tuple[int, int] | None = None  # its upright size, if the picture is that of a raw file
 
 
 class Source(msgspec.Struct):
@@ -266,7 +267,10 @@ def _decode_preview(data: bytes, kind: MediaType, edge: int) -> Original:
         original = msgspec.structs.replace(original, orientation=orientation)
     if not original.profile and exif.declares_adobe_rgb(block):
         original = msgspec.structs.replace(original, colours=ADOBE_RGB_COLOURS)
-    return original
+    size = original.width, original.height
+    return msgspec.structs.replace(
+        original, raw_preview=size[::-1] if original.orientation in LYING else size
+    )
 
 
 def _decode_tiff(data: bytes) -> Original:

@@ -15,6 +15,7 @@ START: Final = b"\xff\xd8\xff"
 CANDIDATES_MAX: Final = 20_000  # each tile of sensor data may be one
 SEGMENTS_MAX: Final = 64  # before the size of a preview
 EDGE_MIN: Final = 640  # pixels; smaller pictures are thumbnails or tiles
+SENSOR_EDGE_MIN: Final = 3000  # of six megapixels; a smaller preview has far fewer pixels than its sensor
 LOSSY_FRAMES: Final = (0xC0, 0xC1, 0xC2)
 DIRECTORIES_MAX: Final = 8
 SUBDIRECTORIES, COMPRESSION, PHOTOMETRIC, DNG_VERSION = 0x014A, 0x0103, 0x0106, 0xC612

@@ -96,6 +96,7 @@ class Processed(msgspec.Struct, frozen=True, tag_field="of", tag="variants"):
     listed: ListResult = NOT_CHECKED  # on the lists of forbidden pictures
     description: PhotoDescription = PhotoDescription()
     animated: bool = False  # the variants show its first frame
+    raw_preview: tuple[int, int] | None = None  # its size, if the variants show the preview of a raw file
     # Those of `facts` that level 10 reads: from the standard places in EXIF, without the focal length.
     # Posts in its archives showed no others.
     standard_facts: PhotoFacts = PhotoFacts()

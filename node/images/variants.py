@@ -109,6 +109,7 @@ def make_variants(
         standard_facts=standard_facts,
         description=description,
         animated=animated,
+        raw_preview=original.raw_preview,
         listed=ForbiddenPictures(lists).find(lambda: (source.read_bytes(),), (flat[id(pictures[MEASURED])],)),
     )
 

@@ -401,6 +401,7 @@ class MediaMore(_More, frozen=True):
     animated: bool = False  # a photo with several frames; `video` is its loop, if one could be made
     remote: RemoteFile | None = None
     retracted: Retracted | None = None  # it has outlasted a post or a message. Only from level 11 on
+    raw_preview: tuple[int, int] | None = None  # its upright size, of a raw file. Only from level 11 on
 
 
 class Media(_Record, frozen=True):

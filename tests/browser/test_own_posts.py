@@ -188,6 +188,24 @@ def test_an_album_with_a_cropped_photo_and_a_tagged_friend(visit, people, url):
         assert ada.feed()[0]["media"][1]["width"] == 600
 
 
+def test_a_small_preview_stops_an_author_who_posts_before_it_is_known(visit, people, url):
+    ada = people("ada")
+    with visit(PHONE) as browser:
+        page = browser.sign_in(ada, "/new")
+        held = []
+        page.route("**/v1/uploads/**", lambda route: held.append(route))
+        with page.expect_request("**/v1/uploads/**"):
+            page.set_input_files("#files", [file("a.dng", raw_file(probe.TIFF))])
+        page.get_by_role("button", name="Post", exact=True).click()
+        expect(page.get_by_text("Uploading 1 of 1")).to_be_visible()
+        held[0].continue_()
+        expect(page.locator(".posting")).to_contain_text("only a small preview of a.dng")
+        expect(page.get_by_text("Others get only 400 × 800 pixels")).to_be_visible()
+        assert not ada.feed()
+        page.get_by_role("button", name="Post", exact=True).click()
+        page.wait_for_url(f"{url}/")
+
+
 def test_raw_files_and_animations_on_a_phone(visit, people, url):
     ada = people("ada")
     with visit(PHONE, color_scheme="dark") as browser:

@@ -12,6 +12,7 @@ from node.http.media_files import FILE_POLICY, PRIVATE
 from node.http.problems import Body
 from node.http.request import Response, render
 from node.http.routes import Routes
+from node.images.raw import SENSOR_EDGE_MIN
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.social import media
@@ -78,6 +79,14 @@ def _stored_crop(crop: Crop) -> tuple[int, int, int, int]:
     return x, y, round((crop.x + crop.width) * WHOLE) - x, round((crop.y + crop.height) * WHOLE) - y
 
 
+class RawPreview(msgspec.Struct, frozen=True):
+    """The picture in a raw file that is published in place of its sensor data."""
+
+    width: int
+    height: int
+    small: bool  # warn the author before posting
+
+
 class OwnMedium(msgspec.Struct, frozen=True):
     id: str
     type: str
@@ -92,6 +101,7 @@ class OwnMedium(msgspec.Struct, frozen=True):
     description: Description
     # Of an animated GIF, WebP or PNG file. It is still if it is too long, or if the server has no videos.
     animation: Literal["loop", "still"] | None
+    raw_preview: RawPreview | None
 
 
 @routes.add(
@@ -109,6 +119,7 @@ def medium(rows: Reader, viewer: int, media_id: int) -> Response:
             row.alt, facts_view(more.facts), focus_view(more.focus), _edit_view(more.edit or PhotoEdit()),
             Description(**msgspec.structs.asdict(more.description or PhotoDescription())),
             ("loop" if more.video else "still") if more.animated else None,
+            more.raw_preview and RawPreview(*more.raw_preview, max(more.raw_preview) < SENSOR_EDGE_MIN),
         )
     )  # fmt: skip
 

@@ -525,6 +525,8 @@ class JobRunner:
         has_all_facts = self._engine.level >= Level.PHOTO_APPROVALS
         facts = facts_as_shown(processed, shown) if has_all_facts else processed.standard_facts
         more, listed = more_about(facts), processed.listed
+        if has_all_facts:
+            more = msgspec.structs.replace(more, raw_preview=processed.raw_preview)
         if self._engine.level >= Level.STRICT:
             description = None if processed.description == PhotoDescription() else processed.description
             more = msgspec.structs.replace(

@@ -129,7 +129,7 @@ export class NewPost extends PieceList {
     this.isDraft = draft;
     return this.work(async () => {
       await this.settle();
-      await this.upload(this.pieces);
+      await this.uploadAll();
       await this.check();
       await this.post();
     });
@@ -169,7 +169,16 @@ export class NewPost extends PieceList {
     for (const field of this.form.querySelectorAll("input, textarea")) field.readOnly = is;
   }
 
-  /** Upload all photos. A rejected photo does not stop the others, but a lost connection does. */
+  /** Upload all photos, and stop once for raw files whose warning the author could not read before posting. */
+  async uploadAll() {
+    const unread = this.pieces.filter((piece) => !piece.isReady && !piece.note.textContent);
+    await this.upload(this.pieces);
+    const names = [];
+    for (const piece of unread) if (await piece.hasSmallPreview(this.under.signal)) names.push(piece.name);
+    if (names.length) throw new Told(t("compose_raw_again", { names: names.join(", ") }));
+  }
+
+  /** Upload photos. A rejected photo does not stop the others, but a lost connection does. */
   async upload(pieces) {
     const count = pieces.length;
     let first = null;

@@ -117,7 +117,7 @@ class EditPost extends NewPost {
   publish(more = {}) {
     if (this.under || this.loaded === undefined || !this.form.reportValidity()) return null;
     return this.work(async () => {
-      await this.upload(this.pieces);
+      await this.uploadAll();
       this.status.textContent = t("processing");
       const post = await this.save(this.changes(more));
       await this.resendIfChosen(this.querySelector(".abroad"));

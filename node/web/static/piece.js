@@ -212,11 +212,12 @@ export class Piece {
   // --- what the server finds in the file
   async inspect() {
     const { media } = this;
-    const { state, failure, description, animation } = await processed(media, this.early.signal);
+    const { state, failure, description, animation, raw_preview: preview } = await processed(media, this.early.signal);
     if (media !== this.media) return;
     if (state === "failed" && !this.form.under) this.refuse(t("photo_failed", { name: this.name, why: failureText(`medium ${media}: ${failure}`, media) }));
     if (state !== "ready") return;
     this.isReady = true;
+    if (preview) this.notePreview(preview);
     if (description) this.offer(description);
     if (this.isUnseen) await this.showFromServer();
     if (!animation) return;
@@ -225,6 +226,18 @@ export class Piece {
     if (this.form.under || !this.edit) return; // a post that is under way fails, and shows nothing uncropped
     this.edit = null;
     this.show(this.source);
+  }
+
+  notePreview({ width, height, small }) {
+    this.note.textContent = t(small ? "compose_raw_small" : "compose_raw", { name: this.name, size: `${width} × ${height}` });
+  }
+
+  /** Whether it is a raw file with a small preview. Waits until the server has read the file, and shows the result. */
+  async hasSmallPreview(signal) {
+    if (!this.file || typeOf(this.file) !== "image/tiff") return false;
+    const { raw_preview: preview } = await processed(this.media, signal);
+    if (preview) this.notePreview(preview);
+    return Boolean(preview?.small);
   }
 
   /** Show a button for each text in the file, which puts it into its field. */

@@ -369,6 +369,7 @@ class VideoPlayer extends HTMLElement {
     let text = "";
     if (!this.video) text = percent === null ? t("video_failed") : t("video_making", { percent });
     else if (percent !== null && this.isMine) text = t("video_improving", { percent });
+    if (!this.video && this.isMine && this.shown.failure) text += ` (${this.shown.failure})`;
     if (this.notice.textContent !== text) this.notice.textContent = text;
   }
 

@@ -19,7 +19,9 @@ from cli.client.api_client import ApiClient, post_id
 from cli.client.credentials import CredentialStore, StoredSession
 from cli.client.output import UNREACHABLE, Failure, called, message, printable
 from cli.user import feed, posts
+from node.images import probe
 from tests.cli.live import HELIOGRAPH, Person, environment, running
+from tests.node.images.test_more_formats import raw_file
 from tests.node.node_fixture import small_landscape
 
 NAMES = count()
@@ -518,3 +520,9 @@ def test_a_post_that_was_accepted_is_not_reported_as_failed(tmp_path):
     with ApiClient(url, credentials) as api, pytest.raises(Failure) as failure:
         posts._wait_until_published(api, "7", [])  # the node ended after it accepted the post
     assert "/p/7 was accepted" in failure.value.message and failure.value.exit_code == UNREACHABLE
+
+
+def test_posting_a_raw_file_warns_of_its_small_preview(someone, tmp_path):
+    path = tmp_path / "a.dng"
+    path.write_bytes(raw_file(probe.TIFF))
+    assert "others get only 400 × 800 pixels" in someone().type("post", str(path)).stderr

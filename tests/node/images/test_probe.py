@@ -31,7 +31,6 @@ def test_every_supported_format_is_detected(name):
         b"PK\x03\x04\x14\x00\x00\x00\x08\x00",
         b"%PDF-1.7",
         b"BM6\x00\x00\x00",
-        b"II+\x00\x08\x00\x00\x00",
         b"<svg xmlns='http://www.w3.org/2000/svg'/>",
         b"GIF88a" + bytes(20),
         b"RIFF\x24\x00\x00\x00WAVEfmt ",

@@ -62,6 +62,7 @@ FIELDS = {
     },
     MediaMore: {
         **dict.fromkeys(("derived", "settings", "description", "edition", "animated"), MADE_AGAIN),
+        "raw_preview": MADE_AGAIN,
         "video": "captions", "caption_sizes": "captions", "focus": "focus", "edit": "edit", "facts": "facts",
         "album": "guest_photos", "message": "messages need their readers", "remote": "only of other servers",
         "retracted": "only for a redraft on this site",

@@ -8,6 +8,7 @@ import pytest
 import trio
 from PIL import Image
 
+from cluster.members import meta_rows
 from node.features.archives.documents import read_posts
 from node.features.imports.formats import heliograph
 from node.features.media.derived_commands import AddDerived, ReplaceVariants
@@ -19,6 +20,7 @@ from node.social.records import MediaMore, PhotoEdit
 from tests.node.features.answers import problem
 from tests.node.images.test_deep_samples import FIELDS, stored, tiff_file
 from tests.node.images.test_more_formats import XMP, animation, halves, raw_file, saved
+from tests.node.node_fixture import running
 from tests.node.social.social_fixture import refused
 
 LEFT = {"crop": {"x": 0, "y": 0, "width": 0.45, "height": 1}}
@@ -182,3 +184,16 @@ async def test_a_tiff_of_12_megapixels_with_16_bits_is_published_with_the_defaul
     await node.settled()
     shown = Image.open(BytesIO((await ada.ask("GET", post["media"][0]["urls"]["large"]["jpeg"])).content))
     assert shown.getpixel((1000, 800)) == pytest.approx(tuple(FIELDS[1, 1]), abs=3)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("level", [10, 11])
+async def test_authors_learn_the_size_of_a_raw_files_preview(tmp_path, monkeypatch, level):
+    monkeypatch.setattr(meta_rows, "supported_level", lambda _: level)
+    async with running(tmp_path / "node") as node:
+        ada = await node.sign_up("ada")
+        files = (raw_file(probe.TIFF), raw_file(probe.RAF, 3000), saved(halves(), "TIFF"))
+        media = [await uploaded(ada, data) for data in files]
+        media[0] = await ada.call("PUT", f"/v1/media/{media[0]['id']}/edit", json=LEFT)
+    previews = [{"width": 400, "height": 800, "small": True}, {"width": 1500, "height": 3000, "small": False}]
+    assert [medium["raw_preview"] for medium in media] == ([*previews, None] if level == 11 else [None] * 3)
