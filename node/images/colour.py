@@ -206,9 +206,9 @@ def _entries(profile: bytes) -> dict[bytes, int]:
     return {profile[at : at + 4]: at for at in range(132, min(132 + 12 * count, len(profile) - 11), 12)}
 
 
-def from_xyz(primaries: Primaries) -> Matrix:
-    """Return the matrix from the XYZ of ICC profiles to linear RGB."""
-    return _invert(_multiply(_adaptation(_white(primaries), D50), _to_xyz(primaries)))
+def from_xyz(primaries: Primaries, white: Vector = D50) -> Matrix:
+    """Return the matrix from XYZ with this white to linear RGB."""
+    return _invert(_multiply(_adaptation(_white(primaries), white), _to_xyz(primaries)))
 
 
 def exceeds_srgb(profile: bytes) -> bool:

@@ -258,7 +258,9 @@ def _decode_preview(data: bytes, kind: MediaType, edge: int) -> Original:
     """Decode the preview of a raw file. Most have no tags of their own, so those of the file count."""
     preview = raw.preview(data)
     if not preview:
-        raise ImageRefused("This raw file has no large preview; export it as JPEG or TIFF.")
+        raise ImageRefused(
+            "This raw file has no large preview in one JPEG picture; export it as JPEG or TIFF."
+        )
     original = msgspec.structs.replace(_decode_jpeg(preview, edge), type=kind)
     block = raw.tags_of(data, kind)
     tags = exif.read(block)

@@ -48,6 +48,8 @@ def decode_deep(kind: MediaType, data: bytes, bits: int, profile: bytes) -> tupl
             pillow_heif.open_heif(BytesIO(data), convert_hdr_to_8bit=False, hdr_to_16bit=False)
         )
     samples = np.atleast_3d(samples)
+    if _space(profile) == "gray" and samples.shape[2] >= 3 and (samples[..., 0] == samples[..., 2]).all():
+        samples = samples[..., 2:]  # the codec has returned grey as RGB
     bits = min(bits, 8 * samples.itemsize)
     check_range(kind, samples)
     return reduced(samples, MODES[samples.shape[2]], profile, lambda band: sixteen_bits(band, bits))

@@ -1,7 +1,7 @@
 """Finds the preview inside a camera's raw file: the JPEG picture that the camera or a program developed.
 
 Makers point to it in many ways, some inside undocumented notes. So the file is searched for JPEG headers, and
-the largest picture in colour counts. Sensor data may be JPEG too, but lossless, or in small tiles. Runs
+the largest picture counts, in colour if possible. Sensor data may be JPEG too, but lossless or tiled. Runs
 without a codec.
 """
 
@@ -19,6 +19,7 @@ SENSOR_EDGE_MIN: Final = 3000  # of six megapixels; a smaller preview has far fe
 LOSSY_FRAMES: Final = (0xC0, 0xC1, 0xC2)
 DIRECTORIES_MAX: Final = 8
 SUBDIRECTORIES, COMPRESSION, PHOTOMETRIC, DNG_VERSION = 0x014A, 0x0103, 0x0106, 0xC612
+PART_OFFSETS: Final = (0x0111, 0x0144)  # the tags of strips and of tiles
 SENSOR_COLOURS: Final = frozenset((32803, 34892))  # a colour filter array; linear raw
 SENSOR_COMPRESSIONS: Final = frozenset((32767, 34713, 65535))  # of Sony, Nikon and Pentax
 CANON_HEAD_BYTES: Final = 1 << 20  # in which a CR3 file has its tags
@@ -27,11 +28,23 @@ CANON_HEAD_BYTES: Final = 1 << 20  # in which a CR3 file has its tags
 def is_raw_tiff(data: bytes) -> bool:
     """Return whether a file that begins like TIFF has sensor data, as DNG, NEF, ARW and PEF have."""
     tags = exif.read(data)
-    places = tags.numbers(tags.image.get(SUBDIRECTORIES))[:DIRECTORIES_MAX]
     return DNG_VERSION in tags.image or any(
-        _has_sensor_data(tags, exif.directory(data, tags.order, at) if at else tags.image)
-        for at in (0, *places)
+        _has_sensor_data(tags, directory) for directory in _directories(data, tags)
     )
+
+
+def _directories(data: bytes, tags: exif.Exif) -> list[exif.Directory]:
+    places = tags.numbers(tags.image.get(SUBDIRECTORIES))[:DIRECTORIES_MAX]
+    return [tags.image, *(exif.directory(data, tags.order, at) for at in places if at)]
+
+
+def _parts(data: bytes) -> set[int]:
+    """Return the offsets of strips and tiles that are only a part of their picture."""
+    tags = exif.read(data)
+    pictures = (
+        tags.numbers(directory.get(tag)) for directory in _directories(data, tags) for tag in PART_OFFSETS
+    )
+    return {at for offsets in pictures if len(offsets) > 1 for at in offsets}
 
 
 def _has_sensor_data(tags: exif.Exif, directory: exif.Directory) -> bool:
@@ -46,29 +59,30 @@ def has_preview(data: bytes, kind: MediaType) -> bool:
 
 def preview(data: bytes) -> bytes:
     """Return the file from the start of its largest preview on; empty if it has none."""
-    largest, start = 0, len(data)
+    best, start, parts = (0, 0), len(data), _parts(data)
     at = data.find(START)
     for _ in range(CANDIDATES_MAX):
         if at < 0:
             break
-        width, height = _size(data, at)
-        if max(width, height) >= EDGE_MIN and width * height > largest:
-            largest, start = width * height, at
+        width, height, colours = _size(data, at)
+        # Next to a picture in colour, a grey one is a mask or a map of depths.
+        if max(width, height) >= EDGE_MIN and (colours, width * height) > best and at not in parts:
+            best, start = (colours, width * height), at
         at = data.find(START, at + len(START))
     return data[start:]
 
 
-def _size(data: bytes, start: int) -> tuple[int, int]:
-    """Return the size of the ordinary JPEG picture that starts here; zeros if there is none."""
+def _size(data: bytes, start: int) -> tuple[int, int, int]:
+    """Return size and channels of the ordinary JPEG picture that starts here; zeros if there is none."""
     at = start + 2
     for _ in range(SEGMENTS_MAX):
         if at + 10 > len(data) or data[at] != 0xFF or data[at + 1] == 0xDA:
             break
         marker, length, bits, height, width, colours = struct.unpack_from(">xBHBHHB", data, at)
         if marker in LOSSY_FRAMES:
-            return (width, height) if (bits, colours) == (8, 3) else (0, 0)
+            return (width, height, colours) if bits == 8 and colours in (1, 3) else (0, 0, 0)
         at += 2 + length
-    return 0, 0
+    return 0, 0, 0
 
 
 def tags_of(data: bytes, kind: MediaType) -> bytes:

@@ -83,7 +83,7 @@ def decode_page(page: TiffPage) -> tuple[Image.Image, bytes, int]:
     profile = icc_profile(LINEAR_P3) if mode == "LAB" else profile if isinstance(profile, bytes) else b""
     mode = "RGB" if mode in ("P", "LAB") else mode
     mode += "A" if _alpha(page) and mode != "CMYK" else ""
-    picture, profile = reduced(samples, mode, profile, partial(_channels, page))
+    picture, profile = reduced(samples, mode, profile, partial(_channels, page, _bits(page, samples)))
     return picture, profile, int(orientation) if orientation in range(1, 9) else 1
 
 
@@ -106,6 +106,8 @@ def _unsupported(page: TiffPage) -> str:
     mode, bits = _mode(page), page.bitspersample
     if page.compression not in COMPRESSIONS:
         return f"the compression {getattr(page.compression, 'name', page.compression)}"
+    if not mode and page.is_subsampled:
+        return "subsampled YCbCr with this compression"
     if not mode or (mode == "LAB" and bits not in (8, 16)):
         return f"the colour model {getattr(page.photometric, 'name', page.photometric)} with {bits} bits"
     if mode == "CMYK" and (page.tags.valueof("InkSet", 1) != 1 or page.samplesperpixel < 4):
@@ -153,15 +155,20 @@ def _alpha(page: TiffPage) -> tuple[int, bool] | None:
     return None
 
 
-def _channels(page: TiffPage, band: Samples) -> Samples:
+def _bits(page: TiffPage, samples: Samples) -> int:
+    """Return the bits that reach white. Programs that scale the samples may keep a scanner's maximum."""
+    maximum = np.max(page.tags.valueof("MaxSampleValue", WHITE))
+    is_unscaled = page.bitspersample == 16 and maximum in SENSOR_BITS and samples.max() <= maximum
+    return SENSOR_BITS[maximum] if is_unscaled else page.bitspersample
+
+
+def _channels(page: TiffPage, bits: int, band: Samples) -> Samples:
     """Convert stored rows to grey or RGB with their transparency, or to CMYK on white paper, in 16 bits."""
-    mode, bits = _mode(page), page.bitspersample
-    if bits == 16:
-        bits = SENSOR_BITS.get(np.max(page.tags.valueof("MaxSampleValue", WHITE)), bits)
+    mode = _mode(page)
     if mode == "P":
         colours = np.asarray(page.colormap).T[band[..., 0].astype(np.intp)]
     elif mode == "LAB":
-        colours = _of_lab(band, page.photometric == PHOTOMETRIC.CIELAB)
+        colours = _of_lab(page, band)
     else:
         colours = sixteen_bits(band[..., : Image.getmodebands(mode)], bits)
     alpha: tuple[Samples, ...] = ()
@@ -177,11 +184,15 @@ def _channels(page: TiffPage, band: Samples) -> Samples:
     return np.dstack((colours, *alpha)) if alpha else colours
 
 
-def _of_lab(band: Samples, is_signed: bool) -> Samples:
-    """Convert L*a*b* with the white of D50 to LINEAR_P3."""
+def _of_lab(page: TiffPage, band: Samples) -> Samples:
+    """Convert L*a*b* to LINEAR_P3."""
+    is_signed, white = page.photometric == PHOTOMETRIC.CIELAB, D50
+    if len(point := page.tags.valueof("WhitePoint", ())) == 4 and all(point):  # two fractions
+        white_x, white_y = point[0] / point[1], point[2] / point[3]
+        white = white_x / white_y, 1.0, (1 - white_x - white_y) / white_y
     middle = 1 << (8 * band.itemsize - 1)
     y = (band[..., 0] * np.float32(100 / (2 * middle - 1)) + 16) / 116
     a, b = ((band[..., at] ^ middle * is_signed) * np.float32(128 / middle) - 128 for at in (1, 2))
     roots = np.dstack((y + a / 500, y, y - b / 200))
     xyz = np.where(roots > 6 / 29, roots * roots * roots, (roots - 4 / 29) * (108 / 841))
-    return sixteen_bits(xyz @ np.multiply(from_xyz(DISPLAY_P3), D50, dtype=np.float32).T, 16)
+    return sixteen_bits(xyz @ np.multiply(from_xyz(DISPLAY_P3, white), white, dtype=np.float32).T, 16)

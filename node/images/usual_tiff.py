@@ -3,6 +3,7 @@
 `tiff.py` reads the others. Its libraries take a new worker 0.1 s to load, while Pillow is loaded already.
 """
 
+import math
 from io import BytesIO
 from typing import Final
 
@@ -24,9 +25,8 @@ BITS: Final = {
     CMYK: (8, 16),
     YCBCR: (8,),
 }
-COMPRESSIONS: Final = frozenset(
-    (*range(1, 9), 32_771, 32_773, 32_946)
-)  # none, fax, LZW, JPEG, ZIP and PackBits
+# None, fax, LZW, JPEG, ZIP, PackBits, LZMA and Zstandard.
+COMPRESSIONS: Final = frozenset((*range(1, 9), 32_771, 32_773, 32_946, 34_925, 50_000))
 
 
 def open_if_usual(data: bytes) -> TiffImageFile | None:
@@ -44,7 +44,8 @@ def open_if_usual(data: bytes) -> TiffImageFile | None:
         and not tags.get(Tag.NewSubfileType, 0) & THUMBNAIL_OR_MASK
     )
     if compression == UNCOMPRESSED:
-        is_usual = is_usual and is_interleaved and _has_all_strips(picture)
+        is_subsampled = model == YCBCR and tags.get(Tag.YCbCrSubSampling, (1, 1)) != (1, 1)
+        is_usual = is_usual and is_interleaved and not is_subsampled and _has_all_parts(picture)
     else:  # Pillow passes these to libtiff
         is_usual = is_usual and (is_interleaved or bits == 1 or model == YCBCR or compression == JPEG)
     if is_usual and bits > 8:
@@ -53,8 +54,11 @@ def open_if_usual(data: bytes) -> TiffImageFile | None:
     return picture if is_usual else None
 
 
-def _has_all_strips(picture: TiffImageFile) -> bool:
-    """Return whether a file lists data for all of its rows. Pillow would leave missing ones black."""
+def _has_all_parts(picture: TiffImageFile) -> bool:
+    """Return whether a file lists all of its strips or tiles. Pillow would leave missing ones black."""
     tags = picture.tag_v2
-    offsets, rows = tags.get(Tag.StripOffsets, ()), int(tags[Tag.ImageLength])
-    return all(offsets) and len(offsets) * int(tags.get(Tag.RowsPerStrip, rows)) >= rows
+    width, height = tags[Tag.ImageWidth], tags[Tag.ImageLength]
+    across = math.ceil(width / tags.get(Tag.TileWidth, width))
+    down = math.ceil(height / tags.get(Tag.TileLength, tags.get(Tag.RowsPerStrip, height)))
+    offsets = tags.get(Tag.StripOffsets) or tags.get(Tag.TileOffsets, ())
+    return all(offsets) and len(offsets) >= int(across * down)

@@ -76,7 +76,9 @@ class NewStory extends HTMLElement {
     tellProblem(this.wrong, null);
     try {
       this.status.textContent = t("uploading", { done: 1, count: 1 });
+      const isUnread = !this.piece.note.textContent;
       await this.piece.upload();
+      if (isUnread && (await this.piece.hasSmallPreview())) throw new Told(t("compose_raw_again", { names: this.piece.name }));
       this.status.textContent = t("processing");
       await this.post();
       announce(t("posted"));

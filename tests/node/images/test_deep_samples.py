@@ -113,6 +113,7 @@ def test_the_bits_of_scanners_reach_white(bits):
         samples = stored(levels, bits=bits)
         assert error(tiff_file(samples, model, bitspersample=bits), expected) <= 1
         assert error(tiff_file(samples, model, extratags=[(281, "H", 1, 2**bits - 1)]), expected) <= 1
+        assert error(tiff_file(stored(levels), model, extratags=[(281, "H", 1, 2**bits - 1)]), expected) <= 1
 
 
 def test_lab_and_palettes_have_their_colours():
@@ -133,16 +134,22 @@ def test_lab_and_palettes_have_their_colours():
     assert error(two_colours, 255 * (GREYS > 99)) == 0
 
 
+def test_lab_may_have_another_white():
+    blue = np.rint(np.full((4, 4, 3), (32.3, 79.19, -107.86)) * (655.35, 256, 256)).astype(int)  # under D65
+    white = (318, "2I", 2, (3127, 10_000, 3290, 10_000))
+    assert error(tiff_file(blue.astype("u2"), "cielab", extratags=[white]), (0, 0, 255)) <= 2
+
+
 def png_file(samples, name, body):
     data = imagecodecs.png_encode(samples.squeeze())
     chunk = struct.pack(">I", len(body)) + name + body + struct.pack(">I", zlib.crc32(name + body))
     return data[:33] + chunk + data[33:]
 
 
-def heic_file(levels):
+def heic_file(levels, profile=LINEAR):
     out = BytesIO()
     picture = pillow_heif.from_bytes("RGB;16", levels.shape[1::-1], stored(levels).tobytes())
-    picture.save(out, quality=-1, chroma=444, matrix_coefficients=0, icc_profile=LINEAR)
+    picture.save(out, quality=-1, chroma=444, matrix_coefficients=0, icc_profile=profile)
     return out.getvalue()
 
 
@@ -197,6 +204,7 @@ def test_linear_greys_keep_their_shadows():
         imagecodecs.jpegxl_encode(stored(linear(SHADOWS), "f2").squeeze(), effort=1),
     ):
         assert error(bytes(data), SHADOWS) <= 1
+    assert error(heic_file(linear(SHADOWS.repeat(3, 2)), LINEAR_GREY), SHADOWS) <= 3
 
 
 def test_usual_files_do_not_need_the_second_library(monkeypatch):
@@ -232,7 +240,8 @@ REFUSED = {
     "32 bits without a colour profile": lambda: tiff_file(stored(CHART, "f4"), iccprofile=None),
     "compression JPEG2000": lambda: tiff_file(stored(CHART), compression="jpeg2000"),
     "compression 4711": lambda: with_tags(tiff_file(stored(CHART)), Compression=4711),
-    "YCBCR with 16 bits": lambda: with_tags(tiff_file(stored(CHART)), PhotometricInterpretation=6),
+    "YCBCR with 16 bits": lambda: tiff_file(stored(CHART), "ycbcr"),
+    "subsampled": lambda: with_tags(tiff_file(stored(CHART, "u1"), "ycbcr"), YCbCrSubSampling=(2, 2)),
     "other inks": lambda: with_tags(tiff_file(stored(CHART)), PhotometricInterpretation=5),
     "100 megapixels": lambda: with_tags(tiff_file(stored(CHART, "f4")), ImageWidth=4_000_000),
     "600 MB": lambda: with_tags(tiff_file(stored(CHART, "f4")), ImageWidth=2_000_000),
