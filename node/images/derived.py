@@ -15,7 +15,6 @@ from node.images.descriptions import credit_properties
 from node.images.edits import changes_pixels
 from node.images.encoding import ENCODERS, jpeg, needs_full_colour, on_white
 from node.images.jobs import Derived, DerivedFile
-from node.images.photo_facts import description_of
 from node.images.private_data import without_private_data
 from node.images.private_parts import UnknownStructure
 from node.images.probe import AVIF, GIF, HEIC, JPEG, PNG, SNIFF_BYTES, WEBP, sniff
@@ -77,7 +76,7 @@ def _clean(data: bytes, into: Path, edit: PhotoEdit | None) -> DerivedFile:
     kind = sniff(data[:SNIFF_BYTES])
     if kind is None:
         raise ImageRefused("This is not a supported image.")
-    credits = credit_properties(description_of(data, kind)) if edit and edit.credits else ""
+    credits = credit_properties(data, kind) if edit and edit.credits else ""
     if changes_pixels(edit) or kind not in (COPIED_WITH_CREDITS if credits else COPIED):
         original = decode_published(data, edit, FULL.edge)
         scaled = resize(original.picture, scaled_size(original.width, original.height, FULL))

@@ -8,8 +8,9 @@ from typing import Final
 from xml.sax.saxutils import escape
 
 from node.images import exif
-from node.images.metadata.blocks import Metadata
+from node.images.metadata.blocks import Metadata, standard_metadata
 from node.images.metadata.fillers import is_filler
+from node.images.probe import MediaType
 from node.runtime.text_input import cleaned, marked_encoding
 from node.social.records import PhotoDescription
 
@@ -17,6 +18,7 @@ DC: Final = "http://purl.org/dc/elements/1.1/"
 IPTC_CORE: Final = "http://iptc.org/std/Iptc4xmpCore/1.0/xmlns/"
 TIFF: Final = "http://ns.adobe.com/tiff/1.0/"
 EXIF: Final = "http://ns.adobe.com/exif/1.0/"
+ACDSEE: Final = "http://ns.acdsee.com/iptc/1.0/"
 XMP_NAMES: Final = {
     f"{{{DC}}}title": "title",
     f"{{{DC}}}description": "caption",
@@ -29,6 +31,8 @@ LESSER_XMP_NAMES: Final = {
     "{http://ns.adobe.com/photoshop/1.0/}Headline": "title",
     f"{{{TIFF}}}ImageDescription": "caption",
     f"{{{EXIF}}}UserComment": "caption",
+    f"{{{ACDSEE}}}caption": "caption",
+    f"{{{ACDSEE}}}notes": "caption",
 }
 IIM_NAMES: Final = {5: "title", 120: "caption", 25: "keywords", 80: "creator", 116: "copyright"}  # record 2
 IIM_HEADLINE: Final = 105
@@ -49,6 +53,11 @@ VALUES_MAX: Final = 1000  # of a field
 LENGTHS_MAX: Final = {"title": 200, "caption": 2200, "alt": 1000, "creator": 200, "copyright": 200}
 KEYWORDS_MAX: Final = 30
 KEYWORD_MAX: Final = 64  # characters
+LEGACY_ENCODINGS: Final = (
+    *(f"cp{page}" for page in (874, 932, 936, 949, 950, *range(1250, 1259))),
+    "mac_roman",
+)
+_LOSABLE: Final = re.compile(r"[^!-~]|\?")
 _BINARY: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f\ufffd]")
 
 Fields = Iterator[tuple[str, list[str]]]  # by the names of PhotoDescription, the preferred first
@@ -65,12 +74,24 @@ def read_description(metadata: Metadata) -> PhotoDescription:
         if name == "keywords":
             words = dict.fromkeys(cleaned(word, KEYWORD_MAX) for word in values[:VALUES_MAX])
             keywords = keywords or tuple(filter(None, words))[:KEYWORDS_MAX]
-        elif values and not texts.get(name):
+        elif values:
             text = cleaned(
                 ", ".join(values) if name == "creator" else values[0], LENGTHS_MAX[name], lines=True
             )
-            texts[name] = "" if name in ("title", "caption") and is_filler(text, device) else text
+            earlier = texts.get(name)
+            if name not in ("title", "caption"):
+                texts[name] = earlier or text
+            elif (not earlier or _is_copy(earlier, text)) and not is_filler(text, device):
+                texts[name] = text
     return PhotoDescription(keywords=keywords, **texts)
+
+
+def _is_copy(text: str, intact: str) -> bool:
+    """Return whether `text` is `intact`, or what an older character set has left of it."""
+    if text.count("?") > intact.count("?") and not intact.isascii() and set(text) <= {"?", *intact}:
+        return _LOSABLE.sub("", text) == _LOSABLE.sub("", intact)
+    copies = (exif.decoded(intact.encode(name, "replace")) for name in LEGACY_ENCODINGS)
+    return text == intact or text in copies
 
 
 def _fields(metadata: Metadata) -> Fields:
@@ -82,6 +103,7 @@ def _fields(metadata: Metadata) -> Fields:
     yield from ((name, metadata.properties.get(key, [])) for key, name in LESSER_XMP_NAMES.items())
     yield "title", iim.get(IIM_HEADLINE, [])
     yield from ((name, [metadata.png_texts.get(key, "")]) for key, name in PNG_NAMES.items())
+    yield from (("caption", [_comment(bytes(8) + comment, ">")]) for comment in metadata.jpeg_comments)
 
 
 def _of_exif(tags: exif.Exif) -> Fields:
@@ -93,7 +115,8 @@ def _of_exif(tags: exif.Exif) -> Fields:
     ]
     for tag, name in EXIF_NAMES.items():
         text = exif.text_of(entries.get(tag))
-        if name != "caption" or ("title", text) not in windows:  # Windows copies the title there
+        # Windows copies the title into the caption.
+        if name != "caption" or not _is_copy(text, dict(windows).get("title", "")[: LENGTHS_MAX[name]]):
             yield name, [text]
     if comment := entries.get(USER_COMMENT):
         yield "caption", [_comment(comment.data, tags.order)]
@@ -155,8 +178,11 @@ def _iim_sets(block: bytes) -> dict[int, list[str]]:
     return sets
 
 
-def credit_properties(description: PhotoDescription) -> str:
-    """Return creator and copyright as properties for `xmp.write`; empty if both are unknown."""
+def credit_properties(data: bytes, kind: MediaType) -> str:
+    """Return creator and copyright as properties for `xmp.write`; empty if both are unknown.
+
+    Credits are read again whenever files are made, so a wider search would add names to published photos."""
+    description = read_description(standard_metadata(data, kind))
     parts: Iterable[tuple[str, str, str, str]] = (
         ("creator", "Seq", "", description.creator),
         ("rights", "Alt", ' xml:lang="x-default"', description.copyright),

@@ -91,10 +91,6 @@ def read_facts(data: bytes, kind: MediaType) -> PhotoFacts:
     return _all_facts(read_metadata(data, kind))
 
 
-def description_of(data: bytes, kind: MediaType) -> PhotoDescription:
-    return read_description(read_metadata(data, kind))
-
-
 def _all_facts(metadata: Metadata) -> PhotoFacts:
     """Take each fact from the first source that has it. Any name of the lens is preferred to its range."""
     # TIFF and DNG files may have all tags in their first directory.
@@ -108,6 +104,12 @@ def _all_facts(metadata: Metadata) -> PhotoFacts:
         for name, value in msgspec.structs.asdict(facts_of(tags)).items()
         if value
     }
+    # The time of a scan and the 35 mm equivalent count only if no source has the real value.
+    for tags in reversed(sources):
+        if taken := _time(_text(tags.photo, TAKEN)):
+            facts["taken"] = taken
+        if focal_length := _millimetres(_first(tags, FOCAL_LENGTH)):
+            facts["focal_length"] = focal_length
     facts["lens"] = next(filter(None, _lenses(metadata, sources)), "")
     return PhotoFacts(**facts)
 
@@ -129,8 +131,12 @@ def _as_tags(properties: xmp.Texts) -> Exif:
     """Return the facts in XMP as the tags that they stand for."""
     tags: Directory = {}
     for tag, names in (XMP_TEXTS | XMP_NUMBERS).items():
-        texts = (" ".join(properties.get(f"{{{space}}}{name}", ())) for space, name in names)
-        text = cleaned(next((text for text in texts if text.strip(" -")), ""), FACT_MAX)
+        texts = (
+            cleaned(" ".join(properties.get(f"{{{space}}}{name}", ())), FACT_MAX) for space, name in names
+        )
+        if tag == LENS_MODEL:
+            texts = (text for text in texts if _known(text) and not _NO_LENS.fullmatch(text))
+        text = next((text for text in texts if text.strip(" -")), "")
         if tag in XMP_TEXTS:
             tags[tag] = exif.Entry(exif.UNDEFINED, len(text.encode()), text.encode())
             continue
@@ -155,7 +161,10 @@ def facts_of(tags: Exif) -> PhotoFacts:
 
 
 def _text(tags: Directory, tag: int) -> str:
-    text = cleaned(exif.text_of(tags.get(tag)), FACT_MAX)
+    return _known(cleaned(exif.text_of(tags.get(tag)), FACT_MAX))
+
+
+def _known(text: str) -> str:
     is_empty = text.lower() in UNKNOWN or not any(letter.isalnum() and letter != "0" for letter in text)
     return "" if is_empty else text
 

@@ -31,7 +31,7 @@ from node.images.decode import CODECS, LYING, Original, brightest_channel, is_an
 from node.images.descriptions import credit_properties
 from node.images.edits import UPRIGHT_BY, decode_edited
 from node.images.list_matching import ForbiddenPictures
-from node.images.photo_facts import description_of, read_photo
+from node.images.photo_facts import read_photo
 from node.images.probe import JPEG, PHOTO_BYTES_MAX, WEBP
 from node.images.variant_specs import (
     CENTRE,
@@ -117,7 +117,7 @@ def make_variants(
 def decode_published(data: bytes, edit: PhotoEdit | None, edge: int = SCALED[-1].edge) -> Original:
     """Like `decode`, but return only what others may see, with the credits that its files get."""
     original = decode_edited(data, edit, edge)
-    credits = credit_properties(description_of(data, original.type)) if edit and edit.credits else ""
+    credits = credit_properties(data, original.type) if edit and edit.credits else ""
     return msgspec.structs.replace(original, xmp=xmp.write({}, credits=credits)) if credits else original
 
 

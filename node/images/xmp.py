@@ -5,7 +5,9 @@ gain map needs a few numbers of it (Ultra HDR 1.1; Apple's HDRGainMap).
 """
 
 import re
+from collections.abc import Iterable
 from contextlib import suppress
+from itertools import islice
 from typing import Final
 from xml.etree import ElementTree
 
@@ -26,6 +28,11 @@ _NAME: Final = re.compile(r"[A-Za-z]{1,40}")
 _VALUE: Final = re.compile(r"[-+0-9.eE]{1,40}|True|False|urn:com:apple:photo:[0-9]{4}:aux:[a-z]{1,40}")
 _ORIENTATION: Final = re.compile(rb"tiff:Orientation(?:=[\"']|>)([1-8])")
 _CONTROL: Final = re.compile(r"[\x00-\x08\x0b\x0c\x0e-\x1f]")
+# The parser copies a namespace into every name that uses it. Real ones have up to about 80 bytes.
+_LONG_NAMESPACE: Final = re.compile(rb"""\sxmlns[^\s=]*+\s*+=\s*+(?:"[^"]{129}|'[^']{129})""")
+_NODE: Final = re.compile(rb"""<[^/]|=\s*+["']""")  # an element or an attribute
+# XML forbids references to the halves of a UTF-16 pair, but programs write emoji so.
+_SURROGATE: Final = re.compile(r"&#(?:(5[5-7][0-9]{3})|x(d[89a-f][0-9a-f]{2}));", re.IGNORECASE)
 _LANGUAGE: Final = "{http://www.w3.org/XML/1998/namespace}lang"
 _WIDE_ENCODINGS: Final = ("utf-32-le", "utf-32-be", "utf-16-le", "utf-16-be")
 
@@ -41,7 +48,7 @@ def orientation(xmp: bytes) -> int:
 
 def descriptions(xmp: bytes) -> list[ElementTree.Element]:
     """Return the elements with properties. Never fails: unreadable XMP has none."""
-    if len(xmp) > XMP_BYTES_MAX:
+    if len(xmp) > XMP_BYTES_MAX or _LONG_NAMESPACE.search(xmp):
         return []
     try:
         text = xmp.strip(b"\0 \r\n\t").decode()
@@ -53,12 +60,19 @@ def descriptions(xmp: bytes) -> list[ElementTree.Element]:
     return list(tree.iter(f"{{{RDF}}}Description"))
 
 
-def texts(xmp: bytes) -> Texts:
-    """Return the properties of the photo itself, without those of pictures that went into it. Never fails:
-    damaged XMP is read up to the damage."""
+def texts(xmp: bytes, nodes_max: int) -> tuple[Texts, int]:
+    """Return the properties of the photo itself, without those of pictures that went into it, and how many
+    elements and attributes were read. Never fails: XMP is read up to any damage or limit."""
+    xmp = _LONG_NAMESPACE.split(_as_utf8(xmp), maxsplit=1)[0]
+    starts = [node.start() for node in islice(_NODE.finditer(xmp), nodes_max + 1)]
+    if len(starts) > nodes_max:
+        xmp = xmp[: starts.pop()]
+    return texts_of(next(_beginning(xmp).iter(f"{{{RDF}}}RDF"), ())), len(starts)
+
+
+def texts_of(elements: Iterable[ElementTree.Element]) -> Texts:
     properties: Texts = {}
-    root = next(_beginning(xmp).iter(f"{{{RDF}}}RDF"), ())
-    for described in root:
+    for described in elements:
         properties |= {name: [text] for name, text in described.attrib.items()}
         for child in described:
             items = sorted(child.iterfind(f"*/{{{RDF}}}li"), key=lambda li: li.get(_LANGUAGE) != "x-default")
@@ -68,15 +82,22 @@ def texts(xmp: bytes) -> Texts:
     return properties
 
 
-def _beginning(xmp: bytes) -> ElementTree.Element:
-    """Return a tree with the elements before the first error."""
+def _as_utf8(xmp: bytes) -> bytes:
     wide = (name for name in _WIDE_ENCODINGS if xmp.startswith(tuple(s.encode(name) for s in "\ufeff<\n ")))
     text = _CONTROL.sub("", xmp.decode(next(wide, "utf-8"), "replace"))
+    text, halves = _SURROGATE.subn(lambda half: chr(int(half[1]) if half[1] else int(half[2], 16)), text)
+    if halves:
+        text = text.encode("utf-16", "surrogatepass").decode("utf-16", "ignore")
+    return text.encode()
+
+
+def _beginning(xmp: bytes) -> ElementTree.Element:
+    """Return a tree with the elements before the first error."""
     builder = ElementTree.TreeBuilder()
     tree = builder.start("packet", {})
-    if "<!DOCTYPE" not in text and "<!ENTITY" not in text:
+    if b"<!DOCTYPE" not in xmp and b"<!ENTITY" not in xmp:
         with suppress(ElementTree.ParseError, ValueError):
-            ElementTree.XMLParser(target=builder).feed(text[text.find("<") :])
+            ElementTree.XMLParser(target=builder, encoding="utf-8").feed(xmp[xmp.find(b"<") :])
     return tree
 
 

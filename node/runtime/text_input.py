@@ -33,6 +33,10 @@ _UNWANTED: Final = re.compile(
 )
 _SHAPELESS: Final = re.compile(r"[\s\xad\u061c\u180e\u200b-\u200f\u2060-\u2065\ufe00-\ufe0f]*")
 _ATTACHED: Final = re.compile(r"[\u200c\u200d\U0001f3fb-\U0001f3ff\U000e0020-\U000e007f]")
+# Joiners have an effect only in cursive and Indic scripts, and between emoji.
+_JOINING: Final = r"[\u0600-\u109f\u1780-\u18af]"
+_EMOJI: Final = r"[\u2190-\u2bff\ufe0f\U0001f000-\U0001faff]"
+_IDLE_JOINER: Final = re.compile(rf"(?<!{_JOINING})(?!(?<={_EMOJI})\u200d{_EMOJI})[\u200c\u200d]")
 _FLAG_LETTERS: Final = "".join(map(chr, range(0x1F1E6, 0x1F200)))  # two of them are a flag
 
 
@@ -79,6 +83,13 @@ def cleaned(text: str, length_max: int, *, lines: bool = False) -> str:
     text = "\n".join(" ".join(line.split()) for line in (text.splitlines() if lines else [text]))
     text = cut(text.strip(), length_max).rstrip()
     return "" if _SHAPELESS.fullmatch(text) else text
+
+
+def cleaned_name(name: str, length_max: int) -> str:
+    """Like `cleaned`, but also without the invisible characters that would let two names look the same."""
+    signs = cleaned(name, 4 * length_max)
+    name = "".join(sign for sign in signs if unicodedata.category(sign) != "Cf" or _ATTACHED.match(sign))
+    return cleaned(_IDLE_JOINER.sub("", name), length_max)
 
 
 def cut(text: str, length_max: int) -> str:

@@ -11,7 +11,7 @@ import msgspec
 
 from node.features.oauth import scopes
 from node.runtime.problems import Problem
-from node.runtime.text_input import cleaned
+from node.runtime.text_input import cleaned_name
 from node.runtime.tokens import Signer
 from node.social.api_keys import NAME_MAX, Registration
 
@@ -36,7 +36,7 @@ class OAuthError(Exception):
 def register(name: str, website: str, redirect_uris: Sequence[str], scope_names: str) -> Registration:
     """Return a new registration. Raises Problem invalid_field."""
     # Control characters and changes of direction could disguise the name on the consent page.
-    name = cleaned(name, 1000)
+    name = cleaned_name(name, 1000)
     if not 1 <= len(name) <= NAME_MAX:
         raise Problem("invalid_field", f"client_name: want 1 to {NAME_MAX} characters")
     if website and not (_WEB_URL.fullmatch(website) and website.isprintable()):

@@ -16,6 +16,11 @@ from node.images.probe import AVIF, CR3, HEIC, JPEG, JXL, PNG, RAF, RAW_TYPES, W
 BLOCK_BYTES_MAX: Final = 2 << 20  # of a longer block, only the beginning is read
 SEGMENTS_MAX: Final = 2_000  # before the picture; 64 MiB of metadata are 1,000
 PACKETS_MAX: Final = 4  # of XMP
+FILE_XMP_BYTES_MAX: Final = 2 * BLOCK_BYTES_MAX  # of all packets
+FILE_XMP_NODES_MAX: Final = 100_000  # elements and attributes; a MiB of histories or masks has up to 50,000
+COMMENTS_MAX: Final = 4  # of a JPEG file
+APP1, COMMENT = 0xE1, 0xFE  # markers of JPEG
+XMP_START, XMP_END = b"<x:xmpmeta", b"</x:xmpmeta>"
 SEARCHED_BYTES: Final = 1 << 20  # at each end of a file, for blocks to which no known structure leads
 JPEG_XMP: Final = b"http://ns.adobe.com/xap/1.0/\0"
 JPEG_EXTENDED_XMP: Final = b"http://ns.adobe.com/xmp/extension/\0"
@@ -43,6 +48,9 @@ class Metadata(msgspec.Struct):
     iim: bytes = b""  # IPTC
     png_texts: dict[bytes, str] = {}
     canon_note: bytes = b""  # of a CR3 file, with a TIFF header
+    jpeg_comments: list[bytes] = []
+    xmp_bytes_left: int = FILE_XMP_BYTES_MAX
+    xmp_nodes_left: int = FILE_XMP_NODES_MAX
 
     def add_exif(self, block: bytes, *, is_standard: bool = True) -> None:
         block = block.removeprefix(PREFIX)
@@ -58,8 +66,11 @@ class Metadata(msgspec.Struct):
             self.add_iim(iim.data)
 
     def add_xmp(self, packet: bytes) -> None:
-        if packet:
-            self.properties = xmp.texts(packet[:BLOCK_BYTES_MAX]) | self.properties
+        if packet := packet[: min(BLOCK_BYTES_MAX, self.xmp_bytes_left)]:
+            properties, nodes = xmp.texts(packet, self.xmp_nodes_left)
+            self.properties = properties | self.properties
+            self.xmp_bytes_left -= len(packet)
+            self.xmp_nodes_left -= nodes
 
     def add_iim(self, block: bytes) -> None:
         self.iim = self.iim or (block if block.startswith(b"\x1c") else _resource(block))
@@ -79,6 +90,18 @@ def read_metadata(data: bytes, kind: MediaType) -> Metadata:
     return metadata
 
 
+def standard_metadata(data: bytes, kind: MediaType) -> Metadata:
+    """Return only the first plain XMP packet, plain IPTC, and the first directory of standard EXIF."""
+    tags = read_metadata(data, kind).standard
+    start = data.find(XMP_START)
+    end = data.find(XMP_END, start, start + xmp.XMP_BYTES_MAX) if start >= 0 else -1
+    return Metadata(
+        tags=[Tags(Exif(tags.order, tags.image), b"")],
+        properties=xmp.texts_of(xmp.descriptions(data[start : end + len(XMP_END)])) if end >= 0 else {},
+        iim=tags.image[IIM_TAG].data if IIM_TAG in tags.image else _resource(data),
+    )
+
+
 def exif_of(data: bytes, kind: MediaType) -> bytes:
     """Return the EXIF data at the usual place; empty if there is none."""
     metadata = read_metadata(data, kind)
@@ -86,7 +109,8 @@ def exif_of(data: bytes, kind: MediaType) -> bytes:
 
 
 def _read_jpeg(metadata: Metadata, data: bytes) -> None:
-    segments = list(_app1_segments(data))
+    segments = list(_segments(data, APP1))
+    metadata.jpeg_comments = [data[at:end] for at, end in islice(_segments(data, COMMENT), COMMENTS_MAX)]
 
     def contents(prefix: bytes, most: int) -> Iterator[bytes]:
         named = (data[at + len(prefix) : end] for at, end in segments if data.startswith(prefix, at))
@@ -101,7 +125,7 @@ def _read_jpeg(metadata: Metadata, data: bytes) -> None:
         metadata.add_exif(block)
 
 
-def _app1_segments(data: bytes) -> Iterator[tuple[int, int]]:
+def _segments(data: bytes, marker: int) -> Iterator[tuple[int, int]]:
     at = 2
     for _ in range(SEGMENTS_MAX):
         if data[at : at + 1] != b"\xff" or data[at + 1 : at + 2] in (b"\xda", b"\xd9", b""):
@@ -110,7 +134,7 @@ def _app1_segments(data: bytes) -> Iterator[tuple[int, int]]:
             at += 1
             continue
         end = at + 2 + int.from_bytes(data[at + 2 : at + 4], "big")
-        if data[at + 1] == 0xE1:
+        if data[at + 1] == marker:
             yield at + 4, end
         at = end
 

@@ -9,11 +9,15 @@ _MAKERS: Final = (
     "panasonic|pentax|polaroid|praktica|ricoh|rollei|samsung|sanyo|sigma|sony|toshiba|vivitar"
 )
 _DEVICE: Final = "digital|still|video|camera|camcorder|dsc|csc|pictures?|image|system"
+_EDITION: Final = (
+    r"photoshop|lightroom|classic|elements|express|imageready|mobile|pro|cc|cs\d?|for|mac|windows|ios|android"
+)
 # Each pattern must match the whole text.
 _FILLERS: Final = (
+    r"(?!\w+ (?-i:[Pp]ictures?)$)"  # "Polaroid pictures"
     rf"(?:(?:{_MAKERS}) )+(?:(?:{_DEVICE}) ?)+|(?-i:{_MAKERS.upper()})|(?-i:(?:[A-Z]+ )?DIGITAL CAMERA)",
     r"digital (?:still ?)?(?:camera|image)|dsc|camera|jpe?g|picture|image|my beautiful picture",
-    r"default|untitled|unknown|none|null|\(null\)|undefined|n/a|no (?:title|description|comment)|screenshot",
+    r"default|unknown|none|null|\(null\)|undefined|n/a|no (?:title|description|comment)|screenshot",
     r"(?:user ?)?comments?|(?:image ?)?description|binary comment|(?:charset=)?\"?(?:ascii|unicode)\"?",
     r"exif[_ ]?jpe?g\w*|exif[_ ]image|[\s0?_.*=-]*|<[^<>]*(?:samsung|digimax|kenox|vluu)[^<>]*>",
     r"dcf \d\.\d|gcm_tag|(?:\w++: ?-?\d++ ){4}.*",
@@ -22,13 +26,21 @@ _FILLERS: Final = (
     r"(?:_\w+|[A-Z]{2}|mdn|hdr)?)|(?:oplus|oppo)_\d+|mediatek camera application|(?:lavc|aedc)[\d.]+",
     # Files.
     r"(?:dcim[\\/]|[a-z]:\\).*|\S+\.(?:jpe?g|tiff?|png|heic|dng)|_?(?:img|dsc[fn]?|dji|gopr|pxl)[_\d-]{4,}",
+    r"p[\da-c]\d{6}|untitled(?:[-_ ]?\d{1,3})?",
     # Programs.
     r"(?:created|processed|made|edited|optimi[sz]ed|compressed|scanned|generated|file written) (?:with|by) "
-    r"(?:the )?(?:gimp|vsco|snapseed|adobe|photoshop|picsart|canva|inkscape|krita|jpeg|vuescan|moldiv)\b.*",
+    r"(?:the )?(?:gimp|vsco|snapseed|adobe|photoshop|picsart|canva|inkscape|krita|"
+    r"jpeg[\w-]*+|vuescan|moldiv|ezgif)"
+    rf"(?:[ ®™¨?.,(]++(?:{_EDITION}|v?\d[\w.]*+|com\b.*|https?:\S++|with \S+ preset|on a mac))*+[®™.)]*",
+    r"intel\(r\) (?:ipp )?jpeg .*|hisilicon (?:balong|k3)|optimized by jpegmini.*|handmade software, inc.*",
+    r"jpeg encoder copyright.*|u-lead systems.*|(?:creator: xv|scannermaker:|file source:) .*",
+    r"(?:0|v\d+)(?:\.\d+){2,3}|\d\.\d+\.\d{3}",  # versions, but no dates
     r"processed with vscocam.*|creator: gd-jpeg.*|lead technologies inc.*",
     r"acd systems digital imaging|applemark",
     # Data, which may have a place or a serial number in it.
     r"\{\s*\".*|<\?xml.*|(?=.*\d)[0-9a-f-]{16,}|\S*\ufffd.*",
+    r"maker:\w*,date:.*|xr:d:.*",
+    r"(?!(?:.*[\s;,])?(?:film|dev|developer) ?=)"  # notes from the darkroom
     r"(?:[\w.-]++ ?= ?[^\s;,=]*+[\s;,]++){2}[\w.-]+ ?=.*",
     r"(?:[\w -]++: ?(?:[-\d.]++|null); ?\n?){2}.*",
     r".*\b(?:fileterIntensity|sceneMode|cct_value|hw-remosaic):.*",

@@ -10,9 +10,10 @@ import pytest
 from PIL import PngImagePlugin
 
 from node.images import exif, probe, xmp
-from node.images.metadata.blocks import JPEG_EXTENDED_XMP
+from node.images.descriptions import ACDSEE, credit_properties
+from node.images.metadata.blocks import JPEG_EXTENDED_XMP, Metadata
 from node.images.photo_facts import AUX, EXIF_EX, MICROSOFT, read_photo
-from node.runtime.text_input import cleaned
+from node.runtime.text_input import cleaned, cleaned_name
 from node.social.records import PhotoFacts
 from tests.node.images.sample_images import encode
 from tests.node.images.test_more_formats import halves, raw_file, saved
@@ -111,6 +112,7 @@ def test_decompression_is_bounded():
 
 @pytest.mark.parametrize(("attributes", "facts"), [
     ('ex:LensModel="35mm Art" ex:LensMake="Sigma"', PhotoFacts(lens="Sigma 35mm Art")),
+    ('ex:LensModel="Unknown" aux:Lens="0.0 mm f/0.0" ms:LensModel="Helios"', PhotoFacts(lens="Helios")),
     ('ms:LensModel="Helios 44"', PhotoFacts(lens="Helios 44")),
     ('aux:LensInfo="18/1 55/1 35/10 56/10"', PhotoFacts(lens="18–55 mm f/3.5–5.6")),
     ('aux:Lens="0.0 mm f/0.0" exif:FocalLength="1/0" aux:LensSerialNumber="123"', PhotoFacts()),
@@ -185,17 +187,21 @@ def test_texts_of_windows_and_of_png():
 
 @pytest.mark.parametrize("text", [
     "SONY DSC", "OLYMPUS DIGITAL CAMERA   ", "KONICA MINOLTA DIGITAL CAMERA", "SAMSUNG CAMERA PICTURES",
-    "dav", "DCF 1.0",
+    "dav", "DCF 1.0", "Maker:S,Date:2017-9-2,Ver:6,Lens:Kan03,Act:Lar02,E-Y", "xr:d:DAFabc:2,j:4455,t:2301",
+    "Optimized by JPEGmini 3.1", "Hisilicon Balong", "P1010001", "Untitled-1", "0.9.142", "Lavc58",
+    "Intel(R) JPEG Library, version 1,5", "CREATOR: gd-jpeg v1.0", "File written by Adobe Photoshop¨ 5.0",
     "default", "DCIM\\100GOPRO", "Exif_JPEG_420", "Created with GIMP", "Processed with VSCO with a6 preset",
     "Screenshot", "filter: 0; jpegRotation: 90; ", '{"lat": 54.3}', "GC-X1E Image", "oplus_32", "\u200b",
 ])  # fmt: skip
 def test_fillers_are_not_offered(text):
-    data = jpeg(exif=tags(x0110="GC-X1E", x010E=text.encode()), xmp=packet(caption=text))
+    data = jpeg(exif=tags(x0110="GC-X1E", x010E=text.encode()), xmp=packet(caption=text), comment=text)
     assert read(data)[0].caption == ""
 
 
 @pytest.mark.parametrize("text", [
     "My first digital camera", "Olympus", "Apple", "Made with love", "1998", "🌅", "Sony DSC on a shelf",
+    "Scanned with VueScan. Grandma in Kiel, 1954", "Edited with Snapseed - sunset in Rome", "1.7.1998",
+    "Film=HP5, Dev=Rodinal, Time=11min", "Polaroid pictures",
     "Day 3: rain; later sun", "می\u200cخواهم", "One\n\nTwo",
 ])  # fmt: skip
 def test_what_people_write_is_offered(text):
@@ -207,3 +213,57 @@ def test_cleaning_keeps_signs_whole(sign):
     assert cleaned(f"\u202e{sign}\0\U000e0041", 99) == sign
     for length in range(len(sign), 3 * len(sign)):
         assert cleaned(sign * 3, length) == sign * (length // len(sign))
+
+
+def test_names_keep_only_invisible_characters_that_join():
+    for sign in "\u200b\u200c\u200d\u200f\u2060\xad\U0001d173\U000e0067":
+        assert cleaned_name(f"{sign} Helio{sign}graph 🌅{sign}", 99) == "Heliograph 🌅"
+    for name in (FAMILY, WALES, "🏳\ufe0f\u200d🌈", "می\u200cخواهم"):
+        assert cleaned_name(name, 99) == name
+
+
+def test_credits_come_only_from_the_standard_places():
+    bare = packet('dc:creator="Ada"')
+    whole = b'<x:xmpmeta xmlns:x="adobe:ns:meta/">' + bare + b"</x:xmpmeta>"
+    for data in (jpeg(xmp=whole), jpeg(exif=tags(x013B="Ada")), jpeg(extra=iptc(80, b"Ada"))):
+        assert "Ada" in credit_properties(data, probe.JPEG)
+    for data in (jpeg(xmp=bare), png("XML:com.adobe.xmp", whole), jxl(b"xml ", whole)):
+        assert credit_properties(data, probe.sniff(data)) == ""
+
+
+@pytest.mark.parametrize(("part", "count", "is_read"), [
+    ("<a/>", 60_000, False), (" ", 1_500_000, False), (f'<a xmlns="{"u" * 200}"/>', 1, False),
+    ("<rdf:li>d 0.512345 0.412345</rdf:li>", 29_000, True),
+], ids=["elements", "bytes", "namespace", "masks"])  # fmt: skip
+def test_the_packets_of_a_file_share_a_budget(part, count, is_read):
+    metadata = Metadata()
+    for name in ("first", "second", "third"):
+        metadata.add_xmp(packet(inner=f"<b>{part * count}</b><{name}>text</{name}>"))
+    assert [CAPTION] in metadata.properties.values()
+    assert ("third" in metadata.properties) == is_read
+
+
+def iptc(number, text):
+    resource = b"Photoshop 3.0\x008BIM\4\4\0\0" + struct.pack(
+        ">IBBBH", len(text) + 5, 28, 2, number, len(text)
+    )
+    return struct.pack(">HH", 0xFFED, len(resource + text) + 2) + resource + text
+
+
+@pytest.mark.parametrize(("options", "caption"), [
+    ({"comment": CAPTION}, CAPTION), ({"comment": "Other", "xmp": XMP}, CAPTION), ({"comment": b"a\0\1"}, ""),
+    ({"extra": iptc(120, b"Gr\xfcn ???"), "exif": EXIF}, CAPTION),
+    ({"extra": iptc(120, b"Blau?"), "exif": EXIF}, "Blau?"),
+    ({"extra": iptc(120, "Цапли".encode("cp1251")), "exif": tags(x010E="Цапли".encode())}, "Цапли"),
+    ({"exif": tags(x010E="Tokyo ??", x9C9B="Tokyo 東京".encode("utf-16-le"))}, ""),
+    ({"xmp": packet(caption="&#55357;&#56832; &#xD83D;&#xDE00; &#55357;a")}, "😀 😀 a"),
+    *(({"xmp": packet(f'xmlns:a="{ACDSEE}" a:{name}="Hi"', "")}, "Hi") for name in ("caption", "notes")),
+])  # fmt: skip
+def test_the_intact_caption_is_offered(options, caption):
+    assert read(jpeg(**options))[0].caption == caption
+
+
+def test_real_values_in_xmp_come_before_substitutes_in_exif():
+    real = packet('exif:FocalLength="50" exif:DateTimeOriginal="1975-06-01"')
+    data = jpeg(exif=tags(xA405=75, x9004="2024:01:01 10:00:00"), xmp=real)
+    assert read(data)[1] == PhotoFacts(focal_length="50", taken="1975-06-01")

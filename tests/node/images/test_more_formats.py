@@ -15,7 +15,7 @@ from node.images.decode import decode
 from node.images.derived import make_derived
 from node.images.edits import decode_edited
 from node.images.jobs import MakeLoop
-from node.images.photo_facts import description_of, read_facts
+from node.images.photo_facts import read_facts, read_photo
 from node.images.variant_specs import ImageRefused
 from node.images.variants import make_variants
 from node.social.records import PhotoDescription, PhotoEdit
@@ -112,7 +112,7 @@ def test_damaged_files_are_decoded_or_refused():
         for _ in range(15):
             data = bytearray(whole)
             data[chance.randrange(12, 120)] = chance.randrange(256)
-            description_of(bytes(data), probe.sniff(whole))
+            read_photo(bytes(data), probe.sniff(whole))
             try:
                 decode(bytes(data))
             except ImageRefused as refusal:
@@ -125,7 +125,7 @@ def test_xmp_goes_before_iptc():
     data = saved(
         halves(), "JPEG", xmp=XMP, extra=b"\xff\xed" + struct.pack(">H", len(resource) + 2) + resource
     )
-    assert description_of(data, probe.JPEG) == PhotoDescription(
+    assert read_photo(data, probe.JPEG)[0] == PhotoDescription(
         "Field", "Grün", ("green", "early spring"), "A green field", "Ada & Bob", "Ours"
     )
 
@@ -140,7 +140,7 @@ def test_files_keep_creator_and_copyright_only_on_request(tmp_path, kind):
         file.path.read_bytes() for file in make_variants(tmp_path / "source", tmp_path, edit=edit).variants
     ]
     for file in files:
-        assert description_of(file, probe.sniff(file)) == PhotoDescription(
+        assert read_photo(file, probe.sniff(file))[0] == PhotoDescription(
             creator="Ada & Bob", copyright="Ours"
         )
         assert b"Secret" not in file and Image.open(BytesIO(file)).info["xmp"]
