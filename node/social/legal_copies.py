@@ -19,6 +19,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from node.social.blob_references import OF_HOLDS, send_drop, send_keep
 from node.social.conversation_rows import marks_of
+from node.social.feature_levels import Level
 from node.social.keys import MediaKey
 from node.social.legal_rows import (
     DELETED,
@@ -73,12 +74,24 @@ class ForgetKept(msgspec.Struct, array_like=True, frozen=True, tag=330):
 # --- what other modules call ---------------------------------------------------------------------------
 def keep_post(apply: Apply, post_id: int, post: Post, why: str) -> None:
     """Copy a post before it is changed or deleted, if it is held."""
-    is_draft = post.more is not None and post.more.draft  # whose changes have no time
-    newest_ms = max(time_of(post_id), post.edited_ms)
     media = {entry.original: entry.media for entry in post.media}
     for held in _holds(apply, post_id, post.author):
         copy = copy_of_post(post_id, post, why, apply.now)
-        _keep(apply, held, copy, media, is_newer=is_draft or newest_ms > held.since_ms)
+        _keep(apply, held, copy, media, is_newer=_is_newer(post_id, post, held))
+    if apply.level >= Level.PHOTO_APPROVALS:
+        keep_facts(apply, post_id, post, why)
+
+
+def keep_facts(apply: Apply, post_id: int, post: Post, why: str) -> None:
+    """Copy the facts that a post shows of its photos, if it is held."""
+    if copy := copy_of_facts(post_id, post, why, apply.now):
+        for held in _holds(apply, post_id, post.author):
+            _keep(apply, held, copy, {}, is_newer=not post.published or _is_newer(post_id, post, held))
+
+
+def _is_newer(post_id: int, post: Post, held: Held) -> bool:
+    is_draft = post.more is not None and post.more.draft  # whose changes have no time
+    return is_draft or max(time_of(post_id), post.edited_ms) > held.since_ms
 
 
 def keep_comment(
@@ -141,6 +154,21 @@ def copy_of_post(post_id: int, post: Post, why: str, at_ms: int) -> Kept:
     )
     return Kept(
         "post", post_id, 0, post.author, "", post.location, post.caption, files, post.created_ms, why, at_ms
+    )
+
+
+def copy_of_facts(post_id: int, post: Post, why: str, at_ms: int) -> Kept | None:
+    """Return a copy with lines such as "photo 1, film: HP5"; None if the post shows no facts."""
+    text = "\n".join(
+        f"photo {number}, {name}: {value}"
+        for number, shown in enumerate(post.more.media if post.more else (), 1)
+        if shown.facts
+        for name, value in msgspec.to_builtins(shown.facts).items()
+    )
+    return (
+        Kept("facts", post_id, 0, post.author, "", "", text, (), post.created_ms, why, at_ms)
+        if text
+        else None
     )
 
 

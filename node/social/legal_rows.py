@@ -79,7 +79,7 @@ class KeptFile(msgspec.Struct, array_like=True, frozen=True):
 class Kept(msgspec.Struct, array_like=True, frozen=True):
     """A copy of a post, a comment, a profile, a guest's photo, a message, or a medium that no post shows."""
 
-    kind: str  # "post" | "comment" | "user" | "guest_photo" | "message" | "medium"
+    kind: str  # "post" | "comment" | "user" | "guest_photo" | "message" | "medium" | "facts" (of a post)
     subject: int  # its id
     post: int  # to which a comment or a guest's photo belongs, or 0; of a message: its conversation
     author: int  # 0: a guest

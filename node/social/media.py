@@ -206,6 +206,11 @@ def retraction_of(media: Media) -> Retracted | None:
     return media.more.retracted if media.more else None
 
 
+def typed_facts_of(medium: Media | None) -> tuple[str, ...]:
+    """Return the names of the facts that may differ from those in the file."""
+    return medium.more.facts.typed if medium and medium.more and medium.more.facts else ()
+
+
 def edit_of(media: Media) -> PhotoEdit | None:
     return media.more.edit if media.more else None
 

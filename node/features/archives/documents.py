@@ -23,11 +23,22 @@ from node.social import grids, guest_photos
 from node.social.audiences import COMMENT_AUDIENCES, NAMES, AudienceName, audience_of
 from node.social.grids import Place
 from node.social.keys import CommentAudienceKey, CommentKey, MediaKey, PostKey, UserKey
-from node.social.media import edit_of, focus_of, is_photo, message_of
+from node.social.media import edit_of, focus_of, is_photo, message_of, typed_facts_of
 from node.social.media import get as get_medium
 from node.social.people import rfc3339, usernames
 from node.social.publication import is_hidden, is_imported
-from node.social.records import COMMENTS, MEDIA, POSTS, USERS, Media, PhotoEdit, PhotoFacts, Post, User
+from node.social.records import (
+    COMMENTS,
+    LATER_FACTS,
+    MEDIA,
+    POSTS,
+    USERS,
+    Media,
+    PhotoEdit,
+    PhotoFacts,
+    Post,
+    User,
+)
 from node.social.story_rows import every_story
 from node.social.validation import IMPORT_MARK_BYTES
 from node.social.visibility import NOBODY, is_closed, is_gone, may_federate
@@ -107,6 +118,7 @@ class ArchivedPost(msgspec.Struct, frozen=True):
     private: bool = False  # only accepted followers saw the account's posts
     members_only: bool = False  # visitors saw nothing of the site
     federates: bool = True  # False: the account kept away from other servers
+    all_show_facts: tuple[str, ...] = ()  # in place of `show_facts`, if that leaves some out
 
 
 class PostsDocument(msgspec.Struct, frozen=True):
@@ -207,12 +219,16 @@ def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, lis
     published_ms = time_of(published) if published else 0
     if published and is_imported(post):
         published_ms = post.created_ms
+    shows = more.shows if more else ()
+    # Older nodes refuse the later names, and would show the file's values in place of typed ones.
+    guarded = set(LATER_FACTS)
     media = []
     for entry in post.media:
         medium = get_medium(rows, post.author, entry.media)
         if medium is not None:
             file = archived_medium(entry.media, medium, entry.alt, files)
             media.append(msgspec.structs.replace(file, facts=_facts(medium)))
+            guarded.update(typed_facts_of(medium))
     newest_comments = list(islice(comments_of(rows, post_id, post.author), COMMENTS_MAX))
     archived = ArchivedPost(
         key=key_of(post_id, post),
@@ -224,7 +240,8 @@ def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, lis
         location=post.location,
         date=(more.date or None) if more else None,
         license=(more.license if more else "") or ALL_RIGHTS_RESERVED,
-        show_facts=more.shows if more else (),
+        show_facts=tuple(name for name in shows if name not in guarded),
+        all_show_facts=() if guarded.isdisjoint(shows) else shows,
         original_download=bool(more and more.offers_original),
         draft=bool(more and (more.draft or more.story)),
         story=bool(more and more.story),
@@ -250,7 +267,9 @@ def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, lis
 def _facts(medium: Media) -> PhotoFacts | None:
     """Return None for videos, and for photos whose facts are not read yet."""
     facts = medium.more.facts if medium.more else None
-    return facts or (PhotoFacts() if is_photo(medium) and medium.variants else None)
+    if facts is not None:
+        return msgspec.structs.replace(facts, typed=())
+    return PhotoFacts() if is_photo(medium) and medium.variants else None
 
 
 def archived_medium(media_id: int, medium: Media, alt: str, files: list[OriginalFile]) -> ArchivedMedium:

@@ -3,11 +3,14 @@
 from collections.abc import Iterable
 from typing import Final
 
+from msgspec.structs import replace
+
 from node.features.checks import forbidden_word_commands
 from node.features.checks.forbidden_word_commands import ForbiddenWord, ForbiddenWordKey
 from node.features.checks.words import WordFilter
 from node.runtime.database import Reads
 from node.social.findings import OTHER, WORDS, Review
+from node.social.records import TEXT_FACTS, PhotoFacts
 
 MESSAGE: Final = "this text contains words that are not allowed on this site"
 
@@ -33,13 +36,22 @@ class TextChecks:
         """Read the words again, after a snapshot has replaced rows."""
         self._filter = None
 
-    def check(self, texts: Iterable[str]) -> Review | None:
-        """Return why a moderator must read these texts first. Raises ForbiddenText."""
+    def _words(self) -> WordFilter[tuple[str, ForbiddenWord]]:
         if self._filter is None:
             with self._database.read() as rows:
                 known = forbidden_word_commands.all_words(rows)
             self._filter = WordFilter((entry, (entry, word)) for entry, word in known)
-        matches = [match for text in texts if text for match in self._filter.find(text)]
+        return self._filter
+
+    def allowed_facts(self, facts: PhotoFacts) -> PhotoFacts:
+        """Return the facts of a file without the texts that have forbidden words."""
+        return replace(
+            facts, **{name: "" for name in TEXT_FACTS if any(self._words().find(getattr(facts, name)))}
+        )
+
+    def check(self, texts: Iterable[str]) -> Review | None:
+        """Return why a moderator must read these texts first. Raises ForbiddenText."""
+        matches = [match for text in texts if text for match in self._words().find(text)]
         for _, word in matches:
             if word.rejects:
                 self.rejected += 1

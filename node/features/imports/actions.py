@@ -43,7 +43,7 @@ from node.features.media.actions import edit_photo, facts_in_file, wait_for_vari
 from node.features.media.part_receiver import PartReceiver
 from node.features.media.rights_commands import rights_of
 from node.features.media.typed_facts import stored_values
-from node.features.posts.choices import Choices
+from node.features.posts.choices import ALL_FACTS, Choices
 from node.features.posts.commands import ALBUM_MAX
 from node.features.posts.comment_commands import COMMENT_MAX
 from node.features.posts.field_types import Caption, Date, Facts, License, Location, audience_given
@@ -150,7 +150,7 @@ def _command(node: Node, viewer: int, post: ImportedPost) -> ImportPost:
     publish_at_ms = iso_ms(post.publish_at) if post.draft and post.publish_at else 0
     is_covered = post.sensitive and node.database.level >= Level.CONSENT
     facts = {
-        number: PhotoFacts(**stored_values(file.facts))
+        number: PhotoFacts(**stored_values(file.facts), typed=ALL_FACTS)
         for number, file in enumerate(post.files)
         if file.facts
     }

@@ -12,6 +12,7 @@ from cluster.replication.waiters import Postponed
 from node.blobs.receiver import Received, UploadReceiver
 from node.features.checks.edit_locks import require_unlocked
 from node.features.checks.publishing import screen_text
+from node.features.checks.site_checks import SiteChecks
 from node.features.media.edit_commands import DiscardMedium, MakeTemporary, SetAlt, check_edit, own_medium
 from node.features.media.editor import PhotoEditor
 from node.features.media.fact_commands import SetFacts, editable_facts
@@ -244,7 +245,8 @@ async def facts_in_file(caller: Caller, media: int, shown: Sequence[str] = ()) -
     """Read the facts of a photo from its original again. `shown` is that of `facts_as_shown`."""
     medium = await _processed(caller, media)
     editable_facts(medium)
-    return facts_as_shown(await caller.node.get(PhotoEditor).read_again(caller.user, medium), shown)
+    facts = facts_as_shown(await caller.node.get(PhotoEditor).read_again(caller.user, medium), shown)
+    return caller.node.get(SiteChecks).texts.allowed_facts(facts)
 
 
 async def set_alt(caller: Caller, media: int, alt: str) -> None:

@@ -26,7 +26,7 @@ class Focus(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 def facts_view(facts: PhotoFacts | None) -> FactsView | None:
-    if facts is None or facts == PhotoFacts():
+    if facts is None or facts == PhotoFacts(typed=facts.typed):
         return None
     return FactsView(
         facts.camera or None,

@@ -9,9 +9,10 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.media.edit_commands import own_medium
-from node.social import changes
+from node.social import changes, legal_copies
 from node.social import media as media_rows
 from node.social.keys import PostKey
+from node.social.legal_rows import CHANGED
 from node.social.media import NO_MORE, READY, replace
 from node.social.publication import update_ready
 from node.social.records import POSTS, Media, PhotoFacts
@@ -44,12 +45,16 @@ def set_facts(apply: Apply, command: SetFacts) -> None:
     values = {
         name: value for name, value in msgspec.structs.asdict(command.facts).items() if name in command.names
     }
+    values["typed"] = tuple(sorted({*values, *media_rows.typed_facts_of(medium)}))
     after = media_rows.with_more(medium, facts=replace(editable_facts(medium), **values))
     posts_before = {post_id: POSTS.get(apply, PostKey(post_id)) for post_id in medium.posts}
     update_ready(apply, owner, command.media, medium, after)
     for post_id, before in posts_before.items():
         post = POSTS.get(apply, PostKey(post_id))
-        if post is not None and post != before and post.published and story_of(post) is None:
+        if post is None or before is None or post == before:
+            continue
+        legal_copies.keep_facts(apply, post_id, before, CHANGED)
+        if post.published and story_of(post) is None:
             POSTS.put(apply, PostKey(post_id), replace(post, edited_ms=apply.now))
             changes.announce(apply, changes.Edited(owner, post_id))  # apps and other servers have copies
 

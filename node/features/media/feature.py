@@ -45,7 +45,7 @@ def install(app: App) -> None:
         database, receiver, node.blobs, fetching, node.get(Pool), album_pool, work,
         f"{directory.identity.node_id}/{directory.boots}", settings.workers or 2,
         Tries(settings.job_attempts_max, int(settings.job_backoff_s * 1000)), video_tasks,
-        node.get(SiteChecks).lists, node.get(EarlyCopies).prepare,
+        node.get(SiteChecks), node.get(EarlyCopies).prepare,
     )  # fmt: skip
     pool = app.open_pool(DERIVED_POOL)  # its own, so that new photos never wait for larger sizes
     derived = DerivedFiles(database, receiver, files, pool, work, jobs.running_for_posts)

@@ -44,7 +44,7 @@ from node.blobs.worker_files import (
     remove_folder,
     store_variants,
 )
-from node.features.checks.picture_lists import PictureLists
+from node.features.checks.site_checks import SiteChecks
 from node.features.media.imported_facts import facts_as_shown, shown_by_imports
 from node.features.media.rights_commands import rights_of
 from node.features.video import support as video_support
@@ -140,12 +140,13 @@ class JobRunner:
         slots: int,
         tries: Tries,
         videos: VideoTasks,
-        lists: PictureLists,
+        checks: SiteChecks,
         prepare: Callable[[Medium, int], None],
     ) -> None:
         self._prepare = prepare  # a video of so many milliseconds, which can be copied and is published soon
         self._videos = videos
-        self._lists = lists  # of forbidden pictures
+        self._lists = checks.lists  # of forbidden pictures
+        self._texts = checks.texts
         self._tries = tries
         self._database = database
         self._engine = database.router.engine
@@ -524,7 +525,7 @@ class JobRunner:
             return media_jobs.FailJob(media, job.attempt, str(error), False, tries.most, tries.backoff_ms)
         has_all_facts = self._engine.level >= Level.PHOTO_APPROVALS
         facts = facts_as_shown(processed, shown) if has_all_facts else processed.standard_facts
-        more, listed = more_about(facts), processed.listed
+        more, listed = more_about(self._texts.allowed_facts(facts)), processed.listed
         if has_all_facts:
             more = msgspec.structs.replace(more, raw_preview=processed.raw_preview)
         if self._engine.level >= Level.STRICT:

@@ -16,6 +16,8 @@ from node.social.records import FACT_MAX, FIRST_YEAR, PhotoFacts
 Text = Annotated[str, msgspec.Meta(max_length=FACT_MAX)]
 
 _NUMBER: Final = r"(\d+(?:\.\d+)?|\.\d+)"
+_MIXED_NUMBER: Final = re.compile(r"(\d+) ?([¼-¾⅐-⅞])")
+_THOUSANDS: Final = re.compile(r"[1-9]\d{0,2}\.\d{3}")  # or three decimals
 _APERTURE: Final = re.compile(rf"(?:[fƒ] ?[/:]?|1 ?:)? ?{_NUMBER}")
 _FOCAL_LENGTH: Final = re.compile(rf"(?:f ?= ?)?{_NUMBER} ?(mm|cm)?")
 _SECONDS: Final = re.compile(rf"{_NUMBER}(?: ?/ ?{_NUMBER}(?:th)?)? ?(\D*?)\.?")
@@ -57,6 +59,7 @@ def _stored(name: str, value: str | float | None) -> Any:
     if not text or name not in _PARSERS:
         return text or getattr(PhotoFacts(), name)
     parse, examples = _PARSERS[name]
+    text = _MIXED_NUMBER.sub(lambda parts: f"{int(parts[1]) + unicodedata.numeric(parts[2]):.2f}", text)
     try:
         return parse(unicodedata.normalize("NFKC", text).lower().replace(",", ".").replace("\u2044", "/"))
     except (ValueError, KeyError, ZeroDivisionError):
@@ -76,19 +79,25 @@ def _decimal(value: float, least: float, most: float) -> str:
     return f"{value:.2f}".rstrip("0").removesuffix(".")
 
 
+def _unambiguous(number: str) -> float:
+    if _THOUSANDS.fullmatch(number):
+        raise ValueError(number)
+    return float(number)
+
+
 def _aperture(text: str) -> str:
     return _decimal(float(_groups(_APERTURE, text)[0]), 0.5, 1000)
 
 
 def _focal_length(text: str) -> str:
     number, unit = _groups(_FOCAL_LENGTH, text)
-    return _decimal(float(number) * (10 if unit == "cm" else 1), 0.1, 10_000)
+    return _decimal(_unambiguous(number) * (10 if unit == "cm" else 1), 0.1, 10_000)
 
 
 def _shutter_speed(text: str) -> str:
     above, below, unit = _groups(_SECONDS, text)
     divisor = float(re.sub(r"\.(?=\d{3}$)", "", below) or 1)  # "1/1,000"
-    seconds = float(above) / divisor * _UNITS_S[unit]
+    seconds = _unambiguous(above) / divisor * _UNITS_S[unit]
     if above == "1" and divisor > 1 and _UNITS_S[unit] == 1:
         return f"1/{_decimal(divisor, 1, 1e6)}"
     return f"1/{_decimal(round(1 / seconds), 1, 1e6)}" if seconds <= 0.25 else _decimal(seconds, 0, 1e8)

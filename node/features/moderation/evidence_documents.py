@@ -46,7 +46,7 @@ class EvidenceFile(msgspec.Struct, frozen=True):
 
 
 class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
-    kind: str  # "post" | "comment" | "user" | "guest_photo" | "message" | "medium" (that no post shows)
+    kind: str  # as in `Kept`
     id: str
     state: str  # "present" | "changed" | "deleted" | "since"
     at: str  # when the package was made, or when the content was changed or deleted
@@ -152,13 +152,15 @@ class EvidenceDocuments:
             if post is None or post.deleting:
                 continue
             yield self._entry(legal_copies.copy_of_post(post_id, post, PRESENT_STATE, self._now))
+            if facts := legal_copies.copy_of_facts(post_id, post, PRESENT_STATE, self._now):
+                yield self._entry(facts)
             for media_id, photo in photos_of(self._rows, post_id):
                 yield self._entry(
                     legal_copies.copy_of_guest_photo(
                         self._rows, post_id, post.author, media_id, photo.name, PRESENT_STATE, self._now
                     )
                 )
-        yield from self._kept(POST, "guest_photo", "medium")
+        yield from self._kept(POST, "facts", "guest_photo", "medium")
 
     def _comments(self) -> Iterator[Entry]:
         """Comments under the held posts, and those that the held account wrote."""

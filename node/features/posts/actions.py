@@ -36,6 +36,7 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import require_opt_in, resolve_mentions
+from node.social import media as media_rows
 from node.social import records
 from node.social.audiences import EVERYONE, ME, InAlbum
 from node.social.feature_levels import Level
@@ -138,7 +139,7 @@ async def edit_post(
         tuple(alts.items()), None if media is None else tuple(media),
         _with_mentions(caller.node, choices, caption, unlinked), review,
     )  # fmt: skip
-    if await _changes_what_moderators_judge(caller, command):
+    if await _changes_what_moderators_judge(caller, command) or await _hides_typed_facts(caller, command):
         await require_unlocked(caller, (post,))
     await caller.do(partition_of(post), command)
 
@@ -157,6 +158,23 @@ async def _changes_what_moderators_judge(caller: Caller, edit: EditPost) -> bool
     old_texts = {post.caption, post.location, *alts.values()}
     new_texts = {edit.caption, edit.location, *dict(edit.alts).values()} - old_texts
     return any(medium not in alts for medium in edit.media or ()) or screen_text(node, *new_texts) is not None
+
+
+async def _hides_typed_facts(caller: Caller, edit: EditPost) -> bool:
+    """Return whether the post would stop showing a text that its author typed as a fact of a photo."""
+    node, partition = caller.node, partition_of(edit.post)
+    shows = edit.choices.shows if edit.choices else None
+    if shows is None or partition >= node.partitions:
+        return False
+    await node.database.require_current(partition)
+    with node.database.read() as rows:
+        post = require_own_post(rows, edit.post, caller.user)
+        return any(
+            name in records.TEXT_FACTS and name not in shows and getattr(shown.facts, name)
+            for entry, shown in zip(post.media, post.more.media if post.more else (), strict=False)
+            if shown.facts
+            for name in media_rows.typed_facts_of(media_rows.get(rows, post.author, entry.media))
+        )
 
 
 async def delete_post(caller: Caller, post: int, *, keeps_media: bool = False) -> None:

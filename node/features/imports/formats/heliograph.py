@@ -103,6 +103,7 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
         if not files:
             yield SkippedItem(name, NO_MEDIA)
             continue
+        shows = archived.all_show_facts or archived.show_facts
         comments = own_comments(archived.comments)
         is_draft = archived.draft or archived.story or archived.hidden
         unguarded = Unguarded(is_draft, None if archived.hidden else archived.publish_at)
@@ -116,7 +117,7 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
             location=archived.location,
             date=archived.date,
             license=archived.license,
-            show_facts=archived.show_facts,
+            show_facts=shows,
             original_download=archived.original_download,
             draft=is_draft or is_guarded,
             sensitive=archived.sensitive,
@@ -139,7 +140,7 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
                 archived.reposts_off,
                 archived.private,
                 archived.federates,
-                bool(archived.show_facts) and any(file.facts is not None for file in files),
+                bool(shows) and any(file.facts is not None for file in files),
             ),
             members_only=archived.members_only,
             unguarded=unguarded,

@@ -1,5 +1,6 @@
 """Authors edit the details of their photos, and nothing else changes what a post shows of them."""
 
+import json
 import zipfile
 
 import pytest
@@ -15,6 +16,7 @@ from tests.node.features.answers import problem
 from tests.node.features.imports.test_api import planned
 from tests.node.features.imports.test_moves import at_terminal, soon, typed
 from tests.node.features.imports.test_restoring import POST, posts_of
+from tests.node.features.moderation.test_legal_holds import hold, kept
 from tests.node.images.test_metadata import LENS, XMP, jpeg
 from tests.node.images.test_photo_facts import tags
 from tests.node.node_fixture import running
@@ -44,6 +46,7 @@ def path_of(post):
     ("shutter_speed", "1/125", ["1/125 s", "1 / 125 Sek.", "1/125th", 0.008, "8 ms"]),
     ("shutter_speed", "1/1000", ["1/1,000"]),
     ("shutter_speed", "1/2", ["½ s"]),
+    ("shutter_speed", "1.5", ["1½ s", "1 ½"]),
     ("shutter_speed", "120", ["2 min", '120"', "120″", 120.0]),
     ("focal_length", "50", ["50mm", "５０ MM", "5 cm", 50.0]),
     ("iso", 1600, ["ISO 1600", "1.600", "1600 ASA", "ISO 1600/33°"]),
@@ -58,7 +61,18 @@ def test_what_people_type(name, stored, values):
 
 @pytest.mark.parametrize("name", ["aperture", "shutter_speed", "focal_length", "iso", "taken"])
 def test_impossible_values_are_refused(name):
-    for value in ("0", "-1", "1/0", "nan", "9" * 100, "1998-02-30", "3 apples"):
+    for value in (
+        "0",
+        "-1",
+        "1/0",
+        "nan",
+        "9" * 100,
+        "1998-02-30",
+        "3 apples",
+        "1,000 mm",
+        "1.200mm",
+        "1,000 s",
+    ):
         refused("invalid_field", stored_values, TypedFacts(**{name: value}))
 
 
@@ -71,12 +85,15 @@ def test_only_the_owner_sets_facts_and_only_chosen_ones_are_shown(network, ann, 
     refused("conflict", network.run, ann, SetFacts(ann, medium, ("film",), facts))
     network.start_imported(ann)
     refused("not_found", network.run, bob, SetFacts(bob, medium, ("film",), facts))
+    hold(network, "post", post, ann)
     before = network.row(post)
     assert before.more.media[0].facts == PhotoFacts(film="HP5")
     network.run(ann, SetFacts(ann, medium, ("camera",), PhotoFacts()))
     assert network.row(post) == before
     network.run(ann, SetFacts(ann, medium, ("film",), PhotoFacts(film="FP4")))
     assert network.row(post).more.media[0].facts == PhotoFacts(film="FP4") and network.row(post).edited_ms
+    network.delete(ann, post)
+    assert kept(network, "facts") == [("changed", "photo 1, film: HP5"), ("deleted", "photo 1, film: FP4")]
 
 
 async def remake_and_crop(user, post):
@@ -108,10 +125,13 @@ async def test_edited_facts_reach_readers_and_outlast_new_variants(node):
 
 async def test_facts_are_moderated(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
-    post = await ada.post_photo(show_facts=EVERYTHING)
     words = [{"entry": "numbat", "action": "reject"}, {"entry": "casino", "action": "hold"}]
     (await node.admin.post("/v1/admin/forbidden-words", json={"words": words})).raise_for_status()
     await node.settled()
+    photo = jpeg(exif=tags(x0110="numbat"), xmp=XMP)
+    post = await ada.post_photo(photo, show_facts=EVERYTHING)
+    assert await shown(bob, post) == {"lens": LENS, "focal_length": 135}
+    await ada.call("PATCH", path_of(post), json={"facts": {"film": "An insult"}})
     for facts in ({"film": "numbat"}, {"lens": "casino"}):
         assert (await ada.ask("PATCH", path_of(post), json={"facts": facts})).json()[
             "code"
@@ -119,6 +139,8 @@ async def test_facts_are_moderated(node):
     await bob.call("POST", "/v1/reports", json={"kind": "post", "id": post["id"], "category": "spam"})
     await node.settled()
     problem(await ada.ask("PATCH", path_of(post), json={"facts": {"iso": 100}}), 409, "edit_locked")
+    problem(await ada.ask("PATCH", f"/v1/posts/{post['id']}", json={"show_facts": []}), 409, "edit_locked")
+    await ada.call("PATCH", f"/v1/posts/{post['id']}", json={"show_facts": ["film"]})
 
 
 @pytest.mark.slow
@@ -129,10 +151,12 @@ async def test_an_import_shows_what_the_post_showed(node, tmp_path, monkeypatch,
         monkeypatch.setattr(import_archive, "BATCH_BYTES", 0)
     ada = await node.sign_up("ada")
     for camera in ("F3", ""):
-        post = await ada.post_photo(SCAN, caption=camera, show_facts=",".join(FACTS))
+        post = await ada.post_photo(SCAN, caption=camera, show_facts="camera,lens,iso,film")
         await ada.call("PATCH", path_of(post), json={"facts": dict.fromkeys(ALL_FACTS) | {"camera": camera}})
     await typed(await at_terminal(ada, tmp_path / "ada"), "export", "--output", tmp_path / "new.zip")
     with zipfile.ZipFile(tmp_path / "new.zip") as new, zipfile.ZipFile(tmp_path / "old.zip", "w") as old:
+        for archived in json.loads(new.read("posts/0001.json"))["posts"]:
+            assert archived["show_facts"] == ["iso"]  # all that older nodes would show rightly
         for name in new.namelist():
             content = new.read(name)
             old.writestr(name, content.replace(b'"facts"', b'"other"') if name.endswith(".json") else content)
