@@ -9,10 +9,12 @@ import ssl
 import tempfile
 from functools import partial
 from pathlib import Path
+from unittest.mock import patch
 
 import httpx
 import trio
 
+from cluster.replication import raft_thread
 from tests.budgets.counter import Counter, Counts
 from tests.node.node_fixture import running
 from tests.node.server.test_server import make_certificate
@@ -24,6 +26,8 @@ WARM_UPS = 3  # a feed is cached at its second request
 RECORDED_SAMPLES = 31
 SILENCE_S = 0.03  # after a write: by then its commit, its messages and their subscribers have run
 SILENCE_TRIES = 10
+# On a busy machine, every write takes longer than Raft's usual tick, whose calls would be counted with it.
+TICK_S = 1.0
 WITH_TLS = {"HTTP/2": ("feed as JSON", "home page", "variant"), "HTTP/1.1": ("feed as JSON",)}
 
 
@@ -101,7 +105,7 @@ async def measure_each(folder, measure):
     cert, key = folder / "cert.pem", folder / "key.pem"
     make_certificate(cert, key)
     trusting = ssl.create_default_context(cafile=cert)
-    with Counter() as counter:
+    with Counter() as counter, patch.object(raft_thread, "TICK_S", TICK_S):
         async with running(folder / "node") as node:
             content = await create_content(node)
             await measure_over(node.http, "HTTP/1.1")
