@@ -178,9 +178,7 @@ class PhotoFacts(_More, frozen=True):
     taken: str = ""  # local time: "2024-05-17T18:30:05", or only the date, month or year
     focal_length: str = ""  # millimetres: "50", "4.25". This and the next from level 11 on
     film: str = ""  # the film stock
-    typed: tuple[
-        str, ...
-    ] = ()  # names of those that the owner or an archive set or cleared; from level 11 on
+    typed: tuple[str, ...] = ()  # those that the owner or an archive set or cleared; from level 11 on
 
 
 TEXT_FACTS: Final = ("camera", "lens", "film")
