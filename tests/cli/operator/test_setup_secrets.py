@@ -1,6 +1,7 @@
 """Setup tries each secret before it replaces another, and gives none to another server."""
 
 import io
+import re
 import tomllib
 from pathlib import Path
 
@@ -54,7 +55,8 @@ def test_mail_passwords(tmp_path, setup):
             assert "--mail-password-file" in setup(*words, code=2)
         setup("--mail-server", "none")
         assert "for another mail server" in setup(*moving, code=2)
-        assert setup(*moving, stdin=Terminal(b"nwe\nnew\n")).count("535") == 1
+        printed = setup(*moving, stdin=Terminal(b"nwe\nnew\n"))
+        assert len(re.findall(r"\b535\b", printed)) == 1  # a port may contain these digits
         assert secret(tmp_path, "mail", "password_file") == "new\n"
 
         setup(*from_stdin, "--no-trials", stdin="expired")
