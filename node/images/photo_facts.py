@@ -9,7 +9,7 @@ import re
 import struct
 from collections.abc import Iterator, Sequence
 from datetime import datetime
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -79,16 +79,18 @@ _FRACTION: Final = re.compile(r"(-?\d+(?:\.\d+)?)(?:/(\d+))?")
 _TIME: Final = re.compile(r"(\d{4})\D(\d\d?)\D(\d\d?)(?:\D+(\d\d?)\D(\d\d?)(?:\D(\d\d?))?)?")
 
 
-def read_photo(data: bytes, kind: MediaType) -> tuple[PhotoDescription, PhotoFacts, PhotoFacts]:
+class PhotoDetails(NamedTuple):
+    description: PhotoDescription
+    facts: PhotoFacts
+    standard_facts: PhotoFacts
+
+
+def read_photo(data: bytes, kind: MediaType) -> PhotoDetails:
     """Return the texts of a file, its facts, and its standard facts (see `Processed`). Never fails: what is
     unreadable or impossible is left out."""
     metadata = read_metadata(data, kind)
     standard = msgspec.structs.replace(facts_of(metadata.standard), focal_length="")
-    return read_description(metadata), _all_facts(metadata), standard
-
-
-def read_facts(data: bytes, kind: MediaType) -> PhotoFacts:
-    return _all_facts(read_metadata(data, kind))
+    return PhotoDetails(read_description(metadata), _all_facts(metadata), standard)
 
 
 def _all_facts(metadata: Metadata) -> PhotoFacts:

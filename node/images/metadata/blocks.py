@@ -40,7 +40,7 @@ class Tags(msgspec.Struct, frozen=True):
 
 
 class Metadata(msgspec.Struct):
-    """What a file says about its photo. In `tags`, the more reliable come first."""
+    """The metadata of a file. In `tags`, the more reliable come first."""
 
     standard: Exif = Exif()  # the uncompressed EXIF data at the usual place
     tags: list[Tags] = []

@@ -15,7 +15,7 @@ from node.images.decode import decode
 from node.images.derived import make_derived
 from node.images.edits import decode_edited
 from node.images.jobs import MakeLoop
-from node.images.photo_facts import read_facts, read_photo
+from node.images.photo_facts import read_photo
 from node.images.variant_specs import ImageRefused
 from node.images.variants import make_variants
 from node.social.records import PhotoDescription, PhotoEdit
@@ -78,7 +78,7 @@ def made(tmp_path, data, edit, *names):
 def test_a_raw_file_is_shown_and_offered_as_its_largest_preview(tmp_path, kind):
     data = raw_file(kind)
     assert probe.sniff(data) == kind == probe.declared(kind.mime)
-    assert read_facts(data, kind).camera == "Secret"
+    assert read_photo(data, kind).facts.camera == "Secret"
     (offered,) = made(tmp_path, data, None, "original")
     assert Image.open(BytesIO(offered)).size == (400, 800) and b"Secret" not in offered
     with pytest.raises(ImageRefused, match="no large preview"):

@@ -5,7 +5,7 @@ from PIL import Image, PngImagePlugin
 from PIL.TiffImagePlugin import IFDRational
 
 from node.images import exif
-from node.images.photo_facts import facts_of, read_facts
+from node.images.photo_facts import facts_of, read_photo
 from node.images.probe import JPEG, MEDIA_TYPES, PNG, sniff
 from node.social.records import PhotoFacts
 from tests.node.images.sample_images import encode, photo
@@ -33,7 +33,7 @@ def test_facts_of_every_format(name):
         x829A=0.004, x8827=400, x9003="2024:05:17 18:30:05",
     )  # fmt: skip
     data = encode(photo(64, 48), name, exif=written)
-    assert read_facts(data, sniff(data)) == PhotoFacts(
+    assert read_photo(data, sniff(data)).facts == PhotoFacts(
         "NIKON D750", "24-70mm f/2.8", "2.8", "1/250", 400, "2024-05-17T18:30:05"
     )
 
@@ -108,11 +108,11 @@ def test_png_with_exif_as_text():
     texts = PngImagePlugin.PngInfo()
     lines = "\n".join(block.hex()[at : at + 72] for at in range(0, 2 * len(block), 72))
     texts.add_text("Raw profile type exif", f"\nexif\n{len(block):8}\n{lines}\n", zip=True)
-    assert read_facts(encode(photo(8, 8), "png", pnginfo=texts), PNG).camera == "Scanner"
+    assert read_photo(encode(photo(8, 8), "png", pnginfo=texts), PNG).facts.camera == "Scanner"
 
 
 def test_anything_else_has_no_facts():
     for kind in MEDIA_TYPES:
         for data in (b"", b"\xff\xd8\xff", bytes(100), b"\xff" * 100, b"\xff\xd8\xff\xe1\0\x10Exif\0\0II*\0"):
-            assert read_facts(data, kind) == PhotoFacts()
-    assert read_facts(encode(photo(8, 8), "jpeg"), JPEG) == PhotoFacts()
+            assert read_photo(data, kind).facts == PhotoFacts()
+    assert read_photo(encode(photo(8, 8), "jpeg"), JPEG).facts == PhotoFacts()

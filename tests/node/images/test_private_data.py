@@ -10,7 +10,7 @@ import pillow_heif
 import pytest
 from PIL import Image, ImageCms, PngImagePlugin
 
-from node.images.photo_facts import read_facts
+from node.images.photo_facts import read_photo
 from node.images.private_data import UnknownStructure, without_private_data
 from node.images.private_profile import without_device
 from node.images.probe import BY_MIME, JPEG, PNG, sniff
@@ -133,7 +133,7 @@ def test_private_data_is_removed_and_the_picture_stays_the_same(name):
     assert frames(clean) == frames(data)
     assert sniff(clean) == sniff(data)
     assert without_private_data(clean, sniff(clean)) == clean
-    assert read_facts(clean, sniff(clean)).camera == ""
+    assert read_photo(clean, sniff(clean)).facts.camera == ""
 
 
 @pytest.mark.parametrize("name", ["gif", "png", "webp", "avif"])
@@ -213,7 +213,7 @@ def test_damaged_files_are_refused_or_clean(name):
         assert SECRET.encode() not in clean
     for at in range(16, min(len(data), 3000), 7):
         changed = data[:at] + bytes((data[at] ^ 0x41,)) + data[at + 1 :]
-        read_facts(changed, kind)
+        read_photo(changed, kind)
         try:
             without_private_data(changed, kind)
         except UnknownStructure:
