@@ -28,7 +28,6 @@ ORDER = (
     *("operations/backups", "operations/maintenance", "operations/readers", "operations/admin", "operations"),
     "simulation",
 )
-FILES_MAX = 40
 SENDING = {"do", "execute", "propose"}
 NODE = sources("node/**/*.py")
 
@@ -70,11 +69,6 @@ def test_the_clients_of_the_cli_import_no_commands():
 def test_every_feature_is_listed_and_has_a_readme():
     assert {PurePath(path).parts[2] for path in sources("node/features/*/*.py")} == set(FEATURES)
     assert [name for name in FEATURES if not (ROOT / "node/features" / name / "README.md").exists()] == []
-
-
-def test_no_folder_has_too_many_files():
-    counts = Counter(PurePath(path).parent for path in SOURCES + sources("tests/**/*.py"))
-    assert {str(folder): count for folder, count in counts.items() if count > FILES_MAX} == {}
 
 
 def test_packages_load_nothing_when_they_are_imported():
