@@ -370,7 +370,9 @@ class Import:
         post, file, member, content, mime = use
         if member.size > RESUMABLE_BYTES and isinstance(file, FileOfPost) and post.key != PROFILE:
             mark = f"{self._api.user_id} {post.key} {file.path} {member.size}"
-            new = NewUpload(mark, member.name.rpartition("/")[2], member.size, file.alt, mime)
+            new = NewUpload(
+                mark, member.name.rpartition("/")[2], member.size, "", mime
+            )  # the post has the alt
             return {"media_id": upload_marked(self._api, new, content, lambda _done: None)}
         headers = {"Content-Type": mime if mime == "text/vtt" else BYTES["Content-Type"]}
         headers["Content-Length"] = str(member.size)

@@ -1,7 +1,7 @@
 """The user on whose behalf an action runs, whichever protocol the request came by."""
 
-from collections.abc import Callable
-from typing import Any, Self, TypedDict, TypeVar, Unpack, overload
+from collections.abc import Awaitable, Callable
+from typing import Any, NamedTuple, Self, TypedDict, TypeVar, Unpack, overload
 
 import msgspec
 
@@ -12,9 +12,11 @@ from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.runtime.rate_limits import Verdict
 from node.social.people import NOBODY, Signed
+from node.social.published_texts import marked_fields
 from storage.ids import partition_of
 
 T = TypeVar("T")
+Command = TypeVar("Command", bound=msgspec.Struct)
 
 
 class AuditNote(msgspec.Struct):
@@ -23,6 +25,12 @@ class AuditNote(msgspec.Struct):
     subject: str = ""  # the account, post or setting that was changed
     detail: str = ""
     is_change: bool = True  # False: nothing was changed, so there is nothing to log
+
+
+class PublishingRules(NamedTuple):
+    """The service behind `Caller.check`. The feature `checks` adds it, because it has the forbidden words."""
+
+    apply: Callable[["Caller", Any, msgspec.Struct | None, bool], Awaitable[Any]]
 
 
 class Options(TypedDict, total=False):
@@ -99,27 +107,65 @@ class Caller:
 
     @overload
     async def do(
-        self, partition: int, command: msgspec.Struct, result: type[T], **options: Unpack[Options]
+        self,
+        partition: int,
+        command: msgspec.Struct,
+        result: type[T],
+        *,
+        checked: msgspec.Struct | None = None,
+        **options: Unpack[Options],
     ) -> T: ...
 
     @overload
     async def do(
-        self, partition: int, command: msgspec.Struct, result: Any = None, **options: Unpack[Options]
+        self,
+        partition: int,
+        command: msgspec.Struct,
+        result: Any = None,
+        *,
+        checked: msgspec.Struct | None = None,
+        **options: Unpack[Options],
     ) -> Any: ...
 
     async def do(
-        self, partition: int, command: msgspec.Struct, result: Any = None, **options: Unpack[Options]
+        self,
+        partition: int,
+        command: msgspec.Struct,
+        result: Any = None,
+        *,
+        checked: msgspec.Struct | None = None,
+        **options: Unpack[Options],
     ) -> Any:
-        """Execute a command and return its result. The options and errors are those of `Database.do`.
+        """Check a command, execute it and return its result. The options and errors are those of `check` and
+        `Database.do`.
 
         A repeated request gets the first result, unless the command is sent with `retry=None`. Two commands
         of one type in one request need different `step`s.
         """
+        if command is not checked and marked_fields(type(command)):
+            command = await self.check(command, checked)
         options.setdefault("retry", self.retry)
         options.setdefault("by", self.user)
         executed = await self.node.database.do(partition, command, result, **options)
         self.wrote(executed.token)
         return executed.result
+
+    async def check(
+        self, command: Command, checked: msgspec.Struct | None = None, *, counts: bool = True
+    ) -> Command:
+        """Apply the site's terms, forbidden words and limits for new accounts to the marked texts of a
+        command (`published_texts.py`), and return the command with its `review`.
+
+        `do` calls this. An action calls it only to learn the review, or before a step with effects, such as
+        storing a file. It then passes the result to `do` as `checked`, so that nothing counts twice.
+
+        `checked` is an earlier version of the command, or a record with the texts that it replaces: only
+        other texts are checked. Without `counts`, the limits are neither applied nor used up.
+
+        Raises Problem texts_not_accepted, text_not_allowed, and Refused new_account_limit.
+        """
+        reviewed: Command = await self.node.get(PublishingRules).apply(self, command, checked, counts)
+        return reviewed
 
     def wrote(self, token: str) -> None:
         """Remember a write that a service has made for the caller."""
@@ -127,7 +173,7 @@ class Caller:
         self._on_write(self._token)
 
     def require_accepted_texts(self) -> None:
-        """Let nobody publish before they have accepted the site's present texts. Raises Problem."""
+        """Apply `check_accepted` to what is published without a text, such as a like or a file."""
         check_accepted(self.node, self.signed)
 
     def require_session(self) -> None:

@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 
 from node.social import keys
+from node.social.published_texts import Published
 from storage.records import Codec, FixedCodec, GrownCodec
 from storage.rows import Present, Table
 
@@ -170,14 +171,14 @@ class PostMedia(_Record, frozen=True):
 class PhotoFacts(_More, frozen=True):
     """How a photo was taken, as its file or its owner says; "" and 0 if unknown. Never the place."""
 
-    camera: str = ""
-    lens: str = ""
+    camera: Published = ""
+    lens: Published = ""
     aperture: str = ""  # the f-number: "2.8"
     shutter_speed: str = ""  # seconds: "1/250", "0.4", "30"
     iso: int = 0
     taken: str = ""  # local time: "2024-05-17T18:30:05", or only the date, month or year
     focal_length: str = ""  # millimetres: "50", "4.25". This and the next from level 11 on
-    film: str = ""  # the film stock
+    film: Published = ""  # the film stock
     typed: tuple[str, ...] = ()  # those that the owner or an archive set or cleared; from level 11 on
 
 
@@ -228,7 +229,7 @@ class Rendition(_Record, frozen=True):
 
 class Caption(_Record, frozen=True):
     language: str  # BCP 47
-    label: str
+    label: Published
     blob: bytes  # WebVTT
 
 

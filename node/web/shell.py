@@ -250,6 +250,10 @@ class Web:
                 heading, detail = t("restoring"), t("restoring_more")
             case "outcome_unknown" if request.method not in SAFE:
                 heading, detail = t("problem"), t("problem_outcome_unknown")
+            case "texts_not_accepted" | "text_not_allowed":
+                heading, detail = t("problem"), t(problem.code)
+            case "new_account_limit":
+                heading, detail = t("problem"), t("problem_new_account")
             case "rate_limited":
                 heading, detail = t("rate_limited"), ""
             case _:

@@ -7,10 +7,12 @@ from node.features.accounts.commands import AVATAR_KEPT, UpdateProfile
 from node.features.accounts.held_text_rows import HELD_PROFILES, HeldProfileKey
 from node.features.accounts.indexing_commands import SetIndexing, wants_indexing
 from node.features.checks.edit_locks import require_unlocked
-from node.features.checks.publishing import screen_text, use_allowance
+from node.features.checks.publishing import allowed_text
 from node.runtime.caller import Caller
 from node.runtime.database import ALL_DESTINATIONS
 from node.social import validation
+from node.social.keys import UserKey
+from node.social.records import USERS
 
 
 class BeforeOpening(NamedTuple):
@@ -28,31 +30,38 @@ async def update_profile(
     private: bool | None = None,
 ) -> None:
     """Change the given parts of the profile. `avatar` is a medium, AVATAR_KEPT or AVATAR_NONE. Raises Problem
-    text_not_allowed, edit_locked, and Refused.
+    texts_not_accepted, text_not_allowed, edit_locked, and Refused.
 
     When this returns, photos of an account that was made private are hidden, and a new avatar is visible.
     """
     bio = None if bio is None else validation.plain_lines(bio)
-    review = screen_text(caller.node, display_name, bio)
-    if review is not None and await _replaces_held_text(caller, display_name, bio):
-        await require_unlocked(caller, (caller.user,))
-    await use_allowance(caller, "", (bio,))
+    command = UpdateProfile(caller.user, display_name, bio, avatar, private)
+    if display_name or bio:
+        command = await _check_changed_texts(caller, command)
     if private is False:
         await caller.node.get(BeforeOpening).check(caller)
-    command = UpdateProfile(caller.user, display_name, bio, avatar, private, review)
     waits = private is not None or avatar != AVATAR_KEPT
-    await caller.do(caller.home, command, retry=None, delivered_to=ALL_DESTINATIONS if waits else None)
+    await caller.do(
+        caller.home, command, checked=command, retry=None, delivered_to=ALL_DESTINATIONS if waits else None
+    )
     await caller.node.database.require_visible(caller.home)
 
 
-async def _replaces_held_text(caller: Caller, *texts: str | None) -> bool:
-    """Return whether a text that a moderator must read would replace one that waits for a moderator."""
-    await caller.node.database.require_current(caller.home)
-    with caller.node.database.read() as rows:
+async def _check_changed_texts(caller: Caller, command: UpdateProfile) -> UpdateProfile:
+    """Return the command with its review. Forms also send unchanged texts, which must not keep anybody from
+    making an account private. A text that waits for a moderator cannot be replaced by another such text."""
+    node = caller.node
+    await node.database.require_current(caller.home)
+    with node.database.read() as rows:
+        account = USERS.get(rows, UserKey(caller.user))
         held = HELD_PROFILES.get(rows, HeldProfileKey(caller.user))
-    return (
-        held is not None and screen_text(caller.node, *{*texts} - {held.display_name, held.bio}) is not None
-    )
+    stored = UpdateProfile(caller.user, account.display_name, account.bio) if account else None
+    command = await caller.check(command, stored)
+    if command.review is not None and held is not None:
+        new_texts = {command.display_name, command.bio} - {held.display_name, held.bio}
+        if any(text and not allowed_text(node, text) for text in new_texts):
+            await require_unlocked(caller, (caller.user,))
+    return command
 
 
 async def choose_indexing(caller: Caller, *, is_allowed: bool) -> None:

@@ -8,6 +8,7 @@ from node.features.accounts import commands as accounts
 from node.features.accounts.actions import update_profile
 from node.features.accounts.held_text_rows import is_profile_held
 from node.features.accounts.mention_reads import with_unlinked
+from node.features.checks.publishing import CHECKED
 from node.http.problems import Body
 from node.http.request import Response, render
 from node.http.routes import Routes
@@ -46,10 +47,7 @@ def me(node: ReadNode, rows: Reader, viewer: int) -> Response:
 
 @routes.add(
     "PATCH", "/v1/users/me", "Change the profile", body=Profile, answers={200: ChangedUser},
-    problems=(
-        *("invalid_field", "conflict", "invalid_media", "in_review", "text_not_allowed"), "new_account_limit",
-        "edit_locked",
-    ),
+    problems=("invalid_field", "conflict", "invalid_media", "in_review", "edit_locked", *CHECKED),
 )  # fmt: skip
 async def change_profile(node: Node, caller: Caller, viewer: int, body: Profile) -> Response:
     await update_profile(

@@ -27,6 +27,7 @@ from node.social.keys import (
     WaitingKey,
 )
 from node.social.legal_rows import DELETED, SINCE
+from node.social.published_texts import Published, PublishedProse
 from node.social.records import (
     COUNTS,
     CREDENTIALS,
@@ -65,8 +66,8 @@ class SignUp(_Command, frozen=True, tag=1):
     """Sent to the partition of the name's keyed hash. Returns `SignedUp`. Refused: username_taken,
     invalid_field."""
 
-    username: str
-    display_name: str
+    username: Published
+    display_name: Published
     password_hash: str
     refresh_hash: bytes  # of the first session's token; empty: no session
     expires_ms: int  # of the first session
@@ -76,8 +77,8 @@ class UpdateProfile(_Command, frozen=True, tag=2):
     """Returns None. Refused: unauthenticated, invalid_field, conflict (a medium that is not ready)."""
 
     user: int
-    display_name: str | None = None  # None: unchanged
-    bio: str | None = None
+    display_name: Published | None = None  # None: unchanged
+    bio: PublishedProse | None = None
     avatar_media: int = AVATAR_KEPT  # AVATAR_NONE removes it
     private: bool | None = None
     review: Review | None = None  # why a moderator must read the texts first; only from `checks.LEVEL` on

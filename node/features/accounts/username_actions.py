@@ -9,8 +9,6 @@ from node.features.accounts.username_commands import (
     next_change_ms,
     usernames_of,
 )
-from node.features.checks.publishing import screen_text
-from node.features.checks.texts import MESSAGE
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -26,10 +24,7 @@ async def change_username(caller: Caller, username: str) -> None:
     `invalid_field`."""
     node = caller.node
     caller.require_session()
-    caller.require_accepted_texts()
     check_username(username)
-    if screen_text(node, username):  # a name cannot wait for a moderator
-        raise Problem("text_not_allowed", MESSAGE)
     await node.database.require_current(caller.home)
     if not _needs_change(caller, username):
         return

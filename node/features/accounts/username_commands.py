@@ -14,6 +14,7 @@ from cluster.partition.apply import Apply
 from node.features.accounts import commands as accounts
 from node.features.accounts.mention_rows import NAME_TIMES, NameTime, NameTimesKey, note_name
 from node.social.keys import USER_ROWS, NameKey, RestingNameKey, UserKey
+from node.social.published_texts import Published
 from node.social.records import NAMES, RESTING_NAMES, USERS, Name, User
 from node.social.state_machine import encode
 from node.social.validation import DAY_MS, check_new_username, folded
@@ -45,7 +46,7 @@ class TakeUsername(msgspec.Struct, array_like=True, frozen=True, tag=1340):
     """Sent to the partition of the name's keyed hash. Refused `username_taken`, `invalid_field`."""
 
     user: int
-    username: str
+    username: Published
 
 
 class Renamed(msgspec.Struct, array_like=True, frozen=True, tag=1340):

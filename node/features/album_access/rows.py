@@ -9,6 +9,7 @@ import msgspec
 from cluster.partition.commands import Refused
 from node.social.album_uses import ALBUM_ROWS, AlbumKey
 from node.social.audiences import EVERYONE
+from node.social.published_texts import Published
 from node.social.visibility import NOBODY, account_access, audiences
 from storage.keys import U16, U64, Descending, Id, Key
 from storage.records import Codec, GrownCodec
@@ -70,11 +71,11 @@ class Album(msgspec.Struct, frozen=True, omit_defaults=True):
 class AlbumPhotoMore(msgspec.Struct, frozen=True, omit_defaults=True):
     """Fields that photos have from level 11 on."""
 
-    name: str = ""  # of the uploaded file
+    name: Published = ""  # of the uploaded file
     is_full_size: bool = False  # its author has uploaded it for all sizes and for downloads
     batch: str = ""  # the uploader's name for files that were chosen together
     rank: int = 0  # orders the files of a batch
-    guest: str | None = None  # the name, maybe empty, of the guest who sent it; its post is the owner's
+    guest: Published | None = None  # the name, maybe empty, of the guest who sent it; its post is the owner's
 
 
 class AlbumPhoto(msgspec.Struct, array_like=True, frozen=True):

@@ -28,7 +28,7 @@ from node.features.albums.commands import (
 )
 from node.features.albums.reads import own_albums, upload_details, uploads_of_others
 from node.features.albums.upload_commands import AddAlbumUpload
-from node.features.checks.publishing import before_publishing, use_allowance
+from node.features.checks.publishing import allowed_text, use_allowance
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.social import newcomers
@@ -41,14 +41,13 @@ from storage.ids import partition_of
 
 
 async def create_album(caller: Caller, choices: AlbumChoices) -> int:
-    await check_texts(caller, newcomers.POSTS, choices.title, choices.text)
     album_id = await caller.do(caller.home, CreateAlbum(caller.user, choices), int)
     await caller.node.database.require_visible(caller.home)
     return album_id
 
 
 async def change_album(caller: Caller, album_id: int, choices: AlbumChoices) -> None:
-    await check_texts(caller, "", choices.title, choices.text)
+    caller.require_accepted_texts()
     narrower = AUDIENCES[AUDIENCES.index(choices.audience) + 1 :] if choices.audience in AUDIENCES else ()
     await before_widening(caller, album_id, lambda album: album.audience in narrower)
     await send_to_album(caller, album_id, ChangeAlbum(caller.user, album_id, choices))
@@ -111,7 +110,7 @@ async def add_photos(
     for post, media, more in photos:
         last = commands[-1] if commands else None
         if more is not None and keeps_details:
-            commands.append(AddAlbumUpload(caller.user, album_id, post, media, more))
+            commands.append(AddAlbumUpload(caller.user, album_id, post, media, allowed_details(caller, more)))
         elif isinstance(last, AddAlbumPhotos) and len(last.photos) < ADDED_MAX:
             commands[-1] = AddAlbumPhotos(caller.user, album_id, (*last.photos, (post, media)))
         else:
@@ -169,15 +168,15 @@ async def move_photo(caller: Caller, album_id: int, media: int, position: int) -
     await send_to_album(caller, album_id, MoveAlbumPhoto(caller.user, album_id, media, position))
 
 
+def allowed_details(caller: Caller, more: AlbumPhotoMore) -> AlbumPhotoMore:
+    """Drop the name of the file or the guest if it has forbidden words, so that the photo is not lost."""
+    name, guest = allowed_text(caller.node, more.name), more.guest and allowed_text(caller.node, more.guest)
+    return msgspec.structs.replace(more, name=name, guest=guest)
+
+
 async def send_to_album(caller: Caller, album_id: int, command: msgspec.Struct, **options: Any) -> None:
     home = partition_of(album_id)
     if home >= caller.node.partitions:
         raise album_not_found(album_id)
     await caller.do(home, command, **options)
     await caller.node.database.require_visible(home)
-
-
-async def check_texts(caller: Caller, kind: str, *texts: str | None) -> None:
-    """Raises Problem text_not_allowed, also for texts that a moderator would have to read first."""
-    if await before_publishing(caller, kind, *texts) is not None:
-        raise Problem("text_not_allowed", "the text has words that moderators of this site check")

@@ -5,7 +5,7 @@ All commands are for the album's partition, except `CreateAlbumPost`, which is f
 
 from collections.abc import Callable, Container, Sequence
 from itertools import chain, islice
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 import msgspec
 from blake3 import blake3
@@ -55,12 +55,13 @@ from node.features.album_access.rows import (
 from node.features.media.upload_commands import store
 from node.features.posts.choices import new_more
 from node.features.posts.commands import begin_deletion
-from node.social import findings, grids, guest_links, mentions, publication
+from node.social import findings, grids, guest_links, mentions, newcomers, publication
 from node.social.album_uses import ALBUM_USES, UPLOAD_MARK, AlbumKey, AlbumPhotoGone, AlbumUseKey, is_upload
 from node.social.audiences import ME, checked_audience
 from node.social.feature_levels import Level
 from node.social.keys import CountsKey, ImportKey, PostKey
 from node.social.media import check_text, has_room
+from node.social.published_texts import PublishedProse
 from node.social.records import COUNTS, IMPORTS, POSTS, Post, PostMore, PostOf
 from node.social.state_machine import encode
 from node.social.stored_notifications import Retract, forget, notify, retracted
@@ -84,8 +85,8 @@ replace = msgspec.structs.replace
 class AlbumChoices(msgspec.Struct, frozen=True, omit_defaults=True):
     """Fields of `Album`. None leaves one unchanged."""
 
-    title: str | None = None
-    text: str | None = None
+    title: PublishedProse | None = None
+    text: PublishedProse | None = None
     audience: str | None = None
     is_open: bool | None = None
     newest_first: bool | None = None
@@ -98,6 +99,8 @@ class CreateAlbum(msgspec.Struct, array_like=True, frozen=True, tag=1400):
 
     owner: int
     choices: AlbumChoices
+
+    COUNTS_AS: ClassVar[str] = newcomers.POSTS
 
 
 class ChangeAlbum(msgspec.Struct, array_like=True, frozen=True, tag=1401):
@@ -161,7 +164,9 @@ class CreateAlbumPost(msgspec.Struct, array_like=True, frozen=True, tag=1407):
     mime: str  # type, detected from the content
     size: int
     provisional: int
-    alt: str
+    alt: PublishedProse
+
+    COUNTS_AS: ClassVar[str] = newcomers.POSTS
 
 
 class MakeAlbumLink(msgspec.Struct, array_like=True, frozen=True, tag=1408):

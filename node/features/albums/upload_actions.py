@@ -10,12 +10,13 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 import trio
+from msgspec.structs import replace
 
 from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
 from node.blobs.receiver import Received, UploadReceiver
 from node.features.album_access.rows import AlbumPhotoMore
-from node.features.albums.actions import add_photos, check_texts
+from node.features.albums.actions import add_photos, allowed_details
 from node.features.albums.commands import CreateAlbumPost, upload_mark
 from node.features.albums.upload_commands import (
     AddGuestUpload,
@@ -30,7 +31,6 @@ from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import resolve_mentions
 from node.runtime.text_input import cleaned_name
-from node.social import newcomers
 from node.social.album_uses import ALBUM_USES, guest_of, is_upload
 from node.social.feature_levels import Level
 from node.social.hashtags import hashtags
@@ -215,15 +215,17 @@ async def _create_post(caller: Caller, upload: Upload, mime: str) -> UploadPost:
     node, receiver, caption = caller.node, caller.node.get(UploadReceiver), upload.caption
     if caption:
         node.database.require_level(Level.PHOTO_APPROVALS)
-    await check_texts(caller, newcomers.POSTS, upload.alt, caption)
     await resolve_mentions(caller, caption)
-    blob = await receiver.store(upload.file, caller.user)
-    fields = caller.user, blob.hash, mime, blob.size, blob.media, upload.alt
+    fields = caller.user, upload.file.hash, mime, upload.file.size, 0, upload.alt
     command = CreateAlbumPost(*fields)
     if caption:
         command = CreateCaptionedAlbumPost(*fields, caption, hashtags(caption), mentioned(node, caption))
-    limited = receiver.quota.limited(caller.user, command)
-    post, media = await caller.do(caller.home, limited, tuple[int, int], step=CreateAlbumPost.__name__)
+    checked = await caller.check(command)
+    blob = await receiver.store(upload.file, caller.user)
+    limited = receiver.quota.limited(caller.user, replace(checked, hash=blob.hash, provisional=blob.media))
+    post, media = await caller.do(
+        caller.home, limited, tuple[int, int], checked=checked, step=CreateAlbumPost.__name__
+    )
     return UploadPost(post, media, is_new=True)
 
 
@@ -233,6 +235,8 @@ async def _create_guest_post(owner: Caller, upload: Upload, mime: str, guest: Gu
         require_room_for_guest(rows, owner.user, guest.link, now_ms())
     blob = await receiver.store(upload.file, owner.user)
     more = AlbumPhotoMore(clean_name(upload.name), True, upload.batch, upload.rank, upload.guest_name)
-    command = AddGuestUpload(owner.user, blob.hash, mime, blob.size, blob.media, "", guest.link, more)
+    command = AddGuestUpload(
+        owner.user, blob.hash, mime, blob.size, blob.media, "", guest.link, allowed_details(owner, more)
+    )
     post, media = await owner.do(owner.home, receiver.quota.limited(owner.user, command), tuple[int, int])
     return UploadPost(post, media, is_new=True)

@@ -5,7 +5,7 @@ The upload of a guest is a post of the album's owner, and waits until the owner 
 
 from collections.abc import Callable
 from itertools import islice, takewhile
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 import msgspec
 
@@ -46,6 +46,7 @@ from node.social.guest_photos import NAME_MAX
 from node.social.keys import PostKey
 from node.social.media import check_text, has_room
 from node.social.media_jobs import FAILED_UPLOADS, is_failed_upload
+from node.social.published_texts import PublishedProse
 from node.social.records import POSTS
 from node.social.stored_notifications import STORED_NOTIFICATIONS, notify
 from node.social.visibility import is_gone
@@ -61,7 +62,7 @@ QUIET_MS: Final = 3600 * 1000  # between two notifications about one person's up
 class CreateCaptionedAlbumPost(CreateAlbumPost, frozen=True, tag=2400):
     """Like `CreateAlbumPost`. The post of a file that was sent before keeps its caption."""
 
-    caption: str
+    caption: PublishedProse
     hashtags: tuple[str, ...]
     mentions: tuple[int, ...]
 
@@ -86,6 +87,8 @@ class AddGuestUpload(CreateAlbumPost, frozen=True, tag=2451):
 
     link: int
     more: AlbumPhotoMore
+
+    COUNTS_AS: ClassVar[str] = ""  # guests must not use up the posts of the owner
 
 
 class DecideGuestUploads(msgspec.Struct, array_like=True, frozen=True, tag=2452):

@@ -11,12 +11,10 @@ from cluster.clock import now_ms
 from node.features.booking.booking_commands import CheckedIn, CheckIn
 from node.features.booking.due import draw_secret
 from node.features.booking.event_commands import ChangeEvent, CreateEvent, EndEvent, Seats
-from node.features.booking.reads import find_own
+from node.features.booking.reads import find_own, plan_rows
 from node.features.booking.rows import Sale, Terms
 from node.features.booking.tickets import TicketCodes
-from node.features.checks.publishing import screen_text
 from node.runtime.caller import Caller
-from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.feature_levels import Level
 from node.social.visibility import find_post
@@ -27,10 +25,8 @@ NONCE_BYTES: Final = 16
 
 async def create_event(caller: Caller, terms: Terms, seats: Seats, ends_ms: int) -> int:
     """Create an event, and return its id when it can be read. `ends_ms` is 0 for no end."""
-    caller.require_accepted_texts()
     check_not_over("closes_at", terms.closes_ms)
     _check_post(caller, terms.post)
-    _check_texts(caller.node, terms)
     if ends_ms:
         caller.node.database.require_level(Level.PHOTO_APPROVALS)
     nonce = urandom(NONCE_BYTES)
@@ -63,6 +59,8 @@ async def _change(
 ) -> None:
     with caller.node.database.read() as rows:
         event, _ = find_own(rows, event_id, caller.user)
+        plan = plan_rows(rows, event_id) if seats else ()
+    stored = ChangeEvent(caller.user, event_id, event.terms, Seats(plan=plan))
     before = event.terms
     terms = msgspec.structs.replace(before, **changes)
     if "closes_ms" not in changes and before.closes_ms == before.starts_ms:
@@ -72,16 +70,13 @@ async def _change(
         if "closes_ms" not in changes or closes_ms < terms.closes_ms:  # forms also send what is unchanged
             terms = msgspec.structs.replace(terms, closes_ms=closes_ms)
     _check_post(caller, changes.get("post", 0))
-    _check_texts(caller.node, terms)
     command = ChangeEvent(caller.user, event_id, terms, seats, in_feeds=True, notifies=True, ends_ms=ends_ms)
-    await caller.do(partition_of(event_id), command)
+    await caller.do(partition_of(event_id), command, checked=stored)
     await caller.node.database.require_visible(partition_of(event_id))
 
 
 async def end_event(caller: Caller, event_id: int, message: str) -> None:
     """Cancel and delete an event. Everybody with seats gets the message."""
-    if screen_text(caller.node, message) is not None:
-        raise Problem("text_not_allowed", "the message has words that moderators of this site check")
     command = EndEvent(caller.user, event_id, " ".join(message.split()))
     await caller.do(partition_of(event_id), command, grows=False)
 
@@ -109,10 +104,3 @@ def _check_post(caller: Caller, post: int) -> None:
         with caller.node.database.read() as rows:
             if find_post(rows, post, caller.user) is None:
                 raise Problem("not_found", f"there is no post {post}")
-
-
-def _check_texts(node: Node, terms: Terms) -> None:
-    """Raises Problem text_not_allowed, also for texts that a moderator would have to read first: nobody would
-    see the event until then."""
-    if screen_text(node, terms.title, terms.place, terms.text) is not None:
-        raise Problem("text_not_allowed", "the text has words that moderators of this site check")

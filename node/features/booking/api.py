@@ -33,6 +33,7 @@ from node.features.booking.views import (
     view_events,
     view_waiting,
 )
+from node.features.checks.publishing import CHECKED
 from node.http.pagination import Page, PageQuery
 from node.http.problems import Body, checked_id
 from node.http.request import Request, Response, empty, render
@@ -120,7 +121,7 @@ def event_calendar(web: Web, request: Request, rows: Reader, viewer: int, event_
 # --- the organiser -------------------------------------------------------------------------------------
 @routes.add(
     "POST", API_EVENTS, "Create an event that people can book", body=NewEvent, answers={201: EventView},
-    problems=("invalid_field", "text_not_allowed", "conflict", "not_found"), idempotent_by_key=True,
+    problems=("invalid_field", *CHECKED, "conflict", "not_found"), idempotent_by_key=True,
     publishes=True,
 )  # fmt: skip
 async def create_booking_event(node: Node, caller: Caller, body: NewEvent) -> Response:
@@ -131,7 +132,7 @@ async def create_booking_event(node: Node, caller: Caller, body: NewEvent) -> Re
 
 @routes.add(
     "PATCH", PATH, "Change an event", body=EventChange, answers={200: EventView},
-    problems=("invalid_field", "text_not_allowed", "conflict", "not_found"), publishes=True,
+    problems=("invalid_field", *CHECKED, "conflict", "not_found"), publishes=True,
 )  # fmt: skip
 async def change_booking_event(node: Node, caller: Caller, body: EventChange, event_id: int) -> Response:
     await actions.change_event(caller, event_id, *parse_event_change(body))
@@ -141,7 +142,7 @@ async def change_booking_event(node: Node, caller: Caller, body: EventChange, ev
 
 @routes.add(
     "DELETE", PATH, "Cancel and delete an event: everybody with seats is told", query=EndQuery,
-    answers={204: None}, problems=("not_found", "text_not_allowed"),
+    answers={204: None}, problems=("not_found", *CHECKED),
 )  # fmt: skip
 async def end_booking_event(caller: Caller, query: EndQuery, event_id: int) -> Response:
     await actions.end_event(caller, event_id, query.message)

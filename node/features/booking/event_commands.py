@@ -70,6 +70,7 @@ from node.social.audiences import AUDIENCES, ME
 from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION, CountsKey
 from node.social.people import TIME_MS_MAX
+from node.social.published_texts import Published
 from node.social.records import COUNTS
 from node.social.state_machine import encode
 from node.social.validation import has_control
@@ -133,7 +134,7 @@ class EndEvent(msgspec.Struct, array_like=True, frozen=True, tag=965):
 
     organiser: int
     event: int
-    message: str = ""  # to everybody with seats, and everybody who waits; up to MESSAGE_MAX characters
+    message: Published = ""  # to everybody with seats, and everybody who waits; up to MESSAGE_MAX characters
 
 
 class AttendingNoMore(msgspec.Struct, array_like=True, frozen=True, tag=964):

@@ -182,6 +182,8 @@ def explain(web: Web, request: Request, wrong: Exception) -> str:
     """Return what is wrong with a form, in the reader's language. Raises what forms cannot cause."""
     t = web.words(request)
     if isinstance(wrong, Problem | Refused) and wrong.code not in ("invalid_field", "conflict"):
+        if wrong.code == "new_account_limit":
+            return t("problem_new_account")
         if wrong.code != "text_not_allowed":
             raise wrong
         return t("booking_not_allowed")

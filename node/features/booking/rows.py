@@ -8,12 +8,13 @@ Seats are numbers from 0 on. In a plan, they follow from its rows; of an event w
 them. A bitmap says which ones are taken.
 """
 
-from typing import Final
+from typing import Annotated, Final
 
 import msgspec
 
 from cluster.partition.commands import Refused
 from node.social.keys import USER_ROWS
+from node.social.published_texts import Published, PublishedProse, TextMark
 from node.social.visibility import account_access, audiences
 from storage.keys import U16, U64, Descending, Id, Key
 from storage.records import Codec, GrownCodec
@@ -167,9 +168,9 @@ class BookedEventKey(Key, kind=0x08, family=USER_ROWS):
 class Terms(msgspec.Struct, array_like=True, frozen=True):
     """What the organiser decides, besides the seats."""
 
-    title: str
-    text: str
-    place: str
+    title: Published
+    text: PublishedProse
+    place: Published
     starts_ms: int
     opens_ms: int  # when booking begins
     closes_ms: int
@@ -225,9 +226,17 @@ class Sale(msgspec.Struct, array_like=True, frozen=True):
         return max(0, self.capacity - self.used)
 
 
+def _words_in(labels: tuple[str, ...]) -> str:
+    """Leave out labels such as A55, whose digits would be read as disguised letters."""
+    return " ".join(label for label in labels if len(label.strip("0123456789-. ")) > 1)
+
+
+SeatLabels = Annotated[tuple[str, ...], TextMark(extract=_words_in)]
+
+
 class PlanRow(msgspec.Struct, array_like=True, frozen=True):
-    label: str
-    seats: tuple[str, ...]  # labels; an empty one is a gap, such as an aisle
+    label: Published
+    seats: SeatLabels  # an empty one is a gap, such as an aisle
     blocked: tuple[int, ...] = ()  # positions of seats that cannot be booked
 
 

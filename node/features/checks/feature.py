@@ -6,9 +6,11 @@ from node.features.checks.classifier import Classifier
 from node.features.checks.forbidden_word_commands import ForbiddenWordKey
 from node.features.checks.hash_list_commands import HashListKey
 from node.features.checks.picture_lists import CHECK_POOL, PictureLists
+from node.features.checks.publishing import check_command
 from node.features.checks.site_checks import SiteChecks
 from node.features.checks.texts import TextChecks
 from node.features.installation import App
+from node.runtime.caller import PublishingRules
 from node.runtime.remote_lookup import RemoteLookup
 
 
@@ -26,6 +28,7 @@ def install(app: App) -> None:
         lambda: node.get(RemoteLookup),
     )
     app.add(SiteChecks(texts, lists, classifier))
+    app.add(PublishingRules(check_command))
     node.engine.on_rows(lists.rows_changed, HashListKey.KIND)
     node.engine.on_rows(texts.rows_changed, ForbiddenWordKey.KIND)
     node.engine.on_installed(lambda _: lists.wake())

@@ -1,44 +1,54 @@
-"""Checks of texts before they are published, and limits for new accounts."""
+"""The rules for publishing: accepted terms, forbidden words, and limits for new accounts."""
 
 from collections.abc import Iterable
 from typing import Final
 
+import msgspec
+from msgspec.structs import replace
+
 from cluster.clock import now_ms
 from node.features.checks.site_checks import SiteChecks
-from node.features.checks.texts import ForbiddenText
-from node.runtime.caller import Caller
+from node.runtime.caller import Caller, check_accepted
 from node.runtime.node import Node
-from node.runtime.problems import Problem
 from node.social import newcomers
-from node.social.findings import Review
 from node.social.keys import UserKey
 from node.social.newcomers import DAY_MS, Use, UseAllowance
+from node.social.published_texts import marked_texts
 from node.social.records import USERS
+from node.social.space_claims import WithinQuota
 from node.social.text_links import Address, find_links
 from storage.ids import partition_of
 
-CHECKED: Final = ("text_not_allowed", "new_account_limit")
+CHECKED: Final = ("texts_not_accepted", "text_not_allowed", "new_account_limit")  # problems of routes
 
 
-def screen_text(node: Node, *texts: str | None) -> Review | None:
-    """Return why a moderator must read these texts before others do; None if they may be published. Raises
-    Problem text_not_allowed."""
-    try:
-        return node.get(SiteChecks).texts.check(filter(None, texts))
-    except ForbiddenText as error:
-        raise Problem("text_not_allowed", str(error)) from None
+async def check_command(
+    caller: Caller, command: msgspec.Struct, checked: msgspec.Struct | None, counts: bool
+) -> msgspec.Struct:
+    """Implements `Caller.check`."""
+    if isinstance(command, WithinQuota):
+        return replace(command, command=await check_command(caller, command.command, checked, counts))
+    texts, kind = marked_texts(command), getattr(command, "COUNTS_AS", "")
+    if checked is not None:
+        passed = set(marked_texts(checked))
+        texts, kind = [text for text in texts if text not in passed], ""
+    if not texts and not kind:
+        return command
+    check_accepted(caller.node, caller.signed)
+    can_wait = hasattr(command, "review")
+    if review := caller.node.get(SiteChecks).texts.check(texts, can_wait=can_wait):
+        command = replace(command, review=review)
+    if counts:
+        await use_allowance(caller, kind, (text for _, mark, text in texts if mark.counts_links))
+    return command
 
 
-async def before_publishing(caller: Caller, kind: str, *texts: str | None) -> Review | None:
-    """Apply all rules for publishing a post, comment or other text, and return what `screen_text` returns.
-    `kind` is that of `use_allowance`. Raises Problem and Refused."""
-    caller.require_accepted_texts()
-    review = screen_text(caller.node, *texts)
-    await use_allowance(caller, kind, texts)
-    return review
+def allowed_text(node: Node, text: str) -> str:
+    """Return the text, or "" if it has forbidden words. For a detail that must not fail an upload."""
+    return node.get(SiteChecks).texts.allowed(text)
 
 
-async def use_allowance(caller: Caller, kind: str, texts: Iterable[str | None] = ()) -> None:
+async def use_allowance(caller: Caller, kind: str, texts: Iterable[str] = ()) -> None:
     """Count what the caller is about to do, if the account is new: one post, comment or follow, and the links
     in its texts. An empty `kind` counts only the links. Raises Refused new_account_limit."""
     node, viewer = caller.node, caller.user
@@ -50,7 +60,7 @@ async def use_allowance(caller: Caller, kind: str, texts: Iterable[str | None] =
         account = USERS.get(rows, UserKey(viewer))
     if account is not None and not newcomers.is_new(account, now_ms(), new_ms):
         return
-    links = sum(isinstance(link, Address) for text in texts if text for link in find_links(text))
+    links = sum(isinstance(link, Address) for text in texts for link in find_links(text))
     limits = {
         newcomers.POSTS: settings.new_account_posts,
         newcomers.COMMENTS: settings.new_account_comments,

@@ -9,14 +9,12 @@ from node.features.checks import forbidden_word_commands
 from node.features.checks.forbidden_word_commands import ForbiddenWord, ForbiddenWordKey
 from node.features.checks.words import WordFilter
 from node.runtime.database import Reads
+from node.runtime.problems import Problem
 from node.social.findings import OTHER, WORDS, Review
+from node.social.published_texts import MarkedText
 from node.social.records import TEXT_FACTS, PhotoFacts
 
 MESSAGE: Final = "this text contains words that are not allowed on this site"
-
-
-class ForbiddenText(Exception):
-    """The text is not accepted. The message is for its author."""
 
 
 class TextChecks:
@@ -43,21 +41,29 @@ class TextChecks:
             self._filter = WordFilter((entry, (entry, word)) for entry, word in known)
         return self._filter
 
+    def allowed(self, text: str) -> str:
+        """Return the text, or "" if it has forbidden words."""
+        return "" if any(self._words().find(text)) else text
+
     def allowed_facts(self, facts: PhotoFacts) -> PhotoFacts:
         """Return the facts of a file without the texts that have forbidden words."""
-        return replace(
-            facts, **{name: "" for name in TEXT_FACTS if any(self._words().find(getattr(facts, name)))}
-        )
+        return replace(facts, **{name: self.allowed(getattr(facts, name)) for name in TEXT_FACTS})
 
-    def check(self, texts: Iterable[str]) -> Review | None:
-        """Return why a moderator must read these texts first. Raises ForbiddenText."""
-        matches = [match for text in texts if text for match in self._words().find(text)]
-        for _, word in matches:
-            if word.rejects:
-                self.rejected += 1
-                raise ForbiddenText(word.message or MESSAGE)
-        if not matches:
+    def check(self, texts: Iterable[MarkedText], *, can_wait: bool) -> Review | None:
+        """Return why a moderator must read these texts first. Raises Problem text_not_allowed for a word that
+        rejects them, and for one that holds them unless they `can_wait`."""
+        holding: dict[str, str] = {}  # entries, each with a field that has it
+        for field, mark, text in texts:
+            for entry, word in self._words().find(text):
+                if word.rejects:
+                    self.rejected += 1
+                    raise Problem("text_not_allowed", word.message or MESSAGE)
+                if mark.is_reviewed:
+                    holding[entry] = field
+        if not holding:
             return None
+        if not can_wait:
+            self.rejected += 1
+            raise Problem("text_not_allowed", f"{next(iter(holding.values()))}: {MESSAGE}")
         self.held += 1
-        entries = ", ".join(dict.fromkeys(entry for entry, _ in matches))
-        return Review(WORDS, OTHER, f"forbidden words: {entries}")
+        return Review(WORDS, OTHER, f"forbidden words: {', '.join(holding)}")

@@ -5,7 +5,6 @@ from node.features.album_access.actions import find_album
 from node.features.album_access.reaction_rows import album_of_comment
 from node.features.album_access.reads import find_open_post, open_comment
 from node.features.checks.edit_locks import require_unlocked
-from node.features.checks.publishing import before_publishing
 from node.features.comments.commands import (
     EditComment,
     Edited,
@@ -46,18 +45,17 @@ async def edit_comment(caller: Caller, comment_id: int, text: str) -> tuple[Edit
     """Return the new comment, and whether it is hidden until a moderator has read it."""
     if is_blank(text) or len(text) > COMMENT_MAX:
         raise Problem("invalid_field", f"text: want 1 to {COMMENT_MAX} characters")
-    review = await before_publishing(caller, "", text)
     await require_unlocked(caller, (comment_id,))
     await resolve_mentions(caller, text)
     post_id, before, album = await _find(caller, comment_id)
     with caller.node.database.read() as rows:
         unlinked = mention_reads.in_comment(rows, caller.node.find_user, post_id, comment_id, before.text)
-    command = EditComment(
-        caller.user, comment_id, text, review, mentioned(caller.node, text, unlinked), album
+    command = await caller.check(
+        EditComment(caller.user, comment_id, text, None, mentioned(caller.node, text, unlinked), album)
     )
-    edited = await caller.do(partition_of(comment_id), command, Edited)
+    edited = await caller.do(partition_of(comment_id), command, Edited, checked=command)
     await caller.node.database.require_visible(partition_of(comment_id))
-    return edited, review is not None
+    return edited, command.review is not None
 
 
 async def _find(caller: Caller, comment_id: int) -> tuple[int, Comment, InAlbum | None]:

@@ -34,6 +34,7 @@ from node.social.hiding import REVIEW
 from node.social.keys import CommentKey, CommentPostKey, CountsKey, HeldCommentKey, PostKey
 from node.social.legal_rows import CHANGED
 from node.social.media import check_text, replace
+from node.social.published_texts import PublishedProse
 from node.social.records import (
     COMMENT_POSTS,
     COMMENTS,
@@ -67,7 +68,7 @@ class EditComment(msgspec.Struct, array_like=True, frozen=True, tag=1311):
 
     author: int
     comment: int
-    text: str
+    text: PublishedProse
     review: Review | None  # why a moderator must read it first
     mentions: tuple[int, ...]
     album: InAlbum | None = None

@@ -4,14 +4,13 @@ The methods raise Malformed, Unreachable, Problem and Refused.
 """
 
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from typing import Final, NamedTuple
 
 import trio
 from msgspec.structs import replace
 
 from cluster.clock import now_ms, now_s
-from node.features.checks.publishing import screen_text
 from node.features.federation import parsing, policy, signatures
 from node.features.federation.actor_commands import StoreActor, handles_of, is_suspended_by_server
 from node.features.federation.addresses import host_of, mark_of, registered_domain, same_origin, stored_handle
@@ -139,18 +138,17 @@ class Actors:
             verdict = self._new_accounts.take(registered_domain(host_of(url)), now_s())
             if not verdict.allowed:
                 raise refused("new_account", verdict)
-        texts = actor.display_name, actor.bio
-        try:
-            review = screen_text(node, *texts)
-        except Problem:
-            texts, review = ("", ""), None
         account = await self._row_of(actor, before, typed)
-        screen_text(node, account.handle)
         rule = self._client.rule_for_account(account)
         if rule.level == policy.BLOCK:
             raise Malformed(f"this site does not federate with the domain of {account.handle}")
         avatar = "" if rule.rejects_media else actor.avatar
-        command = StoreActor(account, *texts, avatar, actor.published_ms, policy.standing_of(rule), review)
+        command = StoreActor(account, "", "", avatar, actor.published_ms, policy.standing_of(rule), None)
+        await Caller(node).check(command)
+        with suppress(Problem):  # the account is stored without rejected texts; the check counts them
+            command = await Caller(node).check(
+                replace(command, display_name=actor.display_name, bio=actor.bio)
+            )
         remote = await self._execute(command)
         with node.database.read() as rows:
             standing = policy.standing_of_account(rows, node.site.view(), remote.account)
@@ -164,7 +162,7 @@ class Actors:
         database, account = self._node.database, command.account
         home, indexes = account.marks[0].partition, handles_of(account).values()
         awaited = ALL_DESTINATIONS if account.other_handle else account.handle_partition
-        user = (await database.do(home, command, int, delivered_to=awaited)).result
+        user = await Caller(self._node).do(home, command, int, checked=command, delivered_to=awaited)
         await database.require_visible(home, *indexes)
         remote = self.by_id(user)
         if remote is None:

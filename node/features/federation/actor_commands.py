@@ -42,6 +42,7 @@ from node.social.feature_levels import Level
 from node.social.findings import Review
 from node.social.keys import CountsKey, HandleKey, UserKey
 from node.social.media import replace
+from node.social.published_texts import Published
 from node.social.records import COUNTS, HANDLES, USERS, Counts, EdgeEnd, User, UserMore
 from node.social.state_machine import encode
 from node.social.visibility import require_active_user
@@ -55,8 +56,8 @@ class StoreActor(msgspec.Struct, array_like=True, frozen=True, tag=1960):
     `not_found` if it was deleted, `invalid_field`."""
 
     account: RemoteAccount  # with `marks`, `handle` and `handle_partition`
-    display_name: str
-    bio: str
+    display_name: Published
+    bio: Published
     avatar: str  # a URL, or empty
     created_ms: int
     standing: str

@@ -15,6 +15,7 @@ from node.social.findings import PictureChecks
 from node.social.media import ALT_MAX, READY, check_text, replace
 from node.social.photo_sizes import EDGES, THUMBNAIL, stand_in
 from node.social.publication import update_ready
+from node.social.published_texts import Published
 from node.social.records import VARIANTS, DerivedBlob, Media, MediaMore, RemoteFile, VariantPair, Video
 from node.social.visibility import require_active_user
 from storage.rows import Reader
@@ -29,7 +30,7 @@ class NewFile(msgspec.Struct, array_like=True, frozen=True):
 
     url: str
     is_video: bool = False
-    alt: str = ""
+    alt: Published = ""
     width: int = 0
     height: int = 0
     placeholder: str = ""

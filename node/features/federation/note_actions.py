@@ -14,9 +14,11 @@ The methods raise Malformed, Unreachable, Problem and Refused.
 
 from typing import Final
 
+import msgspec
+
 from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
-from node.features.checks.publishing import before_publishing, screen_text, use_allowance
+from node.features.checks.publishing import use_allowance
 from node.features.federation import parsing, policy
 from node.features.federation.actor_actions import Actors, Remote
 from node.features.federation.addresses import Addresses, host_of, registered_domain, same_origin
@@ -52,6 +54,7 @@ from node.features.posts.commands import CAPTION_MAX
 from node.features.posts.comment_commands import COMMENT_MAX
 from node.features.posts.switch_rows import Switches, switches_of
 from node.features.posts.warning_rows import with_warning
+from node.runtime.caller import Caller
 from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
@@ -71,10 +74,12 @@ from node.social.conversation_rows import (
 )
 from node.social.conversation_rows import POST as ATTACHED_POST
 from node.social.feature_levels import Level
+from node.social.findings import Review
 from node.social.hashtags import hashtags
 from node.social.keys import CommentPostKey, PostKey, UserKey
 from node.social.mentions import MENTIONS_MAX
 from node.social.newcomers import COMMENTS
+from node.social.published_texts import PublishedProse
 from node.social.records import COMMENT_POSTS, FOLLOW_REQUESTS, POSTS, USERS
 from node.social.validation import DAY_MS, is_blank
 from node.social.visibility import addressed_comment, audiences, find_post, is_limited, withheld_comments
@@ -106,6 +111,14 @@ def _followers_of(owner: RemoteAccount, replier: Remote) -> str:
     """Return the collection of a post's author, unless that author claims the one of the replier."""
     is_claimed = owner.followers == replier.account.followers and owner.actor != replier.account.actor
     return "" if is_claimed else owner.followers
+
+
+class Reply(msgspec.Struct, frozen=True):
+    """The texts of a comment or message. Two commands store them, but they get one review."""
+
+    text: PublishedProse
+    files: tuple[NewFile, ...]
+    review: Review | None = None
 
 
 class Notes:
@@ -363,7 +376,6 @@ class Notes:
         self, note: RemoteNote, author: Remote, named: tuple[int, ...], *, is_new: bool, is_wanted: bool
     ) -> Resolved:
         caption = shortened(with_warning(note.warning, note.text), CAPTION_MAX, note.page)
-        review = screen_text(self._node, caption, note.location, *(file.alt for file in note.files))
         choices = Choices(
             audience=_post_audience(note, author), mentions=named, is_covered=note.is_sensitive,
             warning=note.warning,
@@ -372,7 +384,7 @@ class Notes:
         command = StorePost(
             self._origin(POST, note, author, 0, is_new=is_new), caption, note.location, hashtags(caption),
             note.files, note.published_ms, 0 < note.published_ms < now_ms() - age_ms_max, choices,
-            Switches(note.comments_off, note.reposts_off, is_unlisted=note.is_unlisted), review,
+            Switches(note.comments_off, note.reposts_off, is_unlisted=note.is_unlisted), None,
         )  # fmt: skip
         return Resolved(post=await self._execute(partition_of(author.user), command))
 
@@ -405,7 +417,7 @@ class Notes:
             files, post.created_ms, False, choices,
             Switches(note.comments_off, note.reposts_off, is_unlisted=is_unlisted), None,
         )  # fmt: skip
-        await self._execute(partition_of(post_id), command)
+        await self._execute(partition_of(post_id), command, checked=command)  # its texts are the stored ones
 
     async def _update_comment(
         self, note: RemoteNote, author: Remote, named: tuple[int, ...], comment_id: int, post_id: int
@@ -419,16 +431,16 @@ class Notes:
     async def _store_comment(
         self, note: RemoteNote, author: Remote, parent: Resolved, named: tuple[int, ...], *, is_new: bool
     ) -> Resolved:
-        text = self._text(note, COMMENT_MAX)
-        review = await before_publishing(
-            self._actors.caller(author), COMMENTS if is_new else "", text, *(file.alt for file in note.files)
-        )
+        caller = self._actors.caller(author)
+        reply = await caller.check(Reply(self._text(note, COMMENT_MAX), note.files), counts=False)
+        await use_allowance(caller, COMMENTS if is_new else "", (reply.text,))
         origin = self._origin(COMMENT, note, author, parent.post, is_new=is_new)
         command = StoreComment(
-            origin, text, parent.comment, named, note.published_ms, review,
+            origin, reply.text, parent.comment, named, note.published_ms, reply.review,
             EVERYONE if note.is_public else FOLLOWERS, note.is_unlisted, await self._add_files(note, origin),
         )  # fmt: skip
-        return Resolved(post=parent.post, comment=await self._execute(partition_of(parent.post), command))
+        comment = await self._execute(partition_of(parent.post), command, checked=reply)
+        return Resolved(post=parent.post, comment=comment)
 
     async def _narrow_comment(self, note: RemoteNote, author: Remote, comment_id: int, post_id: int) -> None:
         """Unlist a stored comment, or restrict it to the followers of the post's author. If the note does not
@@ -450,7 +462,7 @@ class Notes:
         self, note: RemoteNote, author: Remote, named: tuple[int, ...], parent: Resolved, entry: Known | None
     ) -> None:
         caller, parent = self._actors.caller(author), await self._subject_of(note, author, parent)
-        review = screen_text(self._node, self._text(note, TEXT_MAX), *(file.alt for file in note.files))
+        review = (await caller.check(Reply(self._text(note, TEXT_MAX), note.files), counts=False)).review
         stored = {within: item for item, within in entry.items} if entry else {}
         refusals = []
         for user in named[:ITEMS_MAX]:
@@ -516,12 +528,14 @@ class Notes:
         await self._execute(partition_of(origin.within), command)
 
     async def _add_files(self, note: RemoteNote, origin: RemoteObject) -> tuple[int, ...]:
+        """Store the files of a note that was checked as a `Reply`."""
         if not (note.files and self._is_upgraded):
             return ()
         command = AddReplyFiles(
             origin.author, origin.within, note.files[:PHOTOS_MAX], note.is_sensitive, origin.kind == COMMENT
         )
-        return (await self._node.database.do(partition_of(origin.author), command, tuple[int, ...])).result
+        caller = Caller.on_behalf_of(self._node, origin.author)
+        return await caller.do(caller.home, command, tuple[int, ...], checked=command)
 
     def _text(self, note: RemoteNote, length_max: int) -> str:
         """Return the text of a comment or a message, with links to the files that it cannot show. Raises
@@ -532,11 +546,17 @@ class Notes:
             raise Malformed("the note is empty")
         return shortened(text, length_max, note.page if note.is_public else "")
 
-    async def _execute(self, partition: int, command: StorePost | StoreComment | StoreMessage) -> int:
+    async def _execute(
+        self,
+        partition: int,
+        command: StorePost | StoreComment | StoreMessage,
+        checked: msgspec.Struct | None = None,
+    ) -> int:
         """Return when the next activity can find the item, and its photos can be served."""
         database, has_photos = self._node.database, not isinstance(command, StorePost) and command.photos
         awaited = ALL_DESTINATIONS if has_photos else command.origin.mark.partition
-        item = (await database.do(partition, command, int, delivered_to=awaited)).result
+        caller = Caller.on_behalf_of(self._node, command.origin.author)
+        item = await caller.do(partition, command, int, checked=checked, delivered_to=awaited)
         await database.require_visible(partition)
         return item
 

@@ -41,6 +41,7 @@ from node.social.findings import Review
 from node.social.keys import CommentKey, CommentPostKey, ImportKey, PostKey, RemoteObjectKey
 from node.social.media import check_text, replace
 from node.social.publication import NO_POST_MORE, PENDING
+from node.social.published_texts import Published, PublishedProse, Unreviewed
 from node.social.records import COMMENT_POSTS, COMMENTS, IMPORTS, POSTS, Post, PostMore, PostOf
 from node.social.state_machine import encode
 from storage.ids import partition_of
@@ -54,8 +55,8 @@ class StorePost(msgspec.Struct, array_like=True, frozen=True, tag=1970):
     it was deleted, `forbidden` if somebody else wrote it, `invalid_field`, `unauthenticated`."""
 
     origin: RemoteObject
-    caption: str
-    location: str
+    caption: Published
+    location: Published
     hashtags: tuple[str, ...]
     files: tuple[NewFile, ...]
     created_ms: int
@@ -69,7 +70,7 @@ class StoreComment(msgspec.Struct, array_like=True, frozen=True, tag=1971):
     """Sent to the partition of the post `origin.within`; otherwise like `StorePost`."""
 
     origin: RemoteObject
-    text: str
+    text: PublishedProse
     answers: int
     mentions: tuple[int, ...]
     created_ms: int
@@ -95,7 +96,7 @@ class StoreMessage(msgspec.Struct, array_like=True, frozen=True, tag=1972):
     """Sent to the partition of the conversation `origin.within`."""
 
     origin: RemoteObject
-    text: str
+    text: Unreviewed
     unique: bytes  # the digest of the mark of URL and recipient
     # Only from `Level.PHOTO_APPROVALS` on:
     photos: tuple[int, ...] = ()  # from `AddReplyFiles`

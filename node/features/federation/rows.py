@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 
 from node.social.keys import RemoteObjectKey
+from node.social.published_texts import Unreviewed
 from storage.ids import partition_of
 from storage.keys import U16, U64, Bytes16, Key, Text
 from storage.records import Codec
@@ -80,11 +81,11 @@ class RemoteAccount(_Record, frozen=True):
     moved_ms: int = 0
     fetched_ms: int = 0
     marks: tuple[Mark, ...] = ()  # of the actor, then of its keys, then of `other_handle`
-    handle: str = ""
+    handle: Unreviewed = ""
     handle_partition: int = 0
     # From level 11 on:
     updated_ms: int = 0  # by the clock of its server; older updates are ignored
-    other_handle: str = ""  # `name@server`, if `handle` has another domain
+    other_handle: Unreviewed = ""  # `name@server`, if `handle` has another domain
 
 
 class RemoteObject(_Record, frozen=True):

@@ -12,12 +12,11 @@ import trio
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.blobs.receiver import Received, UploadReceiver
-from node.features.album_access.rows import album_not_found
+from node.features.album_access.rows import AlbumPhotoMore, album_not_found
 from node.features.albums.actions import before_widening
 from node.features.albums.commands import MakeAlbumLink, MakeFullAlbumLink
 from node.features.albums.upload_actions import GuestSender, Upload, UploadPost, store_upload
 from node.features.albums.upload_commands import DECIDED_MAX, DecideGuestUploads
-from node.features.checks.publishing import screen_text
 from node.features.guests.commands import AddGuestPhoto
 from node.features.guests.links import Guest
 from node.features.media.actions import wait_for_variants
@@ -117,12 +116,13 @@ async def try_password(caller: Caller, guest: Guest, password: str) -> bool:
     return not encoded or await passwords.check(encoded, password[:PASSWORD_MAX]) is not Match.NONE
 
 
-def checked_name(node: Node, text: str) -> str:
+async def checked_name(caller: Caller, text: str) -> str:
     """Return a guest's name as it is stored. Raises Problem text_not_allowed, also for a text that a
     moderator would have to read first."""
     name = cut(" ".join(DIRECTION_MARKS.sub("", text).split()), NAME_MAX)
-    if has_control(name) or screen_text(node, name) is not None:
+    if has_control(name):
         raise Problem("text_not_allowed", "name: choose another one")
+    await caller.check(AlbumPhotoMore(guest=name))  # before a file is stored
     return name
 
 
@@ -154,7 +154,7 @@ async def wait_for_photos(node: Node, guest: Guest, media: Collection[int]) -> N
 
 async def upload_to_album(owner: Caller, sender: GuestSender, upload: Upload) -> UploadPost:
     """Let a guest's file wait for the album's owner, within `admitted`. Raises Problem, Refused."""
-    named = upload._replace(guest_name=checked_name(owner.node, upload.guest_name))
+    named = upload._replace(guest_name=await checked_name(owner, upload.guest_name))
     try:
         return await store_upload(owner, named, sender)
     except Refused as refusal:

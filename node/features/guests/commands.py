@@ -23,6 +23,7 @@ from node.social.guest_photos import (
     photos_of,
 )
 from node.social.media import check_text
+from node.social.published_texts import Published
 from node.social.stored_notifications import notify
 from node.social.visibility import require_own_post
 
@@ -33,7 +34,7 @@ class AddGuestPhoto(msgspec.Struct, array_like=True, frozen=True, tag=422):
 
     user: int  # who made the link
     link: int
-    name: str  # of the guest
+    name: Published  # of the guest
     hash: bytes
     mime: str  # type, detected from the content
     size: int

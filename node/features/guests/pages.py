@@ -217,7 +217,7 @@ async def receive_guest_photos(node: Node, request: Request, caller: Caller, gue
     async for event in events:
         match event:
             case Field(name="name", value=value):
-                name = actions.checked_name(node, value)
+                name = await actions.checked_name(caller, value)
             case FileStart(name="photo"):
                 try:
                     received = await node.get(UploadReceiver).receive(file_chunks(events), bytes_max)

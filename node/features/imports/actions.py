@@ -14,7 +14,7 @@ from cluster.partition.commands import Refused
 from node.blobs.receiver import Received, TooLarge, UploadReceiver
 from node.features.accounts.actions import update_profile
 from node.features.accounts.commands import AVATAR_KEPT
-from node.features.checks.publishing import screen_text, use_allowance
+from node.features.checks.publishing import allowed_text
 from node.features.comments.actions import set_switches
 from node.features.imports import commands as imports
 from node.features.imports.commands import (
@@ -61,7 +61,6 @@ from node.social.feature_levels import Level
 from node.social.guest_photos import NAME_MAX, PHOTOS_MAX
 from node.social.hashtags import hashtags
 from node.social.keys import UserKey
-from node.social.newcomers import POSTS
 from node.social.records import USERS, PhotoEdit, PhotoFacts
 from node.social.validation import IMPORT_MARK_BYTES
 from node.social.visibility import is_closed, may_federate
@@ -179,16 +178,9 @@ def _command(node: Node, viewer: int, post: ImportedPost) -> ImportPost:
     audiences = tuple(audience_given(comment.audience) or EVERYONE for comment in post.comments)
     if any(audiences) or facts:
         node.database.require_level(Level.PHOTO_APPROVALS)
-    texts = (
-        post.caption,
-        post.location,
-        *(file.alt for file in post.files),
-        *(comment.text for comment in comments),
-        *(text for given in facts.values() for text in (given.camera, given.lens, given.film)),
-    )
     return ImportPost(
         viewer, bytes.fromhex(post.key), at_ms, post.caption, post.location, hashtags(post.caption), files,
-        post.sensitive, choices, screen_text(node, *texts), details, comments,
+        post.sensitive, choices, None, details, comments,
         post.unpublished, caption_sizes(node, viewer, post.files), post.choices.comments_off,
         post.choices.reposts_off, edits, audiences if any(audiences) else (), tuple(facts.items()),
     )  # fmt: skip
@@ -228,24 +220,25 @@ async def store_photos(
 
 async def create_post(caller: Caller, post: ImportedPost) -> imports.Imported:
     """Create an imported post whose files are stored, unless it exists. Raises Problem, Refused."""
-    caller.require_accepted_texts()
     node, user = caller.node, caller.user
     if any(file.edit for file in post.files) or any(photo.waiting for photo in post.guest_photos):
         node.database.require_level(Level.CONSENT)
     command = _command(node, user, await _narrowed(caller, post))
     photos = [
-        ImportedPhoto(photo.name, imported_file(node, user, NewFile(file=photo.file)))
+        ImportedPhoto(allowed_text(node, photo.name), imported_file(node, user, NewFile(file=photo.file)))
         for photo in post.guest_photos
     ]
     waiting = {photo for photo, given in zip(photos, post.guest_photos, strict=True) if given.waiting}
     with node.database.read() as rows:
         is_known = bool(imports.find_imported(rows, user, [command.mark]))
-    if not is_known:  # a repeated import does not count again
-        await use_allowance(caller, POSTS, (post.caption,))
+    command = checked = await caller.check(command, counts=not is_known)
+    if not is_known:
         await _edit_uploads(caller, command)
         command = await _with_facts_of_uploads(caller, command)
     quota, has_switches = node.get(UploadReceiver).quota, node.database.level >= Level.CONSENT
-    imported = await caller.do(caller.home, quota.limited(user, command), imports.Imported, retry=None)
+    imported = await caller.do(
+        caller.home, quota.limited(user, command), imports.Imported, checked=checked, retry=None
+    )
     if (command.comments_off or command.reposts_off) and not has_switches:
         await set_switches(
             caller, imported.post, comments_off=command.comments_off, reposts_off=command.reposts_off
@@ -311,10 +304,9 @@ async def _with_facts_of_uploads(caller: Caller, command: ImportPost) -> ImportP
 async def queue_post(caller: Caller, post: ImportedPost) -> int | None:
     """Have the files of a post fetched, and the post created afterwards. Return its id instead if it exists.
     Raises Problem, Refused."""
-    caller.require_accepted_texts()
     node, user, mark = caller.node, caller.user, bytes.fromhex(post.key)
     require_fetching(node)
-    _command(node, user, msgspec.structs.replace(post, files=[]))  # what is wrong with the texts is known now
+    await caller.check(_command(node, user, msgspec.structs.replace(post, files=[])), counts=False)
     with node.database.read() as rows:
         known = imports.find_imported(rows, user, [mark])
     if known:

@@ -17,7 +17,7 @@ so that thousands of imported photos do not delay the next upload of somebody el
 
 from collections.abc import Callable, Iterator
 from itertools import islice
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 import msgspec
 
@@ -35,7 +35,7 @@ from node.features.posts.draft_commands import planned
 from node.features.posts.switch_rows import put_switches, switches_of
 from node.features.posts.warning_rows import covered
 from node.features.video.commands import CAPTIONS_MAX, LABEL_MAX, LANGUAGE_MAX
-from node.social import changes, grids
+from node.social import changes, grids, newcomers
 from node.social import findings as checks
 from node.social import media as media_rows
 from node.social.audiences import EVERYONE
@@ -56,6 +56,7 @@ from node.social.keys import CommentKey, CommentPostKey, ImportKey, PostKey, Wai
 from node.social.media import FAILED, STORED, add_bytes, check_text, has_room, replace
 from node.social.media_jobs import make_job
 from node.social.publication import PENDING, Album, add_post, update_ready
+from node.social.published_texts import Published, PublishedProse
 from node.social.records import (
     COMMENT_POSTS,
     COMMENTS,
@@ -88,7 +89,7 @@ class ImportedCaption(msgspec.Struct, array_like=True, frozen=True):
     """Subtitles of an imported video. The file is stored, and `Reference`d under `provisional`."""
 
     language: str
-    label: str
+    label: Published
     hash: bytes
     provisional: int
 
@@ -97,7 +98,7 @@ class ImportedFile(msgspec.Struct, array_like=True, frozen=True):
     """A photo or video of an imported post. Its bytes are stored, and `Reference`d under `provisional`; or it
     is the medium `media`, a finished resumable upload."""
 
-    alt: str
+    alt: Published
     hash: bytes = b""
     mime: str = ""  # type, detected from the content
     size: int = 0
@@ -114,7 +115,7 @@ NO_DETAILS: Final = FileDetails()
 
 
 class ImportedComment(msgspec.Struct, array_like=True, frozen=True):
-    text: str
+    text: Published
     created_ms: int
 
 
@@ -125,8 +126,8 @@ class ImportPost(msgspec.Struct, array_like=True, frozen=True, tag=400):
     author: int
     mark: bytes
     created_ms: int  # when it was first published
-    caption: str
-    location: str
+    caption: PublishedProse
+    location: Published
     hashtags: tuple[str, ...]  # of the caption: `hashtags.hashtags`
     files: tuple[ImportedFile, ...]  # 1 to ALBUM_MAX, in order
     is_sensitive: bool
@@ -146,6 +147,8 @@ class ImportPost(msgspec.Struct, array_like=True, frozen=True, tag=400):
     comment_audiences: tuple[str, ...] = ()
     facts: tuple[tuple[int, PhotoFacts], ...] = ()  # by the number of a file; checked as for `SetFacts`
 
+    COUNTS_AS: ClassVar[str] = newcomers.POSTS
+
 
 class AddImportedPhotos(msgspec.Struct, array_like=True, frozen=True, tag=870):
     """Adds photos that guests had added to an imported post elsewhere. Photos that it has already are passed
@@ -160,7 +163,7 @@ class AddImportedPhotos(msgspec.Struct, array_like=True, frozen=True, tag=870):
 
 
 class ImportedPhoto(msgspec.Struct, array_like=True, frozen=True):
-    name: str  # of the guest
+    name: Published  # of the guest
     file: ImportedFile
 
 

@@ -21,7 +21,6 @@ from node.features.albums.commands import AlbumChoices
 from node.features.albums.reads import own_albums
 from node.features.albums.upload_actions import clean_name
 from node.features.blocks.actions import block
-from node.features.checks.publishing import before_publishing, screen_text
 from node.features.discovery.actions import choose_feed_order, follow_tag
 from node.features.follows.actions import mute
 from node.features.imports.formats.planned import CollectedPost, PlannedCollection, PlannedSettings
@@ -145,8 +144,6 @@ async def take_collection(caller: Caller, collection: PlannedCollection) -> bool
     posts = tuple(dict.fromkeys(post for post, _ in items))
     if collection.kind == "pins":
         return await _take_pins(caller, posts)
-    if await before_publishing(caller, "", collection.title) is not None:
-        raise Problem("text_not_allowed", "the title has words that moderators of this site check")
     cover = next((post for post, item in items if item.cover), 0)
     is_new = await caller.do(caller.home, ImportHighlight(caller.user, collection.title, cover, posts), bool)
     await caller.node.database.require_visible(caller.home)
@@ -181,7 +178,7 @@ async def _take_album(
         present = set(stored_order(rows, known[0])) if known else set()
     choices = AlbumChoices(planned.title, None, audience, planned.open, planned.newest_first)
     album_id, album = known or (await albums.create_album(caller, choices), Album(caller.user, planned.title))
-    photos = [(post, media, _details(caller, item)) for post, media, item in found if media not in present]
+    photos = [(post, media, _details(item)) for post, media, item in found if media not in present]
     await albums.add_photos(caller, album_id, photos[:: -1 if planned.newest_first else 1])
     text = None if album.text else planned.text or None
     cover = None if album.cover else next((media for _, media, item in found if item.cover), None)
@@ -190,18 +187,10 @@ async def _take_album(
     return known is None
 
 
-def _details(caller: Caller, item: CollectedPost) -> AlbumPhotoMore | None:
+def _details(item: CollectedPost) -> AlbumPhotoMore | None:
     if not item.full_size:
         return None
-    return AlbumPhotoMore(clean_name(item.name), True, guest=_guest_name(caller, item.guest))
-
-
-def _guest_name(caller: Caller, name: str | None) -> str | None:
-    """Return a guest's name, or "" if this site does not allow its words."""
-    try:
-        return name and ("" if screen_text(caller.node, name) else clean_name(name))
-    except Problem:
-        return ""
+    return AlbumPhotoMore(clean_name(item.name), True, guest=item.guest and clean_name(item.guest))
 
 
 def _photo(rows: Reader, user: int, post_id: int, number: int) -> int:

@@ -16,6 +16,7 @@ from node.features.stories.highlight_commands import HIGHLIGHTS_MAX, STORIES_MAX
 from node.social.keys import PostKey
 from node.social.media import check_text, replace
 from node.social.publication import release
+from node.social.published_texts import PublishedProse
 from node.social.records import POSTS, Post, UserMore
 from node.social.story_rows import HIGHLIGHTS, Highlight, HighlightKey, highlights_of, with_story
 from node.social.text_links import possible_mentions
@@ -29,7 +30,7 @@ class ImportHighlight(msgspec.Struct, array_like=True, frozen=True, tag=2110):
     `invalid_field`, `conflict`."""
 
     author: int
-    title: str
+    title: PublishedProse
     cover: int  # one of the stories; otherwise the first one
     stories: tuple[int, ...]
 

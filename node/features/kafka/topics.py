@@ -99,7 +99,7 @@ async def create_topics(
             result = CreatableTopicResult(
                 topic.name, NO_ID, Code.NONE, num_partitions=count, replication_factor=1
             )
-        except Problem as problem:  # the texts have changed since the request arrived
+        except Problem as problem:  # a forbidden name, or the texts of the site have just changed
             result = CreatableTopicResult(topic.name, NO_ID, Code.POLICY_VIOLATION, problem.detail)
         except InvalidConfig as error:
             result = CreatableTopicResult(topic.name, NO_ID, Code.INVALID_CONFIG, str(error))

@@ -11,7 +11,6 @@ from cluster.partition.commands import Refused
 from cluster.replication.waiters import Postponed
 from node.blobs.receiver import Received, UploadReceiver
 from node.features.checks.edit_locks import require_unlocked
-from node.features.checks.publishing import screen_text
 from node.features.checks.site_checks import SiteChecks
 from node.features.media.edit_commands import DiscardMedium, MakeTemporary, SetAlt, check_edit, own_medium
 from node.features.media.editor import PhotoEditor
@@ -133,17 +132,11 @@ async def store_temporary(caller: Caller, received: Received, alt: str = "") -> 
     """Create a medium from a file that has arrived, and start processing it. It is deleted unless something
     shows it after a day. Abandon the staged file afterwards, whatever the outcome."""
     kind = _accepted_type(caller.node, received)
-    _check_alt(caller.node, alt)
     media = (await promise_upload(caller, kind.mime, received.size, alt)).promised.media
     await _store(caller, caller.user, media, received)
     if caller.node.engine.level >= Level.STRICT:
         await make_temporary(caller, media)
     return media
-
-
-def _check_alt(node: Node, alt: str) -> None:
-    if screen_text(node, alt) is not None:
-        raise Problem("text_not_allowed", "alt: a moderator must read this; send it with the post")
 
 
 def _is_promised(node: Node, owner: int, media: int) -> bool:
@@ -233,8 +226,6 @@ async def set_facts(caller: Caller, media: int, typed: TypedFacts) -> None:
     if not changed:
         return
     facts = PhotoFacts(**changed)
-    if screen_text(caller.node, facts.camera, facts.lens, facts.film) is not None:
-        raise Problem("text_not_allowed", "facts: these words are not allowed on this site in photo details")
     if medium.posts:
         await require_unlocked(caller, medium.posts)
     await caller.do(caller.home, SetFacts(caller.user, media, tuple(changed), facts), step=f"facts {media}")
@@ -252,7 +243,6 @@ async def facts_in_file(caller: Caller, media: int, shown: Sequence[str] = ()) -
 async def set_alt(caller: Caller, media: int, alt: str) -> None:
     """Describe a medium for its next post. A text that a moderator must read is refused: send it for the
     post."""
-    _check_alt(caller.node, alt)
     await caller.do(caller.home, SetAlt(caller.user, media, alt), step=f"alt {media}")
     await caller.node.database.require_visible(caller.home)
 

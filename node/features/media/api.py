@@ -4,6 +4,7 @@ from typing import Annotated, Literal
 
 import msgspec
 
+from node.features.checks.publishing import CHECKED
 from node.features.media import actions
 from node.features.media.detail_views import FactsView, Focus, facts_view, focus_view
 from node.features.media.focal_point_commands import PERCENT_MAX
@@ -127,7 +128,7 @@ def medium(rows: Reader, viewer: int, media_id: int) -> Response:
 @routes.add(
     "PATCH", "/v1/media/<id:media_id>", "Change the focal point, the alt text or the facts",
     body=MediumChange, answers={200: OwnMedium},
-    problems=("not_found", "conflict", "edit_locked", "invalid_field", "text_not_allowed"),
+    problems=("not_found", "conflict", "edit_locked", "invalid_field", *CHECKED),
 )  # fmt: skip
 async def change_medium(caller: Caller, body: MediumChange, media_id: int) -> Response:
     if body.facts is not None:

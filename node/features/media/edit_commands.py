@@ -18,6 +18,7 @@ from node.social.findings import PictureChecks
 from node.social.keys import PostKey, UploadExpiryKey
 from node.social.media import NO_MORE, READY, replace
 from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey, PersonTag
+from node.social.published_texts import Published
 from node.social.records import POSTS, UPLOAD_EXPIRIES, WHOLE, Media, PhotoEdit, UploadPromise, VariantPair
 from node.social.visibility import require_active_user, story_of
 from storage.rows import Reader
@@ -61,7 +62,7 @@ class SetAlt(msgspec.Struct, array_like=True, frozen=True, tag=1264):
 
     owner: int
     media: int
-    alt: str
+    alt: Published
 
 
 def own_medium(rows: Reader, owner: int, media_id: int) -> Media:

@@ -38,7 +38,7 @@ from node.blobs.receiver import (
 )
 from node.features.media import resumable_upload_commands
 from node.features.media.accepted_types import AcceptedTypes
-from node.features.media.resumable_upload_commands import Begun, Resumable
+from node.features.media.resumable_upload_commands import JoinUploads, Resumable
 from node.images.probe import SNIFF_BYTES
 from node.runtime.database import CommandResult, Database
 from node.runtime.logs import get_logger
@@ -330,9 +330,9 @@ class PartReceiver:
         return name
 
     # --- joining ---------------------------------------------------------------------------------------
-    async def join(self, owner: int, numbers: tuple[int, ...], metadata: str) -> CommandResult[Begun]:
-        """Make a medium of complete partial uploads. Joins lists of parts; only a file that is small enough
-        for a single part is copied. Raises the errors of `receive`."""
+    async def join(self, owner: int, numbers: tuple[int, ...], metadata: str) -> JoinUploads:
+        """Join complete partial uploads, and return the command that makes their medium. Joins lists of
+        parts; only a file that is small enough for a single part is copied. Raises as `receive`."""
         for number in numbers:
             await self.interrupt(owner, number)
         with self._database.read() as rows:
@@ -351,8 +351,7 @@ class PartReceiver:
                 name = await self._store_list(parts, held, owner, media, mime)
             else:
                 name = await self._store_small(parts, size, owner, media, mime)
-        command = resumable_upload_commands.JoinUploads(owner, numbers, metadata, name, mime, media)
-        return await self._database.do(partition_of(owner), command, Begun)
+        return JoinUploads(owner, numbers, metadata, name, mime, media)
 
     async def _store_small(
         self, parts: Sequence[Part], size: int, owner: int, media: int, mime: str

@@ -39,10 +39,13 @@ async def begin_upload(caller: Caller, size: int, metadata: str, *, is_partial: 
 
 async def join_uploads(caller: Caller, partial_ids: tuple[int, ...], metadata: str) -> Begun:
     """Join partial uploads into a medium, and start processing it."""
-    done = await caller.node.get(PartReceiver).join(caller.user, partial_ids, metadata)
-    caller.wrote(done.token)
-    caller.node.get(JobRunner).wake(done.result.upload)
-    return done.result
+    checked = await caller.check(
+        resumable_upload_commands.JoinUploads(caller.user, partial_ids, metadata, b"", "", 0)
+    )
+    command = await caller.node.get(PartReceiver).join(caller.user, partial_ids, metadata)
+    begun = await caller.do(caller.home, command, Begun, checked=checked, retry=None)
+    caller.node.get(JobRunner).wake(begun.upload)
+    return begun
 
 
 async def continue_upload(

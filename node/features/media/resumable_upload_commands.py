@@ -15,7 +15,7 @@ received the last response. If no post and no avatar uses the medium by then, it
 
 from base64 import b64decode
 from collections.abc import Callable, Iterator
-from typing import Any, Final
+from typing import Annotated, Any, Final
 
 import msgspec
 
@@ -27,6 +27,7 @@ from node.social.blob_references import TellParts
 from node.social.keys import USER_ROWS
 from node.social.media import ALT_MAX, STORED, add_bytes, check_text, delete_medium, replace
 from node.social.media_jobs import make_job
+from node.social.published_texts import TextMark
 from node.social.space_claims import (
     UNFINISHED_UPLOADS,
     UnfinishedUploads,
@@ -96,6 +97,9 @@ UPLOAD_PARTS: Final = Table(UploadPartsKey, Codec(bytes))  # an encoded `PartLis
 RESUMABLE_EXPIRIES: Final = Table(ResumableExpiryKey, Codec(ResumableOwner))
 
 
+UploadMetadata = Annotated[str, TextMark(extract=lambda metadata: described(metadata).get("alt", ""))]
+
+
 class BeginUpload(msgspec.Struct, array_like=True, frozen=True, tag=180):
     """Creates an upload, and returns `Begun`. Refused `too_many_uploads` and `quota_reached` at the limits of
     the account."""
@@ -103,7 +107,7 @@ class BeginUpload(msgspec.Struct, array_like=True, frozen=True, tag=180):
     owner: int
     size: int
     is_partial: bool
-    metadata: str
+    metadata: UploadMetadata
     number: int  # random, with the top bit set (`blobs.PROVISIONAL`)
     uploads_max: int  # unfinished ones of the account
     bytes_max: int  # of the account's media and unfinished uploads; 0: no limit
@@ -144,7 +148,7 @@ class JoinUploads(msgspec.Struct, array_like=True, frozen=True, tag=183):
 
     owner: int
     uploads: tuple[int, ...]
-    metadata: str
+    metadata: UploadMetadata
     blob: bytes
     mime: str
     provisional: int  # under which `blob` is referenced

@@ -11,6 +11,7 @@ from typing import Final
 import msgspec
 
 from cluster.clock import now_ms, now_s
+from node.features.checks.publishing import CHECKED
 from node.features.media import resumable_upload_actions, resumable_upload_commands
 from node.features.media.part_receiver import CHECKSUMS, Checksum, PartReceiver
 from node.features.media.resumable_upload_commands import Begun, Resumable
@@ -75,7 +76,7 @@ def describe(node: Node) -> Response:
     problems=(
         "invalid_field", "length_required", "not_found", "conflict", "quota_reached", "too_many_uploads",
         "too_large", "unsupported_media", "too_slow", "size_mismatch",
-        "checksum_mismatch",
+        "checksum_mismatch", *CHECKED,
     ),
     idempotent_by_key=True, allows_slash=True,  # the documentation of all clients shows it with a slash
 )  # fmt: skip

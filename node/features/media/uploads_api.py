@@ -9,6 +9,7 @@ from typing import Annotated
 import msgspec
 
 from cluster.clock import now_s
+from node.features.checks.publishing import CHECKED
 from node.features.media import actions
 from node.features.media.views import UPLOAD, PromisedUpload, promise_url
 from node.http.bodies import stream
@@ -47,7 +48,7 @@ class StoredUpload(msgspec.Struct, frozen=True):
 @routes.add(
     "POST", "/v1/media/upload", "Get a URL to upload a photo or a video", body=NewUpload,
     answers={201: PromisedUpload}, limit="uploads",
-    problems=("invalid_field", "too_large", "unsupported_media"), idempotent_by_key=True,
+    problems=("invalid_field", "too_large", "unsupported_media", *CHECKED), idempotent_by_key=True,
 )  # fmt: skip
 async def promise_upload(caller: Caller, body: NewUpload) -> Response:
     promise = await actions.promise_upload(caller, body.content_type, body.size, body.alt)

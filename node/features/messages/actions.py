@@ -5,7 +5,6 @@ from typing import NamedTuple
 
 import trio
 
-from node.features.checks.publishing import screen_text, use_allowance
 from node.features.media.actions import wait_for_media
 from node.features.messages.commands import (
     ArrangeConversation,
@@ -62,7 +61,7 @@ class Content(NamedTuple):
 # --- messages ------------------------------------------------------------------------------------------
 async def send_to_user(caller: Caller, user: int, content: Content) -> tuple[int, int]:
     """Send a message to a user. Return the ids of the conversation, which may be new, and of the message."""
-    _check_content(caller, content)  # before anything exists
+    await _check_before_opening(caller, content)
     conversation_id = await open_pair(caller, user)
     return conversation_id, await send_message(caller, conversation_id, content)
 
@@ -71,7 +70,7 @@ async def send_to_users(caller: Caller, users: Sequence[int], content: Content) 
     """The same for several users: the newest group of exactly these people gets the message, or a new one."""
     if len(users) == 1:
         return await send_to_user(caller, users[0], content)
-    _check_content(caller, content)
+    await _check_before_opening(caller, content)
     _check_photos(caller, content.photos)
     with caller.node.database.read() as rows:
         groups = [
@@ -92,7 +91,6 @@ async def send_message(caller: Caller, conversation_id: int, content: Content) -
         await wait_for_media(caller.node, caller.user, content.photos)
     if content.attachment is not None:
         _check_shared(caller, conversation_id, content.attachment)
-    await use_allowance(caller, "", (content.text,))
     await resolve_mentions(caller, content.text)
     command = SendMessage(
         caller.user,
@@ -131,7 +129,7 @@ def _require_opt_in(caller: Caller, conversation_id: int) -> None:
 
 
 def _check_content(caller: Caller, content: Content) -> None:
-    """Raises Problem texts_not_accepted, invalid_field, not_found, text_not_allowed."""
+    """Raises Problem texts_not_accepted, invalid_field, not_found."""
     caller.require_accepted_texts()
     attached = content.attachment
     if is_blank(content.text) and not (content.photos or attached):
@@ -140,9 +138,12 @@ def _check_content(caller: Caller, content: Content) -> None:
         with caller.node.database.read() as rows:
             if find_post(rows, attached.id, caller.user) is None:
                 raise Problem("not_found", f"no post {attached.id}")
-    screen_text(
-        caller.node, content.text
-    )  # nobody reads private texts first, but forbidden ones are rejected
+
+
+async def _check_before_opening(caller: Caller, content: Content) -> None:
+    """Reject a message before its conversation is created."""
+    _check_content(caller, content)
+    await caller.check(SendMessage(caller.user, 0, content.text), counts=False)
 
 
 def _check_shared(caller: Caller, conversation_id: int, attached: Attachment) -> None:
@@ -190,11 +191,9 @@ async def retract_message(caller: Caller, conversation_id: int, message_id: int)
 
 async def edit_message(caller: Caller, conversation_id: int, message_id: int, text: str) -> None:
     caller.require_accepted_texts()
-    screen_text(caller.node, text)
     with caller.node.database.read() as rows:
         members = find_conversation(rows, conversation_id, caller.user).conversation.members
         require_local(rows, [member.user for member in members], "sent a changed message")
-    await use_allowance(caller, "", (text,))
     command = EditMessage(caller.user, conversation_id, message_id, "" if is_blank(text) else text)
     await caller.do(partition_of(conversation_id), command)
 

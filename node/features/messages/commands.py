@@ -72,6 +72,7 @@ from node.social.conversation_rows import (
 from node.social.feature_levels import Level
 from node.social.keys import BlockKey, CountsKey, FollowerKey
 from node.social.media import check_text
+from node.social.published_texts import UnreviewedProse
 from node.social.records import BLOCKS, COUNTS, FOLLOWERS, User
 from node.social.state_machine import encode
 from node.social.stored_notifications import forget, notify
@@ -105,7 +106,7 @@ class SendMessage(msgspec.Struct, array_like=True, frozen=True, tag=801):
 
     sender: int
     conversation: int
-    text: str
+    text: UnreviewedProse
     photos: tuple[int, ...] = ()  # media of the sender that are in no post
     attachment: Attachment | None = None
     notifies: bool = False  # older logs have commands that notified nobody

@@ -8,6 +8,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
+from node.features.checks.publishing import CHECKED
 from node.features.messages import actions
 from node.features.messages.views import Conversations, ConversationView, read_conversation, read_list
 from node.http.pagination import Limit
@@ -79,7 +80,7 @@ def conversation(node: ReadNode, rows: Reader, viewer: int, conversation_id: int
 @routes.add(
     "POST", "/v1/conversations", "Begin a conversation with one person, or make a group",
     body=NewConversation, answers={201: ConversationView},
-    problems=("not_found", "invalid_field", "forbidden", "new_account_limit", "conflict"),
+    problems=("not_found", "invalid_field", "forbidden", "conflict", *CHECKED),
     idempotent_by_key=True,
 )  # fmt: skip
 async def begin_conversation(caller: Caller, body: NewConversation) -> Response:
@@ -106,7 +107,7 @@ async def _render_changed(caller: Caller, conversation_id: int, status: int = 20
 @routes.add(
     "PATCH", "/v1/conversations/<id:conversation_id>",
     "Rename a group, mute a conversation, accept or decline a request", body=ConversationChange,
-    answers={200: ConversationView}, problems=("not_found", "conflict", "invalid_field"),
+    answers={200: ConversationView}, problems=("not_found", "conflict", "invalid_field", *CHECKED),
 )  # fmt: skip
 async def change_conversation(caller: Caller, body: ConversationChange, conversation_id: int) -> Response:
     if body.name is not None:

@@ -47,6 +47,7 @@ from node.social.conversation_rows import (
 )
 from node.social.feature_levels import Level
 from node.social.media import check_text
+from node.social.published_texts import Unreviewed
 from node.social.records import User
 from node.social.state_machine import encode
 from node.social.stored_notifications import notify
@@ -60,7 +61,7 @@ class CreateGroup(msgspec.Struct, array_like=True, frozen=True, tag=810):
 
     user: int
     others: tuple[int, ...]
-    name: str
+    name: Unreviewed
     new_ms: int  # how long an account is new
     notifies: bool = False  # older logs have commands that notified nobody
 
@@ -91,7 +92,7 @@ class RenameGroup(msgspec.Struct, array_like=True, frozen=True, tag=813):
 
     user: int
     conversation: int
-    name: str
+    name: Unreviewed
 
 
 class MembersAdded(msgspec.Struct, array_like=True, frozen=True, tag=810):

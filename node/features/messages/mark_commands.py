@@ -30,6 +30,7 @@ from node.social.conversation_rows import (
 )
 from node.social.legal_rows import CHANGED
 from node.social.media import check_text
+from node.social.published_texts import UnreviewedProse
 
 replace = msgspec.structs.replace
 
@@ -40,7 +41,7 @@ class EditMessage(msgspec.Struct, array_like=True, frozen=True, tag=2252):
     user: int
     conversation: int
     message: int
-    text: str
+    text: UnreviewedProse
 
 
 class MarkMessage(msgspec.Struct, array_like=True, frozen=True, tag=2253):

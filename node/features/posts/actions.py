@@ -4,7 +4,7 @@ The actions raise Refused and Problem. They return when the write is committed; 
 post's partition before reading it.
 """
 
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import Final, NamedTuple
 
 import msgspec
@@ -14,7 +14,7 @@ from node.blobs.receiver import Received, UploadReceiver
 from node.features.accounts import mention_reads
 from node.features.album_access.actions import IN_ALBUM, album_after, find_album
 from node.features.checks.edit_locks import require_unlocked
-from node.features.checks.publishing import before_publishing, screen_text, use_allowance
+from node.features.checks.publishing import allowed_text
 from node.features.media.actions import Promise, declared_upload, upload_lifetime_ms, wait_for_media
 from node.features.media.upload_commands import Promised
 from node.features.posts import preference_commands
@@ -40,12 +40,10 @@ from node.social import media as media_rows
 from node.social import records
 from node.social.audiences import EVERYONE, ME, InAlbum
 from node.social.feature_levels import Level
-from node.social.findings import Review
 from node.social.hashtags import hashtags
 from node.social.hiding import REVIEW
 from node.social.keys import PostKey
 from node.social.mentions import MENTIONS_MAX
-from node.social.newcomers import COMMENTS, POSTS
 from node.social.text_links import Mention, find_links
 from node.social.validation import is_blank
 from node.social.visibility import require_own_post
@@ -68,9 +66,9 @@ async def publish_media(
     caller: Caller, media: Sequence[int], *, caption: str = "", location: str = "", choices: Choices = NONE
 ) -> Created:
     """Create a post of one or more media that the caller has uploaded. It appears once they are processed."""
-    review = await _check_texts(caller, POSTS, caption, (location,))
+    await resolve_mentions(caller, caption)
     chosen = _with_mentions(caller.node, choices, caption)
-    command = CreatePost(caller.user, caption, location, hashtags(caption), tuple(media), chosen, review)
+    command = CreatePost(caller.user, caption, location, hashtags(caption), tuple(media), chosen)
     return await caller.do(caller.home, command, Created)
 
 
@@ -86,15 +84,16 @@ async def publish_photo(
     """Create a post of a photo that has arrived. Abandon its staged file afterwards, whatever the outcome."""
     if photo.type is None:
         raise Problem("unsupported_media", photo.refusal)
-    review = await _check_texts(caller, POSTS, caption, (location, alt))
+    await resolve_mentions(caller, caption)
+    checked = await caller.check(CreatePhoto(
+        caller.user, caption, location, hashtags(caption), alt, photo.hash, photo.type.mime, photo.size,
+        provisional=0, choices=_with_mentions(caller.node, choices, caption),
+    ))  # fmt: skip
     receiver = caller.node.get(UploadReceiver)
     stored = await receiver.store(photo, caller.user)
-    command = CreatePhoto(
-        caller.user, caption, location, hashtags(caption), alt, stored.hash, photo.type.mime, stored.size,
-        stored.media, _with_mentions(caller.node, choices, caption), review,
-    )  # fmt: skip
+    command = msgspec.structs.replace(checked, hash=stored.hash, provisional=stored.media)
     limited = receiver.quota.limited(caller.user, command)
-    return await caller.do(caller.home, limited, Created, step=CreatePhoto.__name__)
+    return await caller.do(caller.home, limited, Created, checked=checked, step=CreatePhoto.__name__)
 
 
 async def promise_post(
@@ -109,10 +108,10 @@ async def promise_post(
 ) -> Promise:
     """Create a post whose only file is sent next, with `receive_upload`."""
     content_type, size = declared_upload(caller.node, content_type, size)
-    review = await _check_texts(caller, POSTS, caption, (location, alt))
+    await resolve_mentions(caller, caption)
     command = PromisePost(
         caller.user, caption, location, hashtags(caption), alt, content_type, size,
-        upload_lifetime_ms(caller.node), _with_mentions(caller.node, choices, caption), review,
+        upload_lifetime_ms(caller.node), _with_mentions(caller.node, choices, caption),
     )  # fmt: skip
     return Promise(await caller.do(caller.home, command, Promised), content_type, size)
 
@@ -132,16 +131,18 @@ async def edit_post(
     if media is not None:
         await wait_for_media(caller.node, caller.user, media)
     alts = dict(sorted((alts or {}).items()))
-    review = await _check_texts(caller, "", caption, (location, *alts.values()))
+    caller.require_accepted_texts()
+    await resolve_mentions(caller, caption)
     unlinked = await _unlinked_before(caller.node, post, caption)
     command = EditPost(
         caller.user, post, caption, () if caption is None else hashtags(caption), location,
         tuple(alts.items()), None if media is None else tuple(media),
-        _with_mentions(caller.node, choices, caption, unlinked), review,
+        _with_mentions(caller.node, choices, caption, unlinked),
     )  # fmt: skip
+    command = await caller.check(command)
     if await _changes_what_moderators_judge(caller, command) or await _hides_typed_facts(caller, command):
         await require_unlocked(caller, (post,))
-    await caller.do(partition_of(post), command)
+    await caller.do(partition_of(post), command, checked=command)
 
 
 async def _changes_what_moderators_judge(caller: Caller, edit: EditPost) -> bool:
@@ -157,7 +158,8 @@ async def _changes_what_moderators_judge(caller: Caller, edit: EditPost) -> bool
     alts = {entry.media: entry.alt for entry in post.media}
     old_texts = {post.caption, post.location, *alts.values()}
     new_texts = {edit.caption, edit.location, *dict(edit.alts).values()} - old_texts
-    return any(medium not in alts for medium in edit.media or ()) or screen_text(node, *new_texts) is not None
+    adds_photo = any(medium not in alts for medium in edit.media or ())
+    return adds_photo or any(text and not allowed_text(node, text) for text in new_texts)
 
 
 async def _hides_typed_facts(caller: Caller, edit: EditPost) -> bool:
@@ -208,17 +210,6 @@ def _require_known_facts(node: Node, choices: Choices) -> None:
         node.database.require_level(Level.PHOTO_APPROVALS)
 
 
-async def _check_texts(
-    caller: Caller, kind: str, caption: str | None, other_texts: Iterable[str | None]
-) -> Review | None:
-    """Apply the rules of `before_publishing`, but count only the links of the caption."""
-    caller.require_accepted_texts()
-    review = screen_text(caller.node, caption, *other_texts)
-    await use_allowance(caller, kind, (caption,))
-    await resolve_mentions(caller, caption)
-    return review
-
-
 # --- likes and comments --------------------------------------------------------------------------------
 async def like(caller: Caller, post: int, *, early: bool = False) -> Likes:
     """Like a post. `early` is that of `Database.do`."""
@@ -259,17 +250,20 @@ async def add_comment(
     if is_blank(text):
         raise Problem("invalid_field", f"text: empty, want 1 to {COMMENT_MAX} characters")
     require_opt_in(caller, post=post)
-    review = await before_publishing(caller, COMMENTS, text)
     await resolve_mentions(caller, text)
-    command = AddComment(
-        caller.user, post, text, review, reply_to, mentioned(caller.node, text), audience, is_unlisted
+    command = await caller.check(
+        AddComment(
+            caller.user, post, text, None, reply_to, mentioned(caller.node, text), audience, is_unlisted
+        )
     )
     if album and not reply_to:
         if (within := await find_album(caller, post, album=album)) is None:
             raise Refused("not_found", f"album {album} has no upload {post}")
         return await _comment_in_album(caller, command, within)
     try:
-        added = await caller.do(partition_of(post), command, Added, delivered_to=caller.home, early=early)
+        added = await caller.do(
+            partition_of(post), command, Added, checked=command, delivered_to=caller.home, early=early
+        )
     except Refused as refusal:
         if refusal.code != "not_found":
             raise
@@ -277,13 +271,17 @@ async def add_comment(
         if within is None and refusal.detail != NEEDS_ALBUM:
             raise
         return await _comment_in_album(caller, command, within)
-    return AddedComment(added.comment, added.created_ms, added.first, review is not None, added.audience)
+    return AddedComment(
+        added.comment, added.created_ms, added.first, command.review is not None, added.audience
+    )
 
 
-async def _comment_in_album(caller: Caller, command: AddComment, album: InAlbum | None) -> AddedComment:
+async def _comment_in_album(caller: Caller, checked: AddComment, album: InAlbum | None) -> AddedComment:
     """Comment for those who see an upload in an album. Outside of the album, the comment is private."""
-    post, command = command.post, msgspec.structs.replace(command, audience=ME, album=album)
-    added = await caller.do(partition_of(post), command, Added, step=IN_ALBUM, delivered_to=caller.home)
+    post, command = checked.post, msgspec.structs.replace(checked, audience=ME, album=album)
+    added = await caller.do(
+        partition_of(post), command, Added, checked=checked, step=IN_ALBUM, delivered_to=caller.home
+    )
     audience, album_id = (EVERYONE, album.id) if album else (added.audience, 0)
     is_held = command.review is not None
     return AddedComment(added.comment, added.created_ms, added.first, is_held, audience, album_id)

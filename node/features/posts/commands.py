@@ -11,7 +11,7 @@ The command itself hides a deleted post; work then deletes its likes and comment
 
 from collections.abc import Callable, Container
 from itertools import islice
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 import msgspec
 
@@ -38,6 +38,7 @@ from node.social import (
     guest_photos,
     legal_copies,
     mentions,
+    newcomers,
     story_rows,
 )
 from node.social import findings as checks
@@ -72,6 +73,7 @@ from node.social.publication import (
     withdraw,
     write_media,
 )
+from node.social.published_texts import Published, PublishedProse
 from node.social.records import DRAFTS, IMPORTS, POSTS, TIMELINES, UNFINISHED, USERS, Post, Retracted
 from node.social.state_machine import encode
 from node.social.visibility import is_known_abroad, require_active_user, require_own_post, story_of
@@ -87,15 +89,17 @@ class PromisePost(msgspec.Struct, array_like=True, frozen=True, tag=100):
     """Returns `Promised` with the post's id."""
 
     author: int
-    caption: str
-    location: str
+    caption: PublishedProse
+    location: Published
     hashtags: tuple[str, ...]  # of the caption: `hashtags.hashtags`
-    alt: str
+    alt: Published
     mime: str  # type, declared
     size: int  # bytes, declared
     lives_ms: int = UPLOAD_PROMISE_MS  # how long the promise is valid
     choices: Choices | None = None  # only from CHOICES_LEVEL on, as in the commands below
     review: Review | None = None  # why a moderator must see it first; only from `Level.MODERATION` on
+
+    COUNTS_AS: ClassVar[str] = newcomers.POSTS
 
 
 class CreatePost(msgspec.Struct, array_like=True, frozen=True, tag=101):
@@ -103,12 +107,14 @@ class CreatePost(msgspec.Struct, array_like=True, frozen=True, tag=101):
     `conflict` for failed ones."""
 
     author: int
-    caption: str
-    location: str
+    caption: PublishedProse
+    location: Published
     hashtags: tuple[str, ...]
     media: tuple[int, ...]  # 1 to ALBUM_MAX, in order
     choices: Choices | None = None
     review: Review | None = None
+
+    COUNTS_AS: ClassVar[str] = newcomers.POSTS
 
 
 class CreatePhoto(msgspec.Struct, array_like=True, frozen=True, tag=102):
@@ -116,16 +122,18 @@ class CreatePhoto(msgspec.Struct, array_like=True, frozen=True, tag=102):
     `Created`."""
 
     author: int
-    caption: str
-    location: str
+    caption: PublishedProse
+    location: Published
     hashtags: tuple[str, ...]
-    alt: str
+    alt: Published
     hash: bytes
     mime: str  # type, detected from the content
     size: int
     provisional: int
     choices: Choices | None = None
     review: Review | None = None
+
+    COUNTS_AS: ClassVar[str] = newcomers.POSTS
 
 
 class Created(msgspec.Struct, array_like=True, frozen=True):
@@ -140,10 +148,10 @@ class EditPost(msgspec.Struct, array_like=True, frozen=True, tag=103):
 
     actor: int
     post: int
-    caption: str | None
+    caption: PublishedProse | None
     hashtags: tuple[str, ...]  # of the new caption
-    location: str | None
-    alts: tuple[tuple[int, str], ...]  # (medium, its alt in this post)
+    location: Published | None
+    alts: tuple[tuple[int, Published], ...]  # (medium, its alt in this post)
     media: tuple[int, ...] | None = None  # all of them, in order; only from CHOICES_LEVEL on, like `choices`
     choices: Choices | None = None
     review: Review | None = None

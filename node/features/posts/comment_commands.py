@@ -6,7 +6,7 @@ notified with `CommentMade` and `CommentGone`; if the author was deleted, it ans
 
 from collections.abc import Callable
 from itertools import islice
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 import msgspec
 
@@ -27,7 +27,7 @@ from node.features.posts.comment_mark_rows import (
 )
 from node.features.posts.recall_commands import recall_comment
 from node.features.posts.switch_rows import ALL_ON, put_switches, switches_of
-from node.social import changes, legal_copies, mentions, stored_notifications
+from node.social import changes, legal_copies, mentions, newcomers, stored_notifications
 from node.social.album_uses import is_upload_in_album
 from node.social.audiences import (
     COMMENT_AUDIENCES,
@@ -52,6 +52,7 @@ from node.social.keys import (
     PostKey,
 )
 from node.social.media import check_text, drop_photos
+from node.social.published_texts import PublishedProse
 from node.social.records import (
     COMMENT_POSTS,
     COMMENTS,
@@ -90,7 +91,7 @@ class AddComment(msgspec.Struct, array_like=True, frozen=True, tag=170):
 
     author: int
     post: int
-    text: str
+    text: PublishedProse
     review: Review | None = None  # why a moderator must read it first; only from `checks.LEVEL` on
     answers: int = 0  # the comment that it answers; only from `Level.CONVERSATIONS` on, like `mentions`
     mentions: tuple[int, ...] = ()
@@ -99,6 +100,8 @@ class AddComment(msgspec.Struct, array_like=True, frozen=True, tag=170):
     audience: str = EVERYONE
     is_unlisted: bool = False  # from the same level on. Replies to such a comment are unlisted, too
     album: InAlbum | None = None  # of a reply: that of the comment that it answers
+
+    COUNTS_AS: ClassVar[str] = newcomers.COMMENTS
 
 
 class Added(msgspec.Struct, array_like=True, frozen=True):

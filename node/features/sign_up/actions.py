@@ -19,7 +19,6 @@ from cluster.partition.commands import Refused
 from node.features.accounts import session_commands as sessions
 from node.features.accounts.commands import SignedUp, SignUp
 from node.features.accounts.waiting_account_commands import ANSWER_MAX, EMAIL_MAX
-from node.features.checks.publishing import screen_text
 from node.features.mail.mailer import Mailer
 from node.features.media.actions import limit_downloads
 from node.features.sign_in.known_devices import Device
@@ -97,8 +96,7 @@ class SignUps:
         node = self._node
         check_length(new_user.password)
         _check_texts(new_user, node.engine.level)
-        if screen_text(node, new_user.username, new_user.display_name):  # an account needs a name at once
-            raise Problem("text_not_allowed", "this name is not allowed on this site; choose another one")
+        await caller.check(SignUp(new_user.username, new_user.display_name, "", b"", 0))
         site = await node.site.current_view()
         invitation = await self._check_invitation(caller, site, new_user)
         is_application = site.sign_up == APPROVAL and invitation is None

@@ -35,7 +35,8 @@ async def create_account(caller: Caller, username: str, display_name: str, passw
         raise Problem("invalid_username", refusal.detail) from None
     await check_password(password, username, display_name, node.site.view().name)
     command = SignUp(username, display_name, await node.get(Passwords).hash(password), b"", 0)
-    user = (await caller.do(node.partition_of_name(username), command, SignedUp)).user
+    # Admins may give out the names that they forbid to others, such as "support".
+    user = (await caller.do(node.partition_of_name(username), command, SignedUp, checked=command)).user
     await limit_downloads(node, user)
     if role != "user":
         await _set_role(caller, user, role)

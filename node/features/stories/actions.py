@@ -3,21 +3,21 @@ Problem."""
 
 from collections.abc import Sequence
 
-from node.features.checks.publishing import before_publishing
+from msgspec.structs import replace
+
 from node.features.posts.commands import Created
 from node.features.stories.commands import CreateStory, DeleteStory, ReactToStory, as_reaction, view_of
 from node.features.stories.highlight_commands import DeleteHighlight, OrderHighlights, SetHighlight
 from node.features.stories.seen_stories import SeenStories
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
-from node.social.newcomers import POSTS
+from node.social.story_rows import HIGHLIGHTS, HighlightKey
 from storage.ids import partition_of
 
 
 async def publish_story(caller: Caller, media: int, caption: str, audience: str) -> Created:
     """Create a story of an uploaded medium. It appears once the medium is processed."""
-    review = await before_publishing(caller, POSTS, caption)
-    return await caller.do(caller.home, CreateStory(caller.user, media, caption, audience, review), Created)
+    return await caller.do(caller.home, CreateStory(caller.user, media, caption, audience, None), Created)
 
 
 async def delete_story(caller: Caller, story: int) -> None:
@@ -47,7 +47,6 @@ async def remove_reaction(caller: Caller, story: int) -> None:
 async def add_highlight(caller: Caller, title: str, stories: Sequence[int], cover: int) -> int:
     """Keep stories on the caller's profile, and return the highlight's id. `cover` 0 means the first
     story."""
-    caller.require_accepted_texts()
     return await caller.do(caller.home, SetHighlight(caller.user, 0, title, cover, tuple(stories)), int)
 
 
@@ -57,7 +56,10 @@ async def change_highlight(
     caller.require_accepted_texts()
     if not highlight:  # the command would create one
         raise Problem("not_found")
-    await caller.do(caller.home, SetHighlight(caller.user, highlight, title, cover, tuple(stories)), int)
+    with caller.node.database.read() as rows:
+        before = HIGHLIGHTS.get(rows, HighlightKey(caller.user, highlight))
+    command = SetHighlight(caller.user, highlight, title, cover, tuple(stories))
+    await caller.do(caller.home, command, int, checked=replace(command, title=before.title if before else ""))
 
 
 async def delete_highlight(caller: Caller, highlight: int) -> None:

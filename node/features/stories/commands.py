@@ -9,20 +9,21 @@ deletes a story, unless a highlight keeps it or it was reported. Then only moder
 
 from collections.abc import Callable
 from itertools import islice
-from typing import Any, Final
+from typing import Any, ClassVar, Final
 
 import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.posts.commands import Created, begin_deletion, make_post
-from node.social import stored_notifications
+from node.social import newcomers, stored_notifications
 from node.social.audiences import CLOSE, FOLLOWERS
 from node.social.findings import Review
 from node.social.hiding import hide_post
 from node.social.keys import PostKey
 from node.social.media import check_text, has_room
 from node.social.publication import PENDING
+from node.social.published_texts import PublishedProse
 from node.social.records import POSTS, EdgeEnd, Post, PostMore, StoryMore
 from node.social.story_rows import (
     EVIDENCE_MS,
@@ -58,9 +59,11 @@ class CreateStory(msgspec.Struct, array_like=True, frozen=True, tag=780):
 
     author: int
     media: int
-    caption: str
+    caption: PublishedProse
     audience: str  # "followers" | "close"
     review: Review | None
+
+    COUNTS_AS: ClassVar[str] = newcomers.POSTS
 
 
 class DeleteStory(msgspec.Struct, array_like=True, frozen=True, tag=781):

@@ -14,6 +14,7 @@ from cluster.partition.commands import Refused
 from node.features.stories.commands import end_story
 from node.social.keys import PostKey
 from node.social.media import check_text, has_room
+from node.social.published_texts import PublishedProse
 from node.social.records import POSTS
 from node.social.state_machine import encode
 from node.social.story_rows import HIGHLIGHTS, Highlight, HighlightKey, highlights_of, with_story
@@ -31,7 +32,7 @@ class SetHighlight(msgspec.Struct, array_like=True, frozen=True, tag=785):
 
     author: int
     highlight: int  # 0: a new one
-    title: str
+    title: PublishedProse
     cover: int  # one of the stories; 0: the first
     stories: tuple[int, ...]  # all of them, in order
 

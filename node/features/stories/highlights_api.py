@@ -6,6 +6,7 @@ import msgspec
 import trio
 
 from cluster.clock import now_ms
+from node.features.checks.publishing import CHECKED
 from node.features.stories import actions, highlight_commands
 from node.features.stories.views import HighlightView, Stories, find_highlight, view_highlights, view_stories
 from node.http.problems import Body, checked_id
@@ -76,7 +77,7 @@ def highlight(node: ReadNode, rows: Reader, viewer: int, user_id: int, highlight
 
 @routes.add(
     "POST", "/v1/highlights", "Keep stories on your profile, beyond their 24 hours", body=NewHighlight,
-    answers={201: MadeHighlight}, problems=("invalid_field", "conflict"), idempotent_by_key=True,
+    answers={201: MadeHighlight}, problems=("invalid_field", "conflict", *CHECKED), idempotent_by_key=True,
     publishes=True,
 )  # fmt: skip
 async def add_highlight(caller: Caller, body: NewHighlight) -> Response:
@@ -86,7 +87,7 @@ async def add_highlight(caller: Caller, body: NewHighlight) -> Response:
 
 @routes.add(
     "PUT", PATH, "Change the title, the cover or the stories of a highlight", body=NewHighlight,
-    answers={204: None}, problems=("not_found", "invalid_field"), publishes=True,
+    answers={204: None}, problems=("not_found", "invalid_field", *CHECKED), publishes=True,
 )  # fmt: skip
 async def change_highlight(caller: Caller, body: NewHighlight, highlight_id: int) -> Response:
     await actions.change_highlight(caller, highlight_id, body.title, *_stories_and_cover(body))

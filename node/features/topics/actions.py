@@ -46,9 +46,8 @@ class AddedFile(NamedTuple):
 async def create_topic(
     caller: Caller, name: str, description: str, partitions: int, settings: TopicSettings
 ) -> int:
-    """Create a topic, and return its id when it can be used. Raises Problem texts_not_accepted, and Refused
+    """Create a topic, and return its id when it can be used. Raises as `Caller.check`, and Refused
     `conflict`, `forbidden`, `quota_reached`, `invalid_field`."""
-    caller.require_accepted_texts()
     node, owner, topics = caller.node, caller.user, caller.node.get(Topics)
     limits, home = node.settings.topics, topics.home(name)
     quota = limits.topics_per_account_max, limits.topic_bytes_max, limits.creators
@@ -58,7 +57,7 @@ async def create_topic(
         require_local(rows, (*settings.reading, *settings.writing), "given access to a topic")
         if find_topic(rows, home, name) is None:  # otherwise this may be a retry, with a stored result
             check_quota(rows, owner, size_of(partitions, settings), *quota)
-    command = CreateTopic(owner, name, description, partitions, settings, *quota)
+    command = await caller.check(CreateTopic(owner, name, description, partitions, settings, *quota))
     created = await node.database.do(
         home, command, int, by=owner, retry=caller.retry, delivered_to=ALL_DESTINATIONS
     )
@@ -79,13 +78,14 @@ async def change_topic(caller: Caller, topic: TopicInfo, description: str, setti
     node = caller.node
     with node.database.read() as rows:
         require_local(rows, (*settings.reading, *settings.writing), "given access to a topic")
+    change = ChangeTopic(caller.user, topic.id, description, settings)
+    await caller.check(change, msgspec.structs.replace(change, description=topic.description))
     before, after = size_of(topic.logs, topic.settings), size_of(topic.logs, settings)
     resize = ResizeTopic(caller.user, topic.id, after, node.settings.topics.topic_bytes_max)
     reports_size = node.database.level >= Level.STRICT  # the topic's partition does it then
     if after > before:
         await node.database.do(caller.home, resize)
-    change = ChangeTopic(caller.user, topic.id, description, settings)
-    await caller.do(partition_of(topic.id), change, delivered_to=ALL_DESTINATIONS)
+    await caller.do(partition_of(topic.id), change, checked=change, delivered_to=ALL_DESTINATIONS)
     if after < before and not reports_size:
         await node.database.do(caller.home, resize, grows=False)
 

@@ -6,6 +6,7 @@ from typing import Annotated, Final, Literal
 import msgspec
 from msgspec import Meta
 
+from node.features.checks.publishing import CHECKED
 from node.features.topics import actions
 from node.features.topics.lookup import find_topic
 from node.features.topics.requests import PATH, with_cors
@@ -109,7 +110,7 @@ def list_topics(node: Node, rows: Reader, viewer: int) -> Response:
 
 @routes.add(
     "POST", PATH, "Create a topic", body=NewTopic, answers={201: TopicView},
-    problems=("conflict", "forbidden", "quota_reached", "invalid_field"), idempotent_by_key=True,
+    problems=("conflict", "forbidden", "quota_reached", "invalid_field", *CHECKED), idempotent_by_key=True,
     publishes=True,
 )  # fmt: skip
 async def create_topic(node: Node, caller: Caller, viewer: int, body: NewTopic) -> Response:
@@ -135,7 +136,7 @@ async def show_topic(node: Node, viewer: int, name: str) -> Response:
 
 @routes.add(
     "PATCH", f"{PATH}/<name>", "Change a topic", body=TopicChange, answers={200: TopicView},
-    problems=("not_found", "forbidden", "quota_reached", "invalid_field"),
+    problems=("not_found", "forbidden", "quota_reached", "invalid_field", *CHECKED),
 )  # fmt: skip
 async def change_topic(node: Node, caller: Caller, viewer: int, body: TopicChange, name: str) -> Response:
     topic = await find_topic(node, name, viewer)

@@ -39,11 +39,13 @@ async def set_captions(
     SRT file; it is only called if the video can take them."""
     caller.require_accepted_texts()
     _check_language(language)
+    checked = await caller.check(Caption(language, label or language, b""))
     with caller.node.database.read() as rows:
         videos.check_caption(rows, caller.user, media, language)
     stored = await store_captions(caller.node, await read(), caller.user, language)
-    caption = Caption(language, label or language, stored.hash)
-    await caller.do(caller.home, videos.SetCaption(caller.user, media, caption, stored.media, stored.size))
+    caption = Caption(language, checked.label, stored.hash)
+    command = videos.SetCaption(caller.user, media, caption, stored.media, stored.size)
+    await caller.do(caller.home, command, checked=checked)
 
 
 async def remove_captions(caller: Caller, media: int, language: str) -> None:

@@ -5,6 +5,7 @@ from typing import Annotated, Final
 
 import msgspec
 
+from node.features.checks.publishing import CHECKED
 from node.features.video import actions, webvtt
 from node.features.video import commands as videos
 from node.http.bodies import read_whole
@@ -25,7 +26,8 @@ class CaptionsQuery(Body, frozen=True):
 @routes.add(
     "PUT", PATH, "Add captions to a video, or replace those in the same language", upload="text/vtt",
     query=CaptionsQuery, answers={204: None}, limit="uploads",
-    problems=("not_found", "conflict", "invalid_field", "unsupported_media", "quota_reached"), publishes=True,
+    problems=("not_found", "conflict", "invalid_field", "unsupported_media", "quota_reached", *CHECKED),
+    publishes=True,
 )  # fmt: skip
 async def set_captions(
     caller: Caller, request: Request, query: CaptionsQuery, media_id: int, language: str

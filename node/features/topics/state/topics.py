@@ -45,6 +45,7 @@ from node.features.topics.state.rows import (
 from node.features.topics.state.upkeep import change_settings
 from node.social.feature_levels import Level
 from node.social.keys import UserKey
+from node.social.published_texts import Published, PublishedProse
 from node.social.records import USERS
 from node.social.state_machine import encode
 from storage.ids import partition_of
@@ -71,8 +72,8 @@ class CreateTopic(msgspec.Struct, array_like=True, frozen=True, tag=900):
     """Returns the topic's id. Refused `conflict` if the name is in use; `invalid_field`."""
 
     owner: int
-    name: str
-    description: str
+    name: Published
+    description: PublishedProse
     logs: int
     settings: TopicSettings
     topics_max: int  # of the owner
@@ -95,7 +96,7 @@ class ChangeTopic(msgspec.Struct, array_like=True, frozen=True, tag=901):
 
     user: int
     topic: int
-    description: str
+    description: PublishedProse
     settings: TopicSettings
 
 
