@@ -370,9 +370,8 @@ class Import:
         post, file, member, content, mime = use
         if member.size > RESUMABLE_BYTES and isinstance(file, FileOfPost) and post.key != PROFILE:
             mark = f"{self._api.user_id} {post.key} {file.path} {member.size}"
-            new = NewUpload(
-                mark, member.name.rpartition("/")[2], member.size, "", mime
-            )  # the post has the alt
+            # The description comes with the post, so that its words cannot cost the post a file.
+            new = NewUpload(mark, member.name.rpartition("/")[2], member.size, "", mime)
             return {"media_id": upload_marked(self._api, new, content, lambda _done: None)}
         headers = {"Content-Type": mime if mime == "text/vtt" else BYTES["Content-Type"]}
         headers["Content-Length"] = str(member.size)

@@ -27,7 +27,7 @@ class TextMark(NamedTuple):
 
 Published = Annotated[str, TextMark()]
 PublishedProse = Annotated[str, TextMark(counts_links=True)]
-# Moderators do not read conversations in advance.
+# For conversations, which moderators do not read in advance, and for uploads that no post shows yet.
 Unreviewed = Annotated[str, TextMark(is_reviewed=False)]
 UnreviewedProse = Annotated[str, TextMark(counts_links=True, is_reviewed=False)]
 

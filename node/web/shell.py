@@ -250,6 +250,8 @@ class Web:
                 heading, detail = t("restoring"), t("restoring_more")
             case "outcome_unknown" if request.method not in SAFE:
                 heading, detail = t("problem"), t("problem_outcome_unknown")
+            case "text_not_allowed" if "not allowed on this site" not in problem.detail:
+                heading, detail = t("problem"), problem.detail  # the admins' own message
             case "texts_not_accepted" | "text_not_allowed":
                 heading, detail = t("problem"), t(problem.code)
             case "new_account_limit":

@@ -215,12 +215,14 @@ async def _create_post(caller: Caller, upload: Upload, mime: str) -> UploadPost:
     node, receiver, caption = caller.node, caller.node.get(UploadReceiver), upload.caption
     if caption:
         node.database.require_level(Level.PHOTO_APPROVALS)
-    await resolve_mentions(caller, caption)
     fields = caller.user, upload.file.hash, mime, upload.file.size, 0, upload.alt
     command = CreateAlbumPost(*fields)
     if caption:
-        command = CreateCaptionedAlbumPost(*fields, caption, hashtags(caption), mentioned(node, caption))
+        command = CreateCaptionedAlbumPost(*fields, caption, hashtags(caption), ())
     checked = await caller.check(command)
+    if caption:
+        await resolve_mentions(caller, caption)
+        checked = replace(checked, mentions=mentioned(node, caption))
     blob = await receiver.store(upload.file, caller.user)
     limited = receiver.quota.limited(caller.user, replace(checked, hash=blob.hash, provisional=blob.media))
     post, media = await caller.do(

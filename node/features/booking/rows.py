@@ -8,6 +8,7 @@ Seats are numbers from 0 on. In a plan, they follow from its rows; of an event w
 them. A bitmap says which ones are taken.
 """
 
+import re
 from typing import Annotated, Final
 
 import msgspec
@@ -228,7 +229,7 @@ class Sale(msgspec.Struct, array_like=True, frozen=True):
 
 def _words_in(labels: tuple[str, ...]) -> str:
     """Leave out labels such as A55, whose digits would be read as disguised letters."""
-    return " ".join(label for label in labels if len(label.strip("0123456789-. ")) > 1)
+    return " ".join(label for label in labels if not re.fullmatch(r"[A-Za-z]?|[A-Za-z]{0,2}\d+", label))
 
 
 SeatLabels = Annotated[tuple[str, ...], TextMark(extract=_words_in)]

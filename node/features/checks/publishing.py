@@ -1,5 +1,6 @@
 """The rules for publishing: accepted terms, forbidden words, and limits for new accounts."""
 
+from collections import Counter
 from collections.abc import Iterable
 from typing import Final
 
@@ -13,7 +14,7 @@ from node.runtime.node import Node
 from node.social import newcomers
 from node.social.keys import UserKey
 from node.social.newcomers import DAY_MS, Use, UseAllowance
-from node.social.published_texts import marked_texts
+from node.social.published_texts import MarkedText, marked_texts
 from node.social.records import USERS
 from node.social.space_claims import WithinQuota
 from node.social.text_links import Address, find_links
@@ -29,17 +30,19 @@ async def check_command(
     if isinstance(command, WithinQuota):
         return replace(command, command=await check_command(caller, command.command, checked, counts))
     texts, kind = marked_texts(command), getattr(command, "COUNTS_AS", "")
+    passed = set() if checked is None else set(marked_texts(checked))
     if checked is not None:
-        passed = set(marked_texts(checked))
         texts, kind = [text for text in texts if text not in passed], ""
+    if review := getattr(checked, "review", None):  # the command may have been built anew
+        command = replace(command, review=review)
     if not texts and not kind:
         return command
     check_accepted(caller.node, caller.signed)
     can_wait = hasattr(command, "review")
-    if review := caller.node.get(SiteChecks).texts.check(texts, can_wait=can_wait):
+    if review := await caller.node.get(SiteChecks).texts.check(texts, can_wait=can_wait):
         command = replace(command, review=review)
     if counts:
-        await use_allowance(caller, kind, (text for _, mark, text in texts if mark.counts_links))
+        await use_allowance(caller, kind, texts, passed)
     return command
 
 
@@ -48,9 +51,12 @@ def allowed_text(node: Node, text: str) -> str:
     return node.get(SiteChecks).texts.allowed(text)
 
 
-async def use_allowance(caller: Caller, kind: str, texts: Iterable[str] = ()) -> None:
+async def use_allowance(
+    caller: Caller, kind: str, texts: Iterable[MarkedText] = (), passed: Iterable[MarkedText] = ()
+) -> None:
     """Count what the caller is about to do, if the account is new: one post, comment or follow, and the links
-    in its texts. An empty `kind` counts only the links. Raises Refused new_account_limit."""
+    that `texts` add to those in `passed`. An empty `kind` counts only links. Raises Refused
+    new_account_limit."""
     node, viewer = caller.node, caller.user
     settings = node.settings.moderation
     new_ms = int(settings.new_account_days * DAY_MS)
@@ -60,7 +66,7 @@ async def use_allowance(caller: Caller, kind: str, texts: Iterable[str] = ()) ->
         account = USERS.get(rows, UserKey(viewer))
     if account is not None and not newcomers.is_new(account, now_ms(), new_ms):
         return
-    links = sum(isinstance(link, Address) for text in texts for link in find_links(text))
+    links = (_links(texts) - _links(passed)).total()
     limits = {
         newcomers.POSTS: settings.new_account_posts,
         newcomers.COMMENTS: settings.new_account_comments,
@@ -74,3 +80,8 @@ async def use_allowance(caller: Caller, kind: str, texts: Iterable[str] = ()) ->
         # A retry does not count again. After some time it must, because the limit may have ended since.
         step = f"UseAllowance {now_ms() // newcomers.HOUR_MS}"
         await node.database.do(partition_of(viewer), command, by=viewer, retry=caller.retry, step=step)
+
+
+def _links(texts: Iterable[MarkedText]) -> Counter[str]:
+    links = (link for _, mark, text in texts if mark.counts_links for link in find_links(text))
+    return Counter(link.href for link in links if isinstance(link, Address))

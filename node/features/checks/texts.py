@@ -3,6 +3,7 @@
 from collections.abc import Iterable
 from typing import Final
 
+import trio
 from msgspec.structs import replace
 
 from node.features.checks import forbidden_word_commands
@@ -15,6 +16,8 @@ from node.social.published_texts import MarkedText
 from node.social.records import TEXT_FACTS, PhotoFacts
 
 MESSAGE: Final = "this text contains words that are not allowed on this site"
+# After so many, other requests get a turn. With thousands of wildcards, a large seat plan takes seconds.
+TURN_CHARACTERS: Final = 1000
 
 
 class TextChecks:
@@ -41,6 +44,10 @@ class TextChecks:
             self._filter = WordFilter((entry, (entry, word)) for entry, word in known)
         return self._filter
 
+    @property
+    def has_words(self) -> bool:
+        return not self._words().is_empty
+
     def allowed(self, text: str) -> str:
         """Return the text, or "" if it has forbidden words."""
         return "" if any(self._words().find(text)) else text
@@ -49,11 +56,16 @@ class TextChecks:
         """Return the facts of a file without the texts that have forbidden words."""
         return replace(facts, **{name: self.allowed(getattr(facts, name)) for name in TEXT_FACTS})
 
-    def check(self, texts: Iterable[MarkedText], *, can_wait: bool) -> Review | None:
+    async def check(self, texts: Iterable[MarkedText], *, can_wait: bool) -> Review | None:
         """Return why a moderator must read these texts first. Raises Problem text_not_allowed for a word that
         rejects them, and for one that holds them unless they `can_wait`."""
         holding: dict[str, str] = {}  # entries, each with a field that has it
+        compared = 0
         for field, mark, text in texts:
+            if compared > TURN_CHARACTERS:
+                compared = 0
+                await trio.lowlevel.checkpoint()
+            compared += len(text)
             for entry, word in self._words().find(text):
                 if word.rejects:
                     self.rejected += 1

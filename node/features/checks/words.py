@@ -107,6 +107,10 @@ class WordFilter(Generic[T]):
             else:
                 self._others.append((*_search(phrase), value))
 
+    @property
+    def is_empty(self) -> bool:
+        return not (self._signs or self._words or self._others)
+
     def find(self, text: str) -> Iterator[T]:
         """Yield the values of the entries in a text, some of them perhaps twice."""
         if self._signs:

@@ -1,5 +1,7 @@
 """Liking and editing comments, and the switches of a post. The actions raise Refused and Problem."""
 
+from msgspec.structs import replace
+
 from node.features.accounts import mention_reads
 from node.features.album_access.actions import find_album
 from node.features.album_access.reaction_rows import album_of_comment
@@ -45,14 +47,13 @@ async def edit_comment(caller: Caller, comment_id: int, text: str) -> tuple[Edit
     """Return the new comment, and whether it is hidden until a moderator has read it."""
     if is_blank(text) or len(text) > COMMENT_MAX:
         raise Problem("invalid_field", f"text: want 1 to {COMMENT_MAX} characters")
+    command = await caller.check(EditComment(caller.user, comment_id, text, None, ()))
     await require_unlocked(caller, (comment_id,))
     await resolve_mentions(caller, text)
     post_id, before, album = await _find(caller, comment_id)
     with caller.node.database.read() as rows:
         unlinked = mention_reads.in_comment(rows, caller.node.find_user, post_id, comment_id, before.text)
-    command = await caller.check(
-        EditComment(caller.user, comment_id, text, None, mentioned(caller.node, text, unlinked), album)
-    )
+    command = replace(command, mentions=mentioned(caller.node, text, unlinked), album=album)
     edited = await caller.do(partition_of(comment_id), command, Edited, checked=command)
     await caller.node.database.require_visible(partition_of(comment_id))
     return edited, command.review is not None

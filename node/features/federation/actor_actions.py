@@ -144,7 +144,7 @@ class Actors:
             raise Malformed(f"this site does not federate with the domain of {account.handle}")
         avatar = "" if rule.rejects_media else actor.avatar
         command = StoreActor(account, "", "", avatar, actor.published_ms, policy.standing_of(rule), None)
-        await Caller(node).check(command)
+        await Caller(node).check(command)  # a rejected handle rejects the account
         with suppress(Problem):  # the account is stored without rejected texts; the check counts them
             command = await Caller(node).check(
                 replace(command, display_name=actor.display_name, bio=actor.bio)

@@ -79,7 +79,7 @@ from node.social.hashtags import hashtags
 from node.social.keys import CommentPostKey, PostKey, UserKey
 from node.social.mentions import MENTIONS_MAX
 from node.social.newcomers import COMMENTS
-from node.social.published_texts import PublishedProse
+from node.social.published_texts import PublishedProse, marked_texts
 from node.social.records import COMMENT_POSTS, FOLLOW_REQUESTS, POSTS, USERS
 from node.social.validation import DAY_MS, is_blank
 from node.social.visibility import addressed_comment, audiences, find_post, is_limited, withheld_comments
@@ -433,7 +433,7 @@ class Notes:
     ) -> Resolved:
         caller = self._actors.caller(author)
         reply = await caller.check(Reply(self._text(note, COMMENT_MAX), note.files), counts=False)
-        await use_allowance(caller, COMMENTS if is_new else "", (reply.text,))
+        await use_allowance(caller, COMMENTS if is_new else "", marked_texts(reply))
         origin = self._origin(COMMENT, note, author, parent.post, is_new=is_new)
         command = StoreComment(
             origin, reply.text, parent.comment, named, note.published_ms, reply.review,
@@ -469,7 +469,7 @@ class Notes:
             try:
                 is_new = pair_id(author.user, user) not in stored
                 if is_comment := is_new and review is None and self._could_comment(author, parent, user):
-                    await use_allowance(caller, COMMENTS, (note.text,))
+                    await use_allowance(caller, COMMENTS, marked_texts(Reply(note.text, ())))
                 conversation = await open_pair(caller, user, for_comment=is_comment)
                 if is_new or await self._is_later(note, stored[conversation]):
                     origin = self._origin(MESSAGE, note, author, conversation, is_new=is_new)

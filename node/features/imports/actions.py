@@ -39,7 +39,7 @@ from node.features.imports.files import (
 from node.features.imports.formats.planned import NO_CHOICES, PostChoices, iso_ms
 from node.features.imports.linked_post_commands import AddLinkedPost, ClearLinkedPosts
 from node.features.imports.restore_actions import expect_foreign_text
-from node.features.media.actions import edit_photo, facts_in_file, wait_for_variants
+from node.features.media.actions import edit_photo, facts_in_file, review_descriptions, wait_for_variants
 from node.features.media.part_receiver import PartReceiver
 from node.features.media.rights_commands import rights_of
 from node.features.media.typed_facts import stored_values
@@ -231,7 +231,12 @@ async def create_post(caller: Caller, post: ImportedPost) -> imports.Imported:
     waiting = {photo for photo, given in zip(photos, post.guest_photos, strict=True) if given.waiting}
     with node.database.read() as rows:
         is_known = bool(imports.find_imported(rows, user, [command.mark]))
-    command = checked = await caller.check(command, counts=not is_known)
+    review = await review_descriptions(
+        caller, [file.media for file in command.files if file.media and not file.alt]
+    )
+    command = checked = await caller.check(
+        msgspec.structs.replace(command, review=review), counts=not is_known
+    )
     if not is_known:
         await _edit_uploads(caller, command)
         command = await _with_facts_of_uploads(caller, command)

@@ -31,6 +31,8 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import media as media_rows
 from node.social.feature_levels import Level
+from node.social.findings import Review
+from node.social.published_texts import Published
 from node.social.records import Media, PhotoEdit, PhotoFacts
 from storage.ids import partition_of
 
@@ -44,6 +46,11 @@ class Promise(NamedTuple):
     promised: Promised
     content_type: str
     size: int
+
+
+class Descriptions(msgspec.Struct, frozen=True):
+    alts: tuple[Published, ...]
+    review: Review | None = None
 
 
 def upload_lifetime_ms(node: Node) -> int:
@@ -132,6 +139,7 @@ async def store_temporary(caller: Caller, received: Received, alt: str = "") -> 
     """Create a medium from a file that has arrived, and start processing it. It is deleted unless something
     shows it after a day. Abandon the staged file afterwards, whatever the outcome."""
     kind = _accepted_type(caller.node, received)
+    await caller.check(SetAlt(caller.user, 0, alt))  # the same rule as in `set_alt`
     media = (await promise_upload(caller, kind.mime, received.size, alt)).promised.media
     await _store(caller, caller.user, media, received)
     if caller.node.engine.level >= Level.STRICT:
@@ -245,6 +253,17 @@ async def set_alt(caller: Caller, media: int, alt: str) -> None:
     post."""
     await caller.do(caller.home, SetAlt(caller.user, media, alt), step=f"alt {media}")
     await caller.node.database.require_visible(caller.home)
+
+
+async def review_descriptions(caller: Caller, media: Sequence[int]) -> Review | None:
+    """Check the stored descriptions that a command publishes by naming these media of the caller, and return
+    the review for that command."""
+    if not media or not caller.node.get(SiteChecks).texts.has_words:
+        return None
+    await caller.node.database.require_current(caller.home)
+    with caller.node.database.read() as rows:
+        alts = tuple(row.alt for medium in media if (row := media_rows.get(rows, caller.user, medium)))
+    return (await caller.check(Descriptions(alts), counts=False)).review
 
 
 async def discard_medium(caller: Caller, media: int) -> None:

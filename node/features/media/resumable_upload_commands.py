@@ -97,7 +97,9 @@ UPLOAD_PARTS: Final = Table(UploadPartsKey, Codec(bytes))  # an encoded `PartLis
 RESUMABLE_EXPIRIES: Final = Table(ResumableExpiryKey, Codec(ResumableOwner))
 
 
-UploadMetadata = Annotated[str, TextMark(extract=lambda metadata: described(metadata).get("alt", ""))]
+UploadMetadata = Annotated[
+    str, TextMark(is_reviewed=False, extract=lambda metadata: described(metadata).get("alt", ""))
+]
 
 
 class BeginUpload(msgspec.Struct, array_like=True, frozen=True, tag=180):

@@ -18,7 +18,7 @@ from node.social.keys import UploadExpiryKey
 from node.social.media import ALT_MAX, AWAITING, FAILED, STORED, add_bytes, check_text, delete_medium, replace
 from node.social.media_jobs import make_job
 from node.social.publication import advance
-from node.social.published_texts import Published
+from node.social.published_texts import Unreviewed
 from node.social.records import UPLOAD_EXPIRIES, Media, UploadPromise
 from node.social.visibility import require_active_user
 from storage.rows import Reader
@@ -50,7 +50,7 @@ class PromiseUpload(msgspec.Struct, array_like=True, frozen=True, tag=120):
     owner: int
     mime: str  # type, declared
     size: int  # bytes, declared
-    alt: Published
+    alt: Unreviewed  # until a post shows it: `review_descriptions`
     lives_ms: int = UPLOAD_PROMISE_MS
 
 

@@ -91,7 +91,6 @@ async def send_message(caller: Caller, conversation_id: int, content: Content) -
         await wait_for_media(caller.node, caller.user, content.photos)
     if content.attachment is not None:
         _check_shared(caller, conversation_id, content.attachment)
-    await resolve_mentions(caller, content.text)
     command = SendMessage(
         caller.user,
         conversation_id,
@@ -101,8 +100,12 @@ async def send_message(caller: Caller, conversation_id: int, content: Content) -
         notifies=True,
         answers=content.answers,
     )
+    await caller.check(command)
+    await resolve_mentions(caller, content.text)
     home = partition_of(conversation_id)
-    sent = await caller.do(home, command, Sent, delivered_to=caller.home if content.photos else None)
+    sent = await caller.do(
+        home, command, Sent, checked=command, delivered_to=caller.home if content.photos else None
+    )
     await caller.node.database.require_visible(home)
     if sent.number <= 2:  # the first message; a group begins with a line about it
         await _wait_for_members(caller, conversation_id)

@@ -4,8 +4,8 @@ The actions raise Refused and Problem. They return when the write is committed; 
 post's partition before reading it.
 """
 
-from collections.abc import Collection, Mapping, Sequence
-from typing import Final, NamedTuple
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from typing import Final, NamedTuple, TypeVar
 
 import msgspec
 
@@ -15,7 +15,13 @@ from node.features.accounts import mention_reads
 from node.features.album_access.actions import IN_ALBUM, album_after, find_album
 from node.features.checks.edit_locks import require_unlocked
 from node.features.checks.publishing import allowed_text
-from node.features.media.actions import Promise, declared_upload, upload_lifetime_ms, wait_for_media
+from node.features.media.actions import (
+    Promise,
+    declared_upload,
+    review_descriptions,
+    upload_lifetime_ms,
+    wait_for_media,
+)
 from node.features.media.upload_commands import Promised
 from node.features.posts import preference_commands
 from node.features.posts.choices import NONE, Choices, checked_facts, checked_license
@@ -50,6 +56,7 @@ from node.social.visibility import require_own_post
 from storage.ids import partition_of
 
 MENTION_SIGNS: Final = "@＠"
+PostCommand = TypeVar("PostCommand", CreatePost, CreatePhoto, PromisePost, EditPost)
 
 
 class AddedComment(NamedTuple):
@@ -66,10 +73,10 @@ async def publish_media(
     caller: Caller, media: Sequence[int], *, caption: str = "", location: str = "", choices: Choices = NONE
 ) -> Created:
     """Create a post of one or more media that the caller has uploaded. It appears once they are processed."""
-    await resolve_mentions(caller, caption)
-    chosen = _with_mentions(caller.node, choices, caption)
-    command = CreatePost(caller.user, caption, location, hashtags(caption), tuple(media), chosen)
-    return await caller.do(caller.home, command, Created)
+    review = await review_descriptions(caller, media)
+    command = CreatePost(caller.user, caption, location, hashtags(caption), tuple(media), choices, review)
+    command = await _prepare(caller, command)
+    return await caller.do(caller.home, command, Created, checked=command)
 
 
 async def publish_photo(
@@ -84,10 +91,9 @@ async def publish_photo(
     """Create a post of a photo that has arrived. Abandon its staged file afterwards, whatever the outcome."""
     if photo.type is None:
         raise Problem("unsupported_media", photo.refusal)
-    await resolve_mentions(caller, caption)
-    checked = await caller.check(CreatePhoto(
+    checked = await _prepare(caller, CreatePhoto(
         caller.user, caption, location, hashtags(caption), alt, photo.hash, photo.type.mime, photo.size,
-        provisional=0, choices=_with_mentions(caller.node, choices, caption),
+        provisional=0, choices=choices,
     ))  # fmt: skip
     receiver = caller.node.get(UploadReceiver)
     stored = await receiver.store(photo, caller.user)
@@ -108,12 +114,12 @@ async def promise_post(
 ) -> Promise:
     """Create a post whose only file is sent next, with `receive_upload`."""
     content_type, size = declared_upload(caller.node, content_type, size)
-    await resolve_mentions(caller, caption)
     command = PromisePost(
         caller.user, caption, location, hashtags(caption), alt, content_type, size,
-        upload_lifetime_ms(caller.node), _with_mentions(caller.node, choices, caption),
+        upload_lifetime_ms(caller.node), choices,
     )  # fmt: skip
-    return Promise(await caller.do(caller.home, command, Promised), content_type, size)
+    command = await _prepare(caller, command)
+    return Promise(await caller.do(caller.home, command, Promised, checked=command), content_type, size)
 
 
 async def edit_post(
@@ -132,17 +138,32 @@ async def edit_post(
         await wait_for_media(caller.node, caller.user, media)
     alts = dict(sorted((alts or {}).items()))
     caller.require_accepted_texts()
-    await resolve_mentions(caller, caption)
-    unlinked = await _unlinked_before(caller.node, post, caption)
+    review = await review_descriptions(caller, _added_media(caller, post, {*(media or ())} - {*alts}))
     command = EditPost(
         caller.user, post, caption, () if caption is None else hashtags(caption), location,
-        tuple(alts.items()), None if media is None else tuple(media),
-        _with_mentions(caller.node, choices, caption, unlinked),
+        tuple(alts.items()), None if media is None else tuple(media), choices, review,
     )  # fmt: skip
-    command = await caller.check(command)
+    command = await _prepare(caller, command, edited=post)
     if await _changes_what_moderators_judge(caller, command) or await _hides_typed_facts(caller, command):
         await require_unlocked(caller, (post,))
     await caller.do(partition_of(post), command, checked=command)
+
+
+async def _prepare(caller: Caller, command: PostCommand, edited: int = 0) -> PostCommand:
+    """Check the command, and add its mentions. In this order, a refused caption causes no requests to other
+    servers. `edited` is the post that the command changes."""
+    command = await caller.check(command)
+    await resolve_mentions(caller, command.caption)
+    unlinked = await _unlinked_before(caller.node, edited, command.caption) if edited else ()
+    choices = _with_mentions(caller.node, command.choices or NONE, command.caption, unlinked)
+    return msgspec.structs.replace(command, choices=choices)
+
+
+def _added_media(caller: Caller, post: int, media: Iterable[int]) -> list[int]:
+    """Return those of the media that the post does not show yet."""
+    with caller.node.database.read() as rows:
+        stored = {medium: media_rows.get(rows, caller.user, medium) for medium in media}
+    return [medium for medium, row in stored.items() if row is None or post not in row.posts]
 
 
 async def _changes_what_moderators_judge(caller: Caller, edit: EditPost) -> bool:
@@ -250,12 +271,11 @@ async def add_comment(
     if is_blank(text):
         raise Problem("invalid_field", f"text: empty, want 1 to {COMMENT_MAX} characters")
     require_opt_in(caller, post=post)
-    await resolve_mentions(caller, text)
     command = await caller.check(
-        AddComment(
-            caller.user, post, text, None, reply_to, mentioned(caller.node, text), audience, is_unlisted
-        )
+        AddComment(caller.user, post, text, None, reply_to, (), audience, is_unlisted)
     )
+    await resolve_mentions(caller, text)
+    command = msgspec.structs.replace(command, mentions=mentioned(caller.node, text))
     if album and not reply_to:
         if (within := await find_album(caller, post, album=album)) is None:
             raise Refused("not_found", f"album {album} has no upload {post}")

@@ -5,6 +5,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
+from node.features.media.actions import review_descriptions
 from node.features.posts.commands import Created
 from node.features.stories.commands import CreateStory, DeleteStory, ReactToStory, as_reaction, view_of
 from node.features.stories.highlight_commands import DeleteHighlight, OrderHighlights, SetHighlight
@@ -17,7 +18,8 @@ from storage.ids import partition_of
 
 async def publish_story(caller: Caller, media: int, caption: str, audience: str) -> Created:
     """Create a story of an uploaded medium. It appears once the medium is processed."""
-    return await caller.do(caller.home, CreateStory(caller.user, media, caption, audience, None), Created)
+    review = await review_descriptions(caller, (media,))
+    return await caller.do(caller.home, CreateStory(caller.user, media, caption, audience, review), Created)
 
 
 async def delete_story(caller: Caller, story: int) -> None:

@@ -69,7 +69,7 @@ class Import {
       this.wanted.get(path).push({ waiting, ...use });
     };
     for (const [place, { path, alt, focus, edit, facts, captions = [] }] of files.entries()) {
-      add(path, { alt, keep: (stored) => (waiting.files[place] = { ...stored, alt, ...(focus && { focus }), ...(edit && { edit }), ...(facts && { facts }) }) });
+      add(path, { keep: (stored) => (waiting.files[place] = { ...stored, alt, ...(focus && { focus }), ...(edit && { edit }), ...(facts && { facts }) }) });
       for (const { path: text, language, label } of captions) {
         add(text, { to: "captions", type: "text/vtt", keep: ({ file }) => waiting.captions[place].push({ file, language, label }) });
       }
@@ -157,11 +157,11 @@ class Import {
     }
   }
 
-  async store(member, blob, { waiting, alt, to = "files", type = "application/octet-stream", isSmall }, lastModified) {
+  async store(member, blob, { waiting, to = "files", type = "application/octet-stream", isSmall }, lastModified) {
     const name = member.name.slice(member.name.lastIndexOf("/") + 1);
     if (blob.size > RESUMABLE_BYTES && !isSmall && waiting.post.key !== PROFILE) {
       const file = new File([blob], name, { lastModified });
-      return { media_id: await uploadResumable(file, { alt, signal: this.signal, onprogress: () => {}, onwait: () => {} }) };
+      return { media_id: await uploadResumable(file, { signal: this.signal, onprogress: () => {}, onwait: () => {} }) };
     }
     const headers = { "Content-Type": type };
     const send = () => transferSigned("POST", `/v1/imports/${to}`, blob, { headers, signal: this.signal });

@@ -3,7 +3,7 @@
 REASONS = {
     "only its author reads it": """
         AddLinkedPost.name AddPasskey.name Address.text Client.device DescribeSession.device FollowTag.tag
-        UnfollowTag.tag MakeApiKey.name PutCollection.name Registration.name,website QueueMail.to
+        UnfollowTag.tag MakeApiKey.name PutCollection.name QueueMail.to
         CreateWebhook.url,topic,types,keys,description ChangeWebhook.url,types,keys,description
         PhotoDescription.title,caption,keywords,alt
     """,
@@ -17,6 +17,7 @@ REASONS = {
         MakeInvitation.note NewWord.entry,message PublishText.text RemoveComment.reason RemovePost.reason
         RemoveForbiddenWords.entries ServerRule.comment SetServerRules.rules SetTagRule.tag
     """,
+    "an app names itself, to the member who signs in with it": "Registration.name,website",
     "it repeats a part of a marked text": """
         Choices.warning CreateCaptionedAlbumPost.hashtags CreatePhoto.hashtags CreatePost.hashtags
         EditPost.hashtags ImportPost.hashtags PromisePost.hashtags StorePost.hashtags ExpectForeignText.text

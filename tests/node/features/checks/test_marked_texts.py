@@ -154,6 +154,17 @@ async def test_a_quota_hides_no_text(caller):
     assert await refusal(caller, WithinQuota(caller.user, photo, 1)) == "text_not_allowed"
 
 
+async def test_a_command_that_is_built_anew_keeps_its_review(caller):
+    photo = replace(record_example(CreatePhoto), alt="doubtful", review=None)
+    checked = await caller.check(photo)
+    assert checked.review is not None and await caller.check(photo, checked) == checked
+
+
+def test_only_commands_with_marked_texts_count_by_their_type(marked):
+    counted = {command for command in UNIONS["command"] if hasattr(command, "COUNTS_AS")}
+    assert counted <= {field.path[0] for field in marked}, "call `use_allowance` in the action"
+
+
 def test_no_function_sends_a_marked_text_past_the_caller(marked):
     commands, senders = {field.path[0].__name__ for field in marked}, set()
     for path in sources("node/**/*.py"):

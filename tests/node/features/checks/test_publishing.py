@@ -2,6 +2,7 @@
 
 from base64 import b64encode
 
+from tests.node.features.checks.test_site_checks import queue
 from tests.node.node_fixture import picture, running
 
 EVENTS, ME = "/v1/booking/events", "/v1/users/me"
@@ -24,13 +25,17 @@ async def code(user, method, path, body=None, **options):
     return None if response.is_success else response.json()["code"]
 
 
-async def new_story(node, user):
+async def new_medium(node, user, alt=""):
     photo = picture()
-    promise = {"content_type": "image/jpeg", "size": len(photo)}
+    promise = {"content_type": "image/jpeg", "size": len(photo), "alt": alt}
     upload = await user.call("POST", "/v1/media/upload", json=promise)
     await node.http.put(upload["upload_url"], content=photo, headers={"Content-Type": "image/jpeg"})
     await node.settled()
-    return (await user.call("POST", "/v1/stories", json={"media_id": upload["media_id"]}))["id"]
+    return upload["media_id"]
+
+
+async def new_story(node, user):
+    return (await user.call("POST", "/v1/stories", json={"media_id": await new_medium(node, user)}))["id"]
 
 
 def upload(user, path, colour, name="photo.jpg", **fields):
@@ -137,3 +142,39 @@ async def test_admins_can_give_out_a_forbidden_name(node):
     account = {"username": "support", "password": "correct horse battery"}
     assert (await node.http.post("/v1/users", json=account)).json()["code"] == "text_not_allowed"
     assert (await node.admin.post("/v1/admin/accounts", json=account)).is_success
+
+
+async def test_the_description_of_an_upload_holds_whatever_shows_it(node):
+    ann = await node.sign_up("ann")
+    earlier, other = await new_medium(node, ann, "doubtful"), await new_medium(node, ann)
+    old = await ann.call("POST", "/v1/posts", json={"media_ids": [earlier]})
+    await forbid(node, "doubtful", "hold")
+    path, medium = f"/v1/posts/{old['id']}", await new_medium(node, ann, "doubtful")
+    assert (await ann.call("PATCH", path, json={"media_ids": [other, earlier]}))["hidden"] is None
+    assert (await ann.call("PATCH", path, json={"media_ids": [other, medium]}))["hidden"] == "review"
+    assert (await ann.call("POST", "/v1/posts", json={"media_ids": [medium]}))["hidden"] == "review"
+    story = await ann.call("POST", "/v1/stories", json={"media_id": await new_medium(node, ann, "doubtful")})
+    [case] = await queue(node)
+    assert story["id"] in {item["id"] for item in case["items"]}
+
+
+async def test_only_the_added_links_of_an_event_count(tmp_path):
+    async with running(tmp_path, NEW_ACCOUNTS, "moderation.new_account_links=1") as node:
+        ann = await node.sign_up("ann")
+        event = await ann.call("POST", EVENTS, json=WALK | {"text": "Mpa: https://a.example", "seats": 5})
+        path = f"{EVENTS}/{event['id']}"
+        await ann.call("PATCH", path, json={"text": "Map: https://a.example"})
+        assert await code(ann, "PATCH", path, {"text": "Map: https://b.example"}) == "new_account_limit"
+
+
+async def test_a_page_explains_a_refused_text(node):
+    ann = await node.sign_up("ann")
+    words = {"words": [{"entry": "awful", "action": "reject", "message": "Be <kind>."}]}
+    await node.admin.post("/v1/admin/forbidden-words", json=words)
+    await forbid(node, "doubtful", "hold")
+    post = await ann.post_photo()
+    link = await ann.call("POST", "/v1/guest-links", json={"post_id": post["id"], "may_add": True})
+    path = "/p/" + link["url"].partition("/p/")[2].partition("?")[0]
+    for name, explanation in (("awful", "Be &lt;kind&gt;."), ("doubtful", "Change it and try again")):
+        page = await node.http.post(f"{path}/photos", files={"name": (None, name)})
+        assert page.status_code == 422 and explanation in page.text
