@@ -36,13 +36,12 @@ async def update_profile(
     """
     bio = None if bio is None else validation.plain_lines(bio)
     command = UpdateProfile(caller.user, display_name, bio, avatar, private)
-    if display_name or bio:
-        command = await _check_changed_texts(caller, command)
+    checked = await _check_changed_texts(caller, command) if display_name or bio else None
     if private is False:
         await caller.node.get(BeforeOpening).check(caller)
     waits = private is not None or avatar != AVATAR_KEPT
     await caller.do(
-        caller.home, command, checked=command, retry=None, delivered_to=ALL_DESTINATIONS if waits else None
+        caller.home, command, checked=checked, retry=None, delivered_to=ALL_DESTINATIONS if waits else None
     )
     await caller.node.database.require_visible(caller.home)
 

@@ -49,6 +49,8 @@ class Promise(NamedTuple):
 
 
 class Descriptions(msgspec.Struct, frozen=True):
+    """The stored descriptions of media, in the form that `Caller.check` takes."""
+
     alts: tuple[Published, ...]
     review: Review | None = None
 
