@@ -157,7 +157,7 @@ OTHER_CORES = {  # folder of node/ → modules
     ),
     "operations/admin": "cluster_view propagation ring",
     "operations/readers": "scaling",
-    "runtime": "byte_cache derived_values hot_rows text_encodings text_input",
+    "runtime": "backoff byte_cache derived_values hot_rows text_encodings text_input",
     "web": "linked_text packing",
 }
 # Pure, but they raise errors of the HTTP edge, or know the specifications of variants, which name files.

@@ -4,6 +4,7 @@ from typing import Final
 
 FEATURES: Final = (
     "copies",
+    "jobs",
     "mail",
     "checks",
     "follows",

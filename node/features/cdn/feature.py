@@ -3,7 +3,6 @@
 from prometheus_client import Counter
 
 from node.features.cdn.commands import UseCdn, renewal_ms
-from node.features.copies.state import Copies
 from node.features.installation import App
 
 
@@ -18,4 +17,4 @@ def install(app: App) -> None:
         app.when_due(renewal_ms, UseCdn(), every_s=0.1, event="cdn_noted")
         purger = Purger(app.node, purges)
         app.add(purger)
-        app.run(app.node.get(Copies).while_original, purger.run, app.partitions)
+        app.run(purger.jobs.run)

@@ -1,9 +1,9 @@
-"""Knows whether this site is a copy, changes that, and pauses the tasks that only the original may run."""
+"""Knows whether this site is a copy, and changes that."""
 
 import secrets
 from collections.abc import Awaitable, Callable, Iterable
 from pathlib import Path
-from typing import Final, NamedTuple, TypeVarTuple
+from typing import Final, NamedTuple
 
 import trio
 from msgspec.structs import replace
@@ -14,7 +14,6 @@ from cluster.partition.keys import META_PARTITION
 from node.features.copies.reads import COPY
 from node.runtime.database import Database
 from node.runtime.logs import get_logger
-from node.runtime.supervision import supervised
 from storage import origin
 
 log = get_logger("node")
@@ -26,8 +25,6 @@ PAUSED: Final = (
 ADVICE: Final = "if the original will never run again, run `heliograph node adopt`"
 DOUBT: Final = "this node was not stopped cleanly, and may be a snapshot of a running one"
 DOUBT_ADVICE: Final = "if no other copy of the site runs, `heliograph node adopt` ends the wait"
-
-Arguments = TypeVarTuple("Arguments")
 
 
 class Standing(NamedTuple):
@@ -98,30 +95,14 @@ class Copies:
         self.changed.set()
         self.changed = trio.Event()
 
-    async def while_original(
-        self, task: Callable[[*Arguments], Awaitable[object]], *arguments: *Arguments
-    ) -> None:
-        """Run a task under supervision whenever this site is the original, until it returns."""
-
-        async def until(is_original: bool) -> None:
-            while True:
-                changed = self.changed
-                if (self.is_decided and not self.standing().copy) == is_original:
-                    return
-                await changed.wait()
-                await self._database.visible(META_PARTITION)
-
-        async def run() -> None:
-            await supervised(task, *arguments)
-            whole.cancel()
-
-        with trio.CancelScope() as whole:
-            while True:
-                await until(is_original=True)
-                async with trio.open_nursery() as nursery:
-                    nursery.start_soon(run)
-                    await until(is_original=False)
-                    nursery.cancel_scope.cancel()
+    async def wait_until(self, *, is_original: bool) -> None:
+        """Wait until the site is the original, or is not. An undecided site is not."""
+        while True:
+            changed = self.changed
+            if (self.is_decided and not self.standing().copy) == is_original:
+                return
+            await changed.wait()
+            await self._database.visible(META_PARTITION)
 
     # --- changes ---------------------------------------------------------------------------------------
     async def become_copy(self, evidence: str) -> None:

@@ -2,7 +2,6 @@
 
 import trio
 
-from node.features.copies.state import Copies
 from node.features.federation.account_actions import Accounts
 from node.features.federation.actor_actions import Actors
 from node.features.federation.actor_keys import ActorKeys
@@ -43,7 +42,7 @@ class Federation:
                 nursery.start_soon(supervised, self.lookups.run)
                 nursery.start_soon(supervised, self.upkeep.follow_rules)
                 nursery.start_soon(supervised, self.upkeep.expire_regularly)
-                nursery.start_soon(self.node.get(Copies).while_original, self.deliveries.run)
+                nursery.start_soon(supervised, self.deliveries.jobs.run)
         finally:
             with trio.CancelScope(shield=True):
                 await self.client.aclose()

@@ -7,8 +7,6 @@ know whether there is a mail server or an address: `notify` and `send` say wheth
 from functools import cached_property
 from typing import Final
 
-import trio
-
 from cluster.partition.commands import Refused
 from cluster.replication.engine import Stopped
 from cluster.replication.waiters import Postponed
@@ -52,7 +50,6 @@ class Mailer:
         self.settings = settings
         self.public_url = http.public_url.rstrip("/")
         self.signer = signer
-        self.queued = trio.Event()  # set when this node queues a mail
         self._database = database
         self._site = site
         self._partitions = partitions
@@ -134,9 +131,4 @@ class Mailer:
         except (Refused, Postponed, Stopped) as error:
             log.warning("mail_not_queued", reason=str(error))
             return False
-        self.hurry()
         return True
-
-    def hurry(self) -> None:
-        """Send waiting mails now."""
-        self.queued.set()

@@ -2,10 +2,12 @@
 
 The node that leads a partition sends its mails. Others wait a while first: it may have no mail server. Each
 mail is claimed with a command before it is sent (`queue_commands.py`), so two nodes do not send the
-same one. Each partition has a task of its own, so one that is unreachable delays no other.
+same one. Each partition is a job of its own, so one that is unreachable delays no other.
 """
 
-from collections.abc import Iterable
+import sys
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Final
 
@@ -13,20 +15,18 @@ import msgspec
 import trio
 
 from cluster.clock import now_ms, now_s
-from cluster.partition.commands import Refused
-from cluster.replication.engine import Stopped
-from cluster.replication.waiters import Postponed
+from node.features.jobs.runner import POSTPONED, Jobs
 from node.features.mail import queue_commands
 from node.features.mail.mailer import LINK, Mailer, link_path
 from node.features.mail.oauth import AccessTokens, OAuthError
-from node.features.mail.queue_commands import Claimed, ClaimMail, Letter, Mail, ReportMail
+from node.features.mail.queue_commands import Claimed, ClaimMail, Letter, Mail, MailDueKey, ReportMail
 from node.features.mail.smtp import Undeliverable, compose, deliver
 from node.runtime import supervision
-from node.runtime.database import Database
 from node.runtime.logs import get_logger
+from node.runtime.node import Node
 from storage.ids import partition_of
+from storage.rows import Reader
 
-POLL_INTERVAL_S: Final = 2.0  # reads one row of each partition: 2 ms for all 256
 TAKE_OVER_MS: Final = 10_000
 PARALLEL_MAX: Final = 4  # connections to the mail server
 ATTEMPT_S: Final = (
@@ -36,7 +36,6 @@ REFRESH_INTERVAL_S: Final = 6 * 3600.0
 REPORT_RETRY_S: Final = 2.0
 REPORTS_MAX: Final = 60  # afterwards, the claim is nearly over
 
-WRITE_ERRORS: Final = (Refused, Postponed, Stopped)
 log = get_logger("mail")
 
 
@@ -48,14 +47,26 @@ class Statistics(msgspec.Struct, frozen=True):
     failed: int
 
 
+def _due(rows: Reader, partition: int) -> dict[int, int]:
+    mails = queue_commands.due(rows, partition, sys.maxsize, PARALLEL_MAX)
+    return {partition: mails[0][2].due_ms} if mails else {}
+
+
 class Sender:
-    def __init__(self, mailer: Mailer, database: Database, partitions: Iterable[int], keys: Path) -> None:
+    def __init__(self, node: Node, mailer: Mailer) -> None:
         oauth_file = mailer.settings.oauth_file
-        self._tokens = AccessTokens(Path(oauth_file), keys) if oauth_file else None
+        self._tokens = AccessTokens(Path(oauth_file), node.directory.keys) if oauth_file else None
         self._mailer = mailer
-        self._database = database
-        self._partitions = tuple(partitions)
-        self._busy: set[int] = set()  # partitions whose mails are being sent
+        self._database = node.database
+        self.jobs = Jobs(
+            node,
+            "mail",
+            queue=MailDueKey,
+            due=_due,
+            work=self._send_next,
+            take_over_ms=TAKE_OVER_MS,
+            context=self._authorized,
+        )
         self._connections = trio.CapacityLimiter(PARALLEL_MAX)
         self._counts = {"sent": 0, "retry": 0, "failed": 0}
         self.trouble = ""  # why the last mail could not be sent; empty if it was
@@ -63,20 +74,14 @@ class Sender:
     def statistics(self) -> Statistics:
         return Statistics(self._counts["sent"], self._counts["retry"], self._counts["failed"])
 
-    async def run(self) -> None:
-        """Run until cancelled."""
-        if not self._mailer.settings.host:
-            return
+    @asynccontextmanager
+    async def _authorized(self) -> AsyncIterator[None]:
+        """Only the original renews the token, because a provider may replace it."""
         async with trio.open_nursery() as nursery:
-            while True:
-                self._mailer.queued = trio.Event()
-                for partition, mails in self._due().items():
-                    self._busy.add(partition)
-                    nursery.start_soon(self._send_all, partition, mails)
-                with trio.move_on_after(POLL_INTERVAL_S):
-                    await self._mailer.queued.wait()
+            nursery.start_soon(supervision.supervised, self._keep_authorized)
+            yield
 
-    async def keep_authorized(self) -> None:
+    async def _keep_authorized(self) -> None:
         """Use the refresh token regularly: providers end one that rests for months, as on a quiet site."""
         while self._tokens is not None and self._mailer.is_configured:
             await trio.sleep(REFRESH_INTERVAL_S)
@@ -86,28 +91,12 @@ class Sender:
                 self.trouble = f"mail.oauth_file: {error}"
                 log.warning("mail_token_not_renewed", reason=str(error))
 
-    def _due(self) -> dict[int, list[tuple[int, int, Mail]]]:
-        """Return the next mails of the partitions that are reachable and not busy."""
-        database, now, skipped = self._database, now_ms(), supervision.Skipped("mail")
-        due_mails: dict[int, list[tuple[int, int, Mail]]] = {}
-        with database.read() as rows:
-            for partition in self._partitions:
-                if partition in self._busy or not database.is_reachable(partition):
-                    continue
-                since = now if database.router.engine.leads(partition) else now - TAKE_OVER_MS
-                with skipped.if_unavailable(partition):
-                    if mails := list(queue_commands.due(rows, partition, since, PARALLEL_MAX)):
-                        due_mails[partition] = mails
-        return due_mails
-
-    async def _send_all(self, partition: int, mails: list[tuple[int, int, Mail]]) -> None:
-        try:
-            async with trio.open_nursery() as batch:
-                for user, number, mail in mails:
-                    batch.start_soon(self._send, user, number, mail)
-        finally:
-            self._busy.discard(partition)
-        self._mailer.hurry()  # more may have come meanwhile
+    async def _send_next(self, partition: int) -> None:
+        with self._database.read() as rows:
+            mails = queue_commands.due(rows, partition, now_ms(), PARALLEL_MAX)
+        async with trio.open_nursery() as batch:
+            for user, number, mail in mails:
+                batch.start_soon(self._send, user, number, mail)
 
     async def _send(self, user: int, number: int, mail: Mail) -> None:
         home, claim = partition_of(user), ClaimMail(user, number, mail.due_ms)
@@ -115,7 +104,7 @@ class Sender:
             async with self._connections:  # before the claim, which lasts only for one attempt
                 attempt = (await self._database.do(home, claim, Claimed, grows=False)).result.attempt
                 report = await self._attempt(user, number, mail, attempt) if attempt else None
-        except WRITE_ERRORS as error:
+        except POSTPONED as error:  # the other mails of the batch go on
             log.info("mail_postponed", reason=str(error))
             report = None
         if report is None:
@@ -165,8 +154,7 @@ class Sender:
         for _ in range(REPORTS_MAX):
             try:
                 await self._database.do(home, report, grows=False)
-                await self._database.visible(home)
                 return
-            except WRITE_ERRORS as error:
+            except POSTPONED as error:
                 log.info("mail_report_postponed", reason=str(error))
                 await trio.sleep(REPORT_RETRY_S)

@@ -84,7 +84,6 @@ class AdminAlerts:
         if (await self._database.do(partition_of(user), command, bool, grows=False)).result:
             log.info("admin_alerted", topic=topic, user=user)
             await self._database.visible(partition_of(user))
-            self._mailer.hurry()
 
     async def _admins(self, skipped: Skipped) -> set[int]:
         """Return the admins of the partitions that can be read. The rows of a partition that has no leader

@@ -1,6 +1,5 @@
 """Installs the routes, pages and live events of notifications, and the sender of push messages."""
 
-from node.features.copies.state import Copies
 from node.features.installation import App, ReadApp
 from node.features.live_events.service import LiveEvents
 from node.features.mail.mailer import Mailer
@@ -11,6 +10,7 @@ from node.features.notifications.vapid import Vapid, contact_of
 from node.runtime.guarded_client import GuardedClient
 from node.runtime.tokens import derive
 from node.social.keys import USER_ROWS
+from node.social.session_details import PushSubscriptionKey
 
 
 def install_reads(app: ReadApp) -> None:
@@ -21,16 +21,17 @@ def install(app: App) -> None:
     node, settings = app.node, app.node.settings
     client = GuardedClient(settings.outgoing.allowed_hosts)  # its own: slow push services delay nothing else
     vapid = Vapid(derive(app.secret, "push"), contact_of(settings.mail.sender, settings.http.public_url))
-    push = PushSender(node.database, client, vapid, node.site, node.avatar_url, app.partitions)
+    push = PushSender(node, client, vapid)
     alerts = AdminAlerts(node.database, node.get(Mailer), app.partitions)
     app.add(push, alerts)
     node.get(LiveEvents).add_types(*events.EVENT_TYPES)
-    node.engine.on_rows(push.rows_changed, USER_ROWS)
+    node.engine.on_rows(push.rows_changed, USER_ROWS, PushSubscriptionKey.KIND)
     node.engine.on_changes(push.changed)
-    node.engine.on_leader_status(push.leader_changed)
     node.database.holdings.change_listeners.append(push.changed)
     node.database.holdings.reset_listeners.append(push.missed)
-    app.run(node.get(Copies).while_original, push.run)
+    app.run(push.users.run)
+    app.run(push.conversations.run)
+    app.run(push.key.run)
     app.run(alerts.backlog.run)
     app.closers.append(push.aclose)
     app.serve(pages.routes, push_api.routes)

@@ -6,12 +6,10 @@ lost with a node, and no command or row is needed per event. Before it sends, th
 (`node/features/accounts/push_subscription_commands.py`), and then reads again what the user may see.
 """
 
-import math
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable
 from functools import cached_property
-from itertools import groupby
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -21,16 +19,13 @@ from blake3 import blake3
 
 from cluster.clock import now_ms
 from cluster.partition.change_stream import StreamRecord
-from cluster.partition.commands import Refused
-from cluster.raft.ready import LeaderStatus
-from cluster.replication.engine import Stopped
-from cluster.replication.waiters import Postponed
 from node.features.accounts import push_subscription_commands
 from node.features.accounts.push_subscription_commands import (
     ClaimPush,
     ReportPush,
     SetPushKey,
 )
+from node.features.jobs.runner import POSTPONED, Jobs
 from node.features.notifications import setting_commands
 from node.features.notifications.push_encryption import encrypt, encrypt_draft
 from node.features.notifications.push_news import News, due_ms, find_news, sent_messages
@@ -38,38 +33,33 @@ from node.features.notifications.push_texts import URGENCY, Content, make_conten
 from node.features.notifications.quiet_hours import quiet_until
 from node.features.notifications.vapid import Vapid, to_text
 from node.runtime import supervision
-from node.runtime.database import Database
+from node.runtime.backoff import Backoff
 from node.runtime.guarded_client import GuardedClient, RequestFailed, UrlNotAllowed
-from node.runtime.leader_tasks import IDLE_S_MAX
 from node.runtime.logs import get_logger
-from node.runtime.site_settings import SiteReader
+from node.runtime.node import Node
 from node.social import changes
 from node.social.conversation_rows import CONVERSATIONS, ConversationKey, MembershipKey
-from node.social.keys import SITE_PARTITION, USER_ROWS
-from node.social.people import AvatarUrl, check_session
-from node.social.session_details import PushSubscription
+from node.social.keys import SITE_PARTITION
+from node.social.people import check_session
+from node.social.session_details import PushSubscription, PushSubscriptionKey
 from node.web.i18n import Catalogue
 from storage.ids import partition_of
 from storage.rows import Reader
-from storage.shard import DAMAGE
 
 _FAMILY_AT, _KIND_AT = 2, 11  # in the key of a row of a user
 _MEMBERSHIP: Final = bytes([MembershipKey.KIND])
 TICK_S: Final = 0.5
-USERS_MAX: Final = 50_000  # with something new; if there are more, all devices are looked at again later
 PARALLEL_MAX: Final = 16  # requests to push services at the same time, and users who are looked at
 PER_SERVICE_MAX: Final = 12  # of them at one push service, so that a slow one leaves room for others
 FULL_MS: Final = 1000  # before another attempt if that many are under way
 TIMEOUT_S: Final = 8.0  # of a request: all those of a claim fit into CLAIM_MS
 CLAIM_MS: Final = 60_000
-RETRY_MS: Final = 30_000  # before the second attempt; doubles with each further one
-RETRY_MS_MAX: Final = 2 * 3_600_000
+RETRY: Final = Backoff(first_ms=30_000, max_ms=2 * 3_600_000)
 REFUSALS_MAX: Final = 10  # in a row, after which a push service will not change its mind
 TTL_S: Final = 24 * 3600  # how long a push service keeps a message for a device that is off
 GONE: Final = (404, 410)
 TOO_LARGE: Final = 413
 
-WRITE_ERRORS: Final = (Refused, Postponed, Stopped)
 log = get_logger("push")
 
 # (rows, user, token, device, news, its texts) → the JSON for an app; None if the app does not want it
@@ -95,27 +85,23 @@ class Refusal(Exception):
 
 
 class PushSender:
-    def __init__(
-        self,
-        database: Database,
-        client: GuardedClient,
-        vapid: Vapid,
-        site: SiteReader,
-        avatar_url: AvatarUrl,
-        partitions: Iterable[int],
-    ) -> None:
+    def __init__(self, node: Node, client: GuardedClient, vapid: Vapid) -> None:
         self.app_payload: AppPayload = lambda *_: None  # the feature that serves apps sets it
-        self._database = database
-        self._engine = database.router.engine
+        self._database = node.database
         self._client = client
         self._vapid = vapid
-        self._site = site
-        self._avatar_url = avatar_url
-        self._partitions = tuple(partitions)
-        self._led: set[int] = set()
-        self._waiting: dict[int, int] = {}  # user → when to look at their devices, Unix ms
-        self._spoken: set[int] = set()  # conversations with new messages
-        self._busy: set[int] = set()
+        self._site = node.site
+        self._avatar_url = node.avatar_url
+        self._partitions = range(node.partitions)
+        self._subscribers: set[int] = set()  # users who may have a device; others' news cost no job
+        self.users = Jobs(
+            node, "push", due=self._all_due, work=self._push_to_user, parallel=PARALLEL_MAX, interval_s=TICK_S
+        )
+        # Every node reads a conversation with new messages, because its members have other leaders.
+        self.conversations = Jobs(
+            node, "push_conversation", work=self._wake_members, take_over_ms=0, interval_s=TICK_S
+        )
+        self.key = Jobs(node, "push_key", due=self._key_due, work=self._store_key, interval_s=TICK_S)
         self._node: Counter[str] = Counter()  # requests under way by push service
         self._counts: Counter[str] = Counter()
 
@@ -140,138 +126,72 @@ class PushSender:
     # --- who may have news -----------------------------------------------------------------------------
     def changed(self, records: list[StreamRecord]) -> None:
         """To be called with all new records of the change streams."""
-        now = now_ms()
-        for change in changes.decode_all(records):
+        for change in changes.decode_all(records) if self._subscribers else ():
             match change:
-                case changes.Liked() | changes.Commented():
-                    self._wake(change.author, now)
-                case changes.Followed():
-                    self._wake(change.author, now)
+                case changes.Liked() | changes.Commented() | changes.Followed():
+                    self._wake(change.author)
                 case changes.Notified():
-                    self._wake(change.user, now)
+                    self._wake(change.user)
                 case changes.MessageSent():
-                    if len(self._spoken) < USERS_MAX:
-                        self._spoken.add(change.conversation)
+                    self.conversations.add(partition_of(change.conversation), change.conversation)
 
     def rows_changed(self, keys: Iterable[bytes]) -> None:
         """A conversation reaches the list of a new member later than its first message is announced."""
         for key in keys:
-            if key[_FAMILY_AT] == USER_ROWS and key[_KIND_AT : _KIND_AT + 1] == _MEMBERSHIP:
-                self._wake(MembershipKey.decode(key).user, now_ms())
-
-    def leader_changed(self, partition: int, _status: LeaderStatus) -> None:
-        """This node may lose a partition and lead it again between two looks, having missed its news."""
-        self._led.discard(partition)
+            if key[_FAMILY_AT] == PushSubscriptionKey.KIND:
+                self._subscribers.add(PushSubscriptionKey.decode(key).user)
+            elif key[_KIND_AT : _KIND_AT + 1] == _MEMBERSHIP:
+                self._wake(MembershipKey.decode(key).user)
 
     def missed(self, _partition: int) -> None:
         """Changes of a partition on other nodes were missed, so all devices are looked at again."""
-        self._led.clear()
+        self.users.read_again(*self._partitions)
 
-    def _wake_members(self) -> None:
-        """Skips people who know a message already, such as its sender: they have nothing unread."""
-        if not self._spoken:
-            return
-        now, skipped = now_ms(), supervision.Skipped("push")
-        spoken, self._spoken = self._spoken, set()
+    async def _wake_members(self, id: int) -> None:
         with self._database.read() as rows:
-            for partition, ids in groupby(sorted(spoken, key=partition_of), partition_of):
-                with skipped.if_unavailable(partition):
-                    for conversation in CONVERSATIONS.get_many(rows, map(ConversationKey, ids)).values():
-                        for member in conversation.members:
-                            self._wake(member.user, now)
-        self._spoken.update(conversation for conversation in spoken if partition_of(conversation) in skipped)
+            conversation = CONVERSATIONS.get(rows, ConversationKey(id))
+        for member in conversation.members if conversation else ():
+            self._wake(member.user)
 
-    def _wake(self, user: int, at_ms: int) -> None:
-        if not self._engine.leads(partition_of(user)):
-            return
-        if len(self._waiting) < USERS_MAX or user in self._waiting:
-            self._waiting[user] = min(at_ms, self._waiting.get(user, at_ms))
-        else:
-            self._led.discard(partition_of(user))
+    def _wake(self, user: int, at_ms: int = 0) -> None:
+        if user in self._subscribers:
+            self.users.add(partition_of(user), user, at_ms)
 
-    def _look_at_new_partitions(self) -> None:
+    def _all_due(self, rows: Reader, partition: int) -> dict[int, int]:
         """Nobody knows what the previous leader has sent, so all devices are looked at."""
-        led = {partition for partition in self._partitions if self._engine.leads(partition)}
-        new, self._led = led - self._led, led
-        if not new:
-            return
-        now = now_ms()
-        with self._database.read() as rows:
-            for partition in new:
-                try:
-                    for user in push_subscription_commands.subscribers(rows, partition):
-                        self._wake(user, now)
-                except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired
-                    log.debug("subscriptions_unreadable", partition=partition, reason=str(damage))
+        users = dict.fromkeys(push_subscription_commands.subscribers(rows, partition), 0)
+        self._subscribers.update(users)
+        return users
+
+    # --- the site's key --------------------------------------------------------------------------------
+    def _key_due(self, rows: Reader, partition: int) -> dict[bytes, int]:
+        if (
+            partition != SITE_PARTITION
+            or push_subscription_commands.public_key(rows) == self._vapid.public_key
+        ):
+            return {}
+        return {self._vapid.public_key: 0}
+
+    async def _store_key(self, key: bytes) -> None:
+        """Edge nodes and reader processes cannot derive the public key."""
+        await self._database.do(SITE_PARTITION, SetPushKey(key), grows=False)
 
     # --- sending ---------------------------------------------------------------------------------------
-    async def run(self) -> None:
-        """Run until cancelled."""
-        async with trio.open_nursery() as nursery:
-            while True:
-                await trio.sleep(TICK_S)
-                count = self._database.activity.count
-                try:
-                    await self._start_due(nursery)
-                except DAMAGE as damage:  # `shard_watch` reports it, and has it repaired
-                    log.debug("push_postponed", reason=str(damage))
-                    continue
-                if not (self._busy or self._spoken):
-                    await self._database.activity.wait(count, self._idle_s() - TICK_S)
-
-    def _idle_s(self) -> float:
-        """Return the time until the next user is due."""
-        return min(IDLE_S_MAX, (min(self._waiting.values(), default=math.inf) - now_ms()) / 1000)
-
-    async def _start_due(self, nursery: trio.Nursery) -> None:
-        """Look at the devices of those who may have news."""
-        self._wake_members()
-        self._look_at_new_partitions()
-        await self._store_key()
-        now = now_ms()
-        for user in [user for user, at_ms in self._waiting.items() if at_ms <= now]:
-            if len(self._busy) >= PARALLEL_MAX:
-                break
-            if user in self._busy:
-                continue
-            del self._waiting[user]
-            if sessions := self._sessions_of(user):
-                self._busy.add(user)
-                nursery.start_soon(self._push_to_user, user, sessions)
-                await trio.sleep(0)
-
-    async def _store_key(self) -> None:
-        """Edge nodes and reader processes cannot derive the public key."""
-        if not self._engine.leads(SITE_PARTITION):
-            return
+    async def _push_to_user(self, user: int) -> None:
         with self._database.read() as rows:
-            if push_subscription_commands.public_key(rows) == self._vapid.public_key:
-                return
-        try:
-            await self._database.do(SITE_PARTITION, SetPushKey(self._vapid.public_key), grows=False)
-            await self._database.visible(SITE_PARTITION)
-        except WRITE_ERRORS as error:
-            log.info("push_key_postponed", reason=str(error))
-
-    def _sessions_of(self, user: int) -> list[int]:
-        """Return the sessions with a subscription."""
-        with self._database.read() as rows:
-            return [key.session for key, _ in push_subscription_commands.subscriptions_of(rows, user)]
-
-    async def _push_to_user(self, user: int, sessions: list[int]) -> None:
-        try:
-            async with trio.open_nursery() as devices:
-                for session in sessions:
-                    devices.start_soon(self._push_to_device, user, session)
-        finally:
-            self._busy.discard(user)
+            subscriptions = push_subscription_commands.subscriptions_of(rows, user)
+        if not subscriptions:
+            self._subscribers.discard(user)
+        async with trio.open_nursery() as devices:
+            for key, _ in subscriptions:
+                devices.start_soon(self._push_to_device, user, key.session)
 
     async def _push_to_device(self, user: int, session: int) -> None:
         try:
             await self._push_news(user, session)
-        except (*WRITE_ERRORS, *DAMAGE) as error:
+        except POSTPONED as error:
             log.info("push_postponed", reason=str(error))
-            self._wake(user, now_ms() + RETRY_MS)
+            self._wake(user, now_ms() + RETRY.first_ms)
         except Exception as error:  # noqa: BLE001  # the other devices go on
             supervision.report("push", error)
 
@@ -337,8 +257,7 @@ class PushSender:
             except Refusal as refusal:
                 is_hopeless = refusal.status in range(400, 429) and device.failures + 1 >= REFUSALS_MAX
                 outcome = "gone" if refusal.is_gone or is_hopeless else "retry"
-                wait_ms = min(RETRY_MS << min(device.failures, 20), RETRY_MS_MAX)
-                due = now_ms() + max(wait_ms, min(refusal.retry_s * 1000, RETRY_MS_MAX))
+                due = now_ms() + RETRY.delay_ms(device.failures + 1, refusal.retry_s * 1000)
                 service = urlsplit(device.endpoint).netloc  # the rest of the address is a secret
                 log.info("push_not_sent", service=service, outcome=outcome, reason=str(refusal))
                 break

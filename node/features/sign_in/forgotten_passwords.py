@@ -93,5 +93,3 @@ class ForgottenPasswords:
             await self._database.do(partition_of(user), MailRecoveryLink(user, letter), grows=False)
         except Refused as refusal:
             log.info("recovery_not_mailed", reason=refusal.code)
-            return
-        self._mailer.hurry()

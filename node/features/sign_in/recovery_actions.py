@@ -106,4 +106,3 @@ class AccountRecovery:
         command = ConfirmAddress(user, number, notice)
         # The account can be found by its address only after the message to that partition.
         await caller.do(partition_of(user), command, grows=False, delivered_to=ALL_DESTINATIONS)
-        node.get(Mailer).hurry()

@@ -204,7 +204,6 @@ class AccountSecurity:
             raise Problem("invalid_field", "address: expected a mail address such as ada@example.org")
         letter = mail.letter(language, "confirm", user, link=LINK)
         await self._change(caller, SetAddress(user, address, language, letter), "")
-        mail.hurry()
 
     async def remove_address(self, caller: Caller) -> None:
         self._require_recent(caller)
@@ -213,7 +212,6 @@ class AccountSecurity:
             language = address_commands.read(rows, user).language
         notice = mail.letter(language, "address_changed", user)
         await self._change(caller, RemoveAddress(user, notice), "")
-        mail.hurry()
 
     # --- API keys --------------------------------------------------------------------------------------
     async def make_api_key(self, caller: Caller, name: str, scope: str) -> api_keys.Made:

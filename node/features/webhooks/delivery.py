@@ -9,8 +9,7 @@ import trio
 
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
-from cluster.replication.engine import Stopped
-from cluster.replication.waiters import Postponed
+from node.features.jobs.runner import POSTPONED
 from node.features.network_topics.service import types_in
 from node.features.topics.batches import Record, decode
 from node.features.topics.log_reads import Fetched
@@ -29,7 +28,6 @@ from node.social.keys import UserKey
 from node.social.records import USERS
 from node.social.webhook_rows import Result, Webhook, WebhookState
 from storage.ids import partition_of
-from storage.shard import DAMAGE
 
 SAVE_MS: Final = 1000  # between two saves while records are sent
 # While nothing is sent, positions move on with what others do. They are rarely saved, because reading on from
@@ -40,8 +38,6 @@ ROOM_MIN: Final = UNDELIVERED_MAX // 4  # otherwise, a page would be read again 
 FRESH_MS: Final = 5000  # afterwards a record is read again, with the access rights of that moment
 FRESH_BYTES_MAX: Final = 256 << 10  # of the records that a webhook keeps in memory; others are read again
 
-WRITE_ERRORS: Final = (Refused, Postponed, Stopped)
-UNREADABLE: Final = (*DAMAGE, Refused, Postponed)
 log = get_logger("webhooks")
 
 
@@ -262,7 +258,7 @@ class Delivery:
         schedule = self._schedule
         try:
             fresh = await self._find(topic, place)
-        except UNREADABLE as error:
+        except POSTPONED as error:
             schedule.postpone(place, now_ms())
             log.info("webhook_record_unreadable", hook=self._hook, reason=str(error))
             fresh = None
@@ -323,7 +319,7 @@ class Delivery:
         self._is_dirty, self._saved_ms = False, now_ms()
         try:
             saved = await self._database.do(partition_of(self.owner), command, bool, grows=False)
-        except WRITE_ERRORS as error:
+        except POSTPONED as error:
             log.info("webhook_save_postponed", hook=self._hook, reason=str(error))
             self._is_dirty = True
             await trio.sleep(SAVE_MS / 1000)

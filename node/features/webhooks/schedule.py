@@ -19,11 +19,11 @@ from typing import Final, NamedTuple
 import msgspec
 
 from node.features.webhooks.commands import FAILING, GIVEN_UP_MAX, SAVED_MAX, UNDELIVERED_MAX, GivenUp
+from node.runtime.backoff import Backoff
 from node.social.webhook_rows import Undelivered, WebhookState
 
 PARALLEL_MAX: Final = 8  # records of one webhook that are sent at the same time
-RETRY_MS: Final = 5000  # before the second attempt; four times as long after each further one
-RETRY_MS_MAX: Final = 4 * 3_600_000
+RETRY: Final = Backoff(first_ms=5000, max_ms=4 * 3_600_000, factor=4)
 POSTPONE_MS: Final = 30_000  # before another attempt to read a record
 GIVE_UP_MS: Final = 24 * 3_600_000  # after the first attempt
 DOWN_AFTER: Final = 5  # failures in a row
@@ -187,7 +187,7 @@ class Schedule:
         chain.attempts += 1
         if self.is_down:
             # As long as it has been down already, so the pauses double.
-            pause_ms = max(RETRY_MS, now - self.failing_ms, wait_ms)
+            pause_ms = max(RETRY.first_ms, now - self.failing_ms, wait_ms)
             self._probe_ms = now + min(pause_ms, PROBE_MS_MAX)
         if now - self.failing_ms >= PAUSE_MS:
             self.paused = FAILING
@@ -195,8 +195,7 @@ class Schedule:
             self._given_up.append(GivenUp(place.log, place.offset, name[1], reason))
             self._finish(place)
             return True
-        retry_ms = min(RETRY_MS << min(2 * (chain.attempts - 1), 20), RETRY_MS_MAX)
-        chain.due_ms = now + max(retry_ms, min(wait_ms, RETRY_MS_MAX))
+        chain.due_ms = now + RETRY.delay_ms(chain.attempts, wait_ms)
         self._sending.discard(name)
         heappush(self._later, (chain.due_ms, name))
         return False

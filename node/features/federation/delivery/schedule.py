@@ -10,12 +10,11 @@ from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
 from node.features.federation.delivery_commands import Position, ServerStatus
+from node.runtime.backoff import Backoff
 
 QUEUED_MAX: Final = 16  # records per lane
 LAGGING_MS: Final = 10_000  # afterwards, or after a failure, a lane's position is saved
-PAUSE_MS: Final = 2000  # after the first failure; 16 more attempts take two days
-PAUSE_FACTOR: Final = 3
-PAUSE_MS_MAX: Final = 6 * 3_600_000
+RETRY: Final = Backoff(first_ms=2000, max_ms=6 * 3_600_000, factor=3)  # 16 more attempts take two days
 WAIT_MS_MAX: Final = 24 * 3_600_000  # of a `Retry-After`
 RESUME_MS: Final = 10_000  # between two early attempts at a server that sends us activities
 # These statuses may be about one activity, which must not hold up later ones for days.
@@ -121,7 +120,7 @@ class Schedule:
         if is_done:
             server.failures = server.retry_ms = 0
         else:
-            pause_ms = min(PAUSE_MS * PAUSE_FACTOR ** min(server.failures, 20), PAUSE_MS_MAX)
+            pause_ms = RETRY.delay_ms(server.failures + 1)
             wait_ms = min(outcome.wait_ms, WAIT_MS_MAX)
             server.earliest_ms = now_ms + max(wait_ms, RESUME_MS if server.failures else 0)
             server.retry_ms = now_ms + max(wait_ms, pause_ms)

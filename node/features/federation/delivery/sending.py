@@ -12,10 +12,7 @@ from urllib.parse import quote
 import trio
 
 from cluster.clock import now_ms, now_s
-from cluster.partition.commands import Refused
 from cluster.partition.keys import STREAMS, StreamKey
-from cluster.replication.engine import Stopped
-from cluster.replication.waiters import Postponed
 from node.features.federation import follower_sync, policy
 from node.features.federation.actor_keys import ActorKeys
 from node.features.federation.client import ACTIVITY_JSON, user_agent
@@ -24,6 +21,7 @@ from node.features.federation.delivery.parcels import Parcel, Parcels
 from node.features.federation.delivery.schedule import Entry, Lane, Outcome, Schedule, Server, outcome_of
 from node.features.federation.delivery.statuses import Statuses
 from node.features.federation.signatures import sign
+from node.features.jobs.runner import POSTPONED
 from node.runtime.guarded_client import (
     IDLE_CONNECTIONS_PART,
     GuardedClient,
@@ -36,7 +34,6 @@ from node.runtime.logs import get_logger
 from node.runtime.node import Node
 from node.runtime.supervision import report
 from node.social import changes
-from storage.shard import DAMAGE
 
 TIMEOUT_S: Final = 30.0  # our own inbox may take 25 s, if it has to fetch
 CONNECTIONS_MAX: Final = 512
@@ -44,7 +41,6 @@ RETRIES_MAX: Final = 128  # of them, to servers whose last attempt has failed
 TURN_S: Final = 5.0  # after which a server's connection goes to the next one that waits
 RECORDS_PER_READ: Final = 200
 POSTPONED_S: Final = 1.0
-POSTPONED: Final = (Postponed, Stopped, Refused, *DAMAGE)  # errors of our own cluster
 
 log = get_logger("federation")
 

@@ -6,7 +6,8 @@ A new leader begins at the saved positions, so a server may get an activity twic
 """
 
 from bisect import bisect_left
-from collections.abc import Iterable
+from collections.abc import AsyncIterator, Iterable
+from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import islice
@@ -21,14 +22,13 @@ from cluster.partition import change_stream
 from cluster.partition.change_stream import StreamRecord
 from cluster.partition.commands import Refused
 from cluster.partition.keys import META_PARTITION, STREAMS, StreamKey
-from cluster.raft.ready import LeaderStatus
 from node.features.federation.actor_keys import ActorKeys
 from node.features.federation.contacts import Contacts
 from node.features.federation.delivery.acquaintances import acquaint, acquaint_all
 from node.features.federation.delivery.activities import parties
 from node.features.federation.delivery.parcels import Parcel, Parcels
 from node.features.federation.delivery.schedule import LAGGING_MS, Entry
-from node.features.federation.delivery.sending import POSTPONED, POSTPONED_S, RECORDS_PER_READ, Sender
+from node.features.federation.delivery.sending import POSTPONED_S, RECORDS_PER_READ, Sender
 from node.features.federation.delivery.statuses import Statuses
 from node.features.federation.delivery_commands import (
     CHANGES_MAX,
@@ -45,6 +45,7 @@ from node.features.federation.delivery_commands import (
 from node.features.federation.note_actions import is_temporary
 from node.features.federation.rows import SITE_ACTOR, remote_account
 from node.features.follows.commands import Reject, RemoveFollower
+from node.features.jobs.runner import POSTPONED, Jobs
 from node.features.mastodon.attachments import FULL
 from node.features.media.derived_files import DerivedFiles
 from node.features.media.derived_queue import Photo
@@ -74,7 +75,6 @@ class _Stream:
     saved: dict[str, Position] = field(default_factory=dict)  # its rows
     save_s: float = inf
     woken: trio.Event = field(default_factory=trio.Event)
-    scope: trio.CancelScope = field(default_factory=trio.CancelScope)
 
     def save_within(self, delay_s: float) -> None:
         if (at_s := trio.current_time() + delay_s) < self.save_s:
@@ -88,9 +88,15 @@ class Deliveries:
         self._parcels, self._statuses = Parcels(node), Statuses(node)
         self.sender = Sender(node, keys, self._parcels, self._statuses, self._progressed)
         self._streams: dict[int, _Stream] = {}
-        self._leaders_changed = trio.Event()
+        self.jobs = Jobs(
+            node,
+            "delivery",
+            due=lambda _rows, partition: {partition: 0},
+            work=self._follow,
+            lasting=True,
+            context=self._sending,
+        )
         node.engine.on_changes(self._changed)
-        node.engine.on_leader_status(self._leader_changed)
         node.engine.on_rows(self._statuses_changed, ServerStatusKey.KIND)
         contacts.listeners.append(self._received)
         self._add_metrics()
@@ -118,9 +124,6 @@ class Deliveries:
             if stream := self._streams.get(record.partition):
                 stream.woken.set()
 
-    def _leader_changed(self, _partition: int, _status: LeaderStatus) -> None:
-        self._leaders_changed.set()
-
     def _progressed(self, partition: int) -> None:
         if stream := self._streams.get(partition):
             stream.save_within(SAVE_S)
@@ -136,44 +139,29 @@ class Deliveries:
             self.sender.reconsider((host,))
 
     # --- tasks -----------------------------------------------------------------------------------------
-    async def run(self) -> None:
-        node, partitions = self._node, range(self._node.partitions)
-        due = DueTimes(node.database, partitions, next_chore_ms)
+    @asynccontextmanager
+    async def _sending(self) -> AsyncIterator[None]:
+        """Open the nursery for the tasks that all partitions share, such as those of the servers."""
+        node = self._node
+        due = DueTimes(node.database, range(node.partitions), next_chore_ms)
         chores = partial(propose_when_due, interval_s=CHORES_S, done="federation_chores_done")
         await self.sender.start()
-        async with trio.open_nursery() as nursery:
-            nursery.start_soon(supervised, self._statuses.run)
-            nursery.start_soon(chores, node.database, due, DoChores())
-            while True:
-                self._leaders_changed = trio.Event()
-                for partition in partitions:
-                    stream = self._streams.get(partition)
-                    if stream and not node.engine.leads(partition):
-                        stream.scope.cancel()
-                    elif not stream and node.engine.leads(partition):
-                        self._streams[partition] = _Stream()
-                        nursery.start_soon(self._lead, nursery, partition)
-                await self._leaders_changed.wait()
+        async with trio.open_nursery() as self._nursery:
+            self._nursery.start_soon(supervised, self._statuses.run)
+            self._nursery.start_soon(chores, node.database, due, DoChores())
+            yield
 
-    async def _lead(self, nursery: trio.Nursery, partition: int) -> None:
-        stream = self._streams[partition]
-        try:
-            with stream.scope:
-                await supervised(self._follow, nursery, partition, stream)
-        finally:
-            del self._streams[partition]
-            self._leaders_changed.set()
-
-    async def _follow(self, nursery: trio.Nursery, partition: int, stream: _Stream) -> None:
+    async def _follow(self, partition: int) -> None:
         """Return when another node has saved positions."""
+        stream = self._streams[partition] = _Stream()
         try:
-            self._load(nursery, partition, stream)
+            self._load(partition, stream)
             while True:
                 stream.woken = trio.Event()
                 try:
                     if stream.save_s <= trio.current_time() and not await self._save(partition, stream):
-                        return await self._node.database.visible(partition)
-                    if await self._read(nursery, partition, stream):
+                        return
+                    if await self._read(partition, stream):
                         continue
                 except POSTPONED as error:
                     log.info("deliveries_postponed", partition=partition, reason=str(error))
@@ -182,10 +170,11 @@ class Deliveries:
                 with trio.move_on_at(stream.save_s):
                     await stream.woken.wait()
         finally:
+            del self._streams[partition]
             self.sender.schedule.drop(partition)
             self.sender.ends.pop(partition, None)
 
-    def _load(self, nursery: trio.Nursery, partition: int, stream: _Stream) -> None:
+    def _load(self, partition: int, stream: _Stream) -> None:
         with self._node.database.read() as rows:
             stream.saved = {key.host: position for key, position in POSITIONS.scan(rows, partition)}
             if STREAM not in stream.saved:
@@ -194,11 +183,11 @@ class Deliveries:
         for host, position in stream.saved.items():
             if host != STREAM:
                 self.sender.add(
-                    nursery, (host,), partition, Entry(position.offset, position.at_ms), is_read=False
+                    self._nursery, (host,), partition, Entry(position.offset, position.at_ms), is_read=False
                 )
                 stream.save_within(IDLE_SAVE_S)
 
-    async def _read(self, nursery: trio.Nursery, partition: int, stream: _Stream) -> bool:
+    async def _read(self, partition: int, stream: _Stream) -> bool:
         """Hand the next records to their servers. Returns whether there were any."""
         ends = self.sender.ends
         with self._node.database.read() as rows:
@@ -216,7 +205,7 @@ class Deliveries:
                 report("delivery", error, partition=partition, offset=entry.offset)
                 hosts = ()
             if hosts:
-                self.sender.add(nursery, hosts, partition, entry)
+                self.sender.add(self._nursery, hosts, partition, entry)
             ends[partition] = entry.offset + 1
             stream.save_within(SAVE_S if hosts else IDLE_SAVE_S)
         await trio.lowlevel.checkpoint()

@@ -33,7 +33,7 @@ class Cdn:
 
 @pytest.fixture
 def cdn(tmp_path, monkeypatch):
-    monkeypatch.setattr(purger, "RETRY_S", 0.01)
+    monkeypatch.setattr(purger, "RETRY", purger.RETRY._replace(first_ms=10))
     monkeypatch.setattr(purger, "INTERVAL_S", 0.01)
     cdn, due = Cdn(), commands.renewal_ms
 

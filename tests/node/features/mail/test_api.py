@@ -171,6 +171,7 @@ async def test_without_a_mail_server_an_admin_makes_a_link(tmp_path):
 @pytest.mark.slow
 async def test_a_mail_survives_a_rejected_password_and_a_restart(tmp_path, monkeypatch):
     monkeypatch.setattr(mail_queue, "RETRY_MS", 10)
+    monkeypatch.setattr(mail_queue, "CLAIM_MS", 500)  # the node may stop during an attempt
     password = tmp_path / "password"
     password.write_text("not this one\n")
     with mail_server(SECRET) as server:

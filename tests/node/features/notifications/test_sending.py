@@ -22,7 +22,7 @@ def soon(monkeypatch):
     """Nodes send soon. The constants are for people, who can wait."""
     for module, name, value in (
         (sender, "TICK_S", 0.02),
-        (sender, "RETRY_MS", 100),
+        (sender, "RETRY", sender.RETRY._replace(first_ms=100)),
         (news, "SOON_MS", 50),
         (news, "GATHER_MS", 100),
     ):

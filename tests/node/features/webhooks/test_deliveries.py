@@ -5,7 +5,8 @@ import threading
 import pytest
 import trio
 
-from node.features.webhooks import delivery, runner, schedule, sending
+from node.features.jobs import runner
+from node.features.webhooks import delivery, schedule, sending
 from node.runtime import supervision
 from tests.node.features.answers import problem
 from tests.node.features.mail.test_api import confirm
@@ -25,9 +26,8 @@ def receiver():
 @pytest.fixture
 def soon(monkeypatch):
     for module, name, value in (
-        (schedule, "RETRY_MS", 50),
-        (runner, "TICK_S", 0.05),
-        (runner, "RESTART_S", 0.05),
+        (schedule, "RETRY", schedule.RETRY._replace(first_ms=50)),
+        (runner, "RETRY", runner.RETRY._replace(first_ms=50)),
         (delivery, "SAVE_MS", 50),
     ):
         monkeypatch.setattr(module, name, value)
@@ -238,23 +238,16 @@ async def test_a_webhook_ends_with_the_key_that_chose_its_url(node, receiver):
     assert [one["id"] for one in (await ada.call("GET", "/v1/webhooks"))["webhooks"]] == [kept["id"]]
 
 
-@pytest.mark.slow
-async def test_webhooks_go_on_after_their_task_has_failed(node, receiver, monkeypatch):
+async def test_a_webhook_goes_on_after_an_unexpected_error(node, receiver, monkeypatch):
+    body_of = delivery.body_of
+
+    def fails_once(*_):
+        monkeypatch.setattr(delivery, "body_of", body_of)
+        raise KeyError("a row")
+
+    monkeypatch.setattr(delivery, "body_of", fails_once)
     ada = await node.sign_up("ada")
     await hooked(ada, receiver)
-    await node.settled()
-    look, failed = runner.WebhookRunner._look, trio.Event()
-
-    def fails_once(self, nursery):
-        look(self, nursery)
-        if self._running and not failed.is_set():
-            failed.set()
-            raise KeyError("a row")
-
-    monkeypatch.setattr(runner.WebhookRunner, "_look", fails_once)
-    await node.sign_up("bob")  # an idle runner sleeps until something changes
-    with trio.fail_after(10):
-        await failed.wait()
     await ada.post_photo()
     await wait_for(receiver)
-    supervision.failures.clear()
+    assert supervision.failures.pop("webhook") == 1

@@ -13,7 +13,7 @@ from node.features.webhooks.schedule import (
     PAUSE_MS,
     POSTPONE_MS,
     PROBE_MS_MAX,
-    RETRY_MS,
+    RETRY,
     RecordPosition,
     Schedule,
 )
@@ -67,8 +67,8 @@ def test_records_with_the_same_key_are_sent_one_after_the_other():
     assert started(schedule) == [2]
     assert not schedule.failed(RecordPosition(0, 2), NOW, "status 500")
     assert started(schedule) == []
-    assert schedule.next_ms() == NOW + RETRY_MS
-    assert started(schedule, NOW + RETRY_MS) == [2]
+    assert schedule.next_ms() == NOW + RETRY.first_ms
+    assert started(schedule, NOW + RETRY.first_ms) == [2]
 
 
 def test_only_some_records_are_sent_at_the_same_time():
@@ -119,10 +119,10 @@ def test_everything_is_sent_at_once_when_the_receiver_is_back():
     schedule = with_records(*range(PARALLEL_MAX))
     for offset in started(schedule):
         schedule.failed(RecordPosition(0, offset), NOW, "status 503")
-    assert schedule.is_down and schedule.next_ms() == NOW + RETRY_MS
-    (first,) = started(schedule, NOW + RETRY_MS)
+    assert schedule.is_down and schedule.next_ms() == NOW + RETRY.first_ms
+    (first,) = started(schedule, NOW + RETRY.first_ms)
     schedule.delivered(RecordPosition(0, first))
-    assert len(started(schedule, NOW + RETRY_MS)) == PARALLEL_MAX - 1
+    assert len(started(schedule, NOW + RETRY.first_ms)) == PARALLEL_MAX - 1
 
 
 def test_the_next_leader_continues_where_the_last_one_saved():
@@ -136,9 +136,9 @@ def test_the_next_leader_continues_where_the_last_one_saved():
     assert started(after, NOW) == []
     for offset, key in ((3, 3), (4, 4)):
         after.add(RecordPosition(0, offset), key)
-    assert started(after, NOW + RETRY_MS) == [3, 4, 0]
+    assert started(after, NOW + RETRY.first_ms) == [3, 4, 0]
     after.delivered(RecordPosition(0, 0))
-    assert started(after, NOW + RETRY_MS) == [2]
+    assert started(after, NOW + RETRY.first_ms) == [2]
 
 
 def test_a_dead_letter_that_is_retried_does_not_move_the_position_back():

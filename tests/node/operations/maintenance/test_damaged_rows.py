@@ -8,8 +8,6 @@ import trio
 
 from node.features.discovery.trend_watch import TrendWatch
 from node.features.live_events.service import LiveEvents
-from node.features.notifications.push_sender import PushSender
-from node.features.notifications.vapid import Vapid
 from storage.memory_rows import MemoryRows
 from storage.records import RecordDamaged
 
@@ -32,15 +30,11 @@ class Damaged:
     gather = read
 
 
-async def test_push_messages_and_trends_wait_for_the_repair(autojump_clock):
-    for make in (
-        lambda rows: PushSender(rows, None, Vapid(bytes(32), ""), None, None, range(PARTITIONS)),
-        lambda rows: TrendWatch(rows, None),
-    ):
-        rows = Damaged()
-        with trio.move_on_after(10):
-            await make(rows).run()
-        assert rows.reads > 3
+async def test_trends_wait_for_the_repair(autojump_clock):
+    rows = Damaged()
+    with trio.move_on_after(10):
+        await TrendWatch(rows, None).run()
+    assert rows.reads > 3
 
 
 @pytest.mark.slow

@@ -1,0 +1,1 @@
+"""Background jobs that act towards other servers."""
