@@ -11,6 +11,6 @@ class Backoff(NamedTuple):
     factor: int = 2
 
     def delay_ms(self, failures: int, requested_ms: int = 0) -> int:
-        """Return the delay after so many failures, at least one. The receiver may request a longer delay."""
+        """Return the delay after one or more failures. The receiver may request a longer delay."""
         growth: int = self.factor ** min(failures - 1, STEPS_MAX)
         return min(max(self.first_ms * growth, requested_ms), self.max_ms)

@@ -7,7 +7,7 @@ not affected: the engine and the blob store stop the node themselves.
 
 A partition that is unreachable must not stop the work on the others, and must not pass for empty:
 
-    skipped = Skipped("mail")
+    skipped = Skipped("expiry")
     for partition in partitions:
         with skipped.if_unavailable(partition):
             …

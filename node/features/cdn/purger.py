@@ -53,6 +53,11 @@ class Purger:
             read_header(self._node.settings.http.purge_header_file)
         except NotPurged as error:
             return str(error)
+        database, partitions = self._database, range(self._node.partitions)
+        if self._failure and not (
+            database.is_single_node or due_partitions(database, partitions, self._next_ms)
+        ):
+            self._failure = ""  # Another node has taken over, or the purges have expired.
         return self._failure
 
     def waiting_ms(self, rows: Reader) -> int:
@@ -102,13 +107,9 @@ class Purger:
     async def _back_off(self, reason: str) -> None:
         """Keep the only running job waiting, because all partitions have the same CDN."""
         self._failures, self._failure = self._failures + 1, reason
-        delay_ms, database = RETRY.delay_ms(self._failures), self._database
+        delay_ms = RETRY.delay_ms(self._failures)
         log.warning("cdn_not_purged", reason=reason, retry_in_s=delay_ms / 1000)
         self._purges.labels("failed").inc()
         if delay_ms >= ALERT_AFTER_MS:
             await self._node.get(AdminAlerts).tell("cdn", reason)
         await trio.sleep(delay_ms / 1000)
-        if not (
-            database.is_single_node or due_partitions(database, range(self._node.partitions), self._next_ms)
-        ):
-            self._failure = ""  # Another node has taken over.

@@ -4,8 +4,8 @@
                           ▲              │ raises
                           └── a delay ───┘
 
-A job starts when its time has come, the site is the original, and this node leads its partition and reaches
-a majority of it. Equal jobs never run at the same time on one node.
+A job starts when its time has come, the site is the original, and its partition is reachable. By default it
+runs on the partition's leader. Equal jobs never run at the same time on one node.
 """
 
 from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping
@@ -32,9 +32,9 @@ from storage.keys import Key
 from storage.rows import Reader
 from storage.shard import DAMAGE
 
-POSTPONED: Final = (Postponed, Stopped, Refused, *DAMAGE)  # errors of our own cluster, which pass
+POSTPONED: Final = (Postponed, Stopped, Refused, *DAMAGE)  # temporary errors of our own cluster
 RETRY: Final = Backoff(first_ms=1000, max_ms=60_000)  # grows only with unexpected errors
-JOBS_MAX: Final = 50_000  # of one kind; `add` leaves further ones to `due`
+JOBS_MAX: Final = 50_000  # of one kind; `add` drops further ones, and has `due` called
 START_EVERY_S: Final = 0.002  # a new leader may have thousands of lasting jobs, and requests must go on
 
 log = get_logger("node")
@@ -47,8 +47,14 @@ class JobMetrics:
         self.jobs = Gauge(
             "heliograph_jobs", "Background jobs on this node", ("kind", "state"), registry=registry
         )
+        self.overdue = Gauge(
+            "heliograph_jobs_overdue", "Waiting jobs whose time has come", ("kind",), registry=registry
+        )
         self.runs = Counter(
-            "heliograph_job_runs", "Ended runs of background jobs", ("kind", "outcome"), registry=registry
+            "heliograph_job_runs",
+            "Runs of jobs that returned or raised",
+            ("kind", "outcome"),
+            registry=registry,
         )
 
 
@@ -80,12 +86,12 @@ class Jobs(Generic[Job]):
         """
         - `work` does a job. It must expect that nothing is left to do, because leaders change.
         - `due` returns the jobs of a partition with their times, Unix ms. Each new leader calls it.
-        - `queue` is the key of the rows that `due` reads, which has no family. With it, `due` is also called
-          when these rows change and after each run, and jobs that it omits are dropped. So `work` must
-          delete or postpone its rows.
+        - `queue` is the key of the rows that `due` reads; it must have no family. With it, `due` is also
+          called when these rows change and after each run, and jobs that it omits are dropped. So `work`
+          must delete or postpone its rows.
         - `parallel` limits the running jobs. The default is the number of partitions.
         - `interval_s` is the time for which changes are collected before jobs start.
-        - `take_over_ms` lets nodes that do not lead the partition run its jobs too, so much later.
+        - `take_over_ms` lets nodes that do not lead the partition run its jobs too, after this delay.
         - A `lasting` job starts again if it returns, and is cancelled when it is dropped or the leadership
           ends. Other jobs finish their run.
         - `context` is entered while the site is the original, around all runs.
@@ -110,6 +116,7 @@ class Jobs(Generic[Job]):
         metrics = node.get(JobMetrics)
         metrics.jobs.labels(name, "running").set_function(lambda: self.running)
         metrics.jobs.labels(name, "waiting").set_function(lambda: len(self._plans) - self.running)
+        metrics.overdue.labels(name).set_function(lambda: len(self._due_at(now_ms())))
         self._runs = {
             outcome: metrics.runs.labels(name, outcome) for outcome in ("done", "postponed", "failed")
         }
@@ -216,9 +223,11 @@ class Jobs(Generic[Job]):
         return min(CATCH_UP_S if is_hindered else IDLE_S_MAX, (next_ms - now_ms()) / 1000)
 
     # --- running ---------------------------------------------------------------------------------------
+    def _due_at(self, now: int) -> list[tuple[int, Job]]:
+        return [key for key, plan in self._plans.items() if plan.due_ms <= now and key not in self._running]
+
     async def _start_due(self, nursery: trio.Nursery, now: int) -> None:
-        due = [key for key, plan in self._plans.items() if plan.due_ms <= now and key not in self._running]
-        for number, key in enumerate(due):
+        for number, key in enumerate(self._due_at(now)):
             if self.running >= self._parallel:
                 if self._is_lasting:
                     log.warning("too_many_jobs", task=self._name, most=self._parallel)
@@ -255,7 +264,8 @@ class Jobs(Generic[Job]):
         outcome, began_ms = "done", now_ms()
         try:
             await self._work(job)
-            await self._node.database.visible(partition)  # or `due` would return the job again
+            if self._has_queue or self._is_lasting:
+                await self._node.database.visible(partition)  # or the next run would repeat this one
         except Exception as error:  # noqa: BLE001  # the other jobs go on
             outcome = "failed" if ExceptionGroup("", [error]).split(POSTPONED)[1] else "postponed"
             if outcome == "failed":

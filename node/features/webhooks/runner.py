@@ -102,7 +102,9 @@ class WebhookRunner:
         )
         try:
             await delivery.run()
-            await self._database.visible(key.partition)
+            await self._database.router.visible(
+                key.partition
+            )  # without a timeout: the notice reads the pause
         finally:
             self.notices.add(key.partition, key)  # a job of its own, because a pause cancels this one
 

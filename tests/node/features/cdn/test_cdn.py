@@ -11,6 +11,7 @@ from werkzeug.serving import make_server
 from werkzeug.wrappers import Request, Response
 
 from node.features.cdn import commands, purger
+from tests.node.cluster_fixture import running_cluster
 from tests.node.node_fixture import PARTITIONS, running
 
 
@@ -105,3 +106,21 @@ async def test_the_purge_of_a_deleted_post_survives_an_outage_and_a_restart(tmp_
         (tmp_path / "header").unlink()
         after = await findings(node)
         assert not after["cdn"]["ok"] and "http.purge_header_file" in after["files"]["found"]
+
+
+@pytest.mark.slow
+async def test_a_member_of_a_cluster_reports_no_failure_once_no_purge_waits(tmp_path, cdn, monkeypatch):
+    monkeypatch.setattr(purger, "CLUSTER_DELAY_MS", 0)
+    cdn.is_down = True
+    async with running_cluster(tmp_path, "ab", *cdn.flags) as (a, _):
+        ada = await a.node.sign_up("ada")
+        post = await ada.post_photo()
+        await a.node.settled()
+        await until(lambda: len(cdn.noting) == PARTITIONS)
+        await ada.call("DELETE", f"/v1/posts/{post['id']}")
+        await until(lambda: cdn.refused > 1)
+        assert "purges fail" in str(await findings(a.node))
+        monkeypatch.setattr(commands, "DAY_MS", 0)  # the CDN's copies have expired
+        with trio.fail_after(20):
+            while "purges fail" in str(await findings(a.node)):
+                await trio.sleep(0.05)

@@ -209,7 +209,7 @@ async def test_lasting_jobs_move_with_the_leaders_and_others_wait_for_a_majority
         await until(lambda: not nodes[0].database.is_reachable(0))
         jobs.add(0, "waits")
         await trio.testing.wait_all_tasks_blocked()
-        assert not single.begun
+        assert not single.begun and metric(nodes[0], "jobs_overdue") == 1
         async with running(tmp_path / "b"):
             await until(lambda: single.begun)
 

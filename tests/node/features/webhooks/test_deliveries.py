@@ -1,10 +1,12 @@
 """Webhooks from a real node to receivers on loopback, which check the signatures and misbehave."""
 
 import threading
+import time
 
 import pytest
 import trio
 
+from cluster.replication.applier import Applier
 from node.features.jobs import runner
 from node.features.webhooks import delivery, schedule, sending
 from node.runtime import supervision
@@ -251,3 +253,26 @@ async def test_a_webhook_goes_on_after_an_unexpected_error(node, receiver, monke
     await ada.post_photo()
     await wait_for(receiver)
     assert supervision.failures.pop("webhook") == 1
+
+
+@pytest.mark.slow
+async def test_the_owner_learns_of_a_pause_that_is_committed_late(node, receiver, mails, monkeypatch):
+    commit = Applier.commit
+
+    def slow_commit(applier, now):
+        applier._report(committed=False)  # as under load, the results come first
+        time.sleep(0.1)
+        commit(applier, now)
+
+    def gone(_message):
+        monkeypatch.setattr(Applier, "commit", slow_commit)
+        monkeypatch.setattr("node.runtime.database.CATCH_UP_TIMEOUT_S", 0)
+        return 410
+
+    monkeypatch.setattr(runner, "RETRY", runner.RETRY._replace(first_ms=60_000))
+    ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
+    await confirm(node, ada, mails)
+    receiver.answer = gone
+    await hooked(ada, receiver, types=["followed"])
+    await bob.follow(ada)
+    assert "127.0.0.1" in (await mails.next(about="webhook")).get_content()
