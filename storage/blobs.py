@@ -30,12 +30,6 @@ from typing import NamedTuple
 import msgspec
 from blake3 import blake3
 
-from storage.blob_errors import BlobDamaged as BlobDamaged
-from storage.blob_errors import BlobMismatch as BlobMismatch
-from storage.blob_errors import BlobMissing as BlobMissing
-from storage.blob_errors import BlobsFailed as BlobsFailed
-from storage.blob_errors import BlobsFull as BlobsFull
-from storage.blob_errors import BlobTooLarge as BlobTooLarge
 from storage.blob_names import DIGEST_BYTES as DIGEST_BYTES
 from storage.blob_names import digest_in, index_in, is_hex, leaf_number, name_of
 from storage.shared_files import SharedFile, SharedFiles
@@ -48,6 +42,31 @@ LEAVES = 1 << 16  # number of directories ab/cd, which are called leaves
 # Errors of link(2) on exFAT and on some network and FUSE file systems, and for a file with too many links.
 LINK_UNSUPPORTED = (errno.EPERM, errno.EOPNOTSUPP, errno.ENOSYS, errno.EMLINK)
 _LOCKS = 256  # shared by all leaves; more than the threads that use blobs at once
+
+
+class BlobMissing(Exception):
+    """This node does not have the blob."""
+
+
+class BlobDamaged(Exception):
+    """The file's bytes did not match its name. It was moved to quarantine; another copy must be fetched."""
+
+
+class BlobMismatch(Exception):
+    """The bytes to be stored do not have the given hash, which is the sender's fault. Nothing was stored."""
+
+
+class BlobTooLarge(Exception):
+    """The upload has more bytes than the limit that `Blobs.stage` was given."""
+
+
+class BlobsFull(Exception):
+    """The disk is full, or a quota of the file system is used up. Nothing was stored."""
+
+
+class BlobsFailed(Exception):
+    """A sync failed, so it is unknown which bytes are on the disk. The process must exit. It stores no more
+    blobs."""
 
 
 class BlobEntry(NamedTuple):

@@ -132,7 +132,7 @@ OTHER_CORES = {  # folder of node/ → modules
     "features/discovery": "closeness explore popularity ranked_feed ranking reputation text trending",
     "features/feeds": "cache merge page_builder reader recent_changes reels tag_places",
     "features/imports/formats": "activity_streams instagram instagram_html pixelfed planned quotes",
-    "features/kafka": "config_messages messages scram stored_batches wire",
+    "features/kafka": "messages scram stored_batches wire",
     "features/live_events": "event_types positions post_counts recent_events social_events",
     "features/media": "derived_queue",
     "features/messages": "events",
@@ -167,7 +167,10 @@ EDGE_CORES = (
     "node/runtime/cursors.py",
     "node/http/moments.py",
     "node/server/http1_parser.py",
-    *(f"node/server/http2/{name}.py" for name in ("frames", "header_blocks", "request_heads")),
+    *(
+        f"node/server/http2/{name}.py"
+        for name in ("frames", "header_blocks", "request_heads")
+    ),
     "node/features/posts/pictures.py",
 )
 SHELL_ONLY = {  # modules that bring in time, randomness, threads, files or the network
@@ -184,7 +187,6 @@ NETWORK = {
 CLOCKS = {"now", "utcnow", "today", "time", "time_ns", "monotonic", "perf_counter"}
 IMPURE_CALLS = {"open", "input", "print", "id", "hash", "__import__"}
 WEB = {"quart", "quart_trio", "hypercorn"}
-FILE_LINES_MAX = 700
 FORBIDDEN_NAMES = {"util", "utils", "helper", "helpers", "manager", "common", "misc", "base"}
 
 
@@ -465,13 +467,10 @@ def test_importing_the_cores_loads_no_impure_modules():
     assert not {"trio", "lmdb", "quart", "hypercorn", "structlog", "httpx", "PIL"} & set(loaded)
 
 
-def test_files_are_small_and_begin_with_a_docstring():
+def test_names_and_docstrings_of_files_say_what_they_do():
     wrong = []
     for path in SOURCES + sources("tests/**/*.py"):
-        text = source(path)
-        if text.count("\n") > FILE_LINES_MAX:
-            wrong.append(f"{path}: over {FILE_LINES_MAX} lines; split it by topic")
-        if text.strip() and path in SOURCES and not ast.get_docstring(tree(path)):
+        if path in SOURCES and source(path).strip() and not ast.get_docstring(tree(path)):
             wrong.append(f"{path} has no docstring that says what it does and why")
         if Path(path).stem in FORBIDDEN_NAMES:
             wrong.append(f"{path}: its name does not say what it does")

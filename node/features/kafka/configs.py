@@ -7,11 +7,13 @@ from typing import Final, TypeVar
 import msgspec
 
 from node.features.kafka.calls import Call, KafkaServer, pause_at
-from node.features.kafka.config_messages import (
+from node.features.kafka.errors import EXPECTED, Code, append_code, one_write
+from node.features.kafka.messages import (
     AlterConfigsRequest,
     AlterConfigsResource,
     AlterConfigsResourceResponse,
     AlterConfigsResponse,
+    CreatableTopic,
     DescribeConfigsRequest,
     DescribeConfigsResourceResult,
     DescribeConfigsResponse,
@@ -19,8 +21,6 @@ from node.features.kafka.config_messages import (
     IncrementalAlterConfigsRequest,
     IncrementalAlterConfigsResource,
 )
-from node.features.kafka.errors import EXPECTED, Code, append_code, one_write
-from node.features.kafka.messages import CreatableTopic
 from node.features.topics import actions
 from node.features.topics.actions import DEFAULTS
 from node.features.topics.state.rows import OWNER, TopicSettings

@@ -5,19 +5,17 @@ from typing import Any, Final
 
 from node.features.kafka import configs, group_tools, groups, offsets, producing, topics
 from node.features.kafka.calls import Call, KafkaServer
-from node.features.kafka.config_messages import (
-    AlterConfigsRequest,
-    DescribeConfigsRequest,
-    IncrementalAlterConfigsRequest,
-)
 from node.features.kafka.fetching import list_offsets
 from node.features.kafka.messages import (
+    AlterConfigsRequest,
     CreateTopicsRequest,
     DeleteGroupsRequest,
     DeleteTopicsRequest,
+    DescribeConfigsRequest,
     DescribeGroupsRequest,
     FindCoordinatorRequest,
     HeartbeatRequest,
+    IncrementalAlterConfigsRequest,
     InitProducerIdRequest,
     JoinGroupRequest,
     LeaveGroupRequest,

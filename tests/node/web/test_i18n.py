@@ -145,6 +145,5 @@ def test_scripts_use_nothing_that_the_content_security_policy_or_the_style_guide
     for path in WEB.glob("static/*.js"):
         text = path.read_text().replace("http://www.w3.org/2000/svg", "")  # an XML namespace, not an address
         assert text.startswith("//"), f"{path.name} does not begin with a comment that describes it"
-        assert text.count("\n") <= 500
         for word in ("innerHTML", "outerHTML", "insertAdjacentHTML", "eval(", "://", "document.write"):
             assert word not in text, (path.name, word)

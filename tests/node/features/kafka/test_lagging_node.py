@@ -5,10 +5,11 @@ import pytest
 import trio
 
 from node.features.kafka import groups
-from node.features.kafka.config_messages import DescribeConfigsRequest, DescribeConfigsResource
 from node.features.kafka.errors import Code
 from node.features.kafka.messages import (
     DeleteTopicsRequest,
+    DescribeConfigsRequest,
+    DescribeConfigsResource,
     DescribeGroupsRequest,
     FetchPartition,
     FetchRequest,

@@ -18,15 +18,13 @@ from kio.index import load_request_schema, load_response_schema
 from kio.schema.errors import ErrorCode
 from kio.serial import entity_writer
 
-from node.features.kafka.config_messages import (
-    DescribeConfigsResourceResult,
-    DescribeConfigsResponse,
-    DescribeConfigsResult,
-)
 from node.features.kafka.messages import (
     APIS,
     CreatableTopicResult,
     CreateTopicsResponse,
+    DescribeConfigsResourceResult,
+    DescribeConfigsResponse,
+    DescribeConfigsResult,
     OffsetCommitResponse,
 )
 from node.features.kafka.wire import ELEMENTS_MAX, Malformed, Source, codec, read_message, varint
