@@ -102,6 +102,35 @@ def is_hidden(post: Post) -> bool:
     return post.more is not None and bool(post.more.hidden)
 
 
+def pending_post(
+    *,
+    author: int,
+    caption: str,
+    created_ms: int,
+    more: PostMore,
+    location: str = "",
+    hashtags: tuple[str, ...] = (),
+    comments: int = 0,
+) -> Post:
+    """Return the row of a new post. `add_post` gives it its media and stores it."""
+    return Post(
+        author=author,
+        caption=caption,
+        location=location,
+        hashtags=hashtags,
+        media=(),
+        status=PENDING,
+        failure="",
+        likes=0,
+        comments=comments,
+        created_ms=created_ms,
+        published=0,
+        edited_ms=0,
+        deleting=False,
+        more=None if more == NO_POST_MORE else more,
+    )
+
+
 def add_post(apply: Apply, user: User, post_id: int, new: Post, album: Album) -> Post:
     """Write a new post and the album's media; publish it if all of them are ready."""
     entries = []

@@ -303,7 +303,7 @@ class PostMore(_More, frozen=True):
     story: StoryMore | None = None  # a story: in no feed, and only visible for a time
 
 
-class Post(_Record, frozen=True):
+class Post(_Record, frozen=True, kw_only=True):
     author: int
     caption: str
     location: str

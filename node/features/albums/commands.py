@@ -62,7 +62,7 @@ from node.social.feature_levels import Level
 from node.social.keys import CountsKey, ImportKey, PostKey
 from node.social.media import check_text, has_room
 from node.social.published_texts import PublishedProse
-from node.social.records import COUNTS, IMPORTS, POSTS, Post, PostMore, PostOf
+from node.social.records import COUNTS, IMPORTS, POSTS, PostMore, PostOf
 from node.social.state_machine import encode
 from node.social.stored_notifications import Retract, forget, notify, retracted
 from node.social.validation import has_control, is_blank
@@ -407,7 +407,9 @@ def create_album_post(
     media_id, medium = store(apply, author, command.hash, command.mime, command.size, command.alt)
     media: publication.Album = {media_id: (None, medium)}
     more = replace(PostMore() if guests_of else new_more(apply, author, None), audience=ME, imported=mark)
-    new = Post(author, caption, "", hashtags, (), publication.PENDING, "", 0, 0, apply.now, 0, 0, False, more)
+    new = publication.pending_post(
+        author=author, caption=caption, hashtags=hashtags, created_ms=apply.now, more=more
+    )
     grids.start(apply)
     post_id = apply.mint()
     IMPORTS.put(apply, ImportKey(author, mark), PostOf(post_id))

@@ -40,9 +40,9 @@ from node.social.conversation_rows import MESSAGES_SENT, Attachment, MessageKey
 from node.social.findings import Review
 from node.social.keys import CommentKey, CommentPostKey, ImportKey, PostKey, RemoteObjectKey
 from node.social.media import check_text, replace
-from node.social.publication import NO_POST_MORE, PENDING
+from node.social.publication import pending_post
 from node.social.published_texts import Published, PublishedProse, Unreviewed
-from node.social.records import COMMENT_POSTS, COMMENTS, IMPORTS, POSTS, Post, PostMore, PostOf
+from node.social.records import COMMENT_POSTS, COMMENTS, IMPORTS, POSTS, PostMore, PostOf
 from node.social.state_machine import encode
 from storage.ids import partition_of
 
@@ -144,10 +144,14 @@ def store_post(apply: Apply, command: StorePost) -> int:
         return post_id
     audience = checked_audience(choices.audience or "")
     more = PostMore(audience=audience, imported=origin.mark.digest if command.is_old else b"")
-    new = Post(
-        origin.author, command.caption, command.location, command.hashtags, (), PENDING, "", 0, 0,
-        min(command.created_ms or apply.now, apply.now), 0, 0, False, None if more == NO_POST_MORE else more,
-    )  # fmt: skip
+    new = pending_post(
+        author=origin.author,
+        caption=command.caption,
+        location=command.location,
+        hashtags=command.hashtags,
+        created_ms=min(command.created_ms or apply.now, apply.now),
+        more=more,
+    )
     media = tuple(add_medium(apply, origin.author, file) for file in command.files)
     post_id, _ = posts.make_post(apply, new, media, command.review, choices)
     if command.is_old:

@@ -55,7 +55,7 @@ from node.social.hashtags import HASHTAG_MAX, HASHTAGS_MAX
 from node.social.keys import CommentKey, CommentPostKey, ImportKey, PostKey, WaitingMediaKey
 from node.social.media import FAILED, STORED, add_bytes, check_text, has_room, replace
 from node.social.media_jobs import make_job
-from node.social.publication import PENDING, Album, add_post, update_ready
+from node.social.publication import Album, add_post, pending_post, update_ready
 from node.social.published_texts import Published, PublishedProse
 from node.social.records import (
     COMMENT_POSTS,
@@ -234,10 +234,15 @@ def _new(apply: Apply, command: ImportPost) -> Post:
         more = planned(apply, more, command.choices, is_new=True)
     is_unpublished = command.is_unpublished and more.draft
     more = replace(more, imported=command.mark, sensitive=command.is_sensitive, unpublished=is_unpublished)
-    return Post(
-        command.author, command.caption, command.location, tags, (), PENDING, "", 0, len(command.comments),
-        command.created_ms, 0, 0, False, more,
-    )  # fmt: skip
+    return pending_post(
+        author=command.author,
+        caption=command.caption,
+        location=command.location,
+        hashtags=tags,
+        comments=len(command.comments),
+        created_ms=command.created_ms,
+        more=more,
+    )
 
 
 def _with_switches(apply: Apply, post_id: int, new: Post, command: ImportPost) -> Post:

@@ -64,12 +64,12 @@ from node.social.media import (
 )
 from node.social.publication import (
     NO_POST_MORE,
-    PENDING,
     Album,
     add_post,
     change_audience,
     change_media,
     is_draft,
+    pending_post,
     withdraw,
     write_media,
 )
@@ -187,10 +187,9 @@ def _new(
     more = new_more(apply, author, choices)
     if choices is not None:
         more = planned(apply, more, choices, is_new=True)
-    return Post(
-        author, caption, location, hashtags, (), PENDING, "", 0, 0, apply.now, 0, 0, False,
-        None if more == NO_POST_MORE else more,
-    )  # fmt: skip
+    return pending_post(
+        author=author, caption=caption, location=location, hashtags=hashtags, created_ms=apply.now, more=more
+    )
 
 
 def _check_hashtags(tags: tuple[str, ...]) -> None:

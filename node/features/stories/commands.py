@@ -22,7 +22,7 @@ from node.social.findings import Review
 from node.social.hiding import hide_post
 from node.social.keys import PostKey
 from node.social.media import check_text, has_room
-from node.social.publication import PENDING
+from node.social.publication import pending_post
 from node.social.published_texts import PublishedProse
 from node.social.records import POSTS, EdgeEnd, Post, PostMore, StoryMore
 from node.social.story_rows import (
@@ -101,7 +101,7 @@ def create_story(apply: Apply, command: CreateStory) -> Created:
     if sum(1 for _ in islice(STORIES.scan(apply, author), RUNNING_MAX)) == RUNNING_MAX:
         raise Refused("conflict", f"you have {RUNNING_MAX} stories; delete one, or wait until one has ended")
     more = PostMore(audience=command.audience, story=StoryMore())
-    new = Post(author, command.caption, "", (), (), PENDING, "", 0, 0, apply.now, 0, 0, False, more)
+    new = pending_post(author=author, caption=command.caption, created_ms=apply.now, more=more)
     story_id, created = make_post(apply, new, (command.media,), command.review)
     post = POSTS.get(apply, PostKey(story_id)) or created  # a check may have hidden it
     if not post.published:  # otherwise its 24 hours have begun

@@ -24,6 +24,7 @@ from node.social.keys import (
     TimelineKey,
     UserKey,
 )
+from node.social.publication import pending_post
 from node.social.records import (
     BLOCKS,
     CLOSE_FRIENDS,
@@ -40,7 +41,6 @@ from node.social.records import (
     CountsMore,
     Edge,
     Like,
-    Post,
     PostMedia,
     PostMore,
     TimelineEntry,
@@ -196,7 +196,8 @@ class Network:
         partition = partition_of(author)
         post, published = self.mint(partition), self.mint(partition)
         entries = tuple(picture(self.mint(partition)) for _ in range(media))
-        record = Post(author, caption, "", (), entries, "complete", "", 0, 0, self.now, published, 0, False)
+        pending = pending_post(author=author, caption=caption, created_ms=self.now, more=PostMore())
+        record = msgspec.structs.replace(pending, media=entries, status="complete", published=published)
         self.put_post(post, record)
         TIMELINES.put(self.write, TimelineKey(author, published), TimelineEntry(post))
         head = TIMELINE_HEADS.get(self.rows, TimelineHeadKey(author))
