@@ -169,7 +169,7 @@ EDGE_CORES = (
     "node/server/http1_parser.py",
     *(
         f"node/server/http2/{name}.py"
-        for name in ("frames", "header_blocks", "request_heads")
+        for name in ("frames", "header_blocks", "request_heads", "stream_states")
     ),
     "node/features/posts/pictures.py",
 )

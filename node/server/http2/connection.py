@@ -22,6 +22,7 @@ from node.server.http1_parser import Malformed, RequestHead
 from node.server.http2.exchange import Exchange
 from node.server.http2.frames import NUMBER_MAX, STREAMS_MAX, ClientFault, Code, Frames, Stream
 from node.server.http2.sending import Sender, StreamOutlet, send_problem
+from node.server.http2.stream_states import RECEIVING, State
 from node.server.overload import overloaded
 from node.server.serving import Serving
 
@@ -224,7 +225,9 @@ class Http2Connection:
         # A client that reads nothing must not make the server write more.
         watched = (select.EPOLLOUT if sender.unsent else 0) | (0 if sender.is_full else select.EPOLLIN)
         is_urgent = serving.load.is_busy and (
-            sender.unsent or sender.waiters or any(it.stream.is_receiving for it in self._requests.values())
+            sender.unsent
+            or sender.waiters
+            or any(it.stream.state in RECEIVING for it in self._requests.values())
         )
         watch = serving.watch if is_urgent else serving.new_requests
         if watch is not self._watch:
@@ -243,7 +246,7 @@ class Http2Connection:
         for stream in news:
             if (head := stream.head) is not None:
                 stream.head = None
-                if not stream.is_reset:
+                if stream.state is not State.RESET:
                     self._begin(stream, head)
             elif (user := self._requests.get(stream.number) or self._outlets.get(stream.number)) is not None:
                 user.notice()
@@ -290,8 +293,8 @@ class Http2Connection:
         """Forget a request whose handler has ended, or never began."""
         del self._requests[stream.number]
         self._serving.http2_requests -= 1
-        if (stream.is_reset or stream.body) and stream.number in self._outlets:  # while the handler waited
-            self._outlets[stream.number].notice()
+        if (stream.state is State.RESET or stream.body) and stream.number in self._outlets:
+            self._outlets[stream.number].notice()  # of events while the handler waited
         if not self._is_closed:
             self._note_idle()
         elif not self._requests:

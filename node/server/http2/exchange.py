@@ -7,6 +7,7 @@ of the body then, and its response is dropped.
 import errno
 from collections.abc import AsyncIterable
 from contextlib import aclosing
+from enum import Enum, auto
 from functools import cached_property
 from math import inf
 from typing import Any, Final, Protocol
@@ -28,6 +29,7 @@ from node.server.http1_response import BODILESS
 from node.server.http2.frames import FRAME_BYTES, Code, Stream
 from node.server.http2.progress import UploadProgress, periods_max
 from node.server.http2.sending import PIECE_BYTES_MAX, WAITING_BYTES_MAX, Sender, send_head, send_problem
+from node.server.http2.stream_states import SENDING, State
 from node.server.outlets import HeldBody, Outlet
 from node.server.overload import STARTED, Start
 from node.server.response_rules import CONNECTION_HEADERS
@@ -41,6 +43,16 @@ log = get_logger("http")
 
 class ClientLeft(Exception):
     """The stream was reset, so the rest of the response is not needed."""
+
+
+class Stage(Enum):
+    """The progress of the handler. It is not part of the stream's state, because it goes on after a reset."""
+
+    QUEUED = auto()  # waits for its turn
+    ABANDONED = auto()  # the stream was reset before that turn
+    SUBMITTED = auto()  # to a worker, which runs it, or postpones it and queues it again
+    RESPONDING = auto()  # has sent the head, and may send a piece of the body
+    YIELDING = auto()  # has sent a piece, and lets others run before the next one
 
 
 class Connection(Protocol):
@@ -61,10 +73,8 @@ class Exchange(ArrivedBody):
     # These defaults spare most requests the time to set them.
     wanted_bytes = 0
     _turn: Start | None = None
-    _is_submitted = False
-    _has_begun = False  # the response
-    _has_sent_piece = False
-    _is_received = False  # the ASGI application was given the end of the body
+    _stage = Stage.QUEUED
+    _is_received = False  # the ASGI application has the end of the body; its response may have begun before
     _arrived: trio.Event | None = None  # more of the body, or a reset
     _resumed: trio.Event | None = None
     _due = inf  # for the client to take SEND_BYTES more
@@ -91,8 +101,8 @@ class Exchange(ArrivedBody):
 
     # --- the turn --------------------------------------------------------------------------------------
     def wait_for_turn(self) -> None:
-        self._is_submitted = False
-        if self.stream.is_reset:
+        self._stage = Stage.QUEUED
+        if self.stream.state is State.RESET:
             self._end()
         elif self._serving.load.starts_at_once():
             self._turn = STARTED
@@ -102,7 +112,7 @@ class Exchange(ArrivedBody):
             self._serving.load.add(self._turn, self._head.target, is_read(self._head.method))
 
     def _submit(self) -> bool:
-        self._is_submitted = True
+        self._stage = Stage.SUBMITTED
         self._serving.workers.submit(self)
         return True
 
@@ -115,11 +125,11 @@ class Exchange(ArrivedBody):
         """More of the body has arrived, or the stream was reset."""
         if self._arrived is not None:
             self._arrived.set()
-        if self.stream.is_reset and not self._is_submitted:
-            self._is_submitted = True
+        if self.stream.state is State.RESET and self._stage is Stage.QUEUED:
+            self._stage = Stage.ABANDONED
             self._serving.load.abandoned += 1
             self._end()
-        elif self.stream.is_reset and self._resumed is not None:
+        elif self.stream.state is State.RESET and self._resumed is not None:
             self._resumed.set()
 
     def _end(self) -> None:
@@ -132,7 +142,7 @@ class Exchange(ArrivedBody):
             return self.connection.postponed.append(self.wait_for_turn)
         is_held = False
         try:
-            if self.stream.is_reset:
+            if self.stream.state is State.RESET:
                 self._serving.load.abandoned += 1
             elif (matched := self._serving.direct.find(self._head)) is not None:
                 is_held = await self._respond(matched)
@@ -145,10 +155,10 @@ class Exchange(ArrivedBody):
             pass
         except* Exception as errors:
             log.error("request_failed", exc_info=errors)
-            if self.stream.is_sending and not self._has_begun:
+            if self.stream.state in SENDING and self._stage is Stage.SUBMITTED:
                 self._reject(Problem("internal"))
         finally:
-            if self.stream.is_sending and not is_held:
+            if self.stream.state in SENDING and not is_held:
                 self.connection.frames.reset(self.stream, Code.INTERNAL_ERROR)
             self._end()
         return None
@@ -188,22 +198,21 @@ class Exchange(ArrivedBody):
     # --- the request's body ----------------------------------------------------------------------------
     def take_whole(self) -> bytes | None:
         stream = self.stream
-        return None if stream.is_receiving or stream.is_reset else self.connection.frames.take(stream)
+        return self.connection.frames.take(stream) if stream.state in (State.RECEIVED, State.CLOSED) else None
 
     def __aiter__(self) -> "Exchange":
         return self
 
     async def __anext__(self) -> bytes:
         stream, sender = self.stream, self.connection
-        if stream.waits_for_continue:
-            stream.waits_for_continue = False
-            if stream.is_receiving and not self._has_begun:
-                send_head(sender.frames, stream, 100, (), is_last=False)
-                sender.flush()
+        if stream.state is State.EXPECTING and self._stage is Stage.SUBMITTED:
+            send_head(sender.frames, stream, 100, (), is_last=False)
+            sender.flush()
+        sender.frames.begin_body(stream)
         while not stream.body:
-            if stream.is_reset:
+            if stream.state is State.RESET:
                 raise Problem("malformed_request", "the request ended before its body")
-            if not (stream.is_receiving and stream.is_sending):
+            if stream.state is not State.OPEN:
                 raise StopAsyncIteration
             await self._wait_for_body()
         data = sender.frames.take(stream)
@@ -228,10 +237,10 @@ class Exchange(ArrivedBody):
 
     # --- the response ----------------------------------------------------------------------------------
     def _send_head(self, status: int, headers: list[tuple[str, str]], *, is_last: bool) -> None:
-        if self.stream.is_reset:
+        if self.stream.state is State.RESET:
             raise ClientLeft
         send_head(self.connection.frames, self.stream, status, headers, is_last=is_last)
-        self._has_begun = True
+        self._stage = Stage.RESPONDING
 
     async def _send_parts(self, body: AsyncIterable[bytes]) -> None:
         try:
@@ -260,14 +269,14 @@ class Exchange(ArrivedBody):
         self._due = inf
         while file.left:
             data = await file.read(await self._room(file.left))
-            self._has_sent_piece = False
+            self._stage = Stage.RESPONDING
             await self._send(data, is_last=is_last and not file.left)
 
     async def _send(self, data: bytes | memoryview, *, is_last: bool) -> None:
         stream, sender = self.stream, self.connection
-        if stream.is_reset:
+        if stream.state is State.RESET:
             raise ClientLeft
-        if data and (self._has_sent_piece or sender.room(stream, len(data)) < len(data)):
+        if data and (self._stage is Stage.YIELDING or sender.room(stream, len(data)) < len(data)):
             held, data = min(len(data), PIECE_BYTES_MAX), memoryview(data)
             sender.count_waiting(held)
             try:
@@ -282,17 +291,17 @@ class Exchange(ArrivedBody):
     def _send_piece(self, data: bytes | memoryview, *, is_last: bool) -> None:
         self.connection.send(self.stream, data, is_last=is_last)
         self._sent_bytes += len(data)
-        self._has_sent_piece = True
+        self._stage = Stage.YIELDING
 
     async def _room(self, wanted_bytes: int) -> int:
         """Wait until some of these bytes may be sent, and return how many. Raises ClientLeft."""
         stream, sender = self.stream, self.connection
-        if self._has_sent_piece:  # other responses, and other connections, come first
+        if self._stage is Stage.YIELDING:  # other responses, and other connections, come first
             self.end_turn()
             sender.flush()
             await trio.lowlevel.checkpoint()
-        is_next = not (self._has_sent_piece and sender.waiters)
-        while not stream.is_reset:
+        is_next = not (self._stage is Stage.YIELDING and sender.waiters)
+        while stream.state is not State.RESET:
             if is_next and (room := sender.room(stream, wanted_bytes)):
                 return room
             self.end_turn()
@@ -343,14 +352,14 @@ class Exchange(ArrivedBody):
         if not self._is_received:
             try:
                 data = await anext(self, b"")
-                self._is_received = not (stream.is_sending and (stream.is_receiving or stream.body))
-                if not stream.is_reset and stream.is_sending:
+                self._is_received = stream.state is not State.OPEN
+                if stream.state in SENDING:
                     return {"type": "http.request", "body": data, "more_body": not self._is_received}
             except Problem as problem:
                 self._is_received = True
-                if not stream.is_reset:
+                if stream.state is not State.RESET:
                     return {"type": "http.request", "more_body": True, PROBLEM: problem}
-        while not stream.is_reset:
+        while stream.state is not State.RESET:
             await self._news()
         return {"type": "http.disconnect"}
 
@@ -363,8 +372,8 @@ class Exchange(ArrivedBody):
         status, is_last = self._start["status"], not message.get("more_body", False)
         has_body = self._head.method != b"HEAD" and status not in BODILESS
         data = message.get("body", b"") if has_body else b""
-        is_empty = is_last and not data and not self._has_begun
-        if not self._has_begun:
+        is_empty = is_last and not data and self._stage is Stage.SUBMITTED
+        if self._stage is Stage.SUBMITTED:
             lines = [
                 (name.decode("latin-1"), value.decode("latin-1")) for name, value in self._start["headers"]
             ]

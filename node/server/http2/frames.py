@@ -17,6 +17,7 @@ from typing import Final
 from node.server.http1_parser import Malformed, RequestHead
 from node.server.http2.header_blocks import NO_TABLE, BadBlock, Decoder, field_error
 from node.server.http2.request_heads import are_valid_trailers, head_of, is_stream_error, malformed
+from node.server.http2.stream_states import NEXT, RECEIVING, SENDING, Event, State
 
 PREFACE: Final = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"
 HEAD: Final = struct.Struct("!IBI")  # length and kind, flags, stream
@@ -87,23 +88,21 @@ class ClientFault(Exception):
 
 
 class Stream:
-    """One request and its response. It is closed when it neither receives nor sends."""
+    """One request and its response. Only `Frames` changes its state."""
 
     __slots__ = (
-        *("body", "credit", "dropped", "head", "is_receiving", "is_reset", "is_sending", "length_left"),
-        *("number", "receive_window", "send_window", "waits_for_continue"),
+        *("body", "credit", "dropped", "head", "length_left"),
+        *("number", "receive_window", "send_window", "state"),
     )
 
     def __init__(
-        self, number: int, head: RequestHead | Malformed, length: int | None, send_window: int
+        self, number: int, state: State, head: RequestHead | Malformed, length: int | None, send_window: int
     ) -> None:
         self.number = number
+        self.state = state
         self.head: RequestHead | Malformed | None = head  # until the shell has taken it
         self.body = bytearray()  # has arrived, and is not taken yet
         self.length_left = length  # of the body, if it was announced
-        self.is_receiving = self.is_sending = True
-        self.is_reset = False
-        self.waits_for_continue = isinstance(head, RequestHead) and head.expects_continue
         self.send_window = send_window
         self.receive_window = STREAM_WINDOW_BYTES
         self.credit = 0  # bytes that were taken, and not yet added to the window
@@ -225,7 +224,7 @@ class Frames:
         elif kind == RST_STREAM:
             self._count_reset()
             if (stream := self._stream(number)) is not None:
-                self._close(stream, is_reset=True)
+                self._transition(stream, Event.RESET)
                 self._news[stream] = None
         elif kind == SETTINGS:
             self._settings(flags, payload)
@@ -246,7 +245,7 @@ class Frames:
             self.go_away()
         elif payload.startswith(ANSWERED):
             stream = self.streams.get(int.from_bytes(payload[4:]))
-            if stream in self.unwanted and stream.waits_for_continue:  # no body will come (§8.1)
+            if stream is not None and stream.state is State.DECLINED:  # no body will come (§8.1)
                 self.reset(stream, Code.NO_ERROR)
 
     def _stream(self, number: int) -> Stream | None:
@@ -289,15 +288,17 @@ class Frames:
         head, length = head_of(fields, not flags & END_STREAM, self._header_bytes_max)
         if self._decoder.has_invalid_field and isinstance(head, RequestHead):
             head = next((malformed(text) for field in fields if (text := field_error(*field))), head)
-        stream = self.streams[number] = Stream(number, head, length, self._first_window)
-        stream.is_receiving = not flags & END_STREAM
-        if self.is_proxy:
-            stream.receive_window = PROXY_STREAM_BYTES
         if isinstance(head, Malformed):
-            stream.head = Malformed(head.code, head.detail, (b":method", b"HEAD") in fields)
-            stream.waits_for_continue = (b"expect", b"100-continue") in fields
+            head = Malformed(head.code, head.detail, (b":method", b"HEAD") in fields)
+            is_expecting = (b"expect", b"100-continue") in fields
             if is_stream_error(head):  # the shell resets the stream, after it has said why
                 self._count_reset()
+        else:
+            is_expecting = head.expects_continue
+        state = State.RECEIVED if flags & END_STREAM else State.EXPECTING if is_expecting else State.OPEN
+        stream = self.streams[number] = Stream(number, state, head, length, self._first_window)
+        if self.is_proxy:
+            stream.receive_window = PROXY_STREAM_BYTES
         self._news[stream] = None
         return None
 
@@ -308,8 +309,10 @@ class Frames:
         if stream is None:
             if number not in self._own_resets and number <= self.last_accepted and not self.is_proxy:
                 raise ClientFault(Code.PROTOCOL_ERROR, f"the stream {number} is closed")
-        elif not stream.is_receiving or not is_valid:
-            self._reject(number, Code.PROTOCOL_ERROR if stream.is_receiving else Code.STREAM_CLOSED)
+        elif stream.state is State.RECEIVED:
+            self._reject(number, Code.STREAM_CLOSED)
+        elif not is_valid:
+            self._reject(number, Code.PROTOCOL_ERROR)
         else:
             self._end_body(stream)
 
@@ -322,13 +325,13 @@ class Frames:
         self._receive_window -= len(payload)
         if self._receive_window < 0:
             raise ClientFault(Code.FLOW_CONTROL_ERROR, "more data than the connection's window allows")
-        if stream is None or not stream.is_receiving:
+        if stream is None or stream.state is State.RECEIVED:
             self._acknowledge(None, len(payload))
             if number not in self._own_resets and number <= self.last_accepted:
                 self._reject(number, Code.STREAM_CLOSED)
             return
         stream.body += data
-        stream.waits_for_continue = False
+        self.begin_body(stream)
         stream.receive_window -= len(payload)
         self._news[stream] = None
         if len(data) < len(payload):
@@ -341,17 +344,17 @@ class Frames:
             )
         elif flags & END_STREAM:
             self._end_body(stream)
-        elif not stream.is_sending:
+        elif stream.state is State.ANSWERED:
             stream.dropped += len(self.take(stream))
             if stream.dropped > DROPPED_BYTES_MAX:
                 self.reset(stream, Code.NO_ERROR)
 
     def _end_body(self, stream: Stream) -> None:
-        if stream.length_left and stream.is_sending:  # after the response, clients may cut the body short
+        # After the response, clients may cut the body short.
+        if stream.length_left and stream.state in SENDING:
             return self._reject(stream.number, Code.PROTOCOL_ERROR)
-        stream.is_receiving = False
         self._news[stream] = None
-        return None if stream.is_sending else self._close(stream)
+        return self._transition(stream, Event.REQUEST_ENDS)
 
     def _window_update(self, number: int, increment: int) -> None:
         owner = self._stream(number) if number else self
@@ -393,7 +396,7 @@ class Frames:
         self._count_reset()
         self._send_reset(number, code)
         if (stream := self.streams.get(number)) is not None:
-            self._close(stream, is_reset=True)
+            self._transition(stream, Event.RESET)
             self._news[stream] = None
 
     def _count_reset(self) -> None:
@@ -410,6 +413,11 @@ class Frames:
             raise ClientFault(Code.ENHANCE_YOUR_CALM, "too many frames without a request")
 
     # --- from the server -------------------------------------------------------------------------------
+    def begin_body(self, stream: Stream) -> None:
+        """End the client's wait for 100 Continue, if it waits. This sends nothing."""
+        if stream.state in (State.EXPECTING, State.DECLINED):
+            self._transition(stream, Event.BODY_BEGINS)
+
     def take(self, stream: Stream) -> bytes:
         """Return what has arrived of a body, and let the client send as much again."""
         data = bytes(stream.body)
@@ -422,7 +430,7 @@ class Frames:
         if self._credit >= CREDIT_BYTES or self._credit > self._receive_window:
             self._send(WINDOW_UPDATE, 0, 0, self._credit.to_bytes(4))
             self._receive_window, self._credit = self._receive_window + self._credit, 0
-        if stream is not None and stream.is_receiving:
+        if stream is not None and stream.state in RECEIVING:
             stream.credit += count
             if stream.credit >= (PROXY_STREAM_BYTES // 2 if self.is_proxy else CREDIT_BYTES):
                 if self.is_proxy and stream not in self._wide and len(self._wide) < WIDE_STREAMS_MAX:
@@ -432,7 +440,7 @@ class Frames:
                 stream.receive_window, stream.credit = stream.receive_window + stream.credit, 0
 
     def send_headers(self, stream: Stream, block: bytes, *, is_last: bool) -> None:
-        assert stream.is_sending
+        assert stream.state in SENDING
         if self._table_update:
             block, self._table_update = self._table_update + block, b""
         kind, flags = HEADERS, END_STREAM if is_last else 0
@@ -441,12 +449,12 @@ class Frames:
             kind, flags, block = CONTINUATION, 0, block[FRAME_BYTES:]
         self._send(kind, flags | END_HEADERS, stream.number, block)
         if is_last:
-            self._end_response(stream)
+            self._transition(stream, Event.RESPONSE_ENDS)
 
     def send_data(self, stream: Stream, data: bytes | memoryview, *, is_last: bool) -> None:
         """Send data for which the stream's and the connection's windows have room."""
         size, number, output = len(data), stream.number, self.output
-        assert stream.is_sending and (not size or size <= min(stream.send_window, self.send_window))
+        assert stream.state in SENDING and (not size or size <= min(stream.send_window, self.send_window))
         stream.send_window -= size
         self.send_window -= size
         self._earned += 2 + size // BYTES_PER_EARNED
@@ -457,13 +465,13 @@ class Frames:
                 data = data[FRAME_BYTES:]
         output += HEAD.pack(len(data) << 8 | DATA, END_STREAM if is_last else 0, number), data
         if is_last:
-            self._end_response(stream)
+            self._transition(stream, Event.RESPONSE_ENDS)
 
     def reset(self, stream: Stream, code: Code) -> None:
         """End a stream at once, unless it is closed."""
         if stream.number in self.streams:
             self._send_reset(stream.number, code)
-            self._close(stream, is_reset=True)
+            self._transition(stream, Event.RESET)
 
     def end_unwanted(self, bytes_min: float) -> None:
         """Close the answered streams on which less than this has arrived since the last call (§8.1)."""
@@ -492,23 +500,21 @@ class Frames:
             self.has_announced, self.last_accepted = True, min(self.last_accepted, self._newest)
             self._send(GOAWAY, 0, 0, struct.pack("!II", self.last_accepted, code) + detail.encode())
 
-    def _end_response(self, stream: Stream) -> None:
-        stream.is_sending = False
-        if not stream.is_receiving:
+    def _transition(self, stream: Stream, event: Event) -> None:
+        state = stream.state = NEXT[stream.state, event]
+        if state is State.CLOSED or state is State.RESET:
             self._close(stream)
-        else:
-            if stream.waits_for_continue:  # curl loses an answer that arrives together with the reset
+        elif event is Event.RESPONSE_ENDS:  # before the request
+            if state is State.DECLINED:  # curl loses an answer that arrives together with the reset
                 self._send(PING, 0, 0, ANSWERED + stream.number.to_bytes(4))
             self.unwanted[stream] = -NUMBER_MAX  # so it passes the first check, however soon that is
             self.take(stream)
 
-    def _close(self, stream: Stream, *, is_reset: bool = False) -> None:
+    def _close(self, stream: Stream) -> None:
         del self.streams[stream.number]
         self.unwanted.pop(stream, None)
         if stream in self._wide:
             self._wide = tuple(other for other in self._wide if other is not stream)
-        stream.is_receiving = stream.is_sending = False
-        stream.is_reset = is_reset
         if stream.body:
             self.take(stream)
         if self.is_leaving and not self.streams:

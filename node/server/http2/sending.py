@@ -23,6 +23,7 @@ from node.server.http1_response import date_line
 from node.server.http2 import header_blocks
 from node.server.http2.frames import Code, Frames, Stream
 from node.server.http2.request_heads import is_stream_error
+from node.server.http2.stream_states import RECEIVING, SENDING
 from node.server.outlets import NOBODY, Holder
 from node.server.response_rules import cors_headers
 
@@ -185,14 +186,14 @@ class StreamOutlet:
     wanted_bytes = waiting_bytes
 
     def write(self, data: bytes) -> None:
-        if self.stream.is_sending and data:
+        if self.stream.state in SENDING and data:
             was_waiting, self._waiting = self._waiting, self._waiting + data
             if not was_waiting:
                 self._send()
                 self._sender.flush()
 
     def resume(self) -> bool:
-        if self.stream.is_sending:
+        if self.stream.state in SENDING:
             self._send()
             if not self._waiting:
                 self.holder.drained()
@@ -212,7 +213,7 @@ class StreamOutlet:
             self._sender.frames.reset(stream, Code.ENHANCE_YOUR_CALM)
         elif stream.body:
             self.holder.receive(self._sender.frames.take(stream))
-        if not stream.is_receiving:
+        if stream.state not in RECEIVING:
             holder = self.holder
             self.close()
             holder.end()
@@ -225,7 +226,7 @@ class StreamOutlet:
         sender.waiters.pop(self, None)
         if self._waiting:
             sender.frames.reset(stream, Code.CANCEL)
-        elif stream.is_sending:
+        elif stream.state in SENDING:
             sender.send(stream, b"", is_last=True)
         on_close(stream)
         sender.flush()

@@ -14,6 +14,7 @@ from hypothesis.stateful import RuleBasedStateMachine, invariant, precondition, 
 from node.server.http1_parser import RequestHead
 from node.server.http2 import frames, header_blocks
 from node.server.http2.frames import CONNECTION_WINDOW_BYTES, PREFACE, ClientFault, Code, Frames
+from node.server.http2.stream_states import RECEIVING, SENDING, State
 from tests.node.server.http2.raw_client import frame
 
 HEADER_BYTES_MAX = 32 * 1024
@@ -89,10 +90,10 @@ class Conversation(RuleBasedStateMachine):
     @rule(choice=CHOICE, size=SIZES, is_last=st.booleans())
     def answer(self, choice, size, is_last):
         stream = list(self.server.streams.values())[choice % len(self.server.streams)]
-        if not stream.is_sending:
+        if stream.state not in SENDING:
             return
         self.taken[stream.number] += self.server.take(stream)
-        if not stream.is_receiving:
+        if stream.state not in RECEIVING:
             assert self.taken[stream.number] == self.uploaded[stream.number]
         if stream.number not in self.answered:
             block = header_blocks.encode(200, [("x-long", "x" * (size % 50_000))])
@@ -164,11 +165,13 @@ def test_any_frames_end_at_most_the_connection_and_yield_no_request_that_h2_woul
         except h2.exceptions.ProtocolError:
             continue  # it ends the connection where resetting a stream is allowed too
         for stream in streams:
-            if isinstance(stream.head, RequestHead) and not stream.is_reset:
+            if isinstance(stream.head, RequestHead) and stream.state is not State.RESET:
                 theirs = [event for event in events if getattr(event, "stream_id", 0) == stream.number]
                 assert isinstance(theirs[0], h2.events.RequestReceived)
                 assert stream.body == b"".join(getattr(event, "data", b"") for event in theirs)
-                assert stream.is_receiving != any(isinstance(it, h2.events.StreamEnded) for it in theirs)
+                assert (stream.state is State.RECEIVED) == any(
+                    isinstance(it, h2.events.StreamEnded) for it in theirs
+                )
 
 
 def opened(fields=REQUEST, flags=frames.END_HEADERS):
@@ -213,7 +216,7 @@ def test_a_broken_rule_ends_the_connection_with_its_code(data, code):
 def test_a_body_of_another_length_than_announced_is_never_complete(size):
     connection, stream = opened([*REQUEST, (b"content-length", b"5")])
     connection.receive(frame(frames.DATA, frames.END_STREAM, 1, bytes(size)), 0.0)
-    assert stream.is_reset and not stream.body
+    assert stream.state is State.RESET and not stream.body
     assert b"".join(connection.output) == frame(frames.RST_STREAM, 0, 1, Code.PROTOCOL_ERROR.to_bytes(4))
 
 

@@ -10,6 +10,7 @@ from node.server.event_streams import SLOW, EventBody
 from node.server.http2 import frames
 from node.server.http2.exchange import Exchange
 from node.server.http2.frames import Code
+from node.server.http2.stream_states import State
 from tests.node.server.http2.raw_client import RawClient, frame, tls_server, tls_stream, until
 from tests.node.server.servers import read_all
 from tests.node.server.test_server import UPGRADE
@@ -102,7 +103,7 @@ async def test_a_stream_that_cannot_begin_is_closed(tmp_path, protocol):
 
 async def test_a_reset_while_the_source_waits_for_rows_ends_the_stream(tmp_path, monkeypatch):
     async def hold_late(body, outlet):
-        await until(lambda: outlet.stream.is_reset)
+        await until(lambda: outlet.stream.state is State.RESET)
         hold(body, outlet)
 
     async def with_portal(exchange):
