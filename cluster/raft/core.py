@@ -666,9 +666,9 @@ class Raft:
     def announce(self) -> None:
         """Tell followers the commit index now, as far as they have confirmed the entries, instead of with the
         next Append or heartbeat. This includes a follower that confirms an entry only after a majority has:
-        its Append contained the commit index from before."""
+        its Append contained the commit index from before. A group with nothing else to do falls quiet."""
         if self.is_leader and not self.quiet and self._can_fall_quiet():
-            self._fall_quiet()  # Its heartbeats carry the commit index too.
+            self._fall_quiet()  # The last heartbeats carry the commit index too.
         self.has_unannounced = False
         for progress in self.progress.values():
             commit = min(progress.match, self.commit)

@@ -294,7 +294,7 @@ class Http2Connection:
         del self._requests[stream.number]
         self._serving.http2_requests -= 1
         if (stream.state is State.RESET or stream.body) and stream.number in self._outlets:
-            self._outlets[stream.number].notice()  # of events while the handler waited
+            self._outlets[stream.number].notice()  # The reset or data came while the handler waited.
         if not self._is_closed:
             self._note_idle()
         elif not self._requests:

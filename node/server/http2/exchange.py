@@ -50,7 +50,7 @@ class Stage(Enum):
 
     QUEUED = auto()  # waits for its turn
     ABANDONED = auto()  # the stream was reset before that turn
-    SUBMITTED = auto()  # to a worker, which runs it, or postpones it and queues it again
+    SUBMITTED = auto()  # a worker runs or postpones it; it has sent no head yet
     RESPONDING = auto()  # has sent the head, and may send a piece of the body
     YIELDING = auto()  # has sent a piece, and lets others run before the next one
 
@@ -269,7 +269,7 @@ class Exchange(ArrivedBody):
         self._due = inf
         while file.left:
             data = await file.read(await self._room(file.left))
-            self._stage = Stage.RESPONDING
+            self._stage = Stage.RESPONDING  # `_room` has yielded, so `_send` need not.
             await self._send(data, is_last=is_last and not file.left)
 
     async def _send(self, data: bytes | memoryview, *, is_last: bool) -> None:

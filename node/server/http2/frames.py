@@ -414,7 +414,7 @@ class Frames:
 
     # --- from the server -------------------------------------------------------------------------------
     def begin_body(self, stream: Stream) -> None:
-        """End the client's wait for 100 Continue, if it waits. This sends nothing."""
+        """Record that the handler has requested the body, or that some of it has arrived."""
         if stream.state in (State.EXPECTING, State.DECLINED):
             self._transition(stream, Event.BODY_BEGINS)
 

@@ -5,8 +5,8 @@
                                   ▼                      ▼                      ▼
     the response has ended     DECLINED ───────────► ANSWERED ─────────────► CLOSED
 
-Each state before CLOSED can also lead to RESET. Events that the table does not list for a state cannot happen
-in it: `Frames` rejects the frames that would cause them.
+Trailers without data skip the middle column, and each state before CLOSED can also lead to RESET. `Frames`
+causes no event that the table does not list for a state, whatever the client sends.
 """
 
 from enum import IntEnum, auto
