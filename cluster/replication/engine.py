@@ -16,6 +16,7 @@ from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
+import msgspec
 import trio
 
 from cluster.clock import now_ms
@@ -32,13 +33,12 @@ from cluster.raft.ready import Change, LeaderStatus, LogSummary, Lost, NeedSnaps
 from cluster.raft.roles import Role
 from cluster.replication.applier import ApplyReport, ApplySettings, Installation
 from cluster.replication.apply_thread import ApplyThread, load_partitions, load_starts, newest_time
-from cluster.replication.engine_statistics import EngineStatistics as EngineStatistics
-from cluster.replication.engine_statistics import gather
 from cluster.replication.holdings import HeldSnapshot, Holdings
 from cluster.replication.leader_task_runner import DeliverElsewhere, LeaderTaskRunner
 from cluster.replication.leader_task_runner import Undelivered as Undelivered
 from cluster.replication.leader_tasks import LeaderTasks
 from cluster.replication.multiraft import LATER, LeaderChange, MultiRaft, Proposal, Question
+from cluster.replication.raft_counts import RaftCounts
 from cluster.replication.raft_input import RaftInput
 from cluster.replication.raft_thread import RaftThread
 from cluster.replication.recent_outcomes import RecentOutcomes
@@ -55,12 +55,32 @@ from cluster.replication.waiters import Overloaded as Overloaded
 from cluster.replication.waiters import Stopped as Stopped
 from cluster.replication.waiters import StorageFull as StorageFull
 from storage.ids import EPOCH_MS
-from storage.journal import Journal
-from storage.shard import FrozenShard, Shard, Snapshot
+from storage.journal import Journal, JournalStatistics
+from storage.shard import FrozenShard, Shard, ShardStatistics, Snapshot
 
 PROPOSALS_MAX: Final = 8192  # commands in progress; further ones are rejected
 RELEASE_INTERVAL_S: Final = 5.0  # between two releases of journal segments
 NO_IDENTITY: Final = bytes(16)  # the id of a node in tests and tools
+
+
+class EngineStatistics(msgspec.Struct, frozen=True):
+    proposals: int  # in progress
+    journal: JournalStatistics
+    journal_batches: int
+    journal_entries: int
+    shards: tuple[ShardStatistics, ...]
+    applied: int
+    commits: int
+    commit_seconds: float
+    messages_queued: int
+    messages_repeated: int
+    work: int  # partitions with unfinished work
+    dead_letters: int
+    led: int  # groups that this node leads
+    leaderless: int  # groups without a known leader
+    frames_dropped: int
+    bad_frames: int
+    raft: RaftCounts
 
 
 class Engine:
@@ -681,8 +701,26 @@ class Engine:
 
     def statistics(self) -> EngineStatistics:
         statuses = list(map(self.leader_status, self.partitions))
-        parts = self._journal, self._shards, self._raft_thread, self._apply_threads, self.leader_tasks
-        return gather(*parts, statuses, self._in_progress, self.dead_letters(), self._bad_frames)
+        relay = self.leader_tasks.outbox_relay
+        return EngineStatistics(
+            proposals=self._in_progress,
+            journal=self._journal.statistics(),
+            journal_batches=self._raft_thread.batches,
+            journal_entries=self._raft_thread.entries,
+            shards=tuple(shard.statistics() for shard in self._shards),
+            applied=sum(thread.applied for thread in self._apply_threads),
+            commits=sum(thread.commits for thread in self._apply_threads),
+            commit_seconds=sum(thread.commit_seconds for thread in self._apply_threads),
+            messages_queued=relay.queued,
+            messages_repeated=relay.repeated,
+            work=self.leader_tasks.working,
+            dead_letters=sum(self.dead_letters().values()),
+            led=sum(status.role is Role.LEADER for status in statuses),
+            leaderless=sum(status.leader is None for status in statuses),
+            frames_dropped=self._raft_thread.frames_dropped,
+            bad_frames=self._bad_frames,
+            raft=self._raft_thread.counts,
+        )
 
 
 async def _run_in_thread(loop: Callable[[], None], limiter: trio.CapacityLimiter) -> None:
