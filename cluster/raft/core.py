@@ -182,7 +182,7 @@ class Raft:
         return self.configurations.current
 
     def hard_state(self) -> HardState:
-        """What a checkpoint of the journal must keep of this group.
+        """Return the state of this group that a checkpoint of the journal must keep.
 
         Its commit index only covers entries that are synced, because a write that contains both may be torn.
         That of a snapshot counts once the snapshot is installed: if the node crashes before, its journal may
@@ -1046,7 +1046,7 @@ class Raft:
         return role is not self.role or term != self.term or leader != self.leader
 
     def ready(self) -> Ready | None:
-        """What to do now; None if there is nothing. Call it after every input."""
+        """Return the pending work, or None. Call it after every input."""
         if self.is_leader:
             if self._is_removed():
                 self._become_follower(Event.REMOVED, self.term, None)
