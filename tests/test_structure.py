@@ -7,6 +7,7 @@ from functools import cache
 from pathlib import PurePath
 
 from node.features import FEATURES
+from node.features.posts.views import PostList, PostView
 from tests.test_layering import (
     ROOT,
     SOURCES,
@@ -140,6 +141,20 @@ def test_actions_know_nothing_of_http():
         if module.startswith(("node.http", "node.server", "node.web")) and module != "node.web.i18n"
     }
     assert not wrong, named(sorted(wrong))
+
+
+def test_only_renderers_have_pieces_of_the_json_of_posts():
+    renderers = {"node/features/posts/views.py", "node/features/mastodon/rendering.py"}
+    keys = [f'"{name}":'.encode() for name in PostView.__struct_fields__ + PostList.__struct_fields__]
+    wrong = [
+        f"{path}:{node.lineno}: has {node.value}; pass a value to posts/views.py"
+        for path in NODE
+        if path not in renderers
+        for node in nodes(path)
+        if isinstance(node, ast.Constant) and isinstance(node.value, bytes)
+        if any(piece in node.value for piece in (*keys, b"[%b]"))
+    ]
+    assert not wrong, named(wrong)
 
 
 def test_the_names_of_templates_are_unique():

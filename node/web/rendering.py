@@ -34,7 +34,6 @@ DESCRIPTION_MAX: Final = 200  # characters, for OpenGraph
 LINKS_KEPT_MAX: Final = 16  # languages and logos; a logo rarely changes
 PIECE_PLACEHOLDER: Final = "<!--piece {}-->"  # where a piece is inserted; escaped user text cannot contain it
 _PLACEHOLDERS: Final = re.compile(PIECE_PLACEHOLDER.format(r"(\w+)"))
-_split: Final = msgspec.json.Decoder(list[msgspec.Raw]).decode
 # The modules that nearly every page needs. Naming them lets the browser load all at once.
 MODULES: Final = (
     "addresses.js", "announce.js", "api.js", "device.js", "dom.js", "keys.js", "likes.js", "newcomer.js",
@@ -178,11 +177,6 @@ class Pages:
 @cache
 def _placeholder(name: str) -> Markup:
     return Markup(PIECE_PLACEHOLDER.format(name))
-
-
-def split_posts(array: bytes) -> list[bytes]:
-    """Return the posts of a JSON array, each with its original bytes."""
-    return [bytes(raw) for raw in _split(array)]
 
 
 def shortened(text: str) -> str:

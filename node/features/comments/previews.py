@@ -6,17 +6,16 @@ from typing import Final
 import msgspec
 
 from node.features.posts.reads import CommentView, addressed_comments, comment_view, visible_users, with_marks
+from node.features.posts.views import split_posts, with_fields
 from node.runtime.derived_values import DerivedValues
 from node.runtime.node import ReadNode
 from node.social.mentions import first_comments
 from node.social.people import short_users
 from node.social.records import COMMENTS
-from node.web.rendering import split_posts
 from storage.rows import Reader
 
 SHOWN: Final = 2  # comments below a post
 READ_MAX: Final = 10  # the oldest ones, among which replies and hidden comments are skipped
-_NO_COMMENTS: Final = b'"comment_count":0,'  # no text contains this, because JSON escapes quotation marks
 
 
 class _Author(msgspec.Struct):
@@ -26,26 +25,28 @@ class _Author(msgspec.Struct):
 class _Post(msgspec.Struct):
     id: str
     user: _Author
+    comment_count: int
 
 
 _decode: Final = msgspec.json.Decoder(_Post).decode
 
 
-def with_first_comments(node: ReadNode, rows: Reader, viewer: int, posts: bytes) -> bytes:
-    """Return a JSON array of posts that the viewer may see, with `first_comments` in those that have some."""
+def with_first_comments(node: ReadNode, rows: Reader, viewer: int, array: bytes) -> list[bytes]:
+    """Return the posts of a JSON array, with `first_comments` in those that have comments. The caller has
+    checked that the viewer may see the posts."""
     derived = node.hot.values_for(rows)
 
-    def extended(rows: Reader) -> bytes:
-        raws = split_posts(posts)
-        return b"[%b]" % b",".join(
-            [raw if _NO_COMMENTS in raw else _extend(node, derived, rows, viewer, raw) for raw in raws]
-        )
+    def extended(rows: Reader) -> list[bytes]:
+        return [_extend(node, derived, rows, viewer, raw) for raw in split_posts(array)]
 
-    return derived.get(rows, ("first comments", viewer), extended, posts, lambda page: 2 * len(page))
+    name = ("first comments", viewer)
+    return derived.get(rows, name, extended, array, lambda posts: len(array) + sum(map(len, posts)))
 
 
 def _extend(node: ReadNode, derived: DerivedValues, rows: Reader, viewer: int, raw: bytes) -> bytes:
     post = _decode(raw)
+    if not post.comment_count:
+        return raw
     # One post that changes leaves the comments of the others cached.
     comments = derived.get(
         rows,
@@ -53,7 +54,7 @@ def _extend(node: ReadNode, derived: DerivedValues, rows: Reader, viewer: int, r
         lambda rows: msgspec.json.encode(_first(node, rows, viewer, int(post.id), int(post.user.id))),
         size=len,
     )
-    return b'%b,"first_comments":%b}' % (raw[:-1], comments)
+    return with_fields(raw, first_comments=msgspec.Raw(comments))
 
 
 def _first(node: ReadNode, rows: Reader, viewer: int, post_id: int, author: int) -> list[CommentView]:

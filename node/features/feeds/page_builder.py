@@ -20,7 +20,7 @@ from typing import Final
 import msgspec
 
 from node.features.feeds.merge import Places, published_of
-from node.features.posts.views import LIKED, Author, Rendered, Renderer
+from node.features.posts.views import Author, Rendered, Renderer, post_array
 from node.runtime.derived_values import DerivedValues
 from node.social.audiences import CLOSE, FOLLOWERS
 from node.social.keys import BlockKey, CloseFriendKey, LikeGivenKey, MuteKey
@@ -33,7 +33,7 @@ LIKES_SCANNED_MAX: Final = 48  # between a page's oldest and newest post; if the
 _ADMITTED_BYTES: Final = 300  # of a post that passed the checks, with its place
 _NOT_KEPT: Final = DerivedValues(0)
 
-Admitted = tuple[bytes, bytes, Author, bytes]  # a post's id, its key, its author, and one of LIKED
+Admitted = tuple[bytes, bytes, Author, bool]  # a post's id, key and author, and whether the viewer likes it
 
 
 class Page(msgspec.Struct, frozen=True):
@@ -75,12 +75,13 @@ def fill(
     batch = places.take(limit + 1)  # one extra place shows whether there are more
     while True:
         fitting = batch[: limit - count]
-        count += page.append(fitting)
+        page.append(fitting)
+        count = len(page.posts)
         places_read += len(fitting)
         rest = batch[len(fitting) :]
         if not rest or count == limit or places_read >= PLACES_READ_MAX:
             following = published_of(fitting[-1]) if rest else None
-            return Page(page.body(), count, following)
+            return Page(post_array(page.posts), count, following)
         batch = rest + places.take(limit + 1 - count - len(rest))
 
 
@@ -98,29 +99,20 @@ class PageBuilder:
     ) -> None:
         """`derived` keeps the checks of the first batch, which a like of somebody else does not change."""
         self._derived = derived
-        self.parts: list[bytes] = []  # each post begins with a comma
+        self.posts: list[bytes] = []  # as JSON
         self._rows = rows
         self._viewer = viewer
         self._renderer = renderer
         self._now_ms = now_ms
 
-    def body(self) -> bytes:
-        """Return the posts as one JSON array. The bytes of a page are copied once."""
-        parts = self.parts
-        if not parts:
-            return b"[]"
-        parts[0] = b"["
-        parts.append(b"]")
-        return b"".join(parts)
-
-    def append(self, batch: list[bytes]) -> int:
-        """Append the posts of the batch that the viewer may see; return their number."""
-        viewer, renderer, parts, count = self._viewer, self._renderer, self.parts, 0
+    def append(self, batch: list[bytes]) -> None:
+        """Append the posts of the batch that the viewer may see."""
+        viewer, renderer, shown = self._viewer, self._renderer, []
         derived, self._derived = self._derived, _NOT_KEPT
         name, stamp = ("admitted", viewer.id, len(batch)), (b"".join(batch), viewer.hides)
         posts = derived.get(self._rows, name, partial(self._admit, batch), stamp, _size_of)
         values, known = self._rows.get_many([post[1] for post in posts]), renderer.posts
-        for post, key, author, liked in posts:
+        for post, key, author, is_liked in posts:
             value = values.get(key)
             if value is None:
                 continue
@@ -129,17 +121,13 @@ class PageBuilder:
                 rendered is None
                 or author.private
                 or author.id == viewer.id
-                or rendered[0] != value
-                or rendered[5]
+                or rendered.value != value
+                or rendered.audience
             ):
                 rendered = self._personal(post, key, value, author, rendered)
-            _, shown, before, after, _, _, mentions = rendered
-            if shown:
-                if mentions:
-                    after = renderer.end(self._rows, rendered)
-                count += 1
-                parts += (b",", before, author.user_json, liked, after)
-        return count
+            if rendered.shown:
+                shown.append((rendered, author, is_liked))
+        self.posts += renderer.join(self._rows, shown)
 
     def _admit(self, batch: list[bytes], rows: Reader) -> list[Admitted]:
         """Return the posts of those authors whom the viewer may see in a feed."""
@@ -157,7 +145,7 @@ class PageBuilder:
                 denied.add(author)
         liked = likes(rows, viewer, [post for post, _ in posts])
         return [
-            (post, author.post_prefix + post, author, LIKED[post in liked])
+            (post, author.post_prefix + post, author, post in liked)
             for post, author in posts
             if author not in denied
         ]

@@ -7,7 +7,7 @@ from node.features.feeds.reader import Feeds
 from node.features.feeds.reels import LIST, REELS_LIMIT
 from node.features.posts.views import PostList
 from node.http.pagination import ListCursors, PageQuery
-from node.http.request import JSON, Response
+from node.http.request import Response, render
 from node.http.routes import Routes
 from node.runtime.node import ReadNode
 from storage.rows import Reader
@@ -23,6 +23,4 @@ def reels(node: ReadNode, rows: Reader, viewer: int, query: PageQuery) -> Respon
     cursors = ListCursors(node.cursors, LIST, viewer)
     before = cursors.position(query.cursor, int)
     page = node.get(Feeds).reels(rows, viewer, before, query.limit or REELS_LIMIT, now_ms())
-    cursor = msgspec.json.encode(cursors.next(page.next))
-    body = b"".join((b'{"posts":', page.posts, b',"next_cursor":', cursor, b"}"))
-    return Response(200, body, [("Content-Type", JSON)])
+    return render({"posts": msgspec.Raw(page.posts), "next_cursor": cursors.next(page.next)})

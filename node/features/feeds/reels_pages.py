@@ -6,13 +6,12 @@ from cluster.clock import now_ms
 from node.features.feeds.reader import Feeds
 from node.features.feeds.reels import LIST, REELS_LIMIT, reel_of
 from node.features.posts.html import PostHtml
-from node.features.posts.views import decode_post
+from node.features.posts.views import decode_post, split_posts
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.node import ReadNode
 from node.web.lists import list_of
-from node.web.rendering import split_posts
 from node.web.shell import Web
 from storage.rows import Reader
 

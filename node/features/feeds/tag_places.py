@@ -9,13 +9,11 @@ follows is in the feed anyway, at the same place.
 from collections.abc import Callable
 from typing import Final, NamedTuple
 
-import msgspec
-
 from node.features.feeds import tag_rule_commands
 from node.features.feeds.merge import Places
 from node.features.feeds.page_builder import PageBuilder, Viewer
 from node.features.feeds.repost_places import REPOSTED, shown_reposter
-from node.features.posts.views import FeedReason, Renderer, covered
+from node.features.posts.views import FeedReason, Renderer, covered, with_fields
 from node.social.publication import is_imported
 from node.social.records import Post
 from node.social.visibility import find_post, muted
@@ -104,36 +102,34 @@ class TaggedPage(PageBuilder):
         self._render = render
         self._reposted: set[bytes] = set()  # the posts that this page shows as reposts
 
-    def append(self, batch: list[bytes]) -> int:
-        count = begin = 0
+    def append(self, batch: list[bytes]) -> None:
+        begin = 0
         for at, place in enumerate(batch):
             if place in self._tags:
-                count += self._append_followed(batch[begin:at]) + self._append_tagged(place)
+                self._append_followed(batch[begin:at])
+                self._append_tagged(place)
                 begin = at + 1
-        return count + self._append_followed(batch[begin:])
+        self._append_followed(batch[begin:])
 
-    def _append_followed(self, batch: list[bytes]) -> int:
-        batch = [place for place in batch if place[8:16] not in self._reposted]
-        return super().append(batch) if batch else 0
+    def _append_followed(self, batch: list[bytes]) -> None:
+        if batch := [place for place in batch if place[8:16] not in self._reposted]:
+            super().append(batch)
 
-    def _append_tagged(self, place: bytes) -> int:
+    def _append_tagged(self, place: bytes) -> None:
         number = int.from_bytes(place[8:16], "big")
         post = find_post(self._rows, number, self._viewer.id)
         if post is None or not post.published or place[8:16] in self._reposted:
-            return 0
+            return
         if muted(self._rows, self._viewer.id, [post.author]):
-            return 0
+            return
         reason = self._reason(place, number, post)
         if reason is None:
-            return 0
+            return
         is_sensitive = any(
             tag_rule_commands.rule_of(self._rows, tag) == tag_rule_commands.SENSITIVE for tag in post.hashtags
         )
         for raw in self._render(number):
-            shown = covered(raw) if is_sensitive else raw
-            self.parts += (b",", shown[:-1], b',"reason":', msgspec.json.encode(reason), b"}")
-            return 1
-        return 0
+            self.posts.append(with_fields(covered(raw) if is_sensitive else raw, reason=reason))
 
     def _reason(self, place: bytes, post_id: int, post: Post) -> FeedReason | None:
         """Return why the feed has the post at this place; None if it does not belong there."""

@@ -1,5 +1,7 @@
 """The feed, and a post with the reason for its removal: reads that combine several features."""
 
+import msgspec
+
 from cluster.partition.commands import Refused
 from node.features.comments.previews import with_first_comments
 from node.features.discovery.feed_orders import RANKED, Order, newest_page, ranked_page
@@ -7,8 +9,8 @@ from node.features.home.home_feed import FEED_LIMIT
 from node.features.moderation import decision_commands, removal_commands
 from node.features.posts.compact import CompactPosts, PostsQuery
 from node.features.posts.viewing import render_post
-from node.features.posts.views import PostList, PostView
-from node.http.request import JSON, Response
+from node.features.posts.views import PostList, PostView, post_array, split_posts
+from node.http.request import JSON, Response, render
 from node.http.routes import Routes
 from node.runtime.node import ReadNode
 from node.runtime.problems import Problem
@@ -57,10 +59,7 @@ def feed(node: ReadNode, rows: Reader, viewer: int, query: FeedQuery) -> Respons
         page, cursor = ranked_page(node, rows, viewer, query.cursor, limit)
     else:
         page, cursor = newest_page(node, rows, viewer, query.cursor, limit)
-    end = b"null" if cursor is None else b'"' + cursor.encode() + b'"'
-    # The posts are JSON already, most of it from a cache, so the page is joined and not encoded.
-    posts = with_first_comments(node, rows, viewer, page.posts) if query.comments else page.posts
+    posts = post_array(with_first_comments(node, rows, viewer, page.posts)) if query.comments else page.posts
     if query.form == "compact":
-        posts = node.get(CompactPosts).array(posts, viewer)
-    body = b"".join((b'{"posts":', posts, b',"next_cursor":', end, b"}"))
-    return Response(200, body, [("Content-Type", JSON)])
+        posts = node.get(CompactPosts).array(split_posts(posts), viewer)
+    return render({"posts": msgspec.Raw(posts), "next_cursor": cursor})

@@ -31,7 +31,7 @@ from node.features.moderation import decision_commands, removal_commands
 from node.features.notifications.views import LIST, find_entries
 from node.features.people_tags.reads import people_in
 from node.features.pins.commands import pinned
-from node.features.pins.views import pinned_first
+from node.features.pins.views import grid_with_pins
 from node.features.posts import reads as post_pages
 from node.features.posts.choices import usual_choices
 from node.features.posts.html import PostHtml
@@ -40,7 +40,7 @@ from node.features.posts.reads import GridCursor
 from node.features.posts.switch_rows import switches_of
 from node.features.posts.threads import threads_page
 from node.features.posts.videos import OF_AUTHOR, album_text
-from node.features.posts.viewing import render_grid, signed_urls, view_albums_of, view_post
+from node.features.posts.viewing import signed_urls, view_albums_of, view_post
 from node.features.posts.views import PostView, Renderer, decode_post
 from node.features.site.welcome import NewestAuthors, welcome
 from node.features.stories.tray import find_author
@@ -63,7 +63,7 @@ from node.social.people import NOBODY, AvatarUrl, PeoplePage, UserView, rfc3339
 from node.social.records import Post
 from node.web.dates import date
 from node.web.lists import list_of, user_named
-from node.web.rendering import OpenGraph, shortened, split_posts
+from node.web.rendering import OpenGraph, shortened
 from node.web.shell import Web
 from storage.rows import Reader
 
@@ -80,10 +80,8 @@ def home(node: ReadNode, web: Web, request: Request, rows: Reader, newest_author
     if request.signed is None:
         return welcome(node, web, request, rows, newest_authors)
     home = read_home(node, rows, request, FEED_LIMIT)
-    raws, is_empty = (
-        split_posts(with_first_comments(node, rows, request.viewer, home.page.posts)),
-        home.is_first and not home.page.count,
-    )
+    raws = with_first_comments(node, rows, request.viewer, home.page.posts)
+    is_empty = home.is_first and not home.page.count
     newest = newest_authors.read(rows) if is_empty else []
     words = web.words(request)
     html = node.get(PostHtml)
@@ -224,8 +222,7 @@ def profile(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: in
     raws: list[bytes] = []
     cursor, is_limited = None, False
     try:
-        raws, following = render_grid(node, rows, int(user.id), viewer, after, PAGE_LIMIT)
-        raws = pinned_first(node, rows, int(user.id), viewer, raws, is_first=after is None)
+        raws, following = grid_with_pins(node, rows, int(user.id), viewer, after, PAGE_LIMIT)
         cursor = cursors.next(following)
     except Refused as refusal:
         if refusal.code != "forbidden":

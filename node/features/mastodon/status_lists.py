@@ -26,6 +26,7 @@ from node.features.mastodon.rendering import Rendering
 from node.features.mastodon.status_ids import Target
 from node.features.pins.commands import pinned
 from node.features.posts.reads import addressed_comments, visible_users
+from node.features.posts.views import post_array
 from node.features.saved.reads import places
 from node.features.saved.rows import EVERYTHING
 from node.runtime.node import Node
@@ -106,7 +107,7 @@ async def public(
     """Merge lists of the search index. Only public posts whose hashtags fit are shown."""
     pages = [await newest(Place(before, 0), count) for newest in lists]
     last = max((place.key for _, place in pages if place), default=None)
-    listed = _decode_page(b"[%b]" % b",".join(chain(*(posts for posts, _ in pages))))
+    listed = _decode_page(post_array(chain(*(posts for posts, _ in pages))))
 
     def translate(rows: Reader) -> list[Entry]:
         rendering, entries = Rendering(node, rows, viewer, base), []

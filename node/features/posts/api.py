@@ -15,13 +15,13 @@ from node.features.posts.fields import PostOptions, choices_of
 from node.features.posts.photo_form import PHOTO_FORM, options_of, receive_photo
 from node.features.posts.reads import GridCursor
 from node.features.posts.viewing import render_grid, view_post, view_posts
-from node.features.posts.views import MediaUrls, PostList, PostView
+from node.features.posts.views import MediaUrls, PostList, PostView, post_array
 from node.http.callers import caller_of
 from node.http.idempotency import IdempotencyKeys
 from node.http.pagination import Page, PageQuery
 from node.http.problems import checked_id
 from node.http.remote_opening import open_user
-from node.http.request import JSON, Request, Response, empty, render
+from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
@@ -172,13 +172,8 @@ def drafts(node: ReadNode, rows: Reader, viewer: int, page: Page) -> Response:
 def grid(node: ReadNode, rows: Reader, viewer: int, query: PostsQuery, page: Page, user_id: int) -> Response:
     after = page.open(f"photos/{user_id}", GridCursor)
     posts, following = render_grid(node, rows, user_id, viewer, after, page.limit)
-    array = b"[%b]" % b",".join(posts)
-    if query.form == "compact":
-        array = node.get(CompactPosts).array(array, viewer)
-    end = msgspec.json.encode(page.seal(following))
-    return Response(
-        200, b"".join((b'{"photos":', array, b',"next_cursor":', end, b"}")), [("Content-Type", JSON)]
-    )
+    array = node.get(CompactPosts).array(posts, viewer) if query.form == "compact" else post_array(posts)
+    return render({"photos": msgspec.Raw(array), "next_cursor": page.seal(following)})
 
 
 # --- rendering -----------------------------------------------------------------------------------------

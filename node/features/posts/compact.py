@@ -8,7 +8,7 @@ from typing import Any, Final, Literal
 import msgspec
 
 from cluster.clock import now_ms
-from node.features.posts.views import Renderer
+from node.features.posts.views import Renderer, post_array
 from node.http.pagination import PageQuery
 from node.runtime.byte_cache import ByteCache
 from node.runtime.node import ReadNode
@@ -31,10 +31,9 @@ class CompactPosts:
         self._node = node
         self._kept: ByteCache[bytes] = ByteCache(KEPT_BYTES_MAX)
 
-    def array(self, posts: bytes, viewer: int) -> bytes:
+    def array(self, posts: list[bytes], viewer: int) -> bytes:
         """Return a JSON array of posts that were rendered for the viewer, in the compact form."""
-        raws = msgspec.json.decode(posts, type=list[msgspec.Raw])
-        return b"[%b]" % b",".join([self._post(bytes(raw), viewer) for raw in raws])
+        return post_array([self._post(raw, viewer) for raw in posts])
 
     def _post(self, raw: bytes, viewer: int) -> bytes:
         compact = self._kept.find(raw)  # signatures in the full form name the viewer and their expiry

@@ -35,16 +35,25 @@ def view_posts(node: ReadNode, rows: Reader, viewer: int, seen: Sequence[SeenPos
 
 
 def render_grid(
-    node: ReadNode, rows: Reader, author_id: int, viewer: int, after: GridCursor | None, limit: int
+    node: ReadNode,
+    rows: Reader,
+    author_id: int,
+    viewer: int,
+    after: GridCursor | None,
+    limit: int,
+    *,
+    without: tuple[int, ...] = (),
 ) -> tuple[list[bytes], GridCursor | None]:
-    """Return the posts of `grid_page` as JSON, and where the next page begins. Raises Refused like it."""
+    """Return the posts of `grid_page` as JSON, and where the next page begins. Posts whose ids are in
+    `without` are left out, and not replaced. Raises Refused like `grid_page`."""
     now = now_ms()
 
     def render(rows: Reader) -> tuple[list[bytes], GridCursor | None]:
         listed = grid_page(rows, author_id, viewer, after, limit)
-        return _render(node.get(Renderer), rows, viewer, author_id, listed.posts, now), listed.after
+        posts = [seen for seen in listed.posts if seen.id not in without]
+        return _render(node.get(Renderer), rows, viewer, author_id, posts, now), listed.after
 
-    name = ("grid", author_id, viewer, after, limit)
+    name = ("grid", author_id, viewer, after, limit, without)
     return node.hot.values_for(rows).get(
         rows, name, render, signed_until(now), lambda page: sum(map(len, page[0]))
     )
@@ -80,15 +89,11 @@ def _render(
     values = rows.get_many([author.user_key, *keys])
     if values.get(author.user_key) != author.value:
         author.update(values.get(author.user_key), renderer)
-    return [
-        renderer.joined(
-            rows,
-            renderer.pieces(key[-8:], key, values[key], viewer, author, now),
-            author.user_json,
-            seen.liked,
-        )
+    shown = [
+        (renderer.pieces(key[-8:], key, values[key], viewer, author, now), author, seen.liked)
         for key, seen in zip(keys, posts, strict=True)
     ]
+    return renderer.join(rows, shown)
 
 
 def find_photo(node: Node, post_id: int, media_id: int, viewer: int) -> tuple[Post, PostMedia, bool] | None:

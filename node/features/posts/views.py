@@ -5,14 +5,17 @@ cached in pieces, between which its user and `liked_by_me` are inserted, so a pa
 bytes. A cached post is used only while the row's bytes are unchanged, so it is never stale: a like changes
 the row.
 
+Only this module cuts and joins that JSON. Others pass it values: to `Renderer.join` for posts, and to
+`with_fields` for the fields that only some lists have.
+
 URLs are relative to the root, or absolute under the public URL of the settings. Those of media that not
 everyone may see carry a signature for their viewer; so do originals, which only their owner may see. The
 expiry times of signatures are rounded, so that a browser gets the same URL for a while and can use its cache.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from itertools import chain, repeat
-from typing import Any, Final, NamedTuple
+from typing import Any, Final, NamedTuple, TypedDict, Unpack
 
 import msgspec
 
@@ -155,6 +158,15 @@ class PostView(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     albums: tuple[PostAlbum, ...] | msgspec.UnsetType = msgspec.UNSET  # absent in lists, and without any
 
 
+class OptionalFields(TypedDict, total=False):
+    """Fields of a `PostView` that are not cached with the post, because its row does not determine them."""
+
+    reason: FeedReason
+    pinned: bool
+    first_comments: msgspec.Raw  # an encoded list of CommentView
+    unlinked_mentions: tuple[str, ...]
+
+
 class Author:
     """Precomputed keys of an author, and the author's rendered user from the latest row."""
 
@@ -215,15 +227,16 @@ class Rendered(NamedTuple):
     after: bytes
     until_s: int  # expiry of its signatures; 0 without any
     audience: str = ""  # to which it is restricted (`audiences.py`)
-    mentions: Written | None = None  # their meaning depends on other rows: see `Renderer.end`
+    mentions: Written | None = None  # their meaning depends on other rows: see `Renderer.join`
 
 
-LIKED: Final = (b',"liked_by_me":false', b',"liked_by_me":true')
+_LIKED: Final = (b',"liked_by_me":false', b',"liked_by_me":true')
 _AUTHOR_BYTES: Final = 1300  # object, keys, JSON and row
 _GAP: Final = msgspec.Raw(b"\x00")  # JSON never holds a bare NUL, so a post is cut at its gaps
 _RENDERED_BYTES: Final = 450  # objects and key of a rendered post, besides its row and its longest piece
 _NOTHING: Final = ShownMore()
 _encode: Final = msgspec.json.Encoder().encode
+_decode_array: Final = msgspec.json.Decoder(list[msgspec.Raw]).decode
 
 
 def _no_sign(viewer: int, name: str, until_s: int) -> str:
@@ -304,17 +317,15 @@ class Renderer:
         mentions = of_caption(post_id, post)
         return Rendered(value, shown, before, after, until_s, audience, mentions if mentions.names else None)
 
-    def end(self, rows: Reader, rendered: Rendered) -> bytes:
-        """Return the last piece of a post, with its unlinked mentions."""
-        names = unlinked(rows, self._find_user, rendered.mentions) if rendered.mentions else ()
-        return (
-            b'%b,"unlinked_mentions":%b}' % (rendered.after[:-1], _encode(names)) if names else rendered.after
-        )
-
-    def joined(self, rows: Reader, rendered: Rendered, user_json: bytes, liked: bool) -> bytes:
-        """Return one post as JSON."""
-        after = self.end(rows, rendered) if rendered.mentions else rendered.after
-        return b"".join((rendered.before, user_json, LIKED[liked], after))
+    def join(self, rows: Reader, posts: Iterable[tuple[Rendered, Author, bool]]) -> list[bytes]:
+        """Return the JSON of each post, from its pieces, its author, and whether the viewer likes it."""
+        joined = []
+        for pieces, author, is_liked in posts:
+            post = b"".join((pieces.before, author.user_json, _LIKED[is_liked], pieces.after))
+            if pieces.mentions and (names := unlinked(rows, self._find_user, pieces.mentions)):
+                post = with_fields(post, unlinked_mentions=names)
+            joined.append(post)
+        return joined
 
     def view(self, post_id: int, post: Post, user: User, viewer: int, liked: bool, now_ms: int) -> PostView:
         """Return the post as a struct; the bytes of the other methods are its encoding."""
@@ -454,10 +465,24 @@ def _published_ms(post: Post) -> int:
     return post.created_ms if is_imported(post) else time_of(post.published)
 
 
+def with_fields(post: bytes, **fields: Unpack[OptionalFields]) -> bytes:
+    """Return the JSON of a post with additional fields, which it must not have yet."""
+    return b"%b,%b" % (post[:-1], _encode(fields)[1:]) if fields else post
+
+
 def covered(post: bytes) -> bytes:
-    """Return the post, whose pictures clients cover until the reader uncovers them. No text in it can contain
-    the key, because JSON escapes quotation marks."""
-    return post.replace(b'"sensitive":false', b'"sensitive":true')
+    """Return the JSON of a post as `sensitive`, so that clients cover its pictures."""
+    return _encode(msgspec.structs.replace(decode_post(post), sensitive=True))
+
+
+def post_array(posts: Iterable[bytes]) -> bytes:
+    """Return posts as one JSON array."""
+    return b"[%b]" % b",".join(posts)
+
+
+def split_posts(array: bytes) -> list[bytes]:
+    """Return the posts of a JSON array, each with its original bytes."""
+    return [bytes(raw) for raw in _decode_array(array)]
 
 
 class PostList(msgspec.Struct, frozen=True):

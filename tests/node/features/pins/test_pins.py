@@ -30,9 +30,12 @@ async def test_a_profile_begins_with_the_pinned_posts_that_the_reader_may_see(no
     path = f"/v1/users/{ada.id}/pinned"
     async with Visitor(node) as author:
         await author.sign_in("ada")
+        assert re.findall(r'data-post="(\d+)"', (await author.get("/@ada")).text) == [new, old]
         await author.send(f"/p/{old}", f"/p/{old}/pin")
         assert re.findall(r'data-post="(\d+)"', (await author.get("/@ada")).text) == [old, new]
-    assert [post["id"] for post in (await ben.call("GET", path))["posts"]] == [old]
+    grid = await ada.call("GET", f"/v1/users/{ada.id}/photos")
+    assert [post["id"] for post in grid["photos"]] == [new, old]
+    assert [(post["id"], post["pinned"]) for post in (await ben.call("GET", path))["posts"]] == [(old, True)]
     await ada.call("PATCH", f"/v1/posts/{old}", json={"audience": "followers"})
     assert (await ben.call("GET", path))["posts"] == []
     await ada.call("PATCH", "/v1/users/me", json={"private": True})

@@ -7,7 +7,15 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from node.features.feeds.reader import Feeds
-from node.features.posts.views import Renderer
+from node.features.posts.views import (
+    FeedReason,
+    Renderer,
+    covered,
+    decode_post,
+    post_array,
+    split_posts,
+    with_fields,
+)
 from node.runtime.byte_cache import ByteCache
 from node.social.media import SIGNED_S, SIGNED_STEP_S, signed_until
 from node.social.records import Avatar, PostMedia
@@ -79,6 +87,20 @@ def test_every_rendered_post_matches_the_declared_type(name, private, own, liked
         liked,
     )
     assert feeds.render(network.rows, viewer, [post], network.now) == [body]
+
+
+@pytest.mark.parametrize("text", ["", '"sensitive":false}', "},{%b\0\\", "Ærø 🌅"])
+def test_added_fields_and_a_cover_change_nothing_else_whatever_the_texts_are(text):
+    network, feeds = network_and_feeds()
+    author, other = network.people
+    (plain,) = feeds.render(network.rows, other, [network.publish(author, text)], NOW)
+    fields = {"reason": FeedReason("hashtag", text), "pinned": True, "unlinked_mentions": (text,)}
+    changed = with_fields(covered(with_fields(plain, **fields)), first_comments=msgspec.Raw(b"[]"))
+    expected = msgspec.structs.replace(decode_post(plain), sensitive=True, first_comments=(), **fields)
+    assert decode_post(changed) == expected and expected.caption == text
+    assert with_fields(plain) == plain
+    for posts in ([], [plain], [changed, plain]):
+        assert split_posts(post_array(posts)) == posts
 
 
 def test_a_post_contains_its_times_ids_and_urls():
