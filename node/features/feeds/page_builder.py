@@ -20,7 +20,7 @@ from typing import Final
 import msgspec
 
 from node.features.feeds.merge import Places, published_of
-from node.features.posts.views import Author, Rendered, Renderer, post_array
+from node.features.posts.views import Author, PagePost, Rendered, Renderer
 from node.runtime.derived_values import DerivedValues
 from node.social.audiences import CLOSE, FOLLOWERS
 from node.social.keys import BlockKey, CloseFriendKey, LikeGivenKey, MuteKey
@@ -81,7 +81,7 @@ def fill(
         rest = batch[len(fitting) :]
         if not rest or count == limit or places_read >= PLACES_READ_MAX:
             following = published_of(fitting[-1]) if rest else None
-            return Page(post_array(page.posts), count, following)
+            return Page(renderer.page(rows, page.posts), count, following)
         batch = rest + places.take(limit + 1 - count - len(rest))
 
 
@@ -99,7 +99,7 @@ class PageBuilder:
     ) -> None:
         """`derived` keeps the checks of the first batch, which a like of somebody else does not change."""
         self._derived = derived
-        self.posts: list[bytes] = []  # as JSON
+        self.posts: list[PagePost] = []
         self._rows = rows
         self._viewer = viewer
         self._renderer = renderer
@@ -107,7 +107,7 @@ class PageBuilder:
 
     def append(self, batch: list[bytes]) -> None:
         """Append the posts of the batch that the viewer may see."""
-        viewer, renderer, shown = self._viewer, self._renderer, []
+        viewer, renderer = self._viewer, self._renderer
         derived, self._derived = self._derived, _NOT_KEPT
         name, stamp = ("admitted", viewer.id, len(batch)), (b"".join(batch), viewer.hides)
         posts = derived.get(self._rows, name, partial(self._admit, batch), stamp, _size_of)
@@ -126,8 +126,7 @@ class PageBuilder:
             ):
                 rendered = self._personal(post, key, value, author, rendered)
             if rendered.shown:
-                shown.append((rendered, author, is_liked))
-        self.posts += renderer.join(self._rows, shown)
+                self.posts.append((rendered, author, is_liked))
 
     def _admit(self, batch: list[bytes], rows: Reader) -> list[Admitted]:
         """Return the posts of those authors whom the viewer may see in a feed."""

@@ -258,7 +258,7 @@ class Feeds:
                 author.update(users.get(author.user_key), self.renderer)
         seen = Viewer(viewer)
         liked = likes(rows, seen, [key.post.to_bytes(8, "big") for key in stored]) if viewer else set()
-        shown = []
+        bodies = []
         for post in posts:
             key = PostKey(post)
             record = stored.get(key)
@@ -270,8 +270,8 @@ class Feeds:
             post_bytes, raw_key = post.to_bytes(8, "big"), key.encode()
             value = row_for(rows, post, record, raw[raw_key], viewer) if record.more else raw[raw_key]
             rendered = self.renderer.pieces(post_bytes, raw_key, value, viewer, author, now_ms)
-            shown.append((rendered, author, post_bytes in liked))
-        return self.renderer.join(rows, shown)
+            bodies.append(self.renderer.joined(rows, rendered, author, post_bytes in liked))
+        return bodies
 
     def visible(
         self, rows: Reader, viewer: int, posts: Sequence[int], now_ms: int, *, suggested: bool = False

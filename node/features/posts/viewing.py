@@ -89,11 +89,12 @@ def _render(
     values = rows.get_many([author.user_key, *keys])
     if values.get(author.user_key) != author.value:
         author.update(values.get(author.user_key), renderer)
-    shown = [
-        (renderer.pieces(key[-8:], key, values[key], viewer, author, now), author, seen.liked)
+    return [
+        renderer.joined(
+            rows, renderer.pieces(key[-8:], key, values[key], viewer, author, now), author, seen.liked
+        )
         for key, seen in zip(keys, posts, strict=True)
     ]
-    return renderer.join(rows, shown)
 
 
 def find_photo(node: Node, post_id: int, media_id: int, viewer: int) -> tuple[Post, PostMedia, bool] | None:

@@ -5,8 +5,8 @@ cached in pieces, between which its user and `liked_by_me` are inserted, so a pa
 bytes. A cached post is used only while the row's bytes are unchanged, so it is never stale: a like changes
 the row.
 
-Only this module cuts and joins that JSON. Others pass it values: to `Renderer.join` for posts, and to
-`with_fields` for the fields that only some lists have.
+Only this module cuts and joins that JSON. Others pass it values: to the `Renderer` for posts and pages, and
+to `with_fields` for the fields that only some lists have.
 
 URLs are relative to the root, or absolute under the public URL of the settings. Those of media that not
 everyone may see carry a signature for their viewer; so do originals, which only their owner may see. The
@@ -15,7 +15,7 @@ expiry times of signatures are rounded, so that a browser gets the same URL for 
 
 from collections.abc import Callable, Iterable
 from itertools import chain, repeat
-from typing import Any, Final, NamedTuple, TypedDict, Unpack
+from typing import Any, Final, TypedDict, Unpack
 
 import msgspec
 
@@ -218,7 +218,7 @@ class Authors(ByteCache[Author]):
             return author
 
 
-class Rendered(NamedTuple):
+class Rendered(msgspec.Struct, frozen=True):
     """A post in pieces: before | user | liked_by_me | after."""
 
     value: bytes  # of the row from which it was made
@@ -227,8 +227,10 @@ class Rendered(NamedTuple):
     after: bytes
     until_s: int  # expiry of its signatures; 0 without any
     audience: str = ""  # to which it is restricted (`audiences.py`)
-    mentions: Written | None = None  # their meaning depends on other rows: see `Renderer.join`
+    mentions: Written | None = None  # their meaning depends on other rows: see `Renderer.joined`
 
+
+PagePost = tuple[Rendered, Author, bool] | bytes  # the arguments of `Renderer.joined`, or finished JSON
 
 _LIKED: Final = (b',"liked_by_me":false', b',"liked_by_me":true')
 _AUTHOR_BYTES: Final = 1300  # object, keys, JSON and row
@@ -317,15 +319,28 @@ class Renderer:
         mentions = of_caption(post_id, post)
         return Rendered(value, shown, before, after, until_s, audience, mentions if mentions.names else None)
 
-    def join(self, rows: Reader, posts: Iterable[tuple[Rendered, Author, bool]]) -> list[bytes]:
-        """Return the JSON of each post, from its pieces, its author, and whether the viewer likes it."""
-        joined = []
-        for pieces, author, is_liked in posts:
-            post = b"".join((pieces.before, author.user_json, _LIKED[is_liked], pieces.after))
-            if pieces.mentions and (names := unlinked(rows, self._find_user, pieces.mentions)):
-                post = with_fields(post, unlinked_mentions=names)
-            joined.append(post)
-        return joined
+    def joined(self, rows: Reader, pieces: Rendered, author: Author, is_liked: bool) -> bytes:
+        """Return one post as JSON."""
+        post = b"".join((pieces.before, author.user_json, _LIKED[is_liked], pieces.after))
+        names = unlinked(rows, self._find_user, pieces.mentions) if pieces.mentions else ()
+        return with_fields(post, unlinked_mentions=names) if names else post
+
+    def page(self, rows: Reader, posts: Iterable[PagePost]) -> bytes:
+        """Return the posts of a feed as a JSON array. Unlike `joined` and `post_array`, it copies most bytes
+        only once, which saves time on every page that is not cached."""
+        parts: list[bytes] = []
+        for post in posts:
+            if isinstance(post, bytes):
+                parts += (b",", post)
+                continue
+            pieces, author, is_liked = post
+            if pieces.mentions:
+                parts += (b",", self.joined(rows, *post))
+            else:
+                parts += (b",", pieces.before, author.user_json, _LIKED[is_liked], pieces.after)
+        parts[:1] = [b"["]  # in place of the first comma, if there is one
+        parts.append(b"]")
+        return b"".join(parts)
 
     def view(self, post_id: int, post: Post, user: User, viewer: int, liked: bool, now_ms: int) -> PostView:
         """Return the post as a struct; the bytes of the other methods are its encoding."""
