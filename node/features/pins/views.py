@@ -17,7 +17,8 @@ def render_pinned(node: ReadNode, rows: Reader, ids: list[int], viewer: int) -> 
 def grid_with_pins(
     node: ReadNode, rows: Reader, author: int, viewer: int, after: GridCursor | None, limit: int
 ) -> tuple[list[bytes], GridCursor | None]:
-    """Return a page as `render_grid` does, but with the pinned posts moved to the start of the first page."""
+    """Return a page as `render_grid` does, but with the pinned posts moved to the start of the first page.
+    Raises Refused."""
     ids = node.hot.values_for(rows).get(
         rows, ("pinned", author, viewer), lambda rows: pinned(rows, author, viewer)
     )

@@ -159,7 +159,7 @@ class PostView(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class OptionalFields(TypedDict, total=False):
-    """Fields of a `PostView` that are not cached with the post, because its row does not determine them."""
+    """The fields of a `PostView` that `with_fields` can add."""
 
     reason: FeedReason
     pinned: bool
@@ -319,25 +319,25 @@ class Renderer:
         mentions = of_caption(post_id, post)
         return Rendered(value, shown, before, after, until_s, audience, mentions if mentions.names else None)
 
-    def joined(self, rows: Reader, pieces: Rendered, author: Author, is_liked: bool) -> bytes:
+    def joined(self, rows: Reader, rendered: Rendered, author: Author, is_liked: bool) -> bytes:
         """Return one post as JSON."""
-        post = b"".join((pieces.before, author.user_json, _LIKED[is_liked], pieces.after))
-        names = unlinked(rows, self._find_user, pieces.mentions) if pieces.mentions else ()
+        post = b"".join((rendered.before, author.user_json, _LIKED[is_liked], rendered.after))
+        names = unlinked(rows, self._find_user, rendered.mentions) if rendered.mentions else ()
         return with_fields(post, unlinked_mentions=names) if names else post
 
     def page(self, rows: Reader, posts: Iterable[PagePost]) -> bytes:
-        """Return the posts of a feed as a JSON array. Unlike `joined` and `post_array`, it copies most bytes
-        only once, which saves time on every page that is not cached."""
+        """Return the posts of a feed as a JSON array. It copies most bytes once, which is faster than
+        joining each post for `post_array`."""
         parts: list[bytes] = []
         for post in posts:
             if isinstance(post, bytes):
                 parts += (b",", post)
                 continue
-            pieces, author, is_liked = post
-            if pieces.mentions:
+            rendered, author, is_liked = post
+            if rendered.mentions:
                 parts += (b",", self.joined(rows, *post))
             else:
-                parts += (b",", pieces.before, author.user_json, _LIKED[is_liked], pieces.after)
+                parts += (b",", rendered.before, author.user_json, _LIKED[is_liked], rendered.after)
         parts[:1] = [b"["]  # in place of the first comma, if there is one
         parts.append(b"]")
         return b"".join(parts)
@@ -486,7 +486,7 @@ def with_fields(post: bytes, **fields: Unpack[OptionalFields]) -> bytes:
 
 
 def covered(post: bytes) -> bytes:
-    """Return the JSON of a post as `sensitive`, so that clients cover its pictures."""
+    """Return the JSON of a post with `sensitive` set, so that clients cover its pictures."""
     return _encode(msgspec.structs.replace(decode_post(post), sensitive=True))
 
 
