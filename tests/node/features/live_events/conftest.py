@@ -117,4 +117,6 @@ class Site:
 
 @pytest.fixture
 async def site(nursery):
+    # With real time, a slow machine adds periodic events. pytest-trio ignores the clocks of fixtures.
+    assert isinstance(trio.lowlevel.current_clock(), trio.testing.MockClock), "add autojump_clock to the test"
     return Site(MediaNetwork(), nursery)

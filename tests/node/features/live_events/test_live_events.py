@@ -32,7 +32,7 @@ async def people(site):
     return ann, bob
 
 
-async def test_followers_get_new_posts_and_the_author_likes_and_comments(site, people):
+async def test_followers_get_new_posts_and_the_author_likes_and_comments(autojump_clock, site, people):
     ann, bob = people
     node = await site.node()
     of_ann, of_bob = await site.listen(node, ann), await site.listen(node, bob)
@@ -48,7 +48,7 @@ async def test_followers_get_new_posts_and_the_author_likes_and_comments(site, p
     assert of_ann.events[2][1]["comment"]["text"] == "oh"
 
 
-async def test_a_smaller_audience_is_told_only_to_those_who_lose_sight(site, people):
+async def test_a_smaller_audience_is_told_only_to_those_who_lose_sight(autojump_clock, site, people):
     ann, bob = people
     friend = site.sign_up("friend")
     await site.run(ann, Follow(ann, friend))
@@ -65,7 +65,9 @@ async def test_a_smaller_audience_is_told_only_to_those_who_lose_sight(site, peo
 
 
 @pytest.mark.parametrize("audience", ["", "followers", "close", "me"])
-async def test_the_end_of_a_post_is_told_only_to_those_who_could_see_it(site, people, audience):
+async def test_the_end_of_a_post_is_told_only_to_those_who_could_see_it(
+    autojump_clock, site, people, audience
+):
     """Also if its row is deleted already."""
     ann, bob = people
     node = await site.node()
@@ -83,7 +85,7 @@ async def test_the_end_of_a_post_is_told_only_to_those_who_could_see_it(site, pe
     assert (await site.listen(await site.node(), bob, last)).names == expected
 
 
-async def test_access_is_checked_at_the_delivery(site, people):
+async def test_access_is_checked_at_the_delivery(autojump_clock, site, people):
     ann, bob = people
     node = await site.node()
     last = (await site.listen(node, ann)).last_id
@@ -99,7 +101,7 @@ async def test_access_is_checked_at_the_delivery(site, people):
     assert (await site.listen(node, bob, of_bob)).names == []
 
 
-async def test_private_accounts_get_requests_and_show_posts_to_followers_only(site, people):
+async def test_private_accounts_get_requests_and_show_posts_to_followers_only(autojump_clock, site, people):
     ann, bob = people
     cem = site.sign_up("cem")
     await site.run(ann, UpdateProfile(ann, private=True))
@@ -115,7 +117,7 @@ async def test_private_accounts_get_requests_and_show_posts_to_followers_only(si
     assert (of_bob.names, of_cem.names) == (["post"] * 2, ["notification", "post"])
 
 
-async def test_authors_learn_at_once_that_a_post_was_removed(site, people):
+async def test_authors_learn_at_once_that_a_post_was_removed(autojump_clock, site, people):
     ann, _ = people
     of_ann = await site.listen(await site.node(), ann)
     post = site.network.post(ann)
@@ -164,7 +166,9 @@ async def test_clients_without_events_get_new_ids(autojump_clock, site, people):
 
 @pytest.mark.parametrize("kept", [0, 3, 1000])
 @pytest.mark.parametrize("seed", range(3))
-async def test_a_client_that_moves_between_nodes_gets_each_event_once(site, people, kept, seed, monkeypatch):
+async def test_a_client_that_moves_between_nodes_gets_each_event_once(
+    autojump_clock, site, people, kept, seed, monkeypatch
+):
     """Nodes are behind each other, and remember more or fewer recent events."""
     monkeypatch.setattr(live_events, "KEPT_AT_START", 2)
     rng = random.Random(seed)
@@ -201,7 +205,7 @@ async def test_a_client_that_moves_between_nodes_gets_each_event_once(site, peop
     assert sorted(found) == sorted(expected)
 
 
-async def test_whoever_was_away_for_too_long_is_told_to_reload(site, people):
+async def test_whoever_was_away_for_too_long_is_told_to_reload(autojump_clock, site, people):
     ann, bob = people
     node = await site.node()
     old = (await site.listen(node, ann)).last_id
@@ -216,7 +220,7 @@ async def test_whoever_was_away_for_too_long_is_told_to_reload(site, people):
     assert (await site.listen(node, ann, old)).names == ["reload"]
 
 
-async def test_a_stopping_node_ends_its_streams(site, people):
+async def test_a_stopping_node_ends_its_streams(autojump_clock, site, people):
     node = await site.node()
     client = await site.listen(node, people[0])
     site.stopping.set()

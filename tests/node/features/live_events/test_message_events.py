@@ -15,7 +15,7 @@ from node.features.messages.group_commands import CreateGroup
 from node.social.conversation_rows import pair_id
 
 
-async def test_members_learn_of_messages_and_of_what_was_read(site):
+async def test_members_learn_of_messages_and_of_what_was_read(autojump_clock, site):
     ann, bob, cat = (site.sign_up(name) for name in ("ann", "bob", "cat"))
     node = await site.node()
     await site.run(ann, Follow(ann, bob))
@@ -41,7 +41,7 @@ async def test_members_learn_of_messages_and_of_what_was_read(site):
     assert (await site.listen(node, ann, last)).names == []
 
 
-async def test_nobody_learns_what_blocked_people_in_a_group_have_read(site):
+async def test_nobody_learns_what_blocked_people_in_a_group_have_read(autojump_clock, site):
     ann, bob = site.sign_up("ann"), site.sign_up("bob")
     node = await site.node()
     group = site.network.run(ann, CreateGroup(ann, (bob,), "Family", 0), int)
@@ -52,7 +52,7 @@ async def test_nobody_learns_what_blocked_people_in_a_group_have_read(site):
     assert of_ann.names == [] and of_bob.names == ["messages_read"]
 
 
-async def test_messages_of_muted_people_arrive_without_a_sound(site):
+async def test_messages_of_muted_people_arrive_without_a_sound(autojump_clock, site):
     ann, bob = site.sign_up("ann"), site.sign_up("bob")
     node = await site.node()
     await site.run(ann, Follow(ann, bob))
@@ -64,7 +64,7 @@ async def test_messages_of_muted_people_arrive_without_a_sound(site):
     assert [(name, event["silent"]) for name, event in of_bob.events] == [("message", True)]
 
 
-async def test_strangers_are_silent_and_learn_nothing(site):
+async def test_strangers_are_silent_and_learn_nothing(autojump_clock, site):
     ann, bob = site.sign_up("ann"), site.sign_up("bob")
     node = await site.node()
     await site.run(ann, OpenConversation(ann, bob, 0))

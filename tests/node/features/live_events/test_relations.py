@@ -35,7 +35,7 @@ SILENT = NotificationSettings(off=("likes", "follows", "stories"))  # a device g
         ("limited", MESSAGES, MESSAGES),
     ],
 )
-async def test_a_relation_decides_what_arrives(site, relation, events, pushed):
+async def test_a_relation_decides_what_arrives(autojump_clock, site, relation, events, pushed):
     network, node = site.network, await site.node()
     vic, one, friend = (site.sign_up(name) for name in ("vic", "one", "friend"))
     for author, viewer in ((vic, one), (one, vic), (vic, friend), (friend, vic), (friend, one)):
