@@ -12,7 +12,8 @@
     stopped             the last run ended cleanly, see storage/clean_stop.py
     journal/ shards/    the write-ahead log, and the rows
     blobs/ quarantine/  blobs, and files whose bytes no longer match their hash
-    cache/              copies of blobs that other nodes store, see storage/blob_cache.py
+    cache/              copies of blobs that other nodes store, see storage/blob_cache.py, and other data
+                        that the node can rebuild, such as the search index
     staging/ work/      uploads and variants in progress; emptied at start
     keys/               signing keys, the cluster's secret, the admin token, TLS certificate
 
