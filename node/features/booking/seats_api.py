@@ -50,7 +50,7 @@ async def place_token(node: Node, viewer: int, event_id: int) -> Response:
 @routes.add(
     "POST", f"{PATH}/reservations", "Reserve seats, or enter the draw before the opening", body=WantedSeats,
     answers={201: ReservationView, 202: SalePlaceView},
-    problems=("sold_out", "conflict", "quota_reached", "forbidden", "not_found", "invalid_field"),
+    problems=("sold_out", "not_open", "conflict", "quota_reached", "forbidden", "not_found", "invalid_field"),
     idempotent_by_key=True, needs_newest=False,
 )  # fmt: skip
 async def reserve_seats(
