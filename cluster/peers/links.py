@@ -195,7 +195,7 @@ class Links:
 
     def send_gossip(self, node: bytes, message: bytes) -> None:
         """Send an encoded message of `cluster.gossip.messages`, on a link of either side. It may get lost:
-        without a link, it only causes one to be opened. All members must support GOSSIP_LEVEL.
+        without a link, it only causes one to be opened.
 
         Both nodes prefer the link that the one with the lower id has opened, so that one is enough."""
         peer, frame = self._peers.get(node), frames.encode(frames.GOSSIP, message)

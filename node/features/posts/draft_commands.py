@@ -1,6 +1,6 @@
 """Drafts: posts that only their author sees, until the author publishes them or their time has come.
 
-The leader of a partition proposes `PublishScheduled` when a time has come (`tasks.py`). The
+The leader of a partition proposes `PublishScheduled` when a time has come (`feature.py`). The
 command publishes what is due and removes it from the schedule in the same apply, so each post is published
 once, whoever proposes it and however often.
 """

@@ -1,7 +1,7 @@
 """The site's logo in the sizes of headers, browser tabs and installed apps.
 
 The pictures are rows of SITE_PARTITION, not blobs: there are a few small ones, every page needs them, and
-each node has all rows. A cluster setting names the version that pages show (`node/runtime/site_settings.py`),
+every node holds them. A cluster setting names the version that pages show (`node/runtime/site_settings.py`),
 so an admin can upload a logo and look at it before others see it.
 """
 

@@ -1,9 +1,9 @@
 """Stories: creating, seeing, reacting to, ending and deleting them, all in the author's partition.
 
 A view is written once per viewer, and many views of one node are one command. The rows also tell a reader's
-devices what was seen, because every node has them.
+devices what was seen, because every node can read them.
 
-The leader of a partition proposes `EndStories` when a time is over (`tasks.py`). The command
+The leader of a partition proposes `EndStories` when a time is over (`feature.py`). The command
 deletes a story, unless a highlight keeps it or it was reported. Then only moderators see it, for EVIDENCE_MS.
 """
 

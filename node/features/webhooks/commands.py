@@ -4,7 +4,7 @@
                          │
                   SaveDeliveries: positions, records that failed, results
 
-The leader of the owner's partition delivers (`node/webhooks/`), and saves its progress now and then. `saves`
+The leader of the owner's partition delivers (`runner.py`), and saves its progress now and then. `saves`
 counts how often: if another node has taken over meanwhile, the old one notices it, because its next save is
 not accepted. What was delivered since the last save is delivered again.
 

@@ -1,6 +1,6 @@
 // The connection to GET /v1/events, in one of the tabs or in a worker (events.js).
 
-// All types of events (node/features/event_types.py), and `reload`: the page must check everything again.
+// All types of events (node/features/live_events/event_types.py), and `reload`: the page must check everything again.
 const NAMES = [
   "post", "post_removed", "like", "comment", "follow", "follow_request",
   "message", "message_deleted", "messages_read", "conversation",
