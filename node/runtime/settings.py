@@ -336,7 +336,8 @@ class Accounts(Struct, frozen=True, forbid_unknown_fields=True):
         Seconds, _note("seconds in which a used refresh token works a second time")
     ] = 30.0
     admin_session_s: Annotated[
-        Seconds, _note("seconds after signing in in which /v1/admin and changes to credentials are allowed")
+        Seconds,
+        _note("seconds after a sign-in during which /v1/admin and changes to credentials are allowed"),
     ] = 3600.0
     argon2_memory_kib: Annotated[
         int, _note("KiB of memory for hashing a password (RFC 9106); existing hashes keep their value", ge=64)
