@@ -18,6 +18,7 @@ from rich.markup import escape
 from rich.table import Table
 
 from bench import chart, machine
+from bench.merge import can_merge, merge
 from bench.registry import AGAINST, AGAINST_PARTS, BENCHMARKS, DATA, Benchmark, Run, find
 from bench.results import Report, Row, Verdict, failed
 from bench.servers.baselines import missing_programs
@@ -60,6 +61,7 @@ def main(
 ) -> None:
     """Measure Heliograph, compare it with Redis, PostgreSQL and nginx, and print a table.
 
+    The results are merged with those in --out from the same machine.
     Exits with 1 if a benchmark crashes or does not end. A missed goal is no failure.
     """
     known = AGAINST_PARTS if against else NAMES
@@ -67,9 +69,9 @@ def main(
         raise click.BadParameter(f"{unknown[0]} is not one of {', '.join(known)}", param_hint="--only")
     quick = quick or tiny
     console = Console(stderr=True)
-    began, started = datetime.now(UTC), time.monotonic()
-    line = machine.describe()
-    missing = missing_programs()
+    began, started = datetime.now(UTC).isoformat(timespec="seconds"), time.monotonic()
+    line, missing, against = machine.describe(), missing_programs(), against and against.resolve()
+    path = out / ("bench-quick.json" if quick else "bench.json")
     console.print(f"[bold]Heliograph bench[/bold] on {escape(line)}")
     for program in missing:
         console.print(f"[yellow]not installed, so there is no comparison with: {escape(program)}[/yellow]")
@@ -82,21 +84,34 @@ def main(
         for benchmark in [AGAINST] if against else select(only):
             if benchmark.needs_data and rows[0].verdict is Verdict.FAILED:
                 rows.append(failed(benchmark.name, "the data could not be generated"))
-                continue
-            with console.status(f"{benchmark.name} …"):
-                run = Run(benchmark.name, folder.resolve(), quick, against and against.resolve(), tiny, only)
-                rows += run_benchmark(benchmark, run, console)
-    report = Report(
-        line, began.isoformat(timespec="seconds"), time.monotonic() - started, quick, rows, missing
-    )
-    out.mkdir(parents=True, exist_ok=True)
-    name = "bench-quick" if quick else "bench"
-    (out / f"{name}.json").write_bytes(msgspec.json.format(msgspec.json.encode(report), indent=2))
-    (out / f"{name}.svg").write_text(chart.draw(report))
+            else:
+                with console.status(f"{benchmark.name} …"):
+                    run = Run(benchmark.name, folder.resolve(), quick, against, tiny, only)
+                    rows += run_benchmark(benchmark, run, console)
+            seconds = time.monotonic() - started
+            report = Report(line, began, seconds, quick, rows, missing, tiny, against.name if against else "")
+            save(report, path, console)  # each time, so that an interrupted run keeps its results
     Console(width=None if sys.stdout.isatty() else 200).print(render_table(report))
-    console.print(f"{report.seconds:.0f} s; written to {out}/{name}.json and {out}/{name}.svg")
+    console.print(f"{report.seconds:.0f} s; written to {path} and {path.with_suffix('.svg')}")
     if names := [row.benchmark for row in rows if row.verdict is Verdict.FAILED]:
         raise click.ClickException(f"these benchmarks failed: {', '.join(names)}")
+
+
+def save(report: Report, path: Path, console: Console) -> None:
+    """Merge the results into the file, and draw its chart. A file that does not fit them is renamed."""
+    path.parent.mkdir(parents=True, exist_ok=True)
+    if path.exists():
+        try:
+            earlier = Report.read(path)
+        except msgspec.DecodeError:
+            earlier = None
+        if earlier and can_merge(earlier, report):
+            report = merge(earlier, report)
+        else:
+            kept = path.replace(path.with_suffix(".json.old"))
+            console.print(f"{path} had no results of this machine and size, and is now {kept}", markup=False)
+    report.write(path)
+    path.with_suffix(".svg").write_text(chart.draw(report))
 
 
 def select(only: tuple[str, ...]) -> list[Benchmark]:

@@ -3,6 +3,8 @@
 from collections.abc import Callable
 from typing import Final
 
+import msgspec
+
 from bench.cases.writes import scaling
 from bench.registry import AGAINST_PARTS, Run
 from bench.results import Row
@@ -24,8 +26,9 @@ OTHER_PARTS: Final[dict[str, Callable[[Pair], list[Row]]]] = {
 def measure(run: Run) -> list[Row]:
     parts = run.parts or AGAINST_PARTS
     with open_pair(run) as pair:
-        rows = requests.on_one_core(pair, [part for part in requests.PARTS if part in parts])
+        names = [part for part in requests.PARTS if part in parts]
+        rows = list(zip(names, requests.on_one_core(pair, names), strict=True))
         for part, measure_part in OTHER_PARTS.items():
             if part in parts:
-                rows += measure_part(pair)
-    return rows
+                rows += [(part, row) for row in measure_part(pair)]
+    return [msgspec.structs.replace(row, part=part) for part, row in rows]

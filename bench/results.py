@@ -4,6 +4,7 @@ A row without a value says why the measurement was skipped. A row without a goal
 """
 
 from enum import Enum
+from pathlib import Path
 from typing import Final
 
 import msgspec
@@ -40,6 +41,7 @@ class Row(msgspec.Struct, frozen=True):
     details: str = ""  # for example a comparison from the same run
     note: str = ""  # how it was measured, or why it was skipped
     has_failed: bool = False
+    part: str = ""  # of the comparison of versions
 
     @property
     def verdict(self) -> Verdict:
@@ -94,11 +96,20 @@ def with_unit(value: float, unit: str) -> str:
 
 
 class Report(msgspec.Struct, frozen=True):
-    """The results of a run, as written to JSON."""
+    """The results of one or more runs on the same machine, as written to JSON."""
 
     machine: str
-    began: str  # RFC 3339, UTC
+    began: str  # of the last run; RFC 3339, UTC
     seconds: float
     quick: bool
     rows: list[Row]
     missing: list[str]  # programs that were not found
+    tiny: bool = False
+    against: str = ""  # the name of the folder with the other version
+
+    @classmethod
+    def read(cls, path: Path) -> "Report":
+        return msgspec.json.decode(path.read_bytes(), type=cls)
+
+    def write(self, path: Path) -> None:
+        path.write_bytes(msgspec.json.format(msgspec.json.encode(self), indent=2) + b"\n")

@@ -1,0 +1,56 @@
+"""The results of several runs end in one file."""
+
+import pytest
+from rich.console import Console
+
+from bench.__main__ import save
+from bench.results import Report, Row, failed
+
+
+def row(benchmark, value, part=""):
+    return Row(benchmark, "what", "ms", value, part=part)
+
+
+@pytest.fixture
+def path(tmp_path):
+    return tmp_path / "bench.json"
+
+
+@pytest.fixture
+def saved(path):
+    def add(*rows, machine="a machine", **fields):
+        save(Report(machine, "", 1.0, True, list(rows), [], **fields), path, Console(quiet=True))
+        return Report.read(path).rows
+
+    return add
+
+
+def test_a_repeated_benchmark_replaces_only_its_own_rows(saved):
+    saved(row("kafka", 1), row("video", 2), row("video", 3))
+    assert saved(row("video", 4)) == [row("video", 4), row("kafka", 1)]
+
+
+def test_parts_of_a_comparison_are_merged_and_replace_its_failure(saved):
+    like, feed = row("against", 1, "like"), row("against", 2, "feed")
+    saved(like, against="earlier")
+    assert like in saved(failed("against", "a crash"), against="earlier")
+    saved(row("video", 3))
+    assert saved(feed, against="earlier") == [row("video", 3), feed, like]
+
+
+def test_comparisons_with_different_versions_are_not_mixed(saved):
+    saved(row("against", 1, "like"), against="earlier")
+    assert saved(row("against", 2, "feed"), against="earliest") == [row("against", 2, "feed")]
+
+
+@pytest.mark.parametrize("difference", [{"machine": "another machine"}, {"tiny": True}])
+def test_results_of_another_machine_or_size_are_kept_in_their_own_file(saved, path, difference):
+    saved(row("video", 1))
+    assert saved(row("kafka", 2), **difference) == [row("kafka", 2)]
+    assert Report.read(path.with_suffix(".json.old")).rows == [row("video", 1)]
+
+
+def test_a_damaged_file_is_kept(saved, path):
+    path.write_text("{")
+    assert saved(row("video", 1)) == [row("video", 1)]
+    assert path.with_suffix(".json.old").read_text() == "{"
