@@ -9,7 +9,6 @@ from typing import Final
 
 import msgspec
 
-from bench.clients.connections import Protocol
 from bench.clients.load import Batches, Load, LoadResult
 from bench.clients.load import run as run_load
 from bench.machine import as_client
@@ -124,39 +123,32 @@ def compare(
     other: tuple[str, CliNode],
     node: CliNode,
     requests: Requests,
-    connections: int = CONNECTIONS,
+    connections: int,
+    goal: Goal,
 ) -> Row:
     """Measure the rate of `node` relative to that of the `other` one, which has a name for the table."""
     name, other_node = other
-    results = alternate_loads(run, (other_node, node), requests, connections)
+    results = _alternate_loads(run, (other_node, node), requests, connections)
     ratio = statistics.median(second.rate / first.rate for first, second in results)
     theirs, ours = (describe(rounds) for rounds in zip(*results, strict=True))
     return Row(
-        run.benchmark, f"{what}: rate relative to {name}", "×", ratio, details=f"{ours}; {name}: {theirs}"
+        run.benchmark, f"{what}: rate relative to {name}", "×", ratio, goal, f"{ours}; {name}: {theirs}"
     )
 
 
-def alternate_loads(
-    run: Run,
-    nodes: tuple[CliNode, CliNode],
-    requests: Requests,
-    connections: int,
-    protocol: Protocol = "http",
-    pause_s: float = 0.0,
+def _alternate_loads(
+    run: Run, nodes: tuple[CliNode, CliNode], requests: Requests, connections: int
 ) -> list[tuple[LoadResult, LoadResult]]:
     """Let the load client use each of two nodes in turn. Returns the rounds, which are short because the
     speed of a shared machine changes within seconds."""
     rounds, seconds = run.size((19, 0.5), quick=(15, 0.3), tiny=(1, 0.1))
     warm_s = run.size(WARM_S, quick=WARM_S, tiny=0.3)
     for node in nodes:
-        run_load(Load(node.port, requests(0), connections, warm_s, protocol=protocol)).require()
+        run_load(Load(node.port, requests(0), connections, warm_s)).require()
     results = []
     for number in range(1, rounds + 1):
         sent = requests(number)
-        loads = [
-            Load(node.port, sent, connections, seconds, protocol=protocol, pids=[node.pid], pause_s=pause_s)
-            for node in nodes
-        ]
+        loads = [Load(node.port, sent, connections, seconds, pids=[node.pid]) for node in nodes]
         first, second = (run_load(load).require() for load in loads)
         results.append((first, second))
     return results

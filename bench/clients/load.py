@@ -34,7 +34,6 @@ class Load(msgspec.Struct, frozen=True):
     protocol: Protocol = "http"
     keeps: bool = True  # False: a new connection for each request
     pids: Sequence[int] = ()  # of the server, whose CPU time is measured, with their children
-    pause_s: float = 0.0  # before each look at the sockets: fewer wake-ups, but latencies include it
 
 
 class LoadResult(msgspec.Struct, frozen=True):
@@ -74,8 +73,6 @@ def run(load: Load) -> LoadResult:
             answers, now = [], time.perf_counter()
             end = now + seconds
             while now < end or (seconds and len(answers) < step):
-                if load.pause_s:
-                    time.sleep(load.pause_s)
                 for connection, exchange in client.responses():
                     now = time.perf_counter()
                     answers.append((now - exchange.began, exchange.status, exchange.body_bytes))

@@ -47,7 +47,7 @@ def _program(name: str) -> str | None:
 
 def missing_programs() -> list[str]:
     """Return the names of the programs that are not installed."""
-    missing = [name for name in ("redis-server", "nginx") if _program(name) is None]
+    missing = [name for name in ("redis-server", "nginx", "h2load") if _program(name) is None]
     return missing + ([] if _program("initdb") else ["postgresql"])
 
 

@@ -49,7 +49,7 @@ def three_nodes(pair: Pair) -> list[Row]:
         what = "feed page as JSON from a follower in a cluster of three"
         return [
             pair.row("idle node, the busiest of three", "% of a core", busiest, IDLE_GOAL),
-            compare_cpu(pair.run, what, OTHER, followers, feeds, per_round),
+            compare_cpu(pair.run, what, OTHER, followers, feeds, per_round, requests.GOAL),
         ]
 
 

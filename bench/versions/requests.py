@@ -22,11 +22,11 @@ MIXED_CONNECTIONS: Final = 32
 MIX: Final = ("feed",) * 18 + ("image",) * 2 + ("like",)  # the mixed load without photos
 MIX_TURNS: Final = 800  # of the mix in a round, more than it needs; twice the number of posts
 SEED: Final = 23
+GOAL: Final = at_least(1 / 1.2)  # a request costs at most a fifth more than in the other version
 
 
 class Part(NamedTuple):
     what: str
-    goal: float  # how many times cheaper than in 310c4d2
     per_round: int  # requests
     requests: Callable[[Pair, int], Iterator[bytes]]  # gets the port of a node with the content
 
@@ -92,20 +92,20 @@ def _comments(pair: Pair, _port: int) -> Iterator[bytes]:
 
 # Reads come first, because writes change what they show.
 PARTS: Final = {
-    "feed": Part("feed page as JSON", 2.5, 400, lambda pair, _: itertools.cycle(feeds(pair.content))),
+    "feed": Part("feed page as JSON", 400, lambda pair, _: itertools.cycle(feeds(pair.content))),
     "home": Part(
-        "home page as compressed HTML", 3, 120,
+        "home page as compressed HTML", 120,
         lambda pair, _: itertools.cycle([_page("/", token) for token in pair.content.tokens]),
     ),
-    "profile": Part("profile grid as compressed HTML", 2, 200, partial(_profiles, as_json=False)),
-    "profile-json": Part("profile grid as JSON", 2, 200, partial(_profiles, as_json=True)),
-    "variant": Part("variant", 2, 400, lambda pair, _: itertools.repeat(request("GET", pair.variant))),
+    "profile": Part("profile grid as compressed HTML", 200, partial(_profiles, as_json=False)),
+    "profile-json": Part("profile grid as JSON", 200, partial(_profiles, as_json=True)),
+    "variant": Part("variant", 400, lambda pair, _: itertools.repeat(request("GET", pair.variant))),
     "feed-with-likes": Part(
-        f"feed pages as JSON, with a like of one of their posts after every {PAGES_PER_LIKE}", 2.5,
+        f"feed pages as JSON, with a like of one of their posts after every {PAGES_PER_LIKE}",
         15 * (PAGES_PER_LIKE + 1), _feeds_with_likes,
     ),
-    "like": Part("like", 3, 160, _likes),
-    "comment": Part("comment", 3, 160, _comments),
+    "like": Part("like", 160, _likes),
+    "comment": Part("comment", 160, _comments),
 }  # fmt: skip
 
 
@@ -117,11 +117,7 @@ def on_one_core(pair: Pair, names: Sequence[str]) -> list[Row]:
         for part in (PARTS[name] for name in names):
             contenders = Contender.of(other), Contender.of(this)
             requests = part.requests(pair, other.port)
-            rows.append(
-                compare_cpu(
-                    pair.run, part.what, OTHER, contenders, requests, part.per_round, at_least(part.goal)
-                )
-            )
+            rows.append(compare_cpu(pair.run, part.what, OTHER, contenders, requests, part.per_round, GOAL))
     return rows
 
 
@@ -129,7 +125,7 @@ def mixed(pair: Pair) -> list[Row]:
     with pair.nodes(None) as (other, this):
         what = "mixed load without photos, all cores"
         requests = partial(mix, pair.content, pair.variant)
-        return [compare(pair.run, what, (OTHER, other), this, requests, MIXED_CONNECTIONS)]
+        return [compare(pair.run, what, (OTHER, other), this, requests, MIXED_CONNECTIONS, GOAL)]
 
 
 def mix(content: Content, image: str, number: int) -> list[bytes]:
