@@ -63,6 +63,8 @@ def measure(run: Run) -> list[Row]:
                 cli_node.distribute_rows(nodes[0])
                 costs = _costs(run, nodes, content, all_rows or _row_count(nodes) / 3, liked)
                 all_rows = _row_count(nodes) / 3  # each row is on three nodes
+                what = f"{size} nodes: CPU time of all nodes for a feed page"
+                rows.append(Row(run.benchmark, what, "ms", costs.page_s * 1000))
                 if size == 3:
                     of_three = costs
                 else:

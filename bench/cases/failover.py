@@ -1,9 +1,11 @@
-"""Measures how long writes and reads pause when one of three nodes is killed.
+"""Measures how long writes and reads pause when a node is killed or freezes.
 
 The other nodes write repeatedly to each partition that the killed node leads. The latency of a write includes
 all retries until it succeeds. Meanwhile, clients read feeds from the other nodes.
 """
 
+import os
+import signal
 import time
 from typing import Any, Final
 
@@ -24,7 +26,7 @@ def rows_of(benchmark: str, cluster: Cluster, tokens: list[str], kills: int) -> 
     recoveries: list[float] = []
     for number in range(kills):
         victim = cluster.nodes[-1 - number % len(cluster.nodes)]
-        result = _kill(cluster, victim, tokens)
+        result = _fail(cluster, victim, tokens, signal.SIGKILL)
         pauses += result["pauses"]
         reads += result["reads"]
         for name in counts:
@@ -48,7 +50,19 @@ def rows_of(benchmark: str, cluster: Cluster, tokens: list[str], kills: int) -> 
     ]  # fmt: skip
 
 
-def _kill(cluster: Cluster, victim: ClusterNode, tokens: list[str]) -> dict[str, Any]:
+def frozen_row(benchmark: str, cluster: Cluster, tokens: list[str], freezes: int) -> Row:
+    """A frozen node closes no connections, like one that has lost its power or its network."""
+    pauses: list[float] = []
+    for victim in cluster.nodes[-freezes:]:
+        pauses += _fail(cluster, victim, tokens, signal.SIGSTOP)["pauses"]
+        victim.start()
+        cluster.wait_until_healthy()
+    what = "one node frozen: pause of writes to the partitions that it led, p99"
+    details = f"{freezes} freezes, {len(pauses)} partitions: median {_ms(pauses, 50)}"
+    return Row(benchmark, what, "s", percentile(pauses, 99), at_most(2), details)
+
+
+def _fail(cluster: Cluster, victim: ClusterNode, tokens: list[str], fault: signal.Signals) -> dict[str, Any]:
     led = [partition for partition in victim.call("led_partitions") if partition in PARTITIONS]
     others = cluster.others(victim)
     for number, node in enumerate(others):
@@ -56,8 +70,11 @@ def _kill(cluster: Cluster, victim: ClusterNode, tokens: list[str]) -> dict[str,
         node.process.send("probe", partitions=own, seconds=BEFORE_S + AFTER_S)
     with Readers(others, tokens) as readers:
         time.sleep(BEFORE_S)
-        victim.process.kill()
-        reports = [node.process.receive() for node in others]
+        os.kill(victim.pid, fault)
+        try:
+            reports = [node.process.receive() for node in others]
+        finally:
+            victim.process.kill()
     if readers.errors:
         raise RuntimeError(f"{len(readers.errors)} reads failed: {readers.errors[0]}")
     return {

@@ -61,6 +61,7 @@ def rows_of(run: Run, folder: Path) -> list[Row]:
             *_post_rows(run.benchmark, manifest, three_nodes_result, single_node_result),
             *_idle_rows(run.benchmark, idle, single_node_idle),
             *failover.rows_of(run.benchmark, cluster, tokens, kills),
+            failover.frozen_row(run.benchmark, cluster, tokens, run.size(NODES, quick=1)),
             *rebuild_node.rows_of(run.benchmark, cluster, tokens, blobs),
         ]
 

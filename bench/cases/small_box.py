@@ -13,6 +13,7 @@ import statistics
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
+from itertools import cycle, islice
 from pathlib import Path
 from typing import Final
 from urllib.parse import quote
@@ -21,12 +22,14 @@ import msgspec
 import trio
 
 from bench.cases import search
+from bench.clients.load import Batches, request
 from bench.content import bench_data
 from bench.content.bench_data import Member, Scale
 from bench.measure import cpu_seconds, drop_page_cache, folder_bytes, percentile
 from bench.registry import Run
 from bench.results import Row, at_most
 from bench.servers import cli_node, single_node
+from bench.servers.certificate import tls_flags, write_certificate
 from bench.servers.cli_node import CliNode
 from bench.servers.memory_limit import MemoryLimit
 
@@ -104,9 +107,10 @@ def _ensure(folder: Path, scale: Scale, words: Sequence[str]) -> list[Member]:
 
 @contextmanager
 def _running(data: Path, limit: MemoryLimit) -> Iterator[CliNode]:
+    flags = tls_flags(write_certificate(data.parent))
     with ExitStack() as stack:
         with limit.inherited():
-            node = stack.enter_context(cli_node.running(cli_node.ROOT, data))
+            node = stack.enter_context(cli_node.running(cli_node.ROOT, data, flags=flags))
         with limit.watching(node.pid):
             yield node
 
@@ -125,14 +129,13 @@ def _build(node: CliNode) -> tuple[float, float]:
 
 
 def _request(port: int, paths: Sequence[str], tokens: Sequence[str], count: int) -> list[float]:
-    """Request the paths in turn, each time as another user. Returns the seconds of each request."""
-    chosen, times = random.Random(search.SEED), []
-    with closing(http.client.HTTPConnection("127.0.0.1", port)) as connection:
-        for number in range(count):
-            began = time.perf_counter()
-            _get(connection, paths[number % len(paths)], chosen.choice(tokens))
-            times.append(time.perf_counter() - began)
-    return times
+    """Request the paths in turn over HTTP/2 with TLS, as random users. Returns the seconds of each."""
+    chosen = random.Random(search.SEED)
+    with closing(Batches(port, 1, "h2")) as client:
+        return [
+            client.send([request("GET", path, [("authorization", f"Bearer {chosen.choice(tokens)}")])])
+            for path in islice(cycle(paths), count)
+        ]
 
 
 def _get(connection: http.client.HTTPConnection, path: str, token: str) -> bytes:

@@ -25,7 +25,7 @@ from bench.results import Row, at_least, skipped
 from bench.servers import single_node
 from bench.servers.in_process import copied_data
 
-WHAT: Final = "{} over HTTP, one core: rate relative to the same API on Redis and PostgreSQL"
+WHAT: Final = "{} over plain HTTP/1.1, one core: rate relative to the same API on Redis and PostgreSQL"
 GOAL: Final = at_least(1)
 PER_ROUND: Final = 400
 SEED: Final = 29
