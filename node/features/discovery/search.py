@@ -240,9 +240,10 @@ class IndexSearch:
         return forms if len(completions) < COMPLETIONS_MAX and len(forms) <= FORMS_MAX else [form]
 
     def examples(self, place: str) -> tuple[int, ...]:
+        """Return the newest public posts. Any order but that of the index would read all of the place."""
         find = f"""
             SELECT id FROM search_posts WHERE place = (SELECT id FROM search_places WHERE name = ?) AND public
-            AND {self._scope.has("id")} ORDER BY id DESC LIMIT {EXAMPLES_MAX}
+            AND {self._scope.has("id")} ORDER BY published DESC LIMIT {EXAMPLES_MAX}
         """
         return tuple([id for (id,) in self._run(find, (place,))])
 

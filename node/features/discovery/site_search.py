@@ -1,8 +1,9 @@
 """Searches the indexes of several nodes, and orders the matches as `search.py` does for a single index.
 
-Each step of that search is a query of all holders, so its limits apply to the whole site. Two choices are
-estimates: which hashtags or places are compared if one node has more than CANDIDATES_MAX matches, and which
-corrections are the most frequent if a word has more than CORRECTIONS_MAX.
+Each step of that search is a query of all holders, so its limits apply to the whole site. Three choices are
+estimates: which hashtags or places are compared if one node has more than CANDIDATES_MAX matches, which
+corrections are the most frequent if a word has more than CORRECTIONS_MAX, and which post of a place is the
+newest, whose spelling is shown, if some were imported or were drafts.
 """
 
 import sqlite3

@@ -13,6 +13,7 @@ from node.features.discovery.scope import Scope
 from node.features.imports.commands import ImportedComment
 from node.features.posts import comment_commands as comments
 from node.features.posts import like_commands as likes
+from node.features.posts.commands import EditPost
 from node.runtime.derived_values import Recorder
 from storage.ids import partition_of
 from tests.node.features.discovery.index_fixture import (
@@ -162,6 +163,24 @@ def test_a_common_beginning_finds_the_same_when_it_is_split(network, tmp_path, m
     monkeypatch.setattr(search, "MERGED_MAX", merged_max)
     assert results() == expected and all(expected)
     assert [*search.split_beginning("phot", [("photo", 9), ("photon", 1)])] == ["photo", "photon*"]
+    index.close()
+
+
+def test_finding_a_place_takes_no_longer_if_it_has_more_posts(network, tmp_path):
+    ada, index = network.sign_up("ada"), open_index(network, tmp_path / "index.db")
+    build(network, index)
+
+    def steps_after(count):
+        posts, steps = [network.post(ada) for _ in range(count)], []
+        for post in posts:
+            network.run(ada, EditPost(ada, post, None, (), "Bilbao", ()))
+        follow(network, index)
+        index.tables.set_progress_handler(lambda: steps.append(1), 1)
+        examples = search.IndexSearch(index.tables, ()).examples("bilbao")
+        assert examples == tuple(reversed(posts))[: search.EXAMPLES_MAX]
+        return len(steps)
+
+    assert steps_after(6) >= steps_after(20)
     index.close()
 
 
