@@ -68,7 +68,9 @@ async def serve_calls(commands: object) -> None:
     """Run the commands of the benchmark until the end of standard input. Each is a method of `commands`."""
     async for line in read_lines():
         call = msgspec.json.decode(line)
-        respond(await getattr(commands, call.pop("command"))(**call))
+        result = await getattr(commands, call.pop("command"))(**call)
+        # A large result fills the pipe while the benchmark waits for another node, which needs this one.
+        await trio.to_thread.run_sync(respond, result)
 
 
 def respond(result: Any) -> None:
