@@ -16,13 +16,14 @@ from bench.measure import CpuMeter
 from bench.registry import Run
 from bench.results import Goal, Row
 from bench.servers.cli_node import CliNode
+from node.operations.maintenance import shard_watch
 
 CONNECTIONS: Final = 16
 WARM_S: Final = 4.0  # fills caches, and lets a node start further processes
 WARM_ROUNDS: Final = 2
 QUIET_SHARE: Final = 0.1  # of a core; a server that uses less has finished its deferred work
 QUIET_S: Final = 0.25
-QUIET_TIMEOUT_S: Final = 120.0  # a new node builds its search index first
+QUIET_TIMEOUT_S: Final = 300.0  # a new node builds its search index first
 
 Requests = Callable[[int], list[bytes]]  # by the number of the round
 
@@ -101,8 +102,16 @@ def costs(
 
 
 def settle(*pids: int) -> None:
-    """Return when these servers have finished the work that follows their start."""
+    """Return when these servers have finished their deferred work."""
     _wait_until_quiet([CpuMeter(pids)])
+
+
+def finish_start(run: Run, *pids: int) -> None:
+    """Return when new nodes have built their search index and, with all data, checked their shards. That
+    check would last as long as the measurement, although it runs for only a fiftieth of a node's life."""
+    if not run.quick:
+        time.sleep(shard_watch.PAUSE_S)
+    settle(*pids)
 
 
 def _wait_until_quiet(meters: Sequence[CpuMeter]) -> list[float]:

@@ -18,10 +18,11 @@ from typing import Final
 
 import msgspec
 
+from bench.comparison import finish_start
 from bench.content import bench_data
 from bench.content.api_content import call
 from bench.content.pictures import photograph_of
-from bench.measure import PeakMemory, cpu_seconds, percentile, with_children
+from bench.measure import CpuMeter, PeakMemory, percentile
 from bench.registry import Run
 from bench.results import Row, at_least, at_most
 from bench.servers import single_node
@@ -53,6 +54,7 @@ def compare(run: Run, photos: int) -> list[Row]:
     write_archive(source, photos)
     try:
         with copied_data(run) as data, single_node.running(data, flags=FLAGS, leaves_imported=True) as node:
+            finish_start(run, node.pid)
             tokens = single_node.tokens(data, manifest.members[:READERS])
             person = Person(node.port, folder / "home")
             quiet = quiet_feeds(run, node.port, tokens)
@@ -137,7 +139,7 @@ class Person:
 
     def type(self, *words: str, stdin: str = "", node: int | None = None) -> Done:
         """Run a command. `node`: the process whose CPU time counts, too. Raises RuntimeError."""
-        before = cpu_seconds(with_children(node)) if node else 0.0
+        meter = CpuMeter([node] if node else [])
         began = time.monotonic()
         process = subprocess.Popen(
             [*program(self._tree), *words], cwd=self._tree,
@@ -152,8 +154,7 @@ class Person:
             code = os.waitstatus_to_exitcode(status)
             raise RuntimeError(f"heliograph {words[0]} exited with status {code}")
         seconds = time.monotonic() - began
-        node_s = cpu_seconds(with_children(node)) - before if node else 0.0
-        return Done(seconds, memory.bytes, usage.ru_utime + usage.ru_stime, node_s)
+        return Done(seconds, memory.bytes, usage.ru_utime + usage.ru_stime, meter.lap())
 
 
 class Feeds:

@@ -6,6 +6,7 @@ cached feed, which takes over the new posts when it is read; that is measured to
 """
 
 import itertools
+import os
 import random
 import shutil
 import statistics
@@ -15,6 +16,7 @@ from typing import Final
 
 import trio
 
+from bench.comparison import finish_start
 from bench.content import bench_data
 from bench.content.bench_data import Member
 from bench.registry import Run
@@ -49,11 +51,14 @@ async def _measure(run: Run, data: Path) -> list[Row]:
     posts, rounds = run.size((20_000, 5), quick=(4000, 3))
     rng = random.Random(SEED)
     async with services_of(data, [CACHE]) as services:
+        await trio.to_thread.run_sync(finish_start, run, os.getpid())
         rates_without_readers = [await _rate(services, rng.choices(members, k=posts)) for _ in range(rounds)]
-        for _ in range(2):  # a feed is cached at the second request
-            _read_feeds(services, members)
+        # A feed is cached at the second request, and the node remembers only the latest first ones.
+        _read_feeds(services, [member for member in members for _ in range(2)])
         rates, first_pages, next_pages = [], [], []
         before = services.get(Feeds).statistics()
+        if before.cache.entries < len(members):
+            raise RuntimeError(f"only {before.cache.entries} of {len(members)} feeds are cached")
         for _ in range(rounds):
             rates.append(await _rate(services, rng.choices(members, k=posts)))
             first_pages.append(_read_feeds(services, members))

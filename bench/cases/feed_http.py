@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from bench.clients.connections import Protocol, fetch
 from bench.clients.load import Batches, Load, LoadResult, request
 from bench.clients.load import run as run_load
-from bench.comparison import describe, same_cipher, settle
+from bench.comparison import describe, finish_start, same_cipher
 from bench.content import bench_data
 from bench.content.bench_data import Manifest
 from bench.machine import CLIENT_CORE, SERVER_CORE
@@ -69,13 +69,17 @@ def measure(run: Run) -> list[Row]:
                     _check_same_posts(node.port, proxy.port, page)
         for port, requests, _ in sides:
             warm_up(port, requests)
-        settle(node.pid)
+        finish_start(run, node.pid)
         loads = [
             Load(port, sent, CONNECTIONS, seconds, protocol="h2", pids=pids) for port, sent, pids in sides
         ]
         results = [[run_load(load).require() for load in loads] for _ in range(rounds)]
         feed, constant, *other = zip(*results, strict=True)
-        rows = [_share_row(run, feed, constant, size)]
+        rate = statistics.median(result.rate for result in feed)
+        rows = [
+            Row(run.benchmark, f"{WHAT}: pages per second", "/s", rate),
+            _share_row(run, feed, constant, size),
+        ]
         if reason:
             rows.append(skipped(run.benchmark, RATIO_TO_DATABASES, reason, "×", RATIO_GOAL))
         else:

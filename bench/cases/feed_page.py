@@ -10,7 +10,7 @@ from typing import Final
 from bench.cases.feed_http import CONNECTIONS, READERS, browser_requests, signed_requests, warm_up
 from bench.clients.load import Load, LoadResult
 from bench.clients.load import run as run_load
-from bench.comparison import describe, settle
+from bench.comparison import describe, finish_start
 from bench.content import bench_data
 from bench.machine import SERVER_CORE
 from bench.registry import Run
@@ -30,7 +30,7 @@ def measure(run: Run) -> list[Row]:
     rounds, seconds = run.size((5, 3.0), quick=(2, 1.5), tiny=(1, 0.1))
     with single_node.running(data, SERVER_CORE, tls_flags(write_certificate(run.folder))) as node:
         tokens = single_node.tokens(data, manifest.members[: run.size(READERS, quick=READERS)])
-        settle(node.pid)
+        finish_start(run, node.pid)
 
         def alternate(*kinds: list[bytes]) -> list[list[LoadResult]]:
             for requests in kinds:
@@ -50,7 +50,9 @@ def measure(run: Run) -> list[Row]:
             browser_requests("/", tokens, "h2"),
             browser_requests("/", tokens, "h2", ("accept-encoding", "gzip")),
         )
-    return [timeline_row, _row(run, SHARE, results, 1), _row(run, COMPRESSED, results, 2)]
+    cpu_ms = statistics.median(compressed.cpu_us for *_, compressed in results) / 1000
+    cost_row = Row(run.benchmark, "… CPU time", "ms", cpu_ms, details=f"{len(tokens)} readers in turn")
+    return [timeline_row, _row(run, SHARE, results, 1), _row(run, COMPRESSED, results, 2), cost_row]
 
 
 def _row(run: Run, what: str, results: list[list[LoadResult]], column: int) -> Row:

@@ -12,7 +12,7 @@ from typing import Final
 from bench.cases.feed_http import PAGE
 from bench.clients import h2load
 from bench.clients.connections import NAMES, Protocol
-from bench.comparison import WARM_S, Round, describe, settle
+from bench.comparison import WARM_S, Round, describe, finish_start
 from bench.content import bench_data
 from bench.registry import Run
 from bench.results import Row, at_least, skipped
@@ -40,7 +40,7 @@ def measure(run: Run) -> list[Row]:
             cli_node.running(cli_node.ROOT, data, flags=["http.processes=1", *flags]) as single,
             cli_node.running(cli_node.ROOT, copy, flags=["http.processes=2", *flags]) as two,
         ):
-            settle(single.pid, two.pid)
+            finish_start(run, single.pid, two.pid)
             for protocol, has_gzip in loads:
                 rows += _rows(run, (single, two), token, protocol, has_gzip)
     return rows

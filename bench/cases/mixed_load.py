@@ -9,6 +9,7 @@ from typing import Final
 
 from bench.clients import open_load
 from bench.clients.open_load import Author, Mix, Mixed
+from bench.comparison import finish_start
 from bench.content import bench_data
 from bench.content.pictures import CAMERA, TINY_CAMERA, photograph_of
 from bench.measure import resident_bytes
@@ -39,6 +40,7 @@ def measure(run: Run) -> list[Row]:
     photo = photograph_of(PHOTO_BYTES, TINY_CAMERA if run.tiny else CAMERA)
     flags = tls_flags(write_certificate(run.folder))
     with copied_data(run) as data, single_node.running(data, flags=flags) as node:
+        finish_start(run, node.pid)
         tokens = single_node.tokens(data, members)
         token_of = {member.user: token for member, token in zip(members, tokens, strict=True)}
         authors = [

@@ -24,7 +24,7 @@ from bench.clients.exchanges import Exchange
 from bench.clients.load import Batches, request
 from bench.clients.open_load import path_of
 from bench.clients.upload_load import MAGIC
-from bench.comparison import settle
+from bench.comparison import finish_start, settle
 from bench.content import bench_data
 from bench.content.api_content import PASSWORD, wait_until
 from bench.content.pictures import TINY_CAMERA, photograph, photograph_of
@@ -77,6 +77,7 @@ def measure(run: Run) -> list[Row]:
             stack.enter_context(single_node.running(data, SERVER_CORE, flags))
             for data, flags in zip(folders, ((), tls_flags(write_certificate(run.folder))), strict=True)
         )
+        finish_start(run, plain.pid, secure.pid)
         site: Site = {"http": plain, "https": secure, "h2": secure}
         photo = photograph_of(LARGE_BYTES, size)
         paths = {

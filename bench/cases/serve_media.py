@@ -15,7 +15,7 @@ from bench.clients.connections import tls_context
 from bench.clients.load import Load, request
 from bench.clients.load import run as run_load
 from bench.clients.open_load import path_of, variant_paths
-from bench.comparison import describe, same_cipher, settle
+from bench.comparison import describe, finish_start, same_cipher
 from bench.content import bench_data
 from bench.content.pictures import BOUNDARY, CAMERA, TINY_CAMERA, multipart, photograph_of
 from bench.machine import SERVER_CORE
@@ -52,13 +52,13 @@ def measure(run: Run) -> list[Row]:
             paths = publish(node.port, token, photo, tls=True)
             for name, path in paths.items():
                 (files / name.replace(" ", "-")).write_bytes(download(node.port, path, tls=True))
-            settle(node.pid)
-            return [_compare(run, name, path, node, nginx) for name, path in paths.items()]
+            finish_start(run, node.pid)
+            return [row for name, path in paths.items() for row in _compare(run, name, path, node, nginx)]
     except baselines.NotInstalled as missing:
         return [skipped(run.benchmark, WHAT.format("a variant"), str(missing), "×", GOALS["variant"])]
 
 
-def _compare(run: Run, name: str, path: str, node: ServerProcess, nginx: baselines.Server) -> Row:
+def _compare(run: Run, name: str, path: str, node: ServerProcess, nginx: baselines.Server) -> list[Row]:
     rounds, seconds = run.size((5, 2.5), quick=(2, 1.5), tiny=(1, 0.1))
     connections = run.size(CONNECTIONS, quick=CONNECTIONS)
     loads = [
@@ -71,7 +71,10 @@ def _compare(run: Run, name: str, path: str, node: ServerProcess, nginx: baselin
     first = results[0]
     shown = f"a variant of {first[0].body_bytes / 1000:.0f} KB" if name == "variant" else name
     details = f"{ours}; nginx {theirs}; {same_cipher(*first)}"
-    return Row(run.benchmark, WHAT.format(shown), "×", times, GOALS[name], details)
+    return [
+        Row(run.benchmark, WHAT.format(shown), "×", times, GOALS[name], details),
+        Row(run.benchmark, "… CPU time", "ms", statistics.median(own.cpu_us for own, _ in results) / 1000),
+    ]
 
 
 def post_photo(port: int, token: str, photo: bytes, *, tls: bool = False) -> dict[str, Any]:

@@ -16,6 +16,7 @@ from typing import Final
 from bench.clients import upload_load
 from bench.clients.open_load import path_of
 from bench.clients.upload_load import Uploads
+from bench.comparison import finish_start
 from bench.content import bench_data
 from bench.measure import resident_bytes
 from bench.registry import Run
@@ -43,6 +44,7 @@ def measure(run: Run) -> list[Row]:
             single_node.running(data, flags=FLAGS) as node,
             run_server("bench.servers.minimal_upload", ServerConfig(str(minimal_folder))) as minimal_server,
         ):
+            finish_start(run, node.pid)
             token = single_node.tokens(data, manifest.members[:1])[0]
             ours, minimal = [], []
             for _ in range(rounds):

@@ -15,7 +15,7 @@ import msgspec
 
 from bench.cases.feed_http import READERS, start_pair
 from bench.clients.load import request
-from bench.comparison import Contender, Cost, costs
+from bench.comparison import Contender, Cost, costs, finish_start
 from bench.content import bench_data
 from bench.content.api_content import call
 from bench.content.bench_data import WORDS, Manifest
@@ -41,6 +41,7 @@ def measure(run: Run) -> list[Row]:
             ]
         data = stack.enter_context(copied_data(run))
         node = stack.enter_context(single_node.running(data, SERVER_CORE))
+        finish_start(run, node.pid)
         (first, *targets) = _targets(manifest, single_node.tokens(data, manifest.members[:READERS]))
         _check_same_answers(node.port, pair.port, *first)
         theirs = Contender(pair.port, (pair.pid, *(database.pid for database in databases)))
