@@ -130,7 +130,7 @@ def run_benchmark(benchmark: Benchmark, run: Run, console: Console) -> list[Row]
     output.unlink(missing_ok=True)
     log = run.folder / f"{benchmark.name}.log"
     command = [sys.executable, "-m", "bench.registry", str(output), run.encode()]
-    began = time.monotonic()
+    began, steal_s = time.monotonic(), machine.steal_s()
     with log.open("wb") as log_file:
         process = subprocess.Popen(command, stdout=log_file, stderr=subprocess.STDOUT, start_new_session=True)
         try:
@@ -150,7 +150,7 @@ def run_benchmark(benchmark: Benchmark, run: Run, console: Console) -> list[Row]
         rows = [failed(benchmark.name, reason)]
     else:
         rows = msgspec.json.decode(output.read_bytes(), type=list[Row])
-    console.print(f"{benchmark.name}: {seconds:.0f} s")
+    console.print(f"{benchmark.name}: {seconds:.0f} s, {(machine.steal_s() - steal_s) / seconds:.1%} steal")
     if any(row.verdict is Verdict.FAILED for row in rows):
         tail = log.read_text(errors="replace").strip().splitlines()[-LOG_LINES_SHOWN:]
         console.print(escape("\n".join(tail)), style="dim", highlight=False)

@@ -1,9 +1,9 @@
 """Compares this version with that of another checkout. The parts are in `bench/versions`."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Final
 
-import msgspec
+from msgspec.structs import replace
 
 from bench.cases.writes import scaling
 from bench.registry import AGAINST_PARTS, Run
@@ -23,12 +23,13 @@ OTHER_PARTS: Final[dict[str, Callable[[Pair], list[Row]]]] = {
 }
 
 
-def measure(run: Run) -> list[Row]:
+def measure(run: Run) -> Iterator[Row]:
+    """Yield the rows part by part, so that a failure keeps those of the earlier parts."""
     parts = run.parts or AGAINST_PARTS
     with open_pair(run) as pair:
         names = [part for part in requests.PARTS if part in parts]
-        rows = list(zip(names, requests.on_one_core(pair, names), strict=True))
+        for part, row in zip(names, requests.on_one_core(pair, names), strict=True):
+            yield replace(row, part=part)
         for part, measure_part in OTHER_PARTS.items():
             if part in parts:
-                rows += [(part, row) for row in measure_part(pair)]
-    return [msgspec.structs.replace(row, part=part) for part, row in rows]
+                yield from (replace(row, part=part) for row in measure_part(pair))

@@ -24,6 +24,12 @@ def describe() -> str:
     )
 
 
+def steal_s() -> float:
+    """Return how long the host of a virtual machine has kept the mean core waiting since the boot."""
+    ticks = int(Path("/proc/stat").read_text().split()[8])
+    return ticks / os.sysconf("SC_CLK_TCK") / os.sysconf("SC_NPROCESSORS_ONLN")
+
+
 def pin(core: int, pid: int = 0) -> None:
     os.sched_setaffinity(pid, {core})
 

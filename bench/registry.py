@@ -1,8 +1,8 @@
 """The list of benchmarks, and the process that runs one of them.
 
-Each benchmark is a module with a function `measure(run) -> list[Row]`. It runs in its own process, so that it
-is not affected by the memory and threads of others. They share the folder of the run, which contains the data
-that is generated once.
+Each benchmark is a module with a function `measure(run)` that returns or yields rows. It runs in its own
+process, so that it is not affected by the memory and threads of others. They share the folder of the run,
+which contains the data that is generated once.
 """
 
 import importlib
@@ -69,16 +69,16 @@ BENCHMARKS: Final = (
     Benchmark("photograph", "bench.cases.photograph", 300, needs_data=False),
     Benchmark("picture-lists", "bench.cases.picture_lists", 300, needs_data=False),
     Benchmark("video", "bench.cases.video", 1200, needs_data=False),
-    Benchmark("create-posts", "bench.cases.create_posts", 300),
+    Benchmark("create-posts", "bench.cases.create_posts", 900),
     Benchmark("messages", "bench.cases.messages", 300, needs_data=False),
-    Benchmark("feed-http", "bench.cases.feed_http", 360),
+    Benchmark("feed-http", "bench.cases.feed_http", 900),
     Benchmark("protocols", "bench.cases.protocols", 900),
-    Benchmark("write-http", "bench.cases.write_http", 360),
-    Benchmark("http-processes", "bench.cases.http_processes", 360),
-    Benchmark("feed-page", "bench.cases.feed_page", 300),
+    Benchmark("write-http", "bench.cases.write_http", 900),
+    Benchmark("http-processes", "bench.cases.http_processes", 900),
+    Benchmark("feed-page", "bench.cases.feed_page", 900),
     Benchmark("cold-start", "bench.cases.cold_start", 300),
-    Benchmark("serve-media", "bench.cases.serve_media", 300),
-    Benchmark("uploads", "bench.cases.uploads", 300),
+    Benchmark("serve-media", "bench.cases.serve_media", 900),
+    Benchmark("uploads", "bench.cases.uploads", 900),
     Benchmark("album-uploads", "bench.cases.album_uploads", 300, needs_data=False),
     Benchmark("resumable-uploads", "bench.cases.resumable_uploads", 800, needs_data=False),
     Benchmark("archives", "bench.cases.archives", 1800),
@@ -86,7 +86,7 @@ BENCHMARKS: Final = (
     Benchmark("search", "bench.cases.search", 1200, needs_data=False),
     Benchmark("small-box", "bench.cases.small_box", 3000, needs_data=False),
     Benchmark("overload", "bench.cases.overload", 600, needs_data=False),
-    Benchmark("mixed-load", "bench.cases.mixed_load", 360),
+    Benchmark("mixed-load", "bench.cases.mixed_load", 900),
     Benchmark("move-blobs", "bench.cases.move_blobs", 360, needs_data=False),
     Benchmark("buckets", "bench.cases.buckets", 3600, needs_data=False),
     Benchmark("standby", "bench.cases.standby", 480, needs_data=False),
@@ -111,11 +111,12 @@ def find(name: str) -> Benchmark:
 
 def run_benchmark(run: Run, output: Path) -> None:
     """Run a benchmark in this process, and write its rows as JSON."""
+    rows: list[Row] = []
     try:
-        rows: list[Row] = importlib.import_module(find(run.benchmark).module).measure(run)
+        rows.extend(importlib.import_module(find(run.benchmark).module).measure(run))
     except Exception:  # noqa: BLE001 - the report contains the error, and the other benchmarks still run
         traceback.print_exc()
-        rows = [failed(run.benchmark, _describe_error())]
+        rows.append(failed(run.benchmark, _describe_error()))
     output.write_bytes(msgspec.json.encode(rows))
 
 

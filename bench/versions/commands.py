@@ -18,16 +18,17 @@ IMPORT_PHOTOS: Final = (1000, 300)  # in a full and in a quick run
 
 def _own_folder(pair: Pair, tree: Path) -> Path:
     """Return the folder in which the benchmarks of a version keep their data."""
-    name = hashlib.sha256(f"{tree} {pair.run.quick} {pair.run.tiny}".encode()).hexdigest()[:12]
+    name = hashlib.sha256(f"{tree} {pair.run.tiny}".encode()).hexdigest()[:12]
     return pair.run.folder / f"version-{name}"
 
 
 def _own_benchmark(pair: Pair, tree: Path, name: str) -> dict[str, Any]:
-    """Run a benchmark of a version, and return its first row."""
+    """Run a benchmark of a version, and return its first row. It gets a tenth of the data, because each
+    version would need a quarter of an hour to generate all."""
     run, folder, out = pair.run, _own_folder(pair, tree), pair.new_folder("results")
     knows_tiny = "--tiny" in (tree / "bench" / "__main__.py").read_text()
-    size = ["--tiny"] if run.tiny and knows_tiny else ["--quick"] if run.quick else []
-    words = ["-m", "bench", "--only", name, "--folder", str(folder), "--out", str(out), *size]
+    size = "--tiny" if run.tiny and knows_tiny else "--quick"
+    words = ["-m", "bench", "--only", name, "--folder", str(folder), "--out", str(out), size]
     subprocess.run([cli_node.python_of(tree), *words], cwd=tree, env=cli_node.environment(tree), check=True)
     rows = msgspec.json.decode(next(out.glob("*.json")).read_bytes())["rows"]
     return next(row for row in rows if row["benchmark"] == name)
@@ -43,7 +44,8 @@ def own_data(pair: Pair, tree: Path) -> Path:
 
 def create_posts(pair: Pair) -> list[Row]:
     rows = [_own_benchmark(pair, tree, "create-posts") for tree in pair.trees]
-    return [pair.row(rows[1]["what"], "/s", [row["value"] for row in rows], at_least(10_000))]
+    what = f"{rows[1]['what']}, with a tenth of the data"
+    return [pair.row(what, "/s", [row["value"] for row in rows], at_least(10_000))]
 
 
 def feeds_during_import(pair: Pair) -> list[Row]:

@@ -22,7 +22,7 @@ def start(pair: Pair) -> list[Row]:
     empty = [pair.new_folder(f"empty-{number}") for number in range(2)]
     rows = [pair.row("start until ready, empty", "s", _start_times(pair, empty), at_most(1))]
     full = [pair.copy(commands.own_data(pair, tree)) for tree in pair.trees]
-    what = "… with the data of the benchmarks, after a clean stop"
+    what = "… with a tenth of the benchmarks' data, after a clean stop"
     rows.append(pair.row(what, "s", _start_times(pair, full), at_most(2)))
     for data in full:
         shutil.rmtree(data)
