@@ -30,7 +30,7 @@ SUDO   := $(if $(filter 0,$(shell id -u)),,sudo)
 # A second node on this machine needs an admin listener of its own: a free port, which the commands find by its data.
 ADMIN_PORT := $(if $(filter-out 8000,$(PORT)),--admin 127.0.0.1:0)
 
-.PHONY: help install run demo check check-tests test test-slow test-programs conda-programs npm-programs proofs proofs-real proofs-simulated test-lowest test-web test-web-needs test-web-programs screenshots reference lint bench bench-needs simulate fuzz chaos clean
+.PHONY: help install run demo check check-tests test test-slow test-programs conda-programs npm-programs proofs proofs-real proofs-simulated test-lowest test-web test-web-needs test-web-programs screenshots reference figures lint bench bench-needs simulate fuzz chaos clean
 help:
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1	/p' $(MAKEFILE_LIST) | expand -t 20
 
@@ -71,7 +71,7 @@ check-tests:
 		$(call PYTEST,$$(nproc) $(if $(IS_SLOW),,+ 2),$$tests) $(if $(IS_SLOW),,-m 'not proof and (budget or not slow)')
 
 # More than two tests per core, because quick tests wait half of their time for disks and other processes.
-test: $(STAMP)  ## the quick tests: about three minutes on two cores
+test: $(STAMP)  ## the quick tests: about four minutes on two cores
 	$(KEEP_MEMORY) $(call PYTEST,2 * $$(nproc) + 1) -m 'not proof and not slow'
 
 test-slow: $(STAMP)  ## the tests that take a second or more each, most of them with a cluster
@@ -129,6 +129,9 @@ screenshots: test-web-needs  ## the pictures in docs/web, taken anew
 
 reference: $(STAMP)  ## the reference of settings and commands in docs/operators, written anew
 	$(BIN)/python -m cli.reference
+
+figures: $(STAMP)  ## the figures in the docs, written anew from the results in bench/published
+	$(BIN)/python -m bench.pages
 
 bench-needs: $(STAMP)
 	@$(PIP) --editable '.[bench]' \

@@ -77,7 +77,7 @@ def draw(report: Report) -> str:
 
 def _subtitle(report: Report) -> str:
     size = ", a tenth of the data" if report.quick else ""
-    return f"{report.machine}; {report.began[:10]}{size}"
+    return report.machine + size
 
 
 def _x(factor: float) -> float:

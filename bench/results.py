@@ -9,6 +9,8 @@ from typing import Final
 
 import msgspec
 
+PUBLISHED: Final = Path(__file__).parent / "published" / "bench.json"  # the results that the docs quote
+
 
 class Verdict(Enum):
     MET = "met"
@@ -88,7 +90,7 @@ def with_unit(value: float, unit: str) -> str:
         text = f"{value:,.0f}"
     elif value >= 100:
         text = f"{value:.0f}"
-    elif value >= 10:
+    elif value >= 10 or value == round(value, 1):
         text = f"{value:.3g}"
     else:
         text = f"{value:.2f}"
@@ -110,6 +112,20 @@ class Report(msgspec.Struct, frozen=True):
     @classmethod
     def read(cls, path: Path) -> "Report":
         return msgspec.json.decode(path.read_bytes(), type=cls)
+
+    def find(self, benchmark: str, *texts: str) -> Row:
+        """Return the first row of a benchmark whose name contains the text. Each further text is searched
+        below the row of the previous one. Raises LookupError, also if the row has no value."""
+        rows = (row for row in self.rows if row.benchmark == benchmark)
+        *_, row = (next((row for row in rows if text in row.what), None) for text in texts)
+        if row is None or row.value is None:
+            raise LookupError(f"no result for {' / '.join(texts)!r}; run the benchmark {benchmark}")
+        return row
+
+    def value(self, benchmark: str, *texts: str) -> float:
+        value = self.find(benchmark, *texts).value
+        assert value is not None
+        return value
 
     def write(self, path: Path) -> None:
         path.write_bytes(msgspec.json.format(msgspec.json.encode(self), indent=2) + b"\n")

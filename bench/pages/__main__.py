@@ -1,0 +1,35 @@
+"""`python -m bench.pages`: writes the figures of the docs from the results in `bench/published`.
+
+A page that people edit gets each passage between `<!-- figures: NAME -->` and `<!-- end -->`.
+"""
+
+import re
+from collections.abc import Mapping
+from pathlib import Path
+from typing import Final
+
+from bench.pages import all_results, headlines
+from bench.results import PUBLISHED, Report
+from bench.servers.cli_node import ROOT
+
+EDITED: Final = ("README.md", "docs/benchmarks.md")
+_PLACE: Final = re.compile(r"(<!-- figures: ([a-z-]+) -->\n).*?(<!-- end -->)", re.DOTALL)
+
+
+def fill(page: str, passages: Mapping[str, str]) -> str:
+    return _PLACE.sub(lambda place: f"{place[1]}{passages[place[2]]}\n{place[3]}", page)
+
+
+def pages(report: Report) -> dict[Path, str]:
+    """Return the text of each file with figures. Raises LookupError if a quoted result is missing."""
+    passages = headlines.passages(report)
+    return {
+        ROOT / "docs/results.md": all_results.page(report),
+        ROOT / "docs/benchmarks.svg": headlines.draw(report),
+        **{ROOT / name: fill((ROOT / name).read_text(), passages) for name in EDITED},
+    }
+
+
+if __name__ == "__main__":
+    for _path, _text in pages(Report.read(PUBLISHED)).items():
+        _path.write_text(_text)

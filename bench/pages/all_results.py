@@ -1,0 +1,36 @@
+"""The page with every result, met or missed."""
+
+from collections import Counter
+from collections.abc import Iterable
+
+from bench.registry import AGAINST, AGAINST_PARTS, BENCHMARKS
+from bench.results import Report, Row, Verdict
+
+
+def page(report: Report) -> str:
+    verdicts = Counter(row.verdict for row in report.rows)
+    sections = [
+        "# All results",
+        f"Measured on {report.machine}. {verdicts[Verdict.MET]} goals are met, and "
+        f"{verdicts[Verdict.MISSED]} are missed.\n"
+        "[Benchmarks](benchmarks.md) has the ten main figures, the method and the reasons for misses.\n"
+        'Each heading is a name for `--only`. A row that begins with "…" continues the one above.\n'
+        "`make figures` writes this page.",
+    ]
+    for benchmark in (*BENCHMARKS, AGAINST):
+        rows = [row for row in report.rows if row.benchmark == benchmark.name]
+        title = f"Against the other version, {report.against}" if benchmark is AGAINST else benchmark.name
+        sections += f"## {title}", table(rows, "compared with, and details") if rows else "Not measured."
+    if absent := [part for part in AGAINST_PARTS if all(row.part != part for row in report.rows)]:
+        sections.append(f"Not compared: {', '.join(absent)}.")
+    return "\n\n".join(sections) + "\n"
+
+
+def table(rows: Iterable[Row], details_title: str) -> str:
+    lines = [f"| what | result | goal | {details_title} |", "|---|---|---|---|"]
+    for row in rows:
+        verdict = {Verdict.MET: ": met", Verdict.MISSED: ": **missed**"}.get(row.verdict, "")
+        result = row.value_text or f"**{row.verdict.value}**"
+        cells = row.what, result, (row.goal_text or "none") + verdict, row.details or row.note
+        lines.append("| " + " | ".join(" ".join(cell.split()).replace("|", r"\|") for cell in cells) + " |")
+    return "\n".join(lines)

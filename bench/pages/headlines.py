@@ -1,0 +1,66 @@
+"""The ten figures that matter most to an operator, and those of the README."""
+
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from bench import chart
+from bench.pages.all_results import table
+from bench.results import Report, Row
+
+
+class Headline(NamedTuple):
+    what: str
+    source: tuple[str, ...]  # for `Report.find`
+    compared_with: str = ""
+
+
+FEED: Final = Headline(
+    "feed pages per second on one core, as JSON",
+    ("feed-http", "relative to the same API"),
+    "the same API on nginx, Redis and PostgreSQL",
+)
+PHOTO: Final = Headline("a photo of 12 megapixels, until a follower sees it", ("photograph", "a follower"))
+START: Final = Headline("start with a million posts in 2 GiB of memory", ("small-box", "start"))
+MEMORY: Final = Headline("memory after a start with 200,000 posts", ("cold-start", "memory"))
+KILLED: Final = Headline("pause of writes when one of three nodes is killed, p99", ("replication", "killed"))
+TEN: Final = (
+    FEED,
+    Headline("feed pages per second with two processes", ("http-processes", "with gzip for h2load, HTTP/2"),
+             "one process; the client is h2load, on the same two cores"),
+    Headline("likes per second on one core", ("write-http", "likes"), "the same API on Redis and PostgreSQL"),
+    Headline("CPU time to send a picture", ("serve-media", "a variant"), "nginx"),
+    PHOTO,
+    START,
+    Headline("search for a very common word in a million posts, p99", ("small-box", "common word")),
+    MEMORY,
+    Headline("feed pages per second under overload, on new connections", ("overload", "new connections"),
+             "the highest rate without overload"),
+    KILLED,
+)  # fmt: skip
+OF_README: Final = (
+    Headline("feed pages as JSON over HTTP/2 with TLS, on one core", ("feed-http", "pages per second")),
+    FEED._replace(what=f"… relative to {FEED.compared_with}"),
+    PHOTO,
+    START,
+    MEMORY,
+    KILLED,
+    Headline("… when it freezes or loses power", ("replication", "frozen")),
+)
+
+
+def _row(report: Report, headline: Headline) -> Row:
+    return replace(report.find(*headline.source), what=headline.what, details=headline.compared_with, note="")
+
+
+def draw(report: Report) -> str:
+    return chart.draw(replace(report, rows=[_row(report, headline) for headline in TEN]))
+
+
+def passages(report: Report) -> dict[str, str]:
+    lines = [f"| {headline.what} | {_row(report, headline).value_text} |" for headline in OF_README]
+    return {
+        "machine": f"These figures are from one virtual machine: {report.machine}.",
+        "ten": table((_row(report, headline) for headline in TEN), "compared with"),
+        "readme": "\n".join(["| what | result |", "|---|---|", *lines]),
+    }

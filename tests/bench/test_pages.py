@@ -1,0 +1,48 @@
+"""The figures of the docs come from the published results, and none is left out."""
+
+import pytest
+
+from bench.pages import all_results
+from bench.pages.__main__ import fill, pages
+from bench.results import PUBLISHED, Report, Row, at_least, at_most, failed, skipped
+
+
+def report_of(*rows):
+    return Report("a machine", "", 1.0, False, list(rows), [])
+
+
+def test_the_figures_are_current():
+    report = Report.read(PUBLISHED)
+    assert not report.quick and not report.missing
+    outdated = [path.name for path, text in pages(report).items() if path.read_text() != text]
+    assert outdated == [], "run `make figures`"
+
+
+def test_misses_failures_and_absent_benchmarks_are_shown():
+    page = all_results.page(
+        report_of(
+            Row("overload", "new connections", "×", 0.64, at_least(0.8), "a | b\nc"),
+            Row("search", "p99", "ms", 20.0, at_most(50)),
+            skipped("kafka", "records", "no client", "×", at_least(1)),
+            failed("video", "stopped"),
+        )
+    )
+    assert r"| new connections | 0.64× | ≥ 0.8×: **missed** | a \| b c |" in page
+    assert "| p99 | 20 ms | ≤ 50 ms: met |" in page
+    assert "| records | **skipped** | ≥ 1× | no client |" in page
+    assert "| video | **failed** | none | stopped |" in page
+    assert "## topics\n\nNot measured." in page and "Not compared: feed, home" in page
+
+
+def test_a_row_is_found_below_the_one_that_it_continues():
+    names = "3 nodes", "… relative", "6 nodes", "… relative"
+    report = report_of(*(Row("a", name, "", n) for n, name in enumerate(names)), skipped("a", "Redis", "why"))
+    assert [report.value("a", nodes, "relative") for nodes in ("3 nodes", "6 nodes")] == [1, 3]
+    for source in (("a", "12 nodes", "relative"), ("b", "3 nodes"), ("a", "Redis")):
+        with pytest.raises(LookupError, match="run the benchmark"):
+            report.find(*source)
+
+
+def test_only_the_marked_passages_change():
+    page = "a\n<!-- figures: x -->\n{}<!-- end -->\nb\n<!-- figures: y -->\n{}<!-- end -->\n"
+    assert fill(page.format("old\nlines\n", ""), {"x": r"\1", "y": "2"}) == page.format("\\1\n", "2\n")
