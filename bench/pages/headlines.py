@@ -21,7 +21,7 @@ FEED: Final = Headline(
     "the same API on nginx, Redis and PostgreSQL",
 )
 PHOTO: Final = Headline("a photo of 12 megapixels, until a follower sees it", ("photograph", "a follower"))
-START: Final = Headline("start with a million posts in 2 GiB of memory", ("small-box", "start"))
+START: Final = Headline("start with a million posts and a simulated 2 GiB of memory", ("small-box", "start"))
 MEMORY: Final = Headline("memory after a start with 200,000 posts", ("cold-start", "memory"))
 KILLED: Final = Headline("pause of writes when one of three nodes is killed, p99", ("replication", "killed"))
 TEN: Final = (
@@ -41,9 +41,11 @@ TEN: Final = (
 OF_README: Final = (
     Headline("feed pages as JSON over HTTP/2 with TLS, on one core", ("feed-http", "pages per second")),
     FEED._replace(what=f"… relative to {FEED.compared_with}"),
+    Headline("feed pages of the web app, rate relative to JSON", ("feed-page", "compressed HTML")),
     PHOTO,
     START,
     MEMORY,
+    Headline("… after a mixed load; both without photo workers", ("mixed-load", "memory")),
     KILLED,
     Headline("… when it freezes or loses power", ("replication", "frozen")),
 )
