@@ -82,7 +82,8 @@ class _Size:
 
     def rows(self, *, has_overload: bool) -> Iterator[Row]:
         run = self._run
-        seconds, warm_s = run.size((2 * CHORES_S, 4.0), quick=(CHORES_S, 2.0), tiny=(0.2, 0.0))
+        full_s = CHORES_S if run.against else 2 * CHORES_S  # so that two versions also fit into an hour
+        seconds, warm_s = run.size((full_s, 4.0), quick=(CHORES_S, 2.0), tiny=(0.2, 0.0))
         rounds, clients = run.size(3, quick=1), run.size(CLIENTS, quick=CLIENTS, tiny=2)
         if self._size <= 3:
             alone = self._in_turn(Round(seconds / 50, 0.0, 1, nodes=1), run.size(51, quick=19, tiny=1))
