@@ -1,19 +1,21 @@
-"""Calculates the figures of `docs/operators/capacity.md`: `python -m bench.capacity`."""
+"""Calculates the sizes in the guide and on the capacity page from the published results.
 
+`python -m bench.capacity` prints them, and `make figures` writes them into the docs.
+"""
+
+from collections.abc import Iterable, Mapping
 from itertools import pairwise
 from math import ceil
 from typing import Final
 
-# Measured, by the number of nodes. Times are CPU time of all nodes together.
-PAGE_MS: Final = {3: 1.3, 6: 2.0, 12: 5.0}  # by `distributed-rows`; the others by `write-scaling`
-LIKE_MS: Final = {1: 1.05, 3: 7.5, 6: 15.9, 12: 21.6}
-LIKE_RATES: Final = {3: 0.81, 6: 0.84, 12: 1.49}  # on slow machines, relative to one of them
-MIXED_RATES: Final = {3: 0.77, 6: 0.85, 12: 0.89}
-# Assumed for a person and a day, as in docs/operators/guide.md, with 8 other pages besides the feed.
-WRITES, PAGES, PICTURES_BYTES, PHOTOS_BYTES, ROWS_BYTES = 15, 28, 100 * 190e3, 0.2 * 4e6, 3800
+from bench.results import PUBLISHED, Report
+
+CLUSTERS: Final = (3, 6, 12)  # the measured numbers of nodes
+# Assumed for a person and a day, as docs/operators/guide.md says.
+WRITES, PAGES, PICTURES, PHOTOS = 15, 28, 100, 0.2
+PICTURE_BYTES, PHOTO_BYTES, ROWS_BYTES = 190e3, 4e6, 3800
 PEAK: Final = 2.5  # times the mean
 USABLE: Final = 0.6  # of a node's one core
-COPIES: Final = 3
 NODES_MAX: Final = 64
 DAY_S: Final = 86_400
 
@@ -28,54 +30,113 @@ def break_even(rates: dict[int, float]) -> int | None:
     return None
 
 
-def people_per_node() -> list[float]:
-    """Return how many people a node serves, at the costs of the smallest and the largest measured cluster."""
-    costs_ms = (WRITES * LIKE_MS[nodes] + PAGES * PAGE_MS[nodes] for nodes in (min(PAGE_MS), max(PAGE_MS)))
-    return [1000 * DAY_S * USABLE / PEAK / cost_ms for cost_ms in costs_ms]
+def _like_ms(report: Report, nodes: int) -> float:
+    return report.value("write-scaling", f"{nodes} {'nodes' if nodes > 1 else 'node'}: CPU time of a like")
 
 
-def measurements_table() -> str:
-    lines = [f"| nodes | {' | '.join(map(str, LIKE_MS))} |", "|---" * (1 + len(LIKE_MS)) + "|"]
-    for what, figures in (
-        ("likes a second, relative to one node", LIKE_RATES),
-        ("mixed writes with photos, relative to one node", MIXED_RATES),
-        ("CPU time of a like on all nodes, ms", LIKE_MS),
-        ("… of a feed page, ms", PAGE_MS),
-    ):
-        lines.append(f"| {what} | {' | '.join(str(figures.get(nodes, '')) for nodes in LIKE_MS)} |")
-    return "\n".join(lines)
+def _json_page_ms(report: Report, nodes: int) -> float:
+    return report.value("distributed-rows", f"{nodes} nodes: CPU time of all nodes for a feed page")
 
 
-def sizes_table() -> str:
-    lines = [
-        "| people a day | nodes | clusters | rows a year | photos a year | pictures at the peak |",
-        "|---|---|---|---|---|---|",
-    ]
-    for millions in (1, 10, 50, 500):
-        people = millions * 1e6
-        least, most = (ceil(people / served) for served in people_per_node())
-        clusters = " to ".join(map(str, sorted({ceil(least / NODES_MAX), ceil(most / NODES_MAX)})))
-        lines.append(
-            f"| {millions} million | {least:,} to {most:,} | {clusters} "
-            f"| {people * ROWS_BYTES * COPIES * 365 / 1e12:,.0f} TB "
-            f"| {people * PHOTOS_BYTES * 365 / 1e15:,.1f} PB "
-            f"| {people * PICTURES_BYTES * 8 / DAY_S * PEAK / 1e9:,.0f} Gbit/s |"
-        )
-    return "\n".join(lines)
+def _web_page_ms(report: Report) -> float:
+    return report.value("feed-page", "compressed HTML", "CPU time")
 
 
-def passages() -> list[str]:
-    """Return the calculated parts of the page."""
-    verdicts = [
-        f"A cluster accepts more {kind} than one machine from about {nodes} nodes on."
-        if (nodes := break_even(rates))
-        else f"Up to {max(rates)} nodes accept no more {kind} than one machine."
-        for kind, rates in (("likes", LIKE_RATES), ("mixed writes", MIXED_RATES))
-    ]
-    millions = NODES_MAX * min(people_per_node()) / 1e6
-    limit = f"{NODES_MAX} nodes serve at most {millions:.1f} million people a day."
-    return [*verdicts, measurements_table(), sizes_table(), limit]
+def _at_peak(per_day: float) -> float:
+    """Return the rate per second."""
+    return per_day * PEAK / DAY_S
+
+
+def _busy_cores(report: Report, people: int) -> float:
+    """Return the load of a single node with its photo workers."""
+    person_ms = (
+        WRITES * _like_ms(report, 1)
+        + PAGES * _web_page_ms(report)
+        + PICTURES * report.value("serve-media", "a variant", "CPU time")
+        + PHOTOS * report.value("photograph", "CPU time")
+    )
+    return _at_peak(people * person_ms / 1000)
+
+
+def _people_per_node(report: Report, nodes: int) -> float:
+    """Return how many people a node serves at the costs of a measured cluster."""
+    page_ms = _json_page_ms(report, nodes) + _web_page_ms(report)
+    return USABLE / _at_peak((WRITES * _like_ms(report, nodes) + PAGES * page_ms) / 1000)
+
+
+def _needed(report: Report, people: int, in_groups_of: int = 1) -> str:
+    """Return the range of nodes, from the costs of the smallest measured cluster to those of the largest."""
+    served = (_people_per_node(report, nodes) * in_groups_of for nodes in (CLUSTERS[0], CLUSTERS[-1]))
+    return " to ".join(f"{count:,}" for count in sorted({ceil(people / share) for share in served}))
+
+
+def _rounded(value: float) -> str:
+    return f"{float(f'{value:.2g}'):,g}"
+
+
+def _with_prefix(value: float, unit: str) -> str:
+    power = min(5, (len(str(int(value))) - 1) // 3)
+    return f"{_rounded(value / 1000**power)} {('', 'K', 'M', 'G', 'T', 'P')[power]}{unit}"
+
+
+def _table(counts: tuple[int, ...], rows: Mapping[str, Iterable[str]]) -> str:
+    """Return a table with a column for each number of people. Traffic and growth precede `rows`."""
+    rows = {
+        "people a day": (f"{people:,}" for people in counts),
+        "---": ("---" for _ in counts),
+        "pictures sent at the peak": (
+            _with_prefix(_at_peak(people * PICTURES * PICTURE_BYTES * 8), "bit/s") for people in counts
+        ),
+        "new photos a year": (_with_prefix(people * PHOTOS * PHOTO_BYTES * 365, "B") for people in counts),
+        "new rows a year": (_with_prefix(people * ROWS_BYTES * 365, "B") for people in counts),
+        **rows,
+    }
+    return "\n".join(f"| {what} | {' | '.join(cells)} |" for what, cells in rows.items())
+
+
+def _machines(report: Report) -> str:
+    choices = {
+        100: "1 core, 2 GB of memory",
+        10_000: "2 cores, 4 GB, an SSD",
+        1_000_000: f"a [cluster](capacity.md) of {_needed(report, 1_000_000)} nodes",
+    }
+    rows = {
+        "pages a second at the peak": (_rounded(_at_peak(people * PAGES)) for people in choices),
+        "busy cores at the peak": (_rounded(_busy_cores(report, people)) for people in choices),
+        "**choose**": (f"**{choice}**" for choice in choices.values()),
+    }
+    return _table(tuple(choices), rows)
+
+
+def _clusters(report: Report) -> str:
+    counts = tuple(millions * 1_000_000 for millions in (1, 10, 50, 500))
+    rows = {
+        "nodes": (_needed(report, people) for people in counts),
+        "clusters": (_needed(report, people, NODES_MAX) for people in counts),
+    }
+    millions = NODES_MAX * _people_per_node(report, CLUSTERS[-1]) / 1e6
+    limit = f"At the higher costs, the {NODES_MAX} nodes of one cluster serve {millions:.1f} million people."
+    return f"{_table(counts, rows)}\n\n{limit}"
+
+
+def _more_writes(report: Report, kind: str, name: str) -> str:
+    rates = {
+        nodes: report.value("write-scaling", f"{nodes} nodes: {kind}", "relative to one node")
+        for nodes in CLUSTERS
+    }
+    if nodes := break_even(rates):
+        return f"A cluster accepts more {name} than one machine from about {nodes} nodes on."
+    return f"Up to {CLUSTERS[-1]} nodes accept no more {name} than one machine."
+
+
+def passages(report: Report) -> dict[str, str]:
+    kinds = {"likes": "likes", "mixed writes": "mixed writes with photos"}
+    return {
+        "more-writes": "\n".join(_more_writes(report, kind, name) for kind, name in kinds.items()),
+        "machines": _machines(report),
+        "clusters": _clusters(report),
+    }
 
 
 if __name__ == "__main__":
-    print(*passages(), sep="\n\n")
+    print(*passages(Report.read(PUBLISHED)).values(), sep="\n\n")

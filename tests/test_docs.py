@@ -10,7 +10,6 @@ from pathlib import Path
 
 import pytest
 
-from bench import capacity
 from cli import reference
 from tests.cli.live import environment, running
 from tests.hangs import killed_if_late
@@ -188,15 +187,3 @@ def test_what_differs_is_known():
     assert plain(json.dumps({"id": "12", "at": f"/media/{'0a' * 32}.webp"})) == (
         '{"id": "N", "at": "/media/HASH.webp"}'
     )
-
-
-@pytest.mark.slow
-def test_the_capacity_is_what_the_script_calculates():
-    page = (ROOT / "docs/operators/capacity.md").read_text()
-    assert [passage for passage in capacity.passages() if passage not in page] == []
-    assert f"about {capacity.break_even(capacity.LIKE_RATES)} nodes" in (ROOT / "README.md").read_text()
-
-
-@pytest.mark.parametrize(("three", "six", "nodes"), [(1.1, 2.0, 3), (0.5, 2.0, 5), (0.5, 1.0, None)])
-def test_the_break_even_is_the_first_size_that_beats_one_node(three, six, nodes):
-    assert capacity.break_even({3: three, 6: six}) == nodes

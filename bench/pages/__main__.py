@@ -8,11 +8,12 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
+from bench import capacity
 from bench.pages import all_results, headlines
 from bench.results import PUBLISHED, Report
 from bench.servers.cli_node import ROOT
 
-EDITED: Final = ("README.md", "docs/benchmarks.md")
+EDITED: Final = ("README.md", "docs/benchmarks.md", "docs/operators/guide.md", "docs/operators/capacity.md")
 _PLACE: Final = re.compile(r"(<!-- figures: ([a-z-]+) -->\n).*?(<!-- end -->)", re.DOTALL)
 
 
@@ -22,7 +23,7 @@ def fill(page: str, passages: Mapping[str, str]) -> str:
 
 def pages(report: Report) -> dict[Path, str]:
     """Return the text of each file with figures. Raises LookupError if a quoted result is missing."""
-    passages = headlines.passages(report)
+    passages = headlines.passages(report) | capacity.passages(report)
     return {
         ROOT / "docs/results.md": all_results.page(report),
         ROOT / "docs/benchmarks.svg": headlines.draw(report),

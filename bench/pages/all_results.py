@@ -11,7 +11,8 @@ def page(report: Report) -> str:
     verdicts = Counter(row.verdict for row in report.rows)
     sections = [
         "# All results",
-        f"Measured on {report.machine}. {verdicts[Verdict.MET]} goals are met, and "
+        f"Measured in parts, on machines of one kind: {report.machine}.\n"
+        f"{verdicts[Verdict.MET]} goals are met, and "
         f"{verdicts[Verdict.MISSED]} are missed.\n"
         "[Benchmarks](benchmarks.md) has the ten main figures, the method and the reasons for misses.\n"
         'Each heading is a name for `--only`. A row that begins with "…" continues the one above.\n'

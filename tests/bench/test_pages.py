@@ -2,6 +2,7 @@
 
 import pytest
 
+from bench import capacity
 from bench.pages import all_results
 from bench.pages.__main__ import fill, pages
 from bench.results import PUBLISHED, Report, Row, at_least, at_most, failed, skipped
@@ -41,6 +42,11 @@ def test_a_row_is_found_below_the_one_that_it_continues():
     for source in (("a", "12 nodes", "relative"), ("b", "3 nodes"), ("a", "Redis")):
         with pytest.raises(LookupError, match="run the benchmark"):
             report.find(*source)
+
+
+@pytest.mark.parametrize(("three", "six", "nodes"), [(1.1, 2.0, 3), (0.5, 2.0, 5), (0.5, 1.0, None)])
+def test_the_break_even_is_the_first_size_that_beats_one_node(three, six, nodes):
+    assert capacity.break_even({3: three, 6: six}) == nodes
 
 
 def test_only_the_marked_passages_change():
