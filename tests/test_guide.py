@@ -25,6 +25,7 @@ from tests.cli.operator.test_setup import needs_root, server  # noqa: F401
 from tests.pebble import needs_pebble, running_pebble
 from tests.proof_scale import IS_SMALL
 from tests.test_docs import FENCE
+from tests.upgrade.releases import LATEST_RELEASE, unpacked
 
 ROOT = Path(__file__).parents[1]
 GUIDE = (ROOT / "docs/operators/guide.md").read_text()
@@ -90,8 +91,11 @@ def on_terminal(script, folder, variables):
 @needs_root
 @needs_pebble
 @pytest.mark.proof
-@pytest.mark.parametrize("kind", ["git"] if IS_SMALL else ["wheel", "git"])  # from git, pip builds a wheel
+@pytest.mark.parametrize("kind", ["git"] if IS_SMALL else ["wheel", "git", "release"])
 def test_the_guide_leads_to_a_public_site(kind, server, tmp_path, tell):  # noqa: F811
+    """From git, pip builds a wheel. With "release", the site runs the latest release until its upgrade."""
+    source = source_of(kind, tmp_path)
+    first_source = str(unpacked(LATEST_RELEASE, tmp_path / "release")) if kind == "release" else source
     root, variables = server
     port, mail_port = free_port(), free_port()
     mail = Controller(
@@ -112,6 +116,7 @@ def test_the_guide_leads_to_a_public_site(kind, server, tmp_path, tell):  # noqa
     # The guide has people open the link before they ask the doctor.
     first_admin = 'heliograph account create ada --role admin --password-stdin <<< "a good long one"'
     script = script.replace("heliograph doctor", f"{first_admin}\nheliograph doctor")
+    script = script.replace("systemctl stop", 'SOURCE="$UPGRADE"\nsystemctl stop')
     with running_pebble(tmp_path / "ca") as ca:
         (root / "etc").mkdir()
         shutil.copy(ca.server_cert, root / "etc/ca.pem")
@@ -124,7 +129,7 @@ def test_the_guide_leads_to_a_public_site(kind, server, tmp_path, tell):  # noqa
         script = (
             f'heliograph() {{ SSL_CERT_FILE="{ca.root}" "$HELIOGRAPH_ROOT/bin/heliograph" "$@"; }}\n{script}'
         )
-        variables = environment(**variables, SOURCE=source_of(kind, tmp_path))
+        variables = environment(**variables, SOURCE=first_source, UPGRADE=source)
         del variables["PYTHONPATH"]
         mail.start()
         began = time.monotonic()
@@ -135,6 +140,8 @@ def test_the_guide_leads_to_a_public_site(kind, server, tmp_path, tell):  # noqa
         tell(f"the guide took {time.monotonic() - began:.0f} s")
         assert f"Create the first admin at https://localhost:{port}/" in printed
         assert "terms of service: " in printed and "open sesame" not in printed
+        (origin,) = root.glob("opt/heliograph/lib/*/*/heliograph-*.dist-info/direct_url.json")
+        assert "/repository" in origin.read_text()
         installed = (path.stem.lower() for path in root.glob("opt/heliograph/lib/*/*/*.dist-info"))
         lock = (ROOT / "requirements.lock").read_text().lower().replace("-", "_").replace("==", "-").split()
         assert {name.partition("-")[0] for name in installed if name not in lock} <= {

@@ -28,6 +28,11 @@ async def enough_load(history, posts, operations=0):
 
 async def everything(clients, nodes):
     """Compare the recorded history with the responses of each node, then compare the digests of the nodes."""
+    await history_kept(clients, nodes)
+    await digests_equal(nodes)
+
+
+async def history_kept(clients, nodes):
     history = clients.history
     if history.violations:
         raise InvariantViolated(f"{len(history.violations)} violations: {history.violations[:5]}")
@@ -38,7 +43,6 @@ async def everything(clients, nodes):
     async with trio.open_nursery() as nursery:
         for node in nodes:
             nursery.start_soon(_looks_right, clients, node)
-    await digests_equal(nodes)
 
 
 def no_failed_requests(nodes):

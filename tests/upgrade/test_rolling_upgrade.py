@@ -1,4 +1,4 @@
-"""Clusters of each release are upgraded while people use them.
+"""Clusters of each release, and a single node, are upgraded while people use them.
 
 At each stage all replicas must be identical, so both versions apply the same commands in the same way. The
 feature level rises only when the last node is upgraded. The small form starts only from the latest release.
@@ -18,7 +18,7 @@ from tests.chaos.distributed import PARTITIONS, holders, place_rows, small_clust
 from tests.chaos.load_clients import LoadClients
 from tests.chaos.processes import ROOT
 from tests.node.node_fixture import NO_LIMITS_FOR_NEW_ACCOUNTS
-from tests.proof_scale import IS_SMALL
+from tests.proof_scale import IS_SMALL, share
 from tests.upgrade.releases import FIRST_RELEASE, LATEST_RELEASE, LEVELS, require_tree, unpacked
 
 pytestmark = pytest.mark.proof
@@ -94,15 +94,19 @@ async def used_cluster(release, folder, monkeypatch, *, nodes=3, rows="everywher
         checks.no_failed_requests(cluster.up)
 
 
+async def upgrade(cluster, node):
+    require_tree(node.process, node.root)
+    assert await in_thread(node.process.stop) == 0, node.process.words()
+    node.root = ROOT
+    await cluster.start(node)
+
+
 async def upgrade_node_by_node(cluster, clients, release):
     for node in cluster.up:
         await more_posts(clients)
-        require_tree(node.process, node.root)
         await checks.digests_equal(cluster.up)
         assert await stored_levels(cluster) == {LEVELS[release]}, "the level rose before the last upgrade"
-        assert await in_thread(node.process.stop) == 0, node.process.words()
-        node.root = ROOT
-        await cluster.start(node)
+        await upgrade(cluster, node)
         await cluster.healthy()
 
 
@@ -113,6 +117,24 @@ async def require_partial_nodes(cluster):
         absent = {partition for partition, nodes in placed.items() if node not in nodes}
         assert absent, f"node {node.number} holds all partitions"
         assert not absent & (await in_thread(StoredRows, node)).partitions
+
+
+async def test_a_single_node_is_upgraded_under_load(tmp_path, monkeypatch):
+    async with small_cluster(tmp_path, monkeypatch, *NO_LIMITS_FOR_NEW_ACCOUNTS) as site:
+        monkeypatch.delenv("FEW_PARTITIONS")
+        site.root = unpacked(LATEST_RELEASE, tmp_path / "release")
+        node = await site.add()
+        await site.start(node)
+        clients = LoadClients(site, writers=8, readers=2, seed=1)
+        await clients.sign_up()
+        async with trio.open_nursery() as people:
+            people.start_soon(clients.live)
+            await checks.enough_load(clients.history, posts=share(200))
+            await upgrade(site, node)
+            await checks.enough_load(clients.history, posts=2 * len(clients.history.posts))
+            clients.end()
+        await checks.history_kept(clients, [node])
+        checks.no_failed_requests([node])
 
 
 @pytest.mark.parametrize("release", releases_from(8))
