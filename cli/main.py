@@ -18,7 +18,7 @@ SECTIONS: Final[dict[str, dict[str, tuple[str, str]]]] = {
         "login": ("cli.user.login:login", "Sign in or sign up."),
     },
     "For people": {
-        "post": ("cli.user.posts:post", "Post a photo, or several as an album."),
+        "post": ("cli.user.posts:post", "Post photos or videos."),
         "story": ("cli.user.stories:story", "Post a story, which others see for 24 hours."),
         "feed": ("cli.user.feed:feed", "Show the newest posts of the accounts you follow."),
         "edit": ("cli.user.posts:edit", "Edit one of your posts, or publish a draft."),
@@ -38,13 +38,13 @@ SECTIONS: Final[dict[str, dict[str, tuple[str, str]]]] = {
         "unmute": ("cli.user.close_friends:unmute", "Unmute a user."),
         "block": ("cli.user.follows:block", "Block a user."),
         "unblock": ("cli.user.follows:unblock", "Unblock a user."),
-        "report": ("cli.user.reports:report", "Report a post, a comment or a user to the moderators."),
+        "report": ("cli.user.reports:report", "Report content or a user to the moderators."),
         "private": ("cli.user.follows:private", "Make your account private or public."),
         "preferences": (
             "cli.user.post_options:preferences",
             "Show or change what applies to your new posts.",
         ),
-        "share": ("cli.user.sharing:share", "Share a post or your profile with people who have no account."),
+        "share": ("cli.user.sharing:share", "Share a post, an album or your profile with guests."),
         "download": ("cli.user.sharing:download_all", "Download all photos of a post or a profile."),
         "export": ("cli.user.export:export", "Download an archive of your account."),
         "import": (
@@ -53,14 +53,14 @@ SECTIONS: Final[dict[str, dict[str, tuple[str, str]]]] = {
         ),
         "booking": ("cli.user.booking:booking", "Let others book seats at your events."),
         "topic": ("cli.user.topics:topic", "Write and read topics: ordered records for programs."),
-        "webhook": ("cli.user.webhooks:webhook", "Send what happens to an address of yours."),
+        "webhook": ("cli.user.webhooks:webhook", "Send the records of a topic to a URL."),
         "logout": ("cli.user.login:logout", "Sign out."),
     },
     "For admins": {
         "site": ("cli.admin.site:site", "Show or change the site's name, rules and sign-up mode."),
         "account": (
             "cli.admin.account_import:account",
-            "Create, list, show, export, suspend and delete accounts.",
+            "Create, import, list, export, suspend and delete accounts.",
         ),
         "invite": ("cli.admin.invitations:invite", "Create links for signing up."),
         "moderation": (
@@ -79,7 +79,7 @@ SECTIONS: Final[dict[str, dict[str, tuple[str, str]]]] = {
         "storage": ("cli.operator.storage:storage", "Check the buckets for photos and backups."),
         "cluster": ("cli.operator.cluster:cluster", "Create and manage a cluster."),
         "keys": ("cli.operator.signing_keys:keys", "Manage API keys, signing keys and the cluster's secret."),
-        "media": ("cli.admin.dead_letters:media", "Retry or drop photos that could not be processed."),
+        "media": ("cli.admin.dead_letters:media", "Retry failed photos and videos, or remake old ones."),
         "dead-letters": (
             "cli.admin.dead_letters:dead_letters",
             "Retry or drop refused messages between partitions.",

@@ -60,7 +60,9 @@ def print_account(account: dict[str, Any], as_json: bool) -> None:
 @account.command("create")
 @click.argument("username")
 @click.option("--display-name", default="", help="The name that others see.")
-@click.option("--role", type=click.Choice(ROLES), default="user", show_default=True)
+@click.option(
+    "--role", type=click.Choice(ROLES), default="user", show_default=True, help="The account's role."
+)
 @password_option
 @target_options
 @json_option
@@ -163,7 +165,7 @@ def unsuspend(target: Target, username: str | None, user_id: str | None, as_json
 
 @account.command("role")
 @named
-@click.option("--role", type=click.Choice(ROLES), required=True)
+@click.option("--role", type=click.Choice(ROLES), required=True, help="The new role.")
 @target_options
 @json_option
 def role(target: Target, username: str | None, user_id: str | None, role: str, as_json: bool) -> None:

@@ -29,7 +29,9 @@ def moderation() -> None:
 # --- the queue -----------------------------------------------------------------------------------------
 @moderation.command("list")
 @click.option("--decided", is_flag=True, help="The last decided cases instead of the open ones.")
-@click.option("--limit", type=click.IntRange(1, PAGE_MAX), default=50, show_default=True)
+@click.option(
+    "--limit", type=click.IntRange(1, PAGE_MAX), default=50, show_default=True, help="Maximum number."
+)
 @target_options
 @json_option
 def list_cases(target: Target, decided: bool, limit: int, as_json: bool) -> None:
@@ -183,7 +185,9 @@ def undo(target: Target, decision_ids: tuple[str, ...], as_json: bool) -> None:
 
 
 @moderation.command("log")
-@click.option("--limit", type=click.IntRange(1, PAGE_MAX), default=50, show_default=True)
+@click.option(
+    "--limit", type=click.IntRange(1, PAGE_MAX), default=50, show_default=True, help="Maximum number."
+)
 @click.option("--after", default="", metavar="DECISION", help="Continue after this decision.")
 @target_options
 @json_option
@@ -215,7 +219,9 @@ def print_decisions(decisions: list[dict[str, Any]], as_json: bool) -> None:
 # --- groups --------------------------------------------------------------------------------------------
 @moderation.command("group")
 @click.argument("username")
-@click.option("--network", "kind", flag_value="network", help="Accounts that signed up from its network.")
+@click.option(
+    "--network", "kind", flag_value="network", help="Accounts that signed up from this person's network."
+)
 @click.option("--invited", "kind", flag_value="invited", help="Accounts that this person invited.")
 @click.option("--open", "opens", is_flag=True, help="Open one case about all of them.")
 @target_options

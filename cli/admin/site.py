@@ -81,13 +81,19 @@ def show(target: Target, as_json: bool) -> None:
     help="Exchange posts with no other servers, with allowed ones, or with all that are not blocked.",
 )
 @click.option(
-    "--addresses-days", type=DAYS, help="Delete client addresses from the log after so many days; usually 7."
+    "--addresses-days",
+    type=DAYS,
+    help="Delete client addresses from the log after so many days; 7 on a new site.",
 )
-@click.option("--log-days", type=DAYS, help="Delete log entries after so many days; 0: keep the newest.")
+@click.option(
+    "--log-days",
+    type=DAYS,
+    help="Delete log entries after so many days; 0: keep the newest 10,000 of each kind.",
+)
 @click.option(
     "--decisions-days",
     type=DAYS,
-    help="Delete decisions of moderators after so many days; 0: keep the newest.",
+    help="Delete decisions of moderators after so many days; 0: keep the newest 10,000.",
 )
 @target_options
 @json_option

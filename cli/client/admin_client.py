@@ -45,8 +45,8 @@ def data_option(command: F) -> F:
         "--data",
         type=click.Path(path_type=Path),
         default=_default_data,
-        show_default=f"$HELIOGRAPH_DATA or ./{DATA}",
-        help="The node's data directory.",
+        help=f"The node's data directory. Default: HELIOGRAPH_DATA, else ./{DATA} if it exists, "
+        "else the installed service's (not for `node run`).",
     )(command)
 
 

@@ -109,7 +109,7 @@ def _show_status(report: dict[str, Any]) -> None:
         {
             "cluster": report["cluster_id"],
             "nodes": f"{report['heard']} of {report['nodes']} reachable",
-            "writes": report["writes"],
+            "writes": "accepted" if report["writes"] == "taken" else report["writes"],
             "groups": f"{report['groups']}, {report['groups_without_leader']} without a leader",
             "replicas behind": report["replicas_behind"],
             "partitions to move": report["changing"],
@@ -433,8 +433,8 @@ def _started(target: Target, what: str, as_json: bool) -> None:
 def digest(target: Target, as_json: bool) -> None:
     """Compare all replicas byte for byte.
 
-    Writes to a shard wait while one of its partitions is read, about 10 ms per 100,000 rows. Exits with 1 if
-    replicas differ, or if an unreachable node was left out.
+    Writes to a shard wait while one of its partitions is read. Exits with 1 if replicas differ, or if an
+    unreachable node was left out.
     """
     with admin(target) as client:
         comparison: dict[str, Any] = client.post(f"{PATH}/digest", dict)

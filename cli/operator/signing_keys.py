@@ -54,7 +54,7 @@ def rotate(purposes: tuple[str, ...], target: Target, as_json: bool) -> None:
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @target_options
 def end(purposes: tuple[str, ...], yes: bool, target: Target) -> None:
-    """End everything that was issued for these purposes before the last `keys rotate`.
+    """Invalidate everything that was issued for these purposes before the last `keys rotate`.
 
     The purposes are api-keys, authenticators, password-links, guest-links, invitations, tickets, webhooks,
     sign-in, sessions and urls.

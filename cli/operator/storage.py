@@ -148,9 +148,14 @@ def tier_options(command: Callable[..., None]) -> Callable[..., None]:
     days = click.IntRange(0, 36_500)
     for name, kind, default, text in (
         ("small-bytes", click.IntRange(0), 128 << 10, "Objects up to this size keep their class."),
-        ("archive-class", str, "GLACIER_IR", "Or NONE. Only originals get a class that needs a restore."),
+        (
+            "archive-class",
+            str,
+            "GLACIER_IR",
+            "The class of archived photos, or NONE. Only originals get a class that needs a restore.",
+        ),
         ("archive-days", days, 365, "The age at which a photo is archived."),
-        ("warm-class", str, "STANDARD_IA", "Or NONE."),
+        ("warm-class", str, "STANDARD_IA", "The class of warm photos, or NONE."),
         ("warm-days", days, 30, "The age at which a photo becomes warm."),
     ):
         command = click.option(f"--{name}", type=kind, default=default, show_default=True, help=text)(command)

@@ -56,7 +56,13 @@ def booking() -> None:
 @click.option("--place", default="", help="Where it is.")
 @click.option("--text", default="", help="What people should know.")
 @click.option("--opens", help="When booking begins.  [default: now]")
-@click.option("--per-account", type=click.IntRange(1, 20), default=4, show_default=True, help="Seats.")
+@click.option(
+    "--per-account",
+    type=click.IntRange(1, 20),
+    default=4,
+    show_default=True,
+    help="The most seats that one account may book.",
+)
 @click.option("--draw", is_flag=True, help="Draw lots among everybody who asks before the opening.")
 @click.option("--followers", is_flag=True, help="Only your followers see the event.")
 @api_command
@@ -169,7 +175,7 @@ def list_events(api: ApiClient, as_json: bool) -> None:
 @api_command
 @json_option
 def open_event(api: ApiClient, event: str, as_json: bool) -> None:
-    """Let people book now. With a draw, it is held."""
+    """Let people book now. If the event has a draw, lots are drawn now."""
     body = {"opens_at": datetime.now(UTC).isoformat()}
     changed = api.call("PATCH", _path(event), dict[str, Any], json=body)
     print_result(changed, f"booking is open: {changed['title']}", as_json)
@@ -269,7 +275,7 @@ def draw_result(api: ApiClient, event: str, as_json: bool) -> None:
 @api_command
 @json_option
 def verify(api: ApiClient, event: str, as_json: bool) -> None:
-    """Check from the log whether it was everybody's turn.
+    """Check from the log that seats were given in the right order, and none twice.
 
     Everybody who sees an event can do this. Exits with 1 if something was wrong.
     """

@@ -1,5 +1,5 @@
 """Captions of videos on the command line: `--captions de=file.srt`, or `--captions 2:de=file.srt` for the
-second file of an album.
+second file of a post.
 
 Files are read and converted before anything is uploaded, so that a mistake in them costs no time.
 """

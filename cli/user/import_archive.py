@@ -74,7 +74,7 @@ NOTES: Final = {
     "guests_wait": "accept the photos of its guests, so that others see them",
     "older_comments": "without its oldest comments",
     "shortened": "its text was too long and is cut",
-    "split": "the album became several posts",
+    "split": "a post with many photos became several posts",
     "draft": "a draft, which only you see",
     "unknown_audience": "the archive does not say who could see it",
 }

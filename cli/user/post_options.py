@@ -61,7 +61,9 @@ def post_options(command: F) -> F:
     def run(*arguments: Any, **given: Any) -> Any:
         return command(*arguments, options=chosen({name: given.pop(name) for name in OPTIONS}), **given)
 
-    at = click.option("--at", "publish_at", type=LocalTime(), help="Publish at this time: 2027-01-31T18:00.")
+    at = click.option(
+        "--at", "publish_at", type=LocalTime(), help="Publish at this local time: 2027-01-31T18:00."
+    )
     draft = click.option(
         "--draft/--publish", "draft", default=None, help="Keep it as a draft, or publish it."
     )
@@ -106,7 +108,7 @@ def as_form(options: Options) -> dict[str, str]:
 @api_command
 @json_option
 def drafts(api: ApiClient, as_json: bool) -> None:
-    """List your drafts and scheduled posts.
+    """List up to 100 of your drafts and scheduled posts.
 
     Publish one with `heliograph edit ID --publish`.
     """

@@ -1,6 +1,6 @@
 """`heliograph post|edit|delete|like|unlike|comment`: posts, and what users do with them.
 
-`post` sends one photo in one request, and several through signed upload URLs as an album. It continues after
+`post` sends one photo in one request, and several through signed upload URLs. It continues after
 interruptions: large files and videos where they stopped (`cli/client/resumable.py`), everything else from its
 start.
 """
@@ -36,7 +36,7 @@ from node.images.probe import (
     sniff_video,
 )
 
-ALBUM_MAX: Final = 20  # media per post in the API
+FILES_MAX: Final = 20  # media per post in the API
 BLOCK_BYTES: Final = 64 << 10  # read and counted by the progress bar at once
 POLL_INTERVAL_S: Final = 0.2
 # Three tries with backoff end within this time; afterwards the command stops waiting.
@@ -126,7 +126,7 @@ class PostCommand(click.Command):
     help="A description for people who cannot see the photo or video. Repeat for each file.",
 )
 @captions_option(
-    "Captions of the video: a WebVTT or SRT file and its language. In albums 2:de=FILE, for the second file."
+    "Captions of the video: a WebVTT or SRT file and its language. For the post's second file: 2:de=FILE."
 )
 @post_options
 @api_command
@@ -141,14 +141,14 @@ def post(
     options: Options,
     as_json: bool,
 ) -> None:
-    """Post a photo or video, or up to ten as an album.
+    """Create a post with up to 20 photos or videos.
 
     If an upload is interrupted, it continues by itself, or when you run the same command again.
 
     Prints the post's link when it is published. For admins, `post trace ID` shows which nodes have a post.
     """
-    if len(photos) > ALBUM_MAX:
-        raise click.UsageError(f"an album has at most {ALBUM_MAX} photos, not {len(photos)}")
+    if len(photos) > FILES_MAX:
+        raise click.UsageError(f"a post has at most {FILES_MAX} photos or videos, not {len(photos)}")
     if len(alts) > len(photos):
         raise click.UsageError(f"there are {len(alts)} descriptions (--alt) for {len(photos)} photos")
     described = [*alts, *[""] * (len(photos) - len(alts))]
@@ -158,7 +158,7 @@ def post(
     if len(chosen) == 1 and not chosen[0].is_resumable and BY_MIME[chosen[0].content_type] not in RAW_TYPES:
         number = _post_photo(api, chosen[0], {**words, **as_form(options)})
     else:
-        number = _post_album(api, chosen, {**words, **options}, subtitles)
+        number = _post_uploads(api, chosen, {**words, **options}, subtitles)
     published = _wait_until_published(api, number, chosen)
     if as_json:
         print_json(published)
@@ -379,7 +379,7 @@ def _post_photo(api: ApiClient, photo: LocalPhoto, words: dict[str, str]) -> str
         return steady_call(api, "POST", "/v1/photos", CreatedPhoto, files=files, data=form).photo_id
 
 
-def _post_album(
+def _post_uploads(
     api: ApiClient, photos: list[LocalPhoto], words: dict[str, Any], captions: list[Captions]
 ) -> str:
     media = upload_processed(api, photos, "nothing was posted")

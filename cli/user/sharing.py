@@ -57,7 +57,11 @@ def share() -> None:
 @click.argument("post", required=False)
 @click.option("--album", help="Share this album; give its link or id.")
 @click.option("--profile", is_flag=True, help="Share your whole profile.")
-@click.option("--days", type=click.FloatRange(0, 3660, min_open=True), help="Validity. Default: unlimited.")
+@click.option(
+    "--days",
+    type=click.FloatRange(0, 3660, min_open=True),
+    help="Days until the link expires. Default: never.",
+)
 @click.option("--password", is_flag=True, help="Ask for a password that guests need.")
 @click.option("--password-stdin", is_flag=True, help="Read that password from standard input.")
 @click.option("--add", is_flag=True, help="Guests may add photos to the post or album.")

@@ -28,7 +28,7 @@ HIDDEN: Final = "–"
 @watch_option
 @api_command
 def groups(api: ApiClient, topic: str, as_json: bool, watch: bool) -> None:
-    """Show how far the groups are that read a topic.
+    """Show the progress of the groups that read a topic.
 
     LAG is the number of records that a group has not confirmed yet, and COMMITTED is when it confirmed some
     last. Owners of a topic see all groups, others see their own.
@@ -77,7 +77,9 @@ def _moment(at: str | None) -> str:
 
 
 @click.command("lag")
-@click.option("--limit", type=click.IntRange(1, 1000), default=20, show_default=True, help="Groups.")
+@click.option(
+    "--limit", type=click.IntRange(1, 1000), default=20, show_default=True, help="Maximum number of groups."
+)
 @target_options
 @json_option
 def lag(target: Target, limit: int, as_json: bool) -> None:
@@ -108,7 +110,7 @@ def lag(target: Target, limit: int, as_json: bool) -> None:
 @click.argument("start", metavar="FROM")
 @api_command
 def reset_group(api: ApiClient, topic: str, group: str, start: str) -> None:
-    """Have a group continue elsewhere.
+    """Set the position from which a group continues to read.
 
     FROM is `first`, `now`, a time such as 2027-01-15T08:00:00Z, or offsets such as 0:42,1:17. Members have to
     join again, as after any other pause.
