@@ -43,7 +43,7 @@ def install(app: App) -> None:
     album_pool = app.open_pool(replace(photos, workers=max(1, photos.workers // 2)))
     jobs = JobRunner(
         database, receiver, node.blobs, fetching, node.get(Pool), album_pool, work,
-        f"{directory.identity.node_id}/{directory.boots}", settings.workers or 2,
+        f"{directory.identity.node_id}/{directory.boots}", settings.workers or max(2, photos.workers),
         Tries(settings.job_attempts_max, int(settings.job_backoff_s * 1000)), video_tasks,
         node.get(SiteChecks), node.get(EarlyCopies).prepare,
     )  # fmt: skip

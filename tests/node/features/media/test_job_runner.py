@@ -5,6 +5,7 @@ import errno
 import os
 import signal
 from contextlib import asynccontextmanager
+from functools import partial
 
 import msgspec
 import pytest
@@ -22,14 +23,14 @@ from node.features.media import job_runner as module
 from node.features.media.job_runner import CLAIM_MS, JOBS_LOOKED_AT_MAX, JobRunner
 from node.features.posts import commands as posts
 from node.images.variant_specs import ImageRefused
-from node.images.worker_pool import Pool, WorkerDied, WorkerHindered
+from node.images.worker_pool import Pool, PoolSettings, WorkerDied, WorkerHindered
 from node.runtime.settings_sources import load
 from node.social import media_jobs as jobs
 from node.social.keys import JobKey
 from node.social.records import JOBS
 from storage.directory import DataDirectory
 from storage.part_list import PART_BYTES
-from tests.node.node_fixture import SMALL, large_picture, picture
+from tests.node.node_fixture import SMALL, large_picture, picture, running
 
 # Above `ApplySettings.early_results_from` (`cluster/replication/applier.py`), concurrent commands are
 # answered before they are committed.
@@ -528,3 +529,22 @@ async def test_commands_that_time_out_repeat_no_job(tmp_path, monkeypatch, short
         media, runner = await create(services, 1, ada, stored), services.get(JobRunner)
         await until(lambda: not untried and runner.attempt_of(media) is None)
         assert runner.statistics().repeated == 0
+
+
+@pytest.mark.slow
+async def test_a_larger_machine_uses_all_its_workers_by_default(tmp_path, monkeypatch):
+    begun = trio.Semaphore(0)
+
+    async def held(*_arguments, **_options):
+        begun.release()
+        await trio.sleep_forever()
+
+    monkeypatch.setattr("node.app.PoolSettings", partial(PoolSettings, workers=4))
+    monkeypatch.setattr(JobRunner, "_process", held)
+    async with running(tmp_path / "node", "media.workers=0") as site:
+        ada = await site.sign_up("ada")
+        for width in range(20, 24):
+            answer = await ada.ask("POST", "/v1/photos", files={"photo": picture(size=(width, 20))})
+            assert answer.status_code == 201
+            with trio.fail_after(30):
+                await begun.acquire()
