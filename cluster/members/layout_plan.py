@@ -25,7 +25,7 @@ DISTRIBUTE_FROM_COMMANDS_S: Final = 400
 _NOTHING: Final = {
     DRAIN: "it is to be drained",
     REMOVE: "it is to be removed",
-    EDGE: "it is an edge node, which only has a cache",
+    EDGE: "it is an edge node with a cache, or a standby with its own copy of all",
 }
 
 
@@ -333,7 +333,7 @@ def _sentence(finding: Finding) -> str:
                 "it is back"
             )
         case kind:
-            text = f"would store no photographs: {_why_nothing(kind, finding.values['weight'])}"
+            text = f"would get no share of the photos: {_why_nothing(kind, finding.values['weight'])}"
     return f"node {finding.node_id[:NAME_LETTERS]} {text}"
 
 

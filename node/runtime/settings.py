@@ -288,12 +288,12 @@ class Media(Struct, frozen=True, forbid_unknown_fields=True):
         Count, _note("unfinished resumable uploads of an account; they expire after a day")
     ] = 100
     workers: Annotated[
-        int, _note("worker processes that decode photos; 0: one per CPU core", ge=0, le=256)
+        int, _note("worker processes that decode photos; 0: all cores but one, at least 1", ge=0, le=256)
     ] = 0
-    job_memory_bytes: Annotated[int, _note("bytes of address space of a worker process", ge=256 * MIB)] = (
-        5 * GIB // 2
-    )
-    job_cpu_s: Annotated[Seconds, _note("seconds of CPU time for a job")] = 20.0
+    job_memory_bytes: Annotated[
+        int, _note("bytes of address space of a worker for new photos", ge=256 * MIB)
+    ] = 5 * GIB // 2
+    job_cpu_s: Annotated[Seconds, _note("seconds of CPU time for a new photo")] = 20.0
     job_still_s: Annotated[Seconds, _note("seconds without any CPU time after which a worker is killed")] = (
         60.0
     )
@@ -316,7 +316,7 @@ class Feed(Struct, frozen=True, forbid_unknown_fields=True):
     rows_bytes: Annotated[
         int,
         _note(
-            "bytes of memory for rows that are read often and pages made of them; 0 disables this cache", ge=0
+            "bytes in each process for rows that are read often, and their pages; 0 disables this cache", ge=0
         ),
     ] = 48 * MIB
     pull_above: Annotated[Count, _note("has no effect, and is accepted so that old settings still work")] = (
@@ -347,7 +347,7 @@ class Accounts(Struct, frozen=True, forbid_unknown_fields=True):
         int, _note("lanes of a password hash, which could be computed in parallel", ge=1, le=8)
     ] = 4
     argon2_parallel_max: Annotated[
-        Count, _note("password hashes computed at once; each takes 64 MiB and 0.1 s of CPU time")
+        Count, _note("password hashes computed at once; each takes argon2_memory_kib")
     ] = 2
     argon2_queue_max: Annotated[Count, _note("sign-ins that may wait for a hash; further ones get 503")] = 64
     token_cache_entries: Annotated[
@@ -425,14 +425,16 @@ class Backup(Struct, frozen=True, forbid_unknown_fields=True):
 
 
 class Limits(Struct, frozen=True, forbid_unknown_fields=True):
-    """Rate limits: a number of requests in a window of seconds, per user and per address (IPv6: per /64)."""
+    """Rate limits: requests in a window of seconds, per user, or for visitors per address (IPv6: /64)."""
 
     sign_up_count: Annotated[
         Count,
         _note("accounts created per address in sign_up_window_s; a school or club may share an address"),
     ] = 60
     sign_up_window_s: Annotated[Seconds, _note("seconds in the window of sign_up_count")] = 3600.0
-    sign_in_count: Annotated[Count, _note("sign-ins per name and address in sign_in_window_s")] = 10
+    sign_in_count: Annotated[
+        Count, _note("sign-ins per name and address in sign_in_window_s; ten times as many for either")
+    ] = 10
     sign_in_window_s: Annotated[Seconds, _note("seconds in the window of sign_in_count")] = 60.0
     writes_count: Annotated[Count, _note("writes in writes_window_s")] = 300
     writes_window_s: Annotated[Seconds, _note("seconds in the window of writes_count")] = 300.0
@@ -498,7 +500,7 @@ class Moderation(Struct, frozen=True, forbid_unknown_fields=True):
     ] = ()
     classifier_size: Annotated[int, _note("pixels of the square that the model gets", ge=8, le=2048)] = 224
     classifier_values: Annotated[
-        Literal["0..1", "-1..1", "0..255"], _note("what black and white are for the model")
+        Literal["0..1", "-1..1", "0..255"], _note("range of the model's pixel values: 0..1, -1..1 or 0..255")
     ] = "0..1"
 
     @property
@@ -543,9 +545,10 @@ class Federation(Struct, frozen=True, forbid_unknown_fields=True):
 class Topics(Struct, frozen=True, forbid_unknown_fields=True):
     """Topics, the event log for programs."""
 
-    creators: Annotated[Literal["everyone", "moderators", "admins"], _note("who may create topics")] = (
-        "everyone"
-    )
+    creators: Annotated[
+        Literal["everyone", "moderators", "admins"],
+        _note("who may create topics: everyone, moderators or admins"),
+    ] = "everyone"
     topics_per_account_max: Annotated[int, _note("topics of an account", ge=0)] = 20
     topic_bytes_max: Annotated[
         int, _note("bytes of records that all topics of an account may keep together", ge=MIB)

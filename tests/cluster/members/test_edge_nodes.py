@@ -101,7 +101,7 @@ def test_a_plan_says_why_an_edge_node_stores_nothing(group):
     plan = make_plan(storing, storing, layout, [1] * PARTITIONS, dict.fromkeys(NODES, 100), (), rate)
     (eve,) = [node for node in plan.nodes if node.node_id == EVE.hex()]
     assert "edge node" in eve.why_nothing and not eve.stored_bytes
-    assert not plan.moves and any("would store no photographs" in note for note in plan.notes)
+    assert not plan.moves and any("no share of the photos" in note for note in plan.notes)
 
 
 def test_with_two_other_nodes_one_votes(group):
