@@ -58,16 +58,14 @@ def _busy_cores(report: Report, people: int) -> float:
     return _at_peak(people * person_ms / 1000)
 
 
-def _people_per_node(report: Report, nodes: int) -> float:
-    """Return how many people a node serves at the costs of a measured cluster."""
-    page_ms = _json_page_ms(report, nodes) + _web_page_ms(report)
-    return USABLE / _at_peak((WRITES * _like_ms(report, nodes) + PAGES * page_ms) / 1000)
+def _people_per_node(report: Report) -> float:
+    """Return how many people a node serves at the costs of the largest measured cluster."""
+    page_ms = _json_page_ms(report, CLUSTERS[-1]) + _web_page_ms(report)
+    return USABLE / _at_peak((WRITES * _like_ms(report, CLUSTERS[-1]) + PAGES * page_ms) / 1000)
 
 
-def _needed(report: Report, people: int, in_groups_of: int = 1) -> str:
-    """Return the range of nodes, from the costs of the smallest measured cluster to those of the largest."""
-    served = (_people_per_node(report, nodes) * in_groups_of for nodes in (CLUSTERS[0], CLUSTERS[-1]))
-    return " to ".join(f"{count:,}" for count in sorted({ceil(people / share) for share in served}))
+def _nodes(report: Report, people: int) -> int:
+    return ceil(people / _people_per_node(report))
 
 
 def _rounded(value: float) -> str:
@@ -98,7 +96,7 @@ def _machines(report: Report) -> str:
     choices = {
         100: "1 core, 2 GB of memory",
         10_000: "2 cores, 4 GB, an SSD",
-        1_000_000: f"a [cluster](capacity.md) of {_needed(report, 1_000_000)} nodes",
+        1_000_000: f"a [cluster](capacity.md) of {_nodes(report, 1_000_000)} nodes or more",
     }
     rows = {
         "pages a second at the peak": (_rounded(_at_peak(people * PAGES)) for people in choices),
@@ -111,17 +109,18 @@ def _machines(report: Report) -> str:
 def _clusters(report: Report) -> str:
     counts = tuple(millions * 1_000_000 for millions in (1, 10, 50, 500))
     rows = {
-        "nodes": (_needed(report, people) for people in counts),
-        "clusters": (_needed(report, people, NODES_MAX) for people in counts),
+        "nodes, at least": (f"{_nodes(report, people):,}" for people in counts),
+        "clusters": (str(ceil(_nodes(report, people) / NODES_MAX)) for people in counts),
     }
-    millions = NODES_MAX * _people_per_node(report, CLUSTERS[-1]) / 1e6
-    limit = f"At the higher costs, the {NODES_MAX} nodes of one cluster serve {millions:.1f} million people."
+    millions = NODES_MAX * _people_per_node(report) / 1e6
+    limit = f"The {NODES_MAX} nodes of one cluster serve at most {millions:.1f} million people."
     return f"{_table(counts, rows)}\n\n{limit}"
 
 
 def _more_writes(report: Report, kind: str, name: str) -> str:
+    runs = "write-scaling", "against"  # both measure these rates, and the lower one counts
     rates = {
-        nodes: report.value("write-scaling", f"{nodes} nodes: {kind}", "relative to one node")
+        nodes: min(report.value(run, f"{nodes} nodes: {kind}", "one node of this version") for run in runs)
         for nodes in CLUSTERS
     }
     if nodes := break_even(rates):

@@ -130,7 +130,9 @@ def _idle(run: Run, cluster: Cluster) -> Row:
     before = [cpu_seconds([pid]) for pid in pids]
     time.sleep(seconds)
     shares = [(cpu_seconds([pid]) - used) / seconds for pid, used in zip(pids, before, strict=True)]
-    return Row(run.benchmark, "six idle nodes, each", "% of a core", max(shares) * 100)
+    return Row(
+        run.benchmark, "the busiest of six idle nodes, 3 s after joining", "% of a core", max(shares) * 100
+    )
 
 
 def _visible(run: Run, cluster: Cluster) -> Row:

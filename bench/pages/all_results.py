@@ -14,8 +14,9 @@ def page(report: Report) -> str:
         f"Measured in parts, on machines of one kind: {report.machine}.\n"
         f"{verdicts[Verdict.MET]} goals are met, and "
         f"{verdicts[Verdict.MISSED]} are missed.\n"
-        "[Benchmarks](benchmarks.md) has the ten main figures, the method and the reasons for misses.\n"
-        'Each heading is a name for `--only`. A row that begins with "…" continues the one above.\n'
+        "[Benchmarks](benchmarks.md) has the ten main figures, the method and reasons for some misses.\n"
+        'Each heading but the last is a name for `--only`. A row with "…" continues the one above.\n'
+        "Most ratios come from alternating rounds, so they differ from the quotients of other rows.\n"
         "`make figures` writes this page.",
     ]
     for benchmark in (*BENCHMARKS, AGAINST):

@@ -21,18 +21,20 @@ FEED: Final = Headline(
     "the same API on nginx, Redis and PostgreSQL",
 )
 PHOTO: Final = Headline("a photo of 12 megapixels, until a follower sees it", ("photograph", "a follower"))
-START: Final = Headline("start with a million posts and a simulated 2 GiB of memory", ("small-box", "start"))
+START: Final = Headline(
+    "start after a clean stop, with a million posts and a simulated 2 GiB of memory", ("small-box", "start")
+)
 MEMORY: Final = Headline("memory after a start with 200,000 posts", ("cold-start", "memory"))
 KILLED: Final = Headline("pause of writes when one of three nodes is killed, p99", ("replication", "killed"))
 TEN: Final = (
     FEED,
     Headline("feed pages per second with two processes", ("http-processes", "with gzip for h2load, HTTP/2"),
-             "one process; the client is h2load, on the same two cores"),
-    Headline("likes per second on one core", ("write-http", "likes"), "the same API on Redis and PostgreSQL"),
-    Headline("CPU time to send a picture", ("serve-media", "a variant"), "nginx"),
+             "one process; h2load reads one user's feed with gzip, on the same two cores"),
+    Headline("likes per CPU second", ("write-http", "likes"), "the same API on Redis and PostgreSQL"),
+    Headline("feed pages per second in the web app", ("feed-page", "compressed HTML"), "the feed as JSON"),
     PHOTO,
     START,
-    Headline("search for a very common word in a million posts, p99", ("small-box", "common word")),
+    Headline("Explore with a million posts, p99", ("small-box", "xplore")),
     MEMORY,
     Headline("feed pages per second under overload, on new connections", ("overload", "new connections"),
              "the highest rate without overload"),
@@ -41,13 +43,13 @@ TEN: Final = (
 OF_README: Final = (
     Headline("feed pages as JSON over HTTP/2 with TLS, on one core", ("feed-http", "pages per second")),
     FEED._replace(what=f"… relative to {FEED.compared_with}"),
-    Headline("feed pages of the web app, rate relative to JSON", ("feed-page", "compressed HTML")),
+    Headline("CPU time of a feed page in the web app", ("feed-page", "compressed HTML", "CPU time")),
     PHOTO,
     START,
     MEMORY,
     Headline("… after a mixed load; both without photo workers", ("mixed-load", "memory")),
     KILLED,
-    Headline("… when it freezes or loses power", ("replication", "frozen")),
+    Headline("… when it freezes", ("replication", "frozen")),
 )
 
 
