@@ -305,14 +305,18 @@ class DiscoveryIndex:
                 is_busy = self._step()
                 self._failure = ""
             except Exception as error:  # the node works without the index; `heliograph doctor` reports it
-                if isinstance(error, NotHeld) and error.partition in self._lost:
-                    continue  # it has left during the step, and the next one drops it
-                log.error("search_index_failed", exc_info=error)
-                self._failure = str(error) or type(error).__name__
+                if not (isinstance(error, NotHeld) and self._is_leaving(error.partition)):
+                    log.error("search_index_failed", exc_info=error)
+                    self._failure = str(error) or type(error).__name__
                 self._woken.wait(RETRY_DELAY_S)
                 continue
             if not is_busy:
                 self._rest(BUSY_REST_RATIO * (time.thread_time() - began), likes)
+
+    def _is_leaving(self, partition: int) -> bool:
+        """Return whether an unreadable partition has yet to be dropped. This thread may notice its absence
+        before the call of `hold`, which wakes the thread."""
+        return partition not in self._absent or partition in self._lost
 
     def _rest(self, seconds: float, likes: int) -> None:
         """Wait for changes, and then until `seconds` have passed since the last step, within the limits."""

@@ -1,8 +1,16 @@
 """The index of a running node survives damage, is built again on request, and follows after a restart."""
 
-import pytest
+from contextlib import closing
+from unittest.mock import Mock
 
+import pytest
+import trio
+from structlog.testing import capture_logs
+
+from cluster.replication.holdings import Holdings
 from node.features.discovery import index
+from node.features.discovery.index_parts import index_parts
+from storage.shard import Shard
 from tests.node.cluster_fixture import running_cluster
 from tests.node.features.discovery.test_search import captions, until
 from tests.node.node_fixture import PASSWORD, picture, running
@@ -99,3 +107,27 @@ async def test_an_index_is_replaced_before_scrubs_wear_it_out(tmp_path, monkeypa
             return not first.exists() and await captions(ada, "afterwards")
 
         await until(replaced)
+
+
+async def test_a_partition_may_leave_before_the_index_is_notified(tmp_path, monkeypatch):
+    monkeypatch.setattr(index, "RETRY_DELAY_S", 0.01)
+    holdings = Holdings()
+    holdings.update({1}, {})
+    with closing(Shard(tmp_path / "shard")) as shard, capture_logs() as logs:
+        source = Mock(wraps=index.ShardSource([shard], holdings))
+        search = index.DiscoveryIndex(tmp_path / "index", source, 2, index_parts())
+
+        async def has_retried():
+            return source.read.call_count > 10
+
+        async def has_dropped_it():
+            return search.complete() == {0}
+
+        async with trio.open_nursery() as nursery:
+            nursery.start_soon(search.run)
+            await until(has_retried)
+            assert not search.statistics().failure
+            search.hold(holdings.absent, is_distributed=True)
+            await until(has_dropped_it)
+            nursery.cancel_scope.cancel()
+    assert not [line for line in logs if line["log_level"] == "error"]
