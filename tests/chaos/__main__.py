@@ -76,6 +76,8 @@ async def run(arguments, folder, flags):
         for node in cluster.nodes.values():
             node.kill()
         if has_small:
+            for log in small.glob("*.log"):
+                shutil.copy(log, folder)
             unmount(small)
         print(impact_by_kind(faults), flush=True)
         print(impact_table(clients.history, ()), flush=True)

@@ -13,6 +13,9 @@ import trio
 from tests.chaos.processes import wipe
 
 RECOVERY_TIMEOUT_S = 60.0  # for every group to elect a leader and all replicas to catch up
+# An empty node fetches all rows and five files of each post. Among five busy nodes on two cores, that takes
+# about half of this time.
+REFILL_S_PER_POST = 0.06
 DURATION_S = (2.0, 6.0)
 
 
@@ -41,7 +44,8 @@ class Faults:
         began = trio.current_time()
         await getattr(self, name)()
         self.cluster.proxy.heal()
-        await self.cluster.healthy(self.recovery_s)
+        refill_s = REFILL_S_PER_POST * len(history.posts) if name == "wiped_disk" else 0
+        await self.cluster.healthy(self.recovery_s + refill_s)
         # An operation that began during the fault counts for it, even if it ends later.
         await trio.sleep(0.5)
         ended = trio.current_time()
