@@ -13,8 +13,7 @@ import trio
 from tests.chaos.processes import wipe
 
 RECOVERY_TIMEOUT_S = 60.0  # for every group to elect a leader and all replicas to catch up
-# An empty node fetches all rows and five files of each post. Among five busy nodes on two cores, that takes
-# about half of this time.
+# An empty node fetches all rows and five files of each post. This is enough for five busy nodes on two cores.
 REFILL_S_PER_POST = 0.06
 DURATION_S = (2.0, 6.0)
 
