@@ -6,6 +6,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from cluster.raft.ready import ChangeRefused, NotLeader
+from cluster.simulation.history import MINIMUM_PER_MINUTE
 from cluster.simulation.interfaces import NodeView, WorldView
 from cluster.simulation.network import FAIR, WEATHERS
 from cluster.simulation.scheduler import MS, SECOND
@@ -61,6 +62,7 @@ WAITS_FOR_REPLICATION: Final = 0.3  # share of the faults that need it
 REPLICATION_MS_MAX: Final = 8_000
 ONLY_THE_LOOP: Final = 0.3  # share of the stalls in which the other threads go on
 CALM_MS: Final = (2_000, 8_000)
+TOP_UP_AT: Final = 0.9  # share of a history after which missing faults are added
 
 
 class Faults:
@@ -73,6 +75,8 @@ class Faults:
         self._calm_until = 0
         if self._kinds:
             self.scheduler.after(QUIET_MS * MS, self._next)
+        if not world.options.faults:
+            self.scheduler.after(int(TOP_UP_AT * world.options.seconds * SECOND), self._top_up)
 
     def end(self) -> None:
         self._ended = True
@@ -84,6 +88,12 @@ class Faults:
         if self.scheduler.now >= self._calm_until or kind in ("lose_disk", "remove", "copy"):
             getattr(self, kind)()
         self.scheduler.after(int(self.scheduler.random.expovariate(1 / self._every_ms) * MS), self._next)
+
+    def _top_up(self) -> None:
+        """Freeze nodes if the history has too few faults, because calm periods may follow each other."""
+        least = MINIMUM_PER_MINUTE["faults"] * self.world.options.seconds // 60
+        while not self._ended and self.world.history.faults < least:
+            self.stall()
 
     def _later(self, span: tuple[int, int], call: "partial[None]") -> None:
         self.scheduler.after(self.scheduler.between(*span) * MS, self._unless_ended, call)

@@ -10,6 +10,7 @@ from cluster.raft.ready import ChangeRefused, Demote, Promote, Start
 from cluster.raft.roles import Role
 from cluster.replication.multiraft import ELECTION_TICKS, NODE_HEARTBEAT_TICKS, SILENT_TICKS, MultiRaft
 from cluster.simulation.build import PRODUCTION
+from cluster.simulation.history import insufficient_coverage
 from cluster.simulation.options import Options
 from cluster.simulation.runner import run_one
 from node.simulation.booking_workload import BookingApplication
@@ -170,3 +171,11 @@ def test_either_of_two_nodes_may_keep_the_vote(seed):
     options = Options(nodes=2, partitions=1, clients=12, pause_ms=100, seconds=20, faults="disks")
     result = run_one(SocialApplication, options, PRODUCTION, seed)
     assert not result.detail, result.detail
+
+
+@pytest.mark.slow
+def test_a_history_that_draws_too_few_faults_gets_more():
+    options = Options(nodes=6, seconds=30, operations_ms=3_000)
+    result = run_one(BookingApplication, options, PRODUCTION, 11_000_962)
+    assert not result.detail, result.detail
+    assert not insufficient_coverage(result.history, options.seconds)
