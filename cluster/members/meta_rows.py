@@ -4,7 +4,6 @@ There are rows for members, revoked nodes, the cluster itself, invitations, publ
 functions read them from this node's replica; `cluster.members.meta` changes them.
 """
 
-from collections.abc import Mapping
 from typing import Final
 
 import msgspec
@@ -272,15 +271,9 @@ def check_peer(rows: Reader, node: bytes, boot: int, start: bytes, cluster_id: b
         return None
     if cluster_id != own.id:
         return Declined("foreign_cluster", f"it is of cluster {cluster_id.hex()}, this is {own.id.hex()}")
-    return check_start(members(rows), revoked(rows), node, boot, start)
-
-
-def check_start(
-    known: Mapping[bytes, Member], former: Mapping[bytes, Revoked], node: bytes, boot: int, start: bytes
-) -> Declined | None:
-    if node in former:
+    if node in revoked(rows):
         return Declined("revoked", f"node {node.hex()} was revoked")
-    registered = known.get(node)
+    registered = members(rows).get(node)
     if registered is None:
         return Declined("unknown_node", f"node {node.hex()} is no member")
     if boot < registered.boot:

@@ -96,8 +96,9 @@ class SimulatedMembership:
         if known is None or known[:2] != (sender.boot, sender.start_id):
             refused = None
             if self._cluster is not None:  # otherwise the certificate alone decides
+                # A handshake reads the rows themselves, also before their commit is reported to the loop.
                 start = (sender.id, sender.boot, sender.start_id)
-                refused = meta_rows.check_start(self._members, self._revoked, *start)
+                refused = meta_rows.check_peer(self._rows, *start, self._cluster.id)
             if sender.id not in self._members and (refused is None or refused.code == "unknown_node"):
                 refused = None
                 self._unknown[sender.id] = sender.boot

@@ -14,7 +14,7 @@ from cluster.simulation.history import insufficient_coverage
 from cluster.simulation.options import Options
 from cluster.simulation.runner import run_one
 from node.simulation.booking_workload import BookingApplication
-from node.simulation.workload import SocialApplication
+from node.simulation.workload import NotificationApplication, SocialApplication
 from tests.cluster.raft.replica_fixture import node
 
 A, B, C, D, E = map(node, (1, 2, 3, 4, 5))
@@ -179,3 +179,11 @@ def test_a_history_that_draws_too_few_faults_gets_more():
     result = run_one(BookingApplication, options, PRODUCTION, 11_000_962)
     assert not result.detail, result.detail
     assert not insufficient_coverage(result.history, options.seconds)
+
+
+@pytest.mark.slow
+def test_a_copy_is_refused_before_the_later_start_is_reported_to_a_blocked_loop():
+    options = Options(nodes=4, seconds=25, partitions=4, clients=8, pause_ms=150)
+    result = run_one(NotificationApplication, options, PRODUCTION, 27)
+    assert not result.detail, result.detail
+    assert result.history.copies_refused
