@@ -67,9 +67,7 @@ async def run(arguments, folder, flags):
                 await many(faults, clients, arguments, until, has_small)
                 clients.end()
             await cluster.healthy()
-            during_faults = clients.history.answers.copy()
             await checks.everything(clients, cluster.up)
-            clients.history.answers = during_faults  # the reads of the checks would raise the availability
             checks.no_failed_requests(cluster.up)
             if flags:
                 print(await trio.to_thread.run_sync(cluster.up[0].command, "storage", "status"))

@@ -89,19 +89,21 @@ class Person:
             headers["Authorization"] = f"Bearer {self.token}"
         client = self.clients.client_of(node)
         was_up = node.up
+        # The many reads of the final checks, to a healthy cluster, would raise the availability.
+        answers = Counter() if self.clients.ending else self.history.answers
         try:
             with trio.fail_after(RESPONSE_TIMEOUT_S):
                 answer = await client.request(method, path, headers=headers, **request)
         except (httpx.TransportError, trio.TooSlowError) as error:
             self.home = None
             if was_up and node.up:
-                self.history.answers["none"] += 1
+                answers["none"] += 1
                 self.history.reasons[type(error).__name__] += 1
             raise TryAgain(repr(error)) from None
         final = answer.status_code < 500 and answer.status_code not in (401, 429)
         if final and answer.status_code == 409 and "request_in_progress" in answer.text:
             raise TryAgain("in progress")
-        self.history.answers["good" if final else "refused"] += 1
+        answers["good" if final else "refused"] += 1
         if answer.status_code == 500:
             self.history.violations.append(f"{method} {path}: 500 {answer.text[:300]}")
         if not final:

@@ -38,7 +38,9 @@ async def test_a_growing_cluster_loses_no_acknowledged_write_in_a_kill_and_a_cut
                     await checks.enough_load(clients.history, posts=20, operations=200)
                     clients.end()
                 await cluster.healthy()
+                under_load = clients.history.answers.total()
                 await checks.everything(clients, cluster.up)
+                assert clients.history.answers.total() == under_load > 200, "only the load may be counted"
             finally:
                 await trio.to_thread.run_sync(cluster.end)
             nursery.cancel_scope.cancel()
