@@ -14,7 +14,7 @@ from cli.client.output import json_option, print_json, print_table
 def jobs(target: Target, as_json: bool) -> None:
     """List the videos that are being encoded, with their progress, and those that failed.
 
-    `heliograph media failed retry` starts failed ones again."""
+    `heliograph media failed retry --all` starts failed ones again."""
     with admin(target) as client:
         running: list[dict[str, Any]] = client.get("/v1/admin/media/jobs", dict)["jobs"]
     if as_json:

@@ -108,7 +108,12 @@ class Result(msgspec.Struct):
 @click.option(
     "--set", "flags", metavar="KEY=VALUE", multiple=True, help="Any other setting. Repeat for more."
 )
-@click.option("--yes", "-y", is_flag=True, help="Ask nothing. What no option names stays as it is.")
+@click.option(
+    "--yes",
+    "-y",
+    is_flag=True,
+    help="Ask only for missing secrets. Settings without an option stay as they are.",
+)
 @click.option("--no-trials", is_flag=True, help="Write secrets without trying them at their servers first.")
 @click.option("--dry-run", is_flag=True, help="Only show the changes.")
 @click.option(
