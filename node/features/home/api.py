@@ -7,7 +7,7 @@ from node.features.comments.previews import with_first_comments
 from node.features.discovery.feed_orders import RANKED, Order, newest_page, ranked_page
 from node.features.home.home_feed import FEED_LIMIT
 from node.features.moderation import decision_commands, removal_commands
-from node.features.posts.compact import CompactPosts, PostsQuery
+from node.features.posts.compact import CompactPostList, CompactPosts, PostsQuery
 from node.features.posts.viewing import render_post
 from node.features.posts.views import PostList, PostView, post_array, split_posts
 from node.http.request import JSON, Response, render
@@ -51,7 +51,7 @@ def why_removed(rows: Reader, viewer: int, post_id: int) -> str:
 
 @routes.add(
     "GET", "/v1/feed", "The signed-in user's feed, newest first, or ranked", query=FeedQuery,
-    answers={200: PostList}, problems=("invalid_cursor",),
+    answers={200: PostList | CompactPostList}, problems=("invalid_cursor",),
 )  # fmt: skip
 def feed(node: ReadNode, rows: Reader, viewer: int, query: FeedQuery) -> Response:
     limit = query.limit or FEED_LIMIT

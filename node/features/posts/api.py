@@ -9,7 +9,7 @@ from node.features.media.actions import wait_for_variants
 from node.features.media.views import promise_url
 from node.features.posts import actions, reads
 from node.features.posts import commands as posts
-from node.features.posts.compact import CompactPosts, PostsQuery
+from node.features.posts.compact import CompactPhotos, CompactPosts, PostsQuery
 from node.features.posts.field_types import Alt, Caption, Location
 from node.features.posts.fields import PostOptions, choices_of
 from node.features.posts.photo_form import PHOTO_FORM, options_of, receive_photo
@@ -166,7 +166,7 @@ def drafts(node: ReadNode, rows: Reader, viewer: int, page: Page) -> Response:
 
 @routes.add(
     "GET", "/v1/users/<id:user_id>/photos", "A user's posts, the latest first by their dates",
-    query=PostsQuery, answers={200: Photos}, sign_in="optional",
+    query=PostsQuery, answers={200: Photos | CompactPhotos}, sign_in="optional",
     problems=("not_found", "forbidden", "invalid_cursor"), before=open_user,
 )  # fmt: skip
 def grid(node: ReadNode, rows: Reader, viewer: int, query: PostsQuery, page: Page, user_id: int) -> Response:

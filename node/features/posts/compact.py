@@ -8,7 +8,7 @@ from typing import Any, Final, Literal
 import msgspec
 
 from cluster.clock import now_ms
-from node.features.posts.views import Renderer, post_array
+from node.features.posts.views import MediaView, PostView, Renderer, post_array
 from node.http.pagination import PageQuery
 from node.runtime.byte_cache import ByteCache
 from node.runtime.node import ReadNode
@@ -21,7 +21,33 @@ Form = Literal["full", "compact"]
 
 
 class PostsQuery(PageQuery, frozen=True):
-    form: Form = "full"  # "compact": the `urls` of a medium are `template`, `sizes`, `formats` and `original`
+    form: Form = "full"  # "compact": the `urls` of a medium are `CompactUrls`
+
+
+class CompactUrls(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+    template: str  # contains {size} and {format}
+    sizes: list[str]
+    formats: list[str]
+    original: str | None
+
+
+# These types only describe the responses in the OpenAPI document.
+class CompactMediaView(MediaView, frozen=True):
+    urls: CompactUrls | None  # type: ignore[assignment]
+
+
+class CompactPostView(PostView, frozen=True):
+    media: tuple[CompactMediaView, ...]
+
+
+class CompactPostList(msgspec.Struct, frozen=True):
+    posts: tuple[CompactPostView, ...]
+    next_cursor: str | None
+
+
+class CompactPhotos(msgspec.Struct, frozen=True):
+    photos: tuple[CompactPostView, ...]
+    next_cursor: str | None
 
 
 class CompactPosts:
@@ -46,12 +72,12 @@ class CompactPosts:
             self._kept.keep(raw, compact, _ENTRY_BYTES + len(raw) + len(compact))
         return compact
 
-    def _urls(self, post: str, medium: str, urls: dict[str, Any], viewer: int) -> dict[str, Any]:
+    def _urls(self, post: str, medium: str, urls: dict[str, Any], viewer: int) -> CompactUrls:
         thumbnail = urls["thumbnail"]
         is_signed = "?" in thumbnail["jpeg"]
-        return {
-            "template": self._node.get(Renderer).template(post, medium, viewer, is_signed, now_ms()),
-            "sizes": [size for size, files in urls.items() if files and size != ORIGINAL],
-            "formats": [form for form, url in thumbnail.items() if url],
-            ORIGINAL: urls[ORIGINAL],
-        }
+        return CompactUrls(
+            template=self._node.get(Renderer).template(post, medium, viewer, is_signed, now_ms()),
+            sizes=[size for size, files in urls.items() if files and size != ORIGINAL],
+            formats=[form for form, url in thumbnail.items() if url],
+            original=urls[ORIGINAL],
+        )

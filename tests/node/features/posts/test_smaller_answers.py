@@ -1,5 +1,8 @@
 """The compact form of posts, and compressed JSON."""
 
+import msgspec
+
+from node.features.posts.compact import CompactPhotos, CompactPostList
 from tests.node.node_fixture import picture
 
 
@@ -20,6 +23,19 @@ async def test_the_compact_form_leads_to_the_same_files_also_of_private_accounts
             url = urls["template"].format(size="small", format="webp")
             assert (await node.http.get(url)).headers["location"] == all_urls["small"]["webp"]
             assert (await node.http.get(url.partition("?")[0])).status_code == (404 if is_private else 302)
+
+
+async def test_the_openapi_document_describes_the_compact_form(node):
+    ada = await node.sign_up("ada")
+    await ada.post_photo()
+    await node.settled()
+    paths = (await node.http.get("/openapi.json")).json()["paths"]
+    for path, kind in (("/v1/feed", CompactPostList), ("/v1/users/{user_id}/photos", CompactPhotos)):
+        schema = paths[path]["get"]["responses"]["200"]["content"]["application/json"]["schema"]
+        assert {"$ref": f"#/components/schemas/{kind.__name__}"} in schema["anyOf"]
+        page = await ada.call("GET", path.format(user_id=ada.id), params={"form": "compact"})
+        (post,), _ = msgspec.structs.astuple(msgspec.convert(page, kind))
+        assert "{size}" in post.media[0].urls.template
 
 
 async def test_json_is_compressed_for_clients_that_ask_unless_another_site_made_them(node):
