@@ -30,7 +30,8 @@ PROBLEMS_OF_ALL: Final = (
     "malformed_request", "precondition_failed", "headers_too_large", "internal", "unavailable"
 )  # fmt: skip
 PROBLEMS_OF_BODIES: Final = ("unsupported_media", "too_large", "too_slow")
-PROBLEMS_OF_RETRIES: Final = ("request_in_progress", "idempotency_key_reused")
+# The result of the first request may have been deleted before the retry.
+PROBLEMS_OF_RETRIES: Final = ("request_in_progress", "idempotency_key_reused", "not_found")
 REFERENCES: Final = "#/components/schemas/{name}"
 # Schemas are named after their classes, except these: generated clients know them by their first names.
 PUBLISHED_NAMES: Final = {

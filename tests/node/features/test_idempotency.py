@@ -215,3 +215,12 @@ async def test_each_repeated_request_takes_effect_once(node, monkeypatch, part):
                     assert SIGNATURE.sub("", again.text) == SIGNATURE.sub("", first.text), path
             assert await requests.seen(template) == after, path
     assert len(tried) > 10
+
+
+async def test_a_retry_whose_result_was_deleted_gets_a_documented_404(node):
+    ada = await node.sign_up("ada")
+    archive = await ada.call("POST", "/v1/archives", json={}, headers=KEY)
+    await ada.call("DELETE", f"/v1/archives/{archive['id']}")
+    assert (await ada.ask("POST", "/v1/archives", json={}, headers=KEY)).status_code == 404
+    paths = (await node.http.get("/openapi.json")).json()["paths"]
+    assert "404" in paths["/v1/archives"]["post"]["responses"]
