@@ -25,7 +25,7 @@ from tests.cli.operator.test_setup import needs_root, server  # noqa: F401
 from tests.pebble import needs_pebble, running_pebble
 from tests.proof_scale import IS_SMALL
 from tests.test_docs import FENCE
-from tests.upgrade.releases import LATEST_RELEASE, unpacked
+from tests.upgrade.releases import PREVIOUS_RELEASE, unpacked
 
 ROOT = Path(__file__).parents[1]
 GUIDE = (ROOT / "docs/operators/guide.md").read_text()
@@ -93,9 +93,9 @@ def on_terminal(script, folder, variables):
 @pytest.mark.proof
 @pytest.mark.parametrize("kind", ["git"] if IS_SMALL else ["wheel", "git", "release"])
 def test_the_guide_leads_to_a_public_site(kind, server, tmp_path, tell):  # noqa: F811
-    """From git, pip builds a wheel. With "release", the site runs the latest release until its upgrade."""
+    """From git, pip builds a wheel. With "release", the site runs the previous release until its upgrade."""
     source = source_of(kind, tmp_path)
-    first_source = str(unpacked(LATEST_RELEASE, tmp_path / "release")) if kind == "release" else source
+    first_source = str(unpacked(PREVIOUS_RELEASE, tmp_path / "release")) if kind == "release" else source
     root, variables = server
     port, mail_port = free_port(), free_port()
     mail = Controller(

@@ -4,6 +4,7 @@
     python -m tests.upgrade.make_data 310c4d2 tests/fixtures/format-1-level-8
     python -m tests.upgrade.make_data 31237fda tests/fixtures/format-1-level-9
     python -m tests.upgrade.make_data 56f4824c tests/fixtures/format-1-level-10
+    python -m tests.upgrade.make_data f59e959e tests/fixtures/format-1-level-11
 
 Runs that release, lets a few people use it, and kills it.
 
@@ -321,6 +322,8 @@ def make_site(root, level, servers, folder, out):
         (out / "archive.zip").write_bytes(download_archive(bruno))
         if level >= 10:
             paths += use_consents_and_mentions(node, people)
+        if level >= 11:
+            paths.append("/v1/album-uploads")
         everything = (*addresses(people, posts), *paths, *remote_paths)
         back_up(node, root, folder)
         write_json(folder / "backup" / "seen.json", seen_by(people, everything))

@@ -1,7 +1,7 @@
 """Clusters of each release, and a single node, are upgraded while people use them.
 
 At each stage all replicas must be identical, so both versions apply the same commands in the same way. The
-feature level rises only when the last node is upgraded. The small form starts only from the latest release.
+feature level rises only when the last node is upgraded. The small form starts only from the previous release.
 """
 
 from contextlib import asynccontextmanager
@@ -19,7 +19,7 @@ from tests.chaos.load_clients import LoadClients
 from tests.chaos.processes import ROOT
 from tests.node.node_fixture import NO_LIMITS_FOR_NEW_ACCOUNTS
 from tests.proof_scale import IS_SMALL, share
-from tests.upgrade.releases import FIRST_RELEASE, LATEST_RELEASE, LEVELS, require_tree, unpacked
+from tests.upgrade.releases import FIRST_RELEASE, LEVELS, PREVIOUS_RELEASE, require_tree, unpacked
 
 pytestmark = pytest.mark.proof
 
@@ -36,7 +36,7 @@ in_thread = trio.to_thread.run_sync
 
 
 def releases_from(level):
-    return [LATEST_RELEASE] if IS_SMALL else [release for release in LEVELS if LEVELS[release] >= level]
+    return [PREVIOUS_RELEASE] if IS_SMALL else [release for release in LEVELS if LEVELS[release] >= level]
 
 
 class StoredRows:
@@ -122,7 +122,7 @@ async def require_partial_nodes(cluster):
 async def test_a_single_node_is_upgraded_under_load(tmp_path, monkeypatch):
     async with small_cluster(tmp_path, monkeypatch, *NO_LIMITS_FOR_NEW_ACCOUNTS) as site:
         monkeypatch.delenv("FEW_PARTITIONS")
-        site.root = unpacked(LATEST_RELEASE, tmp_path / "release")
+        site.root = unpacked(PREVIOUS_RELEASE, tmp_path / "release")
         node = await site.add()
         await site.start(node)
         clients = LoadClients(site, writers=8, readers=2, seed=1)

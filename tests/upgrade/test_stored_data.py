@@ -37,8 +37,9 @@ from tests.upgrade.releases import extract
 from tests.upgrade.surroundings import environment
 
 FIXTURES = ROOT / "tests" / "fixtures"
-LEVEL_1, LEVEL_8, LEVEL_9, LEVEL_10 = "format-1", "format-1-level-8", "format-1-level-9", "format-1-level-10"
-LATER_SITES = pytest.mark.parametrize("name", [LEVEL_9, LEVEL_10])
+LEVEL_1, LEVEL_8 = "format-1", "format-1-level-8"
+LATER_LEVELS = ["format-1-level-9", "format-1-level-10", "format-1-level-11"]
+LATER_SITES = pytest.mark.parametrize("name", LATER_LEVELS)
 SOON_S = 60  # nothing has expired by then
 YEARS_S = 3 * 365 * 86400
 
@@ -114,6 +115,8 @@ def sign_in(node):
 def without_uploads(person, seen):
     """Wait until the person's uploads to albums have left their profile, and return the recorded answers
     without them."""
+    if "/v1/album-uploads" in seen:  # the release already lists them there
+        return seen
     _, grid = seen.get(f"/v1/users/{person.id}/photos", (0, {"photos": []}))
     uploads = [post for post in grid["photos"] if post.get("audience") == "me" and not post["caption"]]
     eventually(lambda: is_still_there(uploads, lasting(view(person, "/v1/album-uploads"))[1]["posts"]))
@@ -188,7 +191,7 @@ def check_delivery(site, peer, ada):
 
 
 def test_every_stored_site_is_opened_here():
-    assert {folder.name for folder in FIXTURES.glob("format-*")} == {LEVEL_1, LEVEL_8, LEVEL_9, LEVEL_10}
+    assert {folder.name for folder in FIXTURES.glob("format-*")} == {LEVEL_1, LEVEL_8, *LATER_LEVELS}
 
 
 @pytest.mark.parametrize("name", [LEVEL_1, LEVEL_8])
