@@ -13,7 +13,8 @@ Kind = Literal["command", "message", "work"]
 
 
 class Level:
-    """The feature levels, each named after the largest thing that it introduced."""
+    """The feature levels. Up to 10, each is named after the largest thing that it introduced; later ones
+    after their version."""
 
     SITE: Final = 2  # the site's settings, invitations and the audit log
     SHARED_ATTEMPTS: Final = 3  # nodes count attempts to sign in for each other
@@ -24,12 +25,13 @@ class Level:
     TOPICS: Final = 8  # topics, webhooks and booking
     STRICT: Final = 9  # key generations, and rules that apply functions of level 8 did not enforce
     CONSENT: Final = 10  # who may see contributions to albums, bound mentions, and complete imports
-    PHOTO_APPROVALS: Final = 11  # approvals of tags for single photos, and audiences of comments
+    VERSION_1_1: Final = 11
+    VERSION_1_2: Final = 12
 
 
 # (first tag, level): the tags of a new level begin above all tags in use, so the level of a type follows
 # from its tag.
-_BEGIN: Final = ((300, 6), (700, 7), (900, 8), (1000, 9), (2100, 10), (2200, 11))
+_BEGIN: Final = ((300, 6), (700, 7), (900, 8), (1000, 9), (2100, 10), (2200, 11), (2600, 12))
 # Below the first of them, tags were assigned by topic, and all others are of level 1.
 _EARLIER: Final[dict[Kind, dict[int, tuple[int, ...]]]] = {
     "command": {

@@ -86,7 +86,7 @@ def grid_key(post_id: int, post: Post) -> GridKey:
 def add(apply: Apply, post_id: int, post: Post) -> None:
     """List a new post, or a draft that was released, or show the post to others once it is published."""
     is_story = post.more is not None and post.more.story is not None
-    if _is_apart(apply, post_id, post) or (apply.level >= Level.PHOTO_APPROVALS and is_album_only(post)):
+    if _is_apart(apply, post_id, post) or (apply.level >= Level.VERSION_1_1 and is_album_only(post)):
         set_apart(apply, post_id, post)
     elif apply.level >= Level.VIDEOS and not is_story:
         GRIDS.put(apply, grid_key(post_id, post), InGrid(bool(post.published)))
@@ -117,7 +117,7 @@ def needs_mark(apply: Apply, published: int) -> bool:
 def start(apply: Apply) -> None:
     """Note that all posts that are created or published from now on have a row, if that is new."""
     if apply.level >= Level.VIDEOS and not GRID_STARTS.has(apply, GridStartKey(apply.partition)):
-        started = GridStart(apply.mint(), apply.level >= Level.PHOTO_APPROVALS)
+        started = GridStart(apply.mint(), apply.level >= Level.VERSION_1_1)
         GRID_STARTS.put(apply, GridStartKey(apply.partition), started)
 
 
@@ -125,7 +125,7 @@ def move(apply: Apply, post_id: int, before: Post, after: Post) -> None:
     """Change the place of a post whose date or audience has changed."""
     old, new = grid_key(post_id, before), grid_key(post_id, after)
     was_apart = _is_apart(apply, post_id, before)
-    if old == new and was_apart == (is_album_only(after) and apply.level >= Level.PHOTO_APPROVALS):
+    if old == new and was_apart == (is_album_only(after) and apply.level >= Level.VERSION_1_1):
         return
     if was_apart or GRIDS.has(apply, old):
         remove(apply, post_id, before)

@@ -245,7 +245,7 @@ class HeldCommentKey(Key, kind=0x40, family=POST_ROWS):
 
 
 class CommentAudienceKey(Key, kind=0x28, family=POST_ROWS):
-    """Comments that were not written for everyone, also held ones. Only from `Level.PHOTO_APPROVALS` on."""
+    """Comments that were not written for everyone, also held ones. Only from `Level.VERSION_1_1` on."""
 
     post: Id
     comment: U64

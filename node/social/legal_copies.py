@@ -78,7 +78,7 @@ def keep_post(apply: Apply, post_id: int, post: Post, why: str) -> None:
     for held in _holds(apply, post_id, post.author):
         copy = copy_of_post(post_id, post, why, apply.now)
         _keep(apply, held, copy, media, is_newer=_is_newer(post_id, post, held))
-    if apply.level >= Level.PHOTO_APPROVALS:
+    if apply.level >= Level.VERSION_1_1:
         keep_facts(apply, post_id, post, why)
 
 

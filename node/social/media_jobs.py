@@ -195,7 +195,7 @@ def complete_job(apply: Apply, command: CompleteJob) -> None:
     )
     if command.more is not None and apply.level >= Level.VIDEOS:
         ready = media_rows.with_more(ready, **found_out(command.more))
-    if apply.level >= Level.PHOTO_APPROVALS and medium.more and medium.more.facts is not None:
+    if apply.level >= Level.VERSION_1_1 and medium.more and medium.more.facts is not None:
         ready = media_rows.with_more(ready, facts=medium.more.facts)  # those of an archive
     _remove(apply, command.media, job)
     checks.processed(apply, job.owner, command.media, ready, command.checks)
@@ -287,7 +287,7 @@ def _make_dead_letter(apply: Apply, media_id: int, job: Job, reason: str) -> Non
 def _fail_medium(apply: Apply, media_id: int, job: Job, reason: str) -> None:
     medium = _medium(apply, job, media_id)
     advance(apply, job.owner, media_id, medium, replace(medium, state=FAILED, failure=reason))
-    if apply.level >= Level.PHOTO_APPROVALS:
+    if apply.level >= Level.VERSION_1_1:
         for post_id in medium.posts:
             note_failed_upload(apply, post_id, POSTS.get(apply, PostKey(post_id)))
 

@@ -161,7 +161,7 @@ def _may_notify(apply: Apply, post_id: int, person: int) -> bool:
     """Return whether the person may see the post. Only albums know who sees an upload, so anybody is notified
     of one, and the notification is checked when it is read."""
     post = POSTS.get(apply, PostKey(post_id))
-    if post is None or is_gone(post) or not is_upload(post) or apply.level < Level.PHOTO_APPROVALS:
+    if post is None or is_gone(post) or not is_upload(post) or apply.level < Level.VERSION_1_1:
         post = find_post(apply, post_id, person)
     return post is not None and bool(post.published)
 
@@ -181,7 +181,7 @@ def link_comment(apply: Apply, post_id: int, comment_id: int, answers: int, peop
             first = above.first
         REPLIES.put(apply, ReplyKey(post_id, first, comment_id), PRESENT)
     mentions = tuple(dict.fromkeys(people[:MENTIONS_MAX]))
-    parent = answers if first not in (0, answers) and apply.level >= Level.PHOTO_APPROVALS else 0
+    parent = answers if first not in (0, answers) and apply.level >= Level.VERSION_1_1 else 0
     links = CommentLinks(first, answered.author if answered else 0, mentions, False, parent)
     COMMENT_LINKS.put(apply, CommentLinksKey(post_id, comment_id), links)
     return first

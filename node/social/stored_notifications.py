@@ -51,7 +51,7 @@ StoredKind = Literal[
     "story_reply",
     "seats_offered",
     "event_cancelled",
-    "site_is_copy",  # only from Level.PHOTO_APPROVALS on
+    "site_is_copy",  # only from Level.VERSION_1_1 on
     "private_reply",  # from the same level on: a message of another server in place of a comment
     "album_guest_photos",  # from the same level on
     "seats_booked", "seats_returned", "draw_lost",  # from the same level on

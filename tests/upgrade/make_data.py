@@ -4,7 +4,7 @@
     python -m tests.upgrade.make_data 310c4d2 tests/fixtures/format-1-level-8
     python -m tests.upgrade.make_data 31237fda tests/fixtures/format-1-level-9
     python -m tests.upgrade.make_data 56f4824c tests/fixtures/format-1-level-10
-    python -m tests.upgrade.make_data f59e959e tests/fixtures/format-1-level-11
+    python -m tests.upgrade.make_data 37b35c35 tests/fixtures/format-1-level-11
 
 Runs that release, lets a few people use it, and kills it.
 

@@ -14,7 +14,7 @@ FIRST_RELEASE = "0eb86d6"  # data format 1
 SECOND_RELEASE = "310c4d2"  # data format 1 with more tables
 THIRD_RELEASE = "31237fda"  # version 1.0: distributed rows, buckets, federation
 FOURTH_RELEASE = "56f4824c"  # consent in albums, bound mentions, marks of a bucket's owner
-FIFTH_RELEASE = "f59e959e"  # version 1.1
+FIFTH_RELEASE = "37b35c35"  # version 1.1
 # The feature level of each release, oldest first.
 LEVELS = {FIRST_RELEASE: 1, SECOND_RELEASE: 8, THIRD_RELEASE: 9, FOURTH_RELEASE: 10, FIFTH_RELEASE: 11}
 # The latest release from which an upgrade raises the level.

@@ -42,14 +42,14 @@ async def find_album(caller: Caller, post: int, *, album: int = 0, comment: int 
             if is_upload(shown.post) and album in (0, album_id)
         ]
     if albums:
-        database.require_level(Level.PHOTO_APPROVALS)
+        database.require_level(Level.VERSION_1_1)
     return max(albums, key=lambda within: AUDIENCES.index(within.audience), default=None)
 
 
 async def album_viewers(caller: Caller, post: int, users: set[int]) -> tuple[int, ...]:
     """Return those of the users who see the post in an album; nobody while the cluster has older nodes."""
     database = caller.node.database
-    if database.level < Level.PHOTO_APPROVALS or not await _catch_up(caller, post):
+    if database.level < Level.VERSION_1_1 or not await _catch_up(caller, post):
         return ()
     with database.read() as rows:
         return tuple(user for user in sorted(users) if any(in_albums(rows, post, user)))

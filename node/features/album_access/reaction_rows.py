@@ -57,7 +57,7 @@ def comment_for(
 
 
 def note_reaction(apply: Apply, post_id: int, post: Post) -> None:
-    if is_upload(post) and apply.level >= Level.PHOTO_APPROVALS:
+    if is_upload(post) and apply.level >= Level.VERSION_1_1:
         key = NoticedUploadsKey(post.author)
         posts = dict.fromkeys((post_id, *(NOTICED_UPLOADS.get(apply, key) or ())))
         NOTICED_UPLOADS.put(apply, key, tuple(posts)[:NOTICED_MAX])

@@ -105,7 +105,7 @@ async def add_photos(
     caller: Caller, album_id: int, photos: Iterable[tuple[int, int, AlbumPhotoMore | None]]
 ) -> None:
     """Append photos of the caller, each with its post and medium. Below level 11, details are dropped."""
-    keeps_details = caller.node.database.level >= Level.PHOTO_APPROVALS
+    keeps_details = caller.node.database.level >= Level.VERSION_1_1
     commands: list[AddAlbumPhotos | AddAlbumUpload] = []
     for post, media, more in photos:
         last = commands[-1] if commands else None

@@ -54,7 +54,7 @@ def _add_page(
             request, "album_add.html", 422 if errors else 200, rows=rows, errors=errors, added=added,
             album=view_album(node, rows, album_id, viewer), posts=posts, cursor=cursors.next(last),
             at_once_max=AT_ONCE_MAX, photo_bytes_max=node.settings.media.photo_bytes_max,
-            has_batches=node.database.level >= Level.PHOTO_APPROVALS,
+            has_batches=node.database.level >= Level.VERSION_1_1,
         )  # fmt: skip
 
 

@@ -526,7 +526,7 @@ def album_photo_used(apply: Apply, _: int, message: AlbumPhotoUsed) -> None:
         ALBUM_USES.delete(apply, key)
     elif post is not None and not post.deleting:
         ALBUM_USES.put(apply, key, PRESENT)
-        if apply.level >= Level.PHOTO_APPROVALS and is_upload(post) and post.caption:
+        if apply.level >= Level.VERSION_1_1 and is_upload(post) and post.caption:
             mentions.notify_mentioned(apply, key.post, post.author)
     else:
         apply.send(partition_of(key.album), encode(AlbumPhotoGone(key.album, key.post, key.media)))

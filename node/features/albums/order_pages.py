@@ -65,7 +65,7 @@ async def arrange(node: Node, caller: Caller, web: Web, request: Request, album_
     )
     media = [checked_id("photo", name.removeprefix("photo_")) for name in fields if name.startswith("photo_")]
     do = fields.get("do", "")
-    if node.database.level < Level.PHOTO_APPROVALS:
+    if node.database.level < Level.VERSION_1_1:
         return _arrange_page(node, web, request, album_id, fields, "problem_upgrade")
     if do == "sort":
         by, _, direction = fields.get("by", "").partition("_")

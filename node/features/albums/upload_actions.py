@@ -214,7 +214,7 @@ async def _processed(caller: Caller, post_id: int, media: int) -> Post | None:
 async def _create_post(caller: Caller, upload: Upload, mime: str) -> UploadPost:
     node, receiver, caption = caller.node, caller.node.get(UploadReceiver), upload.caption
     if caption:
-        node.database.require_level(Level.PHOTO_APPROVALS)
+        node.database.require_level(Level.VERSION_1_1)
     fields = caller.user, upload.file.hash, mime, upload.file.size, 0, upload.alt
     command = CreateAlbumPost(*fields)
     if caption:

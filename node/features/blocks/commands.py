@@ -63,7 +63,7 @@ _NONE = Block(False, False, 0)
 def _require_blocker(apply: Apply, user: int) -> None:
     """A remote account that is suspended here still acts on its own server."""
     account = USERS.get(apply, UserKey(user))
-    if account is None or not is_remote(account) or apply.level < Level.PHOTO_APPROVALS:
+    if account is None or not is_remote(account) or apply.level < Level.VERSION_1_1:
         require_active_user(apply, user)
 
 

@@ -28,7 +28,7 @@ async def create_event(caller: Caller, terms: Terms, seats: Seats, ends_ms: int)
     check_not_over("closes_at", terms.closes_ms)
     _check_post(caller, terms.post)
     if ends_ms:
-        caller.node.database.require_level(Level.PHOTO_APPROVALS)
+        caller.node.database.require_level(Level.VERSION_1_1)
     nonce = urandom(NONCE_BYTES)
     secret_hash = sha256(draw_secret(caller.node.signer, nonce)).digest()
     command = CreateEvent(caller.user, terms, seats, nonce, secret_hash, in_feeds=True, ends_ms=ends_ms)
@@ -44,7 +44,7 @@ async def change_event(
     removes the end, and None keeps the duration."""
     caller.require_accepted_texts()
     if ends_ms:
-        caller.node.database.require_level(Level.PHOTO_APPROVALS)
+        caller.node.database.require_level(Level.VERSION_1_1)
     await _change(caller, event_id, changes, seats, ends_ms)
 
 

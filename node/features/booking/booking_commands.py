@@ -155,7 +155,7 @@ def give_seats(apply: Apply, command: GiveSeats) -> None:
     office.arrived = max(batches)
     office.offer()  # free seats may still wait for work that offers them
     left: dict[int, list[Request]] = {number: [] for number in batches}
-    closing_rows = CLOSING_ROWS + len(batches) + (NOTICE_ROWS if apply.level >= Level.PHOTO_APPROVALS else 0)
+    closing_rows = CLOSING_ROWS + len(batches) + (NOTICE_ROWS if apply.level >= Level.VERSION_1_1 else 0)
     guest = 0  # somebody besides the organiser who has booked in this round
     for served, (number, request) in enumerate(arrived):
         has_room = served < SERVED_MAX and apply.has_room(GIVEN_ROWS + closing_rows)
@@ -181,7 +181,7 @@ def _notify_organiser(apply: Apply, event_id: int, event: Event, kind: StoredKin
     """Renew the organiser's one notification of this kind about the event. It is in the event's partition,
     so a rush sends no messages, and writes nothing while the notification is recent and unread."""
     organiser = event.organiser
-    if apply.level < Level.PHOTO_APPROVALS or guest == organiser or hidden_between(apply, organiser, guest):
+    if apply.level < Level.VERSION_1_1 or guest == organiser or hidden_between(apply, organiser, guest):
         return
     if not has_unread(apply, organiser, kind, event_id, apply.now - UNREAD_NOTICE_MS):
         notified(apply, apply.partition, Notify(organiser, kind, 0, 0, event_id, event.terms.title))

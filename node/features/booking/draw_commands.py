@@ -116,7 +116,7 @@ def continue_draw(apply: Apply, work: ContinueDraw) -> ContinueDraw | None:
         office.close()
         return ContinueDraw(work.event, attendees[-1][0].user, work.number + 1)
     office.end_draw()
-    if apply.level >= Level.PHOTO_APPROVALS:
+    if apply.level >= Level.VERSION_1_1:
         apply.add_work(encode(NotifyLosers(work.event, 0)))
     office.offer()
     office.close()

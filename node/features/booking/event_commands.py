@@ -114,7 +114,7 @@ class CreateEvent(msgspec.Struct, array_like=True, frozen=True, tag=963):
     nonce: bytes
     secret_hash: bytes
     in_feeds: bool = False  # older logs have events that no feed shows
-    ends_ms: int = 0  # 0: no end; only from `Level.PHOTO_APPROVALS` on
+    ends_ms: int = 0  # 0: no end; only from `Level.VERSION_1_1` on
 
 
 class ChangeEvent(msgspec.Struct, array_like=True, frozen=True, tag=964):
@@ -184,7 +184,7 @@ def create_event(apply: Apply, command: CreateEvent) -> int:
         raise Refused("conflict", f"you have {EVENTS_MAX} events; delete old ones first")
     event_id = apply.mint()
     event = Event(organiser, terms, apply.now, command.nonce, command.secret_hash)
-    if apply.level >= Level.PHOTO_APPROVALS:
+    if apply.level >= Level.VERSION_1_1:
         _check_end(terms, command.ends_ms)
         event = replace(event, calendar=CalendarEntry(command.ends_ms, 0, apply.now))
     BOOKING_EVENTS.put(apply, EventKey(event_id), event)
@@ -226,7 +226,7 @@ def change_event(apply: Apply, command: ChangeEvent) -> None:
 
 def _changed(apply: Apply, event: Event, terms: Terms, ends_ms: int | None) -> Event:
     """Return the event with new terms and a new end, revised if its calendar file changes."""
-    if apply.level < Level.PHOTO_APPROVALS:
+    if apply.level < Level.VERSION_1_1:
         return replace(event, terms=terms)
     if ends_ms is None:
         moved_ms = event.calendar.ends_ms + terms.starts_ms - event.terms.starts_ms
@@ -279,7 +279,7 @@ def end_event(apply: Apply, command: EndEvent) -> None:
     if event is None or event.organiser != command.organiser:
         raise event_not_found(command.event)
     end(apply, command.event, event, command.message[:MESSAGE_MAX])
-    if apply.level >= Level.PHOTO_APPROVALS and apply.now < event.over_ms:
+    if apply.level >= Level.VERSION_1_1 and apply.now < event.over_ms:
         _forget_cancelled(apply, event.organiser, keep=CANCELLED_MAX - 1)
         remains = replace(event, terms=replace(event.terms, title="", text="", place="", post=0))
         CANCELLED_EVENTS.put(apply, CancelledEventKey(command.event), _revised(apply, remains))

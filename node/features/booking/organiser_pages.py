@@ -87,7 +87,7 @@ def form_page(
         request, "booking_form.html", 422 if error else 200, rows=rows, event=event, fields=fields,
         error=error, holds=HOLDS_S, offers=OFFERS_S, title_max=TITLE_MAX, text_max=TEXT_MAX,
         place_max=VENUE_MAX, rows_max=ROWS_MAX, row_max=ROW_PLACES_MAX, seats_max=SEATS_MAX,
-        can_end=node.database.level >= Level.PHOTO_APPROVALS,
+        can_end=node.database.level >= Level.VERSION_1_1,
         posts=[post for post in posts if post.published_at and post.media and post.media[0].urls],
     )  # fmt: skip
 

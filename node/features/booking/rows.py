@@ -184,7 +184,7 @@ class Terms(msgspec.Struct, array_like=True, frozen=True):
 
 
 class CalendarEntry(msgspec.Struct, array_like=True, frozen=True):
-    """The end of an event, and the revision of its calendar file. Only from `Level.PHOTO_APPROVALS` on."""
+    """The end of an event, and the revision of its calendar file. Only from `Level.VERSION_1_1` on."""
 
     ends_ms: int = 0  # 0: no end
     sequence: int = 0  # counts the revisions

@@ -235,7 +235,7 @@ async def find(
     rule are only there if the text is exactly their name. Raises Problem unavailable."""
     search = SiteSearch(node.get(SiteIndex), await followed_by(node, viewer))
     # Nodes of earlier versions reject a query for albums.
-    has_albums = node.get(SiteIndex).is_local or node.database.level >= Level.PHOTO_APPROVALS
+    has_albums = node.get(SiteIndex).is_local or node.database.level >= Level.VERSION_1_1
     matches = await from_index(search.run([kind for kind in limits if has_albums or kind != "albums"], text))
 
     def visible(rows: Reader) -> _Visible:

@@ -126,7 +126,7 @@ def _leave(apply: Apply, user: int) -> None:
             withdraw_from_servers(apply, entry.post, post)
     for key, of in list(islice(COMMENTS_MADE.scan(apply, user, reverse=True), WITHDRAWN_MAX)):
         apply.send(partition_of(of.post), encode(WithdrawComment(user, of.post, key.comment)))
-    for version, post_id in reposts_of(apply, user) if apply.level >= Level.PHOTO_APPROVALS else ():
+    for version, post_id in reposts_of(apply, user) if apply.level >= Level.VERSION_1_1 else ():
         changes.for_servers(apply, "unrepost", user, post_id, version)
     apply.add_work(encode(EndRemoteFollowers(user, 0)))
 

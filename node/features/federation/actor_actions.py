@@ -173,7 +173,7 @@ class Actors:
         node, account = self._node, actor.account
         handle = actor.handle
         marks = tuple(map(self.mark, dict.fromkeys((account.actor, *(key.id for key in account.keys)))))
-        if node.database.level < Level.PHOTO_APPROVALS:
+        if node.database.level < Level.VERSION_1_1:
             account = replace(account, updated_ms=0)
         elif preferred := await self._preferred_handle(actor, before, typed):
             marks += (Mark(node.partition_of_name(handle), self.mark(f"acct:{handle}").digest),)

@@ -267,7 +267,7 @@ def disown_follow(apply: Apply, command: DisownFollow) -> None:
 
 def await_videos(apply: Apply, command: AwaitVideos) -> None:
     """The command is repeated while a smaller size is being made, so the pause grows with the post's age."""
-    age_ms = apply.now - time_of(command.post) if apply.level >= Level.PHOTO_APPROVALS else 0
+    age_ms = apply.now - time_of(command.post) if apply.level >= Level.VERSION_1_1 else 0
     _plan(apply, command.post, 0, Chore("videos", min(max(VIDEO_PAUSE_MS, age_ms // 4), VIDEO_PAUSE_MS_MAX)))
 
 

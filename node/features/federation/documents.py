@@ -246,7 +246,7 @@ class Documents:
         text = self._text(words.strip(), unlinked, others)
         photos = ((photo, media.get(rows, sender, photo)) for photo in message.photos)
         # The sender's URLs outlast a retracted message, but older nodes serve no others.
-        can_retract = self._node.database.level >= Level.PHOTO_APPROVALS
+        can_retract = self._node.database.level >= Level.VERSION_1_1
         place, reader = (message_id, others[0]) if can_retract else (NO_POST, sender)
         attached = self._attachments.of_message(place, reader, photos)
         earlier = MESSAGES_SENT.scan(rows, conversation_id, beyond=MessageKey(conversation_id, message_id))

@@ -82,7 +82,7 @@ class FollowerSync:
         strangers = [
             user for user in listed - granted - requested if partition_of(user) < self._node.partitions
         ]
-        if self._node.database.level >= Level.PHOTO_APPROVALS:
+        if self._node.database.level >= Level.VERSION_1_1:
             for user in strangers[:DISOWNED_MAX]:
                 await caller.do(caller.home, DisownFollow(caller.user, user), grows=False)
 

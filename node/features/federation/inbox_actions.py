@@ -292,7 +292,7 @@ class Inbox:
             is_known = local_actor(rows, author).sealed_key or policy.federating(
                 rows, self._node.site.view(), author
             )
-        if is_known and database.level >= Level.PHOTO_APPROVALS and self._order.may_remember(follow):
+        if is_known and database.level >= Level.VERSION_1_1 and self._order.may_remember(follow):
             await database.do(
                 partition_of(author), RefuseFollow(author, incoming.sender.user, follow), grows=False
             )

@@ -320,7 +320,7 @@ class Notes:
     @property
     def _is_upgraded(self) -> bool:
         """Whether all nodes know restricted comments and reposts, unlisted notes, and photos in replies."""
-        return self._node.database.level >= Level.PHOTO_APPROVALS
+        return self._node.database.level >= Level.VERSION_1_1
 
     async def _is_unverifiable(self, parent: Resolved, author: Remote) -> bool:
         """Return whether only another server knows if the author may read the answered comment. This site

@@ -76,7 +76,7 @@ class StoreComment(msgspec.Struct, array_like=True, frozen=True, tag=1971):
     created_ms: int
     review: Review | None
     audience: str = EVERYONE  # as in `AddComment`; an update can narrow it
-    # Like `audience`, only from `Level.PHOTO_APPROVALS` on:
+    # Like `audience`, only from `Level.VERSION_1_1` on:
     is_unlisted: bool = False
     photos: tuple[int, ...] = ()  # from `AddReplyFiles`
 
@@ -98,7 +98,7 @@ class StoreMessage(msgspec.Struct, array_like=True, frozen=True, tag=1972):
     origin: RemoteObject
     text: Unreviewed
     unique: bytes  # the digest of the mark of URL and recipient
-    # Only from `Level.PHOTO_APPROVALS` on:
+    # Only from `Level.VERSION_1_1` on:
     photos: tuple[int, ...] = ()  # from `AddReplyFiles`
     attachment: Attachment | None = None  # the post below which it was written
     updates: bool = False  # an earlier version of the message

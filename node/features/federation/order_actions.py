@@ -89,7 +89,7 @@ class Order:
 
     @property
     def _is_kept(self) -> bool:
-        return self._node.database.level >= Level.PHOTO_APPROVALS
+        return self._node.database.level >= Level.VERSION_1_1
 
     def _digest(self, incoming: Incoming, identifier: str) -> bytes:
         return self._actors.mark(f"{incoming.sender.user} {identifier}").digest if identifier else b""

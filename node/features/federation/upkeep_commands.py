@@ -100,7 +100,7 @@ def set_standing(apply: Apply, command: SetStanding) -> None:
     before = USERS.get(apply, UserKey(command.user))
     if before is None or before.more is None or not before.more.actor:
         return
-    remote = remote_account(apply, command.user) if apply.level >= Level.PHOTO_APPROVALS else None
+    remote = remote_account(apply, command.user) if apply.level >= Level.VERSION_1_1 else None
     state, standing = (
         before.state,
         "blocked" if remote and is_suspended_by_server(remote) else command.standing,

@@ -18,7 +18,7 @@ async def repost(caller: Caller, post_id: int, reach: str = EVERYONE) -> None:
     caller.require_accepted_texts()
     database = caller.node.database
     if reach:
-        database.require_level(Level.PHOTO_APPROVALS)
+        database.require_level(Level.VERSION_1_1)
     await database.require_current(partition_of(post_id))
     with database.read() as rows:
         post = require_visible_post(rows, post_id, caller.user)

@@ -73,8 +73,8 @@ async def make_album_link(
     expires_ms = now_ms() + int(days * DAY_MS) if days else 0
     await before_widening(caller, album, lambda _: True)
     command = MakeAlbumLink(caller.user, album, expires_ms, password_hash)
-    if may_add or may_download or caller.node.database.level >= Level.PHOTO_APPROVALS:
-        caller.node.database.require_level(Level.PHOTO_APPROVALS)
+    if may_add or may_download or caller.node.database.level >= Level.VERSION_1_1:
+        caller.node.database.require_level(Level.VERSION_1_1)
         command = MakeFullAlbumLink(caller.user, album, expires_ms, password_hash, may_add, may_download)
     link = await caller.do(caller.home, command, int)
     await caller.node.database.require_visible(caller.home)
@@ -167,7 +167,7 @@ async def decide_uploads(caller: Caller, album: int, media: Sequence[int], *, ac
     """Accept or delete those of the photos that wait for the caller's album. Raises Problem, Refused."""
     if accepts:
         caller.require_accepted_texts()
-    caller.node.database.require_level(Level.PHOTO_APPROVALS)
+    caller.node.database.require_level(Level.VERSION_1_1)
     home, rest = partition_of(album), tuple(media)
     if home >= caller.node.partitions:
         raise album_not_found(album)

@@ -53,7 +53,7 @@ def show_links(
     return web.page(
         request, "guest_links.html", 422 if error else 200, post=post, fields=fields, error=error, days=DAYS,
         made=own_links(node, request.viewer, web.base(request)), password_min=PASSWORD_MIN,
-        has_album_rights=node.database.level >= Level.PHOTO_APPROVALS,
+        has_album_rights=node.database.level >= Level.VERSION_1_1,
     )  # fmt: skip
 
 

@@ -177,7 +177,7 @@ def _command(node: Node, viewer: int, post: ImportedPost) -> ImportPost:
     )
     audiences = tuple(audience_given(comment.audience) or EVERYONE for comment in post.comments)
     if any(audiences) or facts:
-        node.database.require_level(Level.PHOTO_APPROVALS)
+        node.database.require_level(Level.VERSION_1_1)
     return ImportPost(
         viewer, bytes.fromhex(post.key), at_ms, post.caption, post.location, hashtags(post.caption), files,
         post.sensitive, choices, None, details, comments,
@@ -291,7 +291,7 @@ async def _edit_uploads(caller: Caller, command: ImportPost) -> None:
 async def _with_facts_of_uploads(caller: Caller, command: ImportPost) -> ImportPost:
     """Apply `imported_facts.py` to resumable uploads, which were processed before their post was known."""
     shows = command.choices.shows if command.choices else None
-    if not shows or command.facts or caller.node.database.level < Level.PHOTO_APPROVALS:
+    if not shows or command.facts or caller.node.database.level < Level.VERSION_1_1:
         return command
     facts = []
     for number, file in enumerate(command.files):

@@ -143,7 +143,7 @@ class ImportPost(msgspec.Struct, array_like=True, frozen=True, tag=400):
     comments_off: bool = False
     reposts_off: bool = False
     edits: tuple[tuple[int, PhotoEdit], ...] = ()  # by the number of a file that is not processed yet
-    # In the order of the comments; empty if none is restricted. Only from `Level.PHOTO_APPROVALS` on.
+    # In the order of the comments; empty if none is restricted. Only from `Level.VERSION_1_1` on.
     comment_audiences: tuple[str, ...] = ()
     facts: tuple[tuple[int, PhotoFacts], ...] = ()  # by the number of a file; checked as for `SetFacts`
 
@@ -284,7 +284,7 @@ def _album(
     provisional: dict[int, int] = {}
     captions: dict[int, tuple[ImportedCaption, ...]] = {}
     edits = dict(command.edits) if apply.level >= Level.CONSENT else {}
-    facts = dict(command.facts) if apply.level >= Level.PHOTO_APPROVALS else {}
+    facts = dict(command.facts) if apply.level >= Level.VERSION_1_1 else {}
     for number, file in enumerate(command.files):
         details = command.details[number] if command.details else NO_DETAILS
         focus = details.focus

@@ -153,7 +153,7 @@ def _guarded(node: Node, post: PlannedPost, *, restores: bool, is_closed: bool) 
     more of it, or show it to more people."""
     if post.members_only and node.site.view().readers != MEMBERS:
         post = replace(post, choices=replace(post.choices, private=True))
-    if node.database.level < Level.PHOTO_APPROVALS:  # the files may have facts that their owner cleared
+    if node.database.level < Level.VERSION_1_1:  # the files may have facts that their owner cleared
         post = replace(
             post,
             files=tuple(replace(file, facts=None) for file in post.files),

@@ -206,7 +206,7 @@ async def send_direct(caller: Caller, new: NewStatus, target: Target | None) -> 
         named = dict.fromkeys(node.find_user(rows, name) for name in names_in(new.text))
         others = [user for user in named if user and user != caller.user]
         members = {member.user for member in answered.listed.conversation.members} if answered else set()
-        if target and node.database.level >= Level.PHOTO_APPROVALS:
+        if target and node.database.level >= Level.VERSION_1_1:
             item = answered.id if answered else target.comment or target.post
             if node.get(RemoteOrigins).of_item(rows, item):
                 content = content._replace(answers=item)

@@ -32,7 +32,7 @@ NOT_UPGRADED: Final = (
 def keeps_unlisted(caller: Caller, visibility: str) -> bool:
     """Return whether a reply or a repost is stored as unlisted. Only other servers would put it into public
     timelines, so the mark can be left out during the upgrade of a site that does not federate."""
-    is_unlisted, can_keep = visibility == "unlisted", caller.node.database.level >= Level.PHOTO_APPROVALS
+    is_unlisted, can_keep = visibility == "unlisted", caller.node.database.level >= Level.VERSION_1_1
     if is_unlisted and not can_keep and caller.node.site.view().federation != OFF:
         raise not_offered("Nothing can be unlisted until all nodes of this site are upgraded. Choose public.")
     return is_unlisted and can_keep
@@ -57,7 +57,7 @@ async def reply(caller: Caller, new: NewStatus, target: Target, base: str) -> St
         album = album_of_comment(rows, target.post, target.comment)
         audience = album.audience if album else reply_audience(rows, target.post, post, target.comment)
     visibility = new.visibility or ("private" if is_usually_private else "public")
-    can_restrict = node.database.level >= Level.PHOTO_APPROVALS
+    can_restrict = node.database.level >= Level.VERSION_1_1
     if visibility not in ("public", "unlisted") and not (audience and can_restrict):
         raise not_offered(NOT_UPGRADED if audience else BELOW_PUBLIC)
     added = await actions.add_comment(

@@ -277,7 +277,7 @@ async def delete(caller: Caller, request: Request, parameters: Deletion, status_
 def _keeps_media(caller: Caller, deletion: Deletion) -> bool:
     """During an upgrade, media cannot be kept. Then only an app that insists on them is refused."""
     if deletion.delete_media is None:
-        return caller.node.database.level >= Level.PHOTO_APPROVALS
+        return caller.node.database.level >= Level.VERSION_1_1
     return not deletion.delete_media
 
 

@@ -228,7 +228,7 @@ async def set_facts(caller: Caller, media: int, typed: TypedFacts) -> None:
     """Set or clear facts of a photo. Posts show only the kinds that their author chose. A text that a
     moderator would have to read is refused."""
     caller.require_accepted_texts()
-    caller.node.database.require_level(Level.PHOTO_APPROVALS)
+    caller.node.database.require_level(Level.VERSION_1_1)
     values = stored_values(typed)
     medium = await _processed(caller, media)
     before = editable_facts(medium)

@@ -523,7 +523,7 @@ class JobRunner:
             log.warning("job_failed", media=str(media), attempt=job.attempt, reason=str(error))
             tries = self._tries
             return media_jobs.FailJob(media, job.attempt, str(error), False, tries.most, tries.backoff_ms)
-        has_all_facts = self._engine.level >= Level.PHOTO_APPROVALS
+        has_all_facts = self._engine.level >= Level.VERSION_1_1
         facts = facts_as_shown(processed, shown) if has_all_facts else processed.standard_facts
         more, listed = more_about(self._texts.allowed_facts(facts)), processed.listed
         if has_all_facts:

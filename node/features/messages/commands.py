@@ -110,7 +110,7 @@ class SendMessage(msgspec.Struct, array_like=True, frozen=True, tag=801):
     photos: tuple[int, ...] = ()  # media of the sender that are in no post
     attachment: Attachment | None = None
     notifies: bool = False  # older logs have commands that notified nobody
-    answers: int = 0  # as in `MessageMarks`; only from `Level.PHOTO_APPROVALS` on
+    answers: int = 0  # as in `MessageMarks`; only from `Level.VERSION_1_1` on
 
 
 class Sent(msgspec.Struct, array_like=True, frozen=True):

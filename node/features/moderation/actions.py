@@ -63,7 +63,7 @@ async def report(
         command = ReportMessage(user, conversation, subject, category, text)
     else:
         author = await _author(caller, kind, subject)
-        if kind == ALBUM and database.level < Level.PHOTO_APPROVALS:
+        if kind == ALBUM and database.level < Level.VERSION_1_1:
             return await _report_owner(caller, author, subject, category, text)
         command = MakeReport(user, kind, subject, category, text)
     with database.read() as rows:
@@ -89,7 +89,7 @@ async def _report_owner(caller: Caller, owner: int, album_id: int, category: str
             REPORTS.has(rows, ReportKey(caller.user, owner)),
         )
     if is_repeated:  # a second report of the account would be dropped
-        database.require_level(Level.PHOTO_APPROVALS)
+        database.require_level(Level.VERSION_1_1)
     about = f"/albums/{album_id} “{album.title if album else ''}” {text}".strip()[:TEXT_MAX]
     return replace(await report(caller, USER, owner, category, about), kind=ALBUM)
 

@@ -56,7 +56,7 @@ def check(decision: Decision, level: int) -> None:
     """Raises Refused `invalid_field`."""
     actions = decision.actions
     kinds: tuple[str, ...] = _KINDS + _LATER_KINDS if level >= Level.TOPICS else _KINDS
-    if level >= Level.PHOTO_APPROVALS:
+    if level >= Level.VERSION_1_1:
         kinds += (ALBUM,)
     known = [[action for action in actions if action in some] for some in (OF_CONTENT, OF_ACCOUNT, ALONE)]
     if not actions or sum(map(len, known)) != len(actions) or any(len(some) > 1 for some in known):

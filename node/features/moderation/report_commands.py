@@ -135,7 +135,7 @@ def make_report(apply: Apply, command: MakeReport) -> None:
     if apply.level < Level.MODERATION:
         raise Refused("conflict", "a node of this cluster runs an older version: upgrade all nodes first")
     is_known = command.kind in KINDS or (command.kind == EVENT and apply.level >= Level.TOPICS)
-    is_known = is_known or (command.kind == ALBUM and apply.level >= Level.PHOTO_APPROVALS)
+    is_known = is_known or (command.kind == ALBUM and apply.level >= Level.VERSION_1_1)
     if not is_known or command.subject == command.user:
         require_active_user(apply, command.user)
         raise Refused("invalid_field", "kind: want a post, a comment or another user")
@@ -174,7 +174,7 @@ USER_CATEGORIES: Final = tuple(name for name in CATEGORIES if name not in (FLOOD
 
 def reported(apply: Apply, _: int, message: Reported) -> None:
     author = reportable_author(apply, message.kind, message.subject, message.by)
-    if author is None and message.kind == COMMENT and apply.level >= Level.PHOTO_APPROVALS:
+    if author is None and message.kind == COMMENT and apply.level >= Level.VERSION_1_1:
         author = writer_below_upload(apply, message.subject, message.by)
     if author is None:
         apply.send(partition_of(message.by), encode(ReportGone(message.by, message.subject, False)))

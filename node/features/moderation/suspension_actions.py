@@ -38,7 +38,7 @@ async def suspend_account(caller: Caller, user: int, reason: str = "") -> None:
         content = Decision((SUSPEND,), (), reason or NO_REASON, caller.user, 0, appeal_ms(node))
         command = (
             DecideSuspension(user, content.reason, content.by, content.appeal_ms)
-            if was_suspended or node.database.level >= Level.PHOTO_APPROVALS
+            if was_suspended or node.database.level >= Level.VERSION_1_1
             else Decide(user, content, as_admin=True)
         )
         await caller.do(home, command, Decided, grows=False, delivered_to=ALL_DESTINATIONS)

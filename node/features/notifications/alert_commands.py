@@ -29,7 +29,7 @@ class AlertAdmin(msgspec.Struct, array_like=True, frozen=True, tag=1660):
     kind: str  # of the notification
     cause: int  # a digest
     detail: str
-    letter: Letter  # from Level.PHOTO_APPROVALS on, possibly NO_LETTER
+    letter: Letter  # from Level.VERSION_1_1 on, possibly NO_LETTER
 
 
 def alert_admin(apply: Apply, command: AlertAdmin) -> bool:

@@ -34,8 +34,8 @@ async def tag_people(caller: Caller, post: int, tags: Sequence[PersonTag]) -> No
                 raise Problem("invalid_field", f"user_id: there is no user {user}")
     with database.read() as rows:
         require_local(rows, {tag.user for tag in tags}, "tagged")
-    if database.level < Level.PHOTO_APPROVALS and await _needs_new_approval(caller, post, tags):
-        database.require_level(Level.PHOTO_APPROVALS)
+    if database.level < Level.VERSION_1_1 and await _needs_new_approval(caller, post, tags):
+        database.require_level(Level.VERSION_1_1)
     command = TagPeople(
         caller.user, post, tuple(tags), await album_viewers(caller, post, {tag.user for tag in tags})
     )
@@ -67,7 +67,7 @@ async def decide_tag(caller: Caller, post: int, *, is_shown: bool, seen: Sequenc
     command: DecideTag | ApproveTags = DecideTag(caller.user, post, is_shown)
     if is_shown:
         caller.require_accepted_texts()
-    if is_shown and database.level >= Level.PHOTO_APPROVALS and partition_of(post) < caller.node.partitions:
+    if is_shown and database.level >= Level.VERSION_1_1 and partition_of(post) < caller.node.partitions:
         await database.require_current(partition_of(post))
         with database.read() as rows:
             media = [medium for medium in tagged_media(rows, post, caller.user) if not seen or medium in seen]

@@ -110,7 +110,7 @@ def tag_people(apply: Apply, command: TagPeople) -> None:
     if len({*told, *(tag.user for tag in tags)}) > TOLD_MAX:
         raise Refused("invalid_field", f"people: at most {TOLD_MAX} can ever be tagged in one post")
     _put(apply, command.post, PeopleTags(tags, told))
-    if before and apply.level >= Level.PHOTO_APPROVALS:
+    if before and apply.level >= Level.VERSION_1_1:
         for user in told:
             old, new = media_with(before.tags, user), media_with(tags, user)
             if old != new:

@@ -207,7 +207,7 @@ async def delete_post(caller: Caller, post: int, *, keeps_media: bool = False) -
 
 async def resend_post(caller: Caller, post: int) -> None:
     """Have other servers delete a post with its history, and send it to them as a new one."""
-    caller.node.database.require_level(Level.PHOTO_APPROVALS)
+    caller.node.database.require_level(Level.VERSION_1_1)
     await caller.do(partition_of(post), ResendPost(caller.user, post), grows=False)
 
 
@@ -228,7 +228,7 @@ async def change_preferences(caller: Caller, choices: Choices) -> None:
 
 def _require_known_facts(node: Node, choices: Choices) -> None:
     if choices.shows and any(name in records.LATER_FACTS for name in choices.shows):
-        node.database.require_level(Level.PHOTO_APPROVALS)
+        node.database.require_level(Level.VERSION_1_1)
 
 
 # --- likes and comments --------------------------------------------------------------------------------
@@ -267,7 +267,7 @@ async def add_comment(
     """Comment on a post, or reply to its comment `reply_to`. `audience` and `is_unlisted` are those of
     `AddComment`, and `early` is that of `Database.do`. `album` chooses among those of an upload."""
     if audience or is_unlisted:
-        caller.node.database.require_level(Level.PHOTO_APPROVALS)
+        caller.node.database.require_level(Level.VERSION_1_1)
     if is_blank(text):
         raise Problem("invalid_field", f"text: empty, want 1 to {COMMENT_MAX} characters")
     require_opt_in(caller, post=post)

@@ -63,7 +63,7 @@ def checked_license(name: str) -> str:
 
 
 def known_facts(level: int) -> tuple[str, ...]:
-    return ALL_FACTS if level >= Level.PHOTO_APPROVALS else FACTS
+    return ALL_FACTS if level >= Level.VERSION_1_1 else FACTS
 
 
 def checked_facts(names: tuple[str, ...], level: int) -> tuple[str, ...]:

@@ -96,7 +96,7 @@ class AddComment(msgspec.Struct, array_like=True, frozen=True, tag=170):
     answers: int = 0  # the comment that it answers; only from `Level.CONVERSATIONS` on, like `mentions`
     mentions: tuple[int, ...] = ()
     # The widest audience that it may get, even if the post was opened since its author read it. Only from
-    # `Level.PHOTO_APPROVALS` on.
+    # `Level.VERSION_1_1` on.
     audience: str = EVERYONE
     is_unlisted: bool = False  # from the same level on. Replies to such a comment are unlisted, too
     album: InAlbum | None = None  # of a reply: that of the comment that it answers
@@ -187,7 +187,7 @@ def make_comment(apply: Apply, command: AddComment, *, has_photos: bool = False)
 
 def new_audience(apply: Apply, post_id: int, post: Post, widest: str, answers: int = 0) -> str:
     """Return the audience that a new comment keeps. Raises Refused `invalid_field`."""
-    if apply.level < Level.PHOTO_APPROVALS and not widest:
+    if apply.level < Level.VERSION_1_1 and not widest:
         return EVERYONE
     return narrowest(checked_audience(widest), reply_audience(apply, post_id, post, answers))
 
@@ -217,7 +217,7 @@ def change_marks(apply: Apply, post_id: int, comment_id: int, **fields: Any) -> 
 def require_open_comments(apply: Apply, post_id: int, post: Post, writer: int) -> None:
     """Authors on other servers can always continue their own threads."""
     if switches_of(apply, post_id).comments_off and not (
-        apply.level >= Level.PHOTO_APPROVALS and writer == post.author and remote_among(apply, [writer])
+        apply.level >= Level.VERSION_1_1 and writer == post.author and remote_among(apply, [writer])
     ):
         raise Refused("forbidden", "the author has turned off comments on this post")
 
@@ -351,7 +351,7 @@ def end_comments(apply: Apply, post_id: int, limit: int) -> bool:
 def _has_room(apply: Apply) -> bool:
     """Return whether one more comment can be deleted. Older versions do not check it."""
     rows = ROWS_PER_COMMENT + (MARK_ROWS if apply.level >= Level.STRICT else 0)
-    rows += 3 if apply.level >= Level.PHOTO_APPROVALS else 0  # its audience, and the message about its photos
+    rows += 3 if apply.level >= Level.VERSION_1_1 else 0  # its audience, and the message about its photos
     return apply.level < Level.CONVERSATIONS or apply.has_room(rows)
 
 

@@ -56,7 +56,7 @@ def edit_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int,
     chosen = _choices_of(view) | {"local_only": switches_of(rows, post_id).stays_local}
     abroad = {
         "has_left": may_have_left(rows, post_id, seen.post),
-        "can_resend": node.database.level >= Level.PHOTO_APPROVALS,
+        "can_resend": node.database.level >= Level.VERSION_1_1,
     }
     return web.page(request, "edit.html", rows=rows, view=view, chosen=chosen, abroad=abroad, **_limits(node))
 

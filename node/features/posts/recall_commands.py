@@ -67,7 +67,7 @@ def spreaders_of(rows: Reader, post_id: int, author: int) -> tuple[int, ...]:
 def withdraw_from_servers(apply: Apply, post_id: int, post: Post) -> None:
     """Have other servers delete a post, if they may have it."""
     if _is_for_servers(apply, post_id, post):
-        has_commenters = apply.level >= Level.PHOTO_APPROVALS
+        has_commenters = apply.level >= Level.VERSION_1_1
         users = (
             spreaders_of(apply, post_id, post.author)
             if has_commenters
@@ -84,7 +84,7 @@ def send_for_audience(apply: Apply, post_id: int, before: Post, after: Post) -> 
     if author is None or not is_known_abroad(author):
         return
     is_same = is_closed(author) and {audience_of(before), audience_of(after)} == {EVERYONE, FOLLOWERS}
-    if not is_same or (audience_of(before) == EVERYONE and apply.level >= Level.PHOTO_APPROVALS):
+    if not is_same or (audience_of(before) == EVERYONE and apply.level >= Level.VERSION_1_1):
         _send_anew(apply, post_id, before)
         if audience_of(after) != EVERYONE:
             _recall_comments_later(apply, post_id, before)
@@ -110,7 +110,7 @@ def recall_if_withheld(apply: Apply, item: int) -> None:
 
 
 def _recall_comments_later(apply: Apply, post_id: int, post: Post) -> None:
-    if apply.level >= Level.PHOTO_APPROVALS and post.comments and _is_for_servers(apply, post_id, post):
+    if apply.level >= Level.VERSION_1_1 and post.comments and _is_for_servers(apply, post_id, post):
         apply.add_work(encode(RecallComments(post.author, post_id, audience_of(post), apply.mint())))
 
 
@@ -126,7 +126,7 @@ def recall_comment(
     apply: Apply, author: int, post_id: int, audience: str, comment_id: int, writer: int
 ) -> None:
     """On other servers, a comment is a post of its writer, which outlives the post that it answers."""
-    if apply.level >= Level.PHOTO_APPROVALS and audience in (EVERYONE, FOLLOWERS):
+    if apply.level >= Level.VERSION_1_1 and audience in (EVERYONE, FOLLOWERS):
         account = USERS.get(apply, UserKey(author))
         if account and account.more and (account.more.federates is not None or is_remote(account)):
             changes.for_servers(apply, "orphan", writer, comment_id, post_id, audience, (author,))

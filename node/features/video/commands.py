@@ -247,7 +247,7 @@ def fail_step(apply: Apply, command: FailStep) -> None:
         _write(apply, encoding.owner, command.media, medium, replace(video, remake=None))
         return
     give_up(apply, command.media, encoding, tries, reason)
-    is_told = apply.level >= Level.PHOTO_APPROVALS and not video.renditions and reason.startswith(FOR_AUTHORS)
+    is_told = apply.level >= Level.VERSION_1_1 and not video.renditions and reason.startswith(FOR_AUTHORS)
     failed = replace(video, progress=None, failure=reason if is_told else FAILURE, early=None)
     _write(apply, encoding.owner, command.media, medium, failed)
 

@@ -46,7 +46,7 @@ async def alert_admins(node: Node) -> None:
         changed, standing, pause_s = copies.changed, copies.standing(), math.inf
         if standing.copy and not copies.origin.pending:
             pause_s = RETRY_S
-            if database.ready and database.level >= Level.PHOTO_APPROVALS:  # earlier versions cannot show it
+            if database.ready and database.level >= Level.VERSION_1_1:  # earlier versions cannot show it
                 detail, pause_s = f"{standing.evidence}; {copies.advice}", REPEAT_S
                 await node.get(AdminAlerts).tell("site_is_copy", detail, cause=standing.copy)
         with trio.move_on_after(pause_s):

@@ -6,7 +6,7 @@ import pytest
 import trio
 
 from cluster.clock import now_s
-from cluster.partition.commands import FEATURE_LEVEL, Refused
+from cluster.partition.commands import Refused
 from cluster.replication.apply_thread import Pause
 from node.app import open_node
 from node.runtime.database import CATCH_UP_TIMEOUT_S, join_tokens, parse_token
@@ -70,8 +70,9 @@ async def test_a_single_node_is_current_and_ignores_positions_that_it_never_had(
 
 async def test_no_command_is_proposed_that_an_older_member_could_not_decode(tmp_path):
     async with node(tmp_path) as services:
-        services.engine.level = FEATURE_LEVEL - 1
-        new = [type_ for type_ in UNIONS["command"] if level_of("command", type_) == FEATURE_LEVEL]
+        newest = max(level_of("command", type_) for type_ in UNIONS["command"])
+        services.engine.level = newest - 1
+        new = [type_ for type_ in UNIONS["command"] if level_of("command", type_) == newest]
         applied = services.engine.committed_index(3)
         for type_ in new:
             with pytest.raises(Refused, match="all nodes must be upgraded first") as refusal:

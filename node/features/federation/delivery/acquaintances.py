@@ -72,7 +72,7 @@ async def acquaint(database: Database, user: int, viewer: int, account: RemoteAc
 async def acquaint_all(
     database: Database, user: int, contacts: dict[int, RemoteFollower], item_ms: int
 ) -> bool:
-    home, can_update, notes = partition_of(user), database.level >= Level.PHOTO_APPROVALS, []
+    home, can_update, notes = partition_of(user), database.level >= Level.VERSION_1_1, []
     keys = [RemoteFollowerKey(home, user, viewer) for viewer in contacts]
     with database.read() as rows:
         noted = REMOTE_FOLLOWERS.get_many(rows, keys)
