@@ -25,6 +25,7 @@ import signal
 import sys
 import tarfile
 import tempfile
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from random import Random
 from urllib.parse import urlsplit
@@ -50,6 +51,7 @@ PASSWORDS = {
 }
 PASSPHRASE = "a passphrase of the first release"
 FLAGS = ("storage.segment_bytes=1048576", "storage.map_bytes=268435456")
+YEARS_AHEAD = 4  # of an event, which is thus still open in the tests of later years
 LEFT_OUT = {"reserve", "lock"}  # a file of zeros, and the process that ran
 
 
@@ -185,6 +187,60 @@ def use_consents_and_mentions(node, people):
     ]
     assert counts == [[1, 1], [1, 0], [1, 0]], counts
     return [*paths, post]
+
+
+def use_restricted_comments(node, people):
+    """Comment on a post for followers, and then open it to everyone. Returns the path of its comments."""
+    ada, bruno, clara = people
+    post = "/v1/posts/" + ada.post(19, "First for followers")
+    node.settle()
+    ada.do("PATCH", post, json={"audience": "followers"})
+    bruno.do("POST", f"{post}/comments", json={"text": "Between us"})
+    ada.do("PATCH", post, json={"audience": "everyone"})
+    clara.do("POST", f"{post}/comments", json={"text": "For all"})
+    node.settle()
+    assert [len(one.do("GET", f"{post}/comments")["comments"]) for one in people] == [2, 2, 1]
+    return [post, f"{post}/comments"]
+
+
+def use_album_reactions_and_guests(node, people):
+    """Like and comment on an upload, and let guests send two photos, of which one keeps waiting."""
+    ada, bruno, _ = people
+    album_id = ada.do("POST", "/v1/albums", json={"title": "Regatta", "audience": "followers"})["id"]
+    album = f"/v1/albums/{album_id}"
+    files = {"photo": ("Start.jpg", picture(20), "image/jpeg")}
+    post = "/v1/posts/" + ada.do("POST", f"{album}/uploads", files=files, data={"caption": "Go"})["post_id"]
+    bruno.do("POST", f"{post}/like")
+    bruno.do("POST", f"{post}/comments", json={"text": "In the album", "album_id": album_id})
+    rights = {"album_id": album_id, "may_add": True, "may_download": True}
+    link = urlsplit(ada.do("POST", "/v1/guest-links", json=rights)["url"])
+    for seed, name in ((21, "Gina"), (22, "Gus")):
+        files = {"guest_name": (None, name), "photo": (f"{name}.jpg", picture(seed), "image/jpeg")}
+        sent = httpx.post(f"{node.url}{link.path}/uploads", files=files, trust_env=False, timeout=60)
+        assert sent.status_code == 201, sent.text
+    node.settle()
+    accepted, _ = ada.do("GET", f"{album}/waiting")["photos"]
+    ada.do("POST", f"{album}/accept", json={"photo_ids": [accepted["id"]]})
+    assert len(bruno.do("GET", f"{album}/photos")["photos"]) == 2
+    return [album, f"{album}/photos", f"{album}/waiting", post, f"{post}/likes", f"{post}/comments"]
+
+
+def use_photo_details_and_events(node, people):
+    """Show typed details of a photo, and book an event that has an end."""
+    ada, bruno, _ = people
+    post = "/v1/posts/" + bruno.post(23, "On film")
+    node.settle()
+    medium = "/v1/media/" + bruno.do("GET", post)["media"][0]["id"]
+    bruno.do("PATCH", medium, json={"facts": {"film": "Tri-X", "focal_length": "35"}})
+    bruno.do("PATCH", post, json={"show_facts": ["film", "focal_length"]})
+    assert "Tri-X" in json.dumps(ada.do("GET", post))
+    start = datetime.now(UTC) + timedelta(days=YEARS_AHEAD * 365)
+    times = {"starts_at": start.isoformat(), "ends_at": (start + timedelta(hours=2)).isoformat()}
+    created = ada.do("POST", "/v1/booking/events", json={"title": "Walk", "seats": 5, "hold_s": 0, **times})
+    event = f"/v1/booking/events/{created['id']}"
+    bruno.do("POST", f"{event}/reservations", json={"count": 1})
+    node.settle()
+    return [post, medium, event]
 
 
 def authorize_app(node, name):
@@ -324,6 +380,9 @@ def make_site(root, level, servers, folder, out):
             paths += use_consents_and_mentions(node, people)
         if level >= 11:
             paths.append("/v1/album-uploads")
+            paths += use_restricted_comments(node, people)
+            paths += use_album_reactions_and_guests(node, people)
+            paths += use_photo_details_and_events(node, people)
         everything = (*addresses(people, posts), *paths, *remote_paths)
         back_up(node, root, folder)
         write_json(folder / "backup" / "seen.json", seen_by(people, everything))
