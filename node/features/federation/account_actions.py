@@ -8,6 +8,7 @@ from node.features.federation.actor_actions import Actors
 from node.features.federation.actor_keys import ActorKeys
 from node.features.federation.client import Budget, Unreachable
 from node.features.federation.lookup_actions import Lookups
+from node.features.federation.move_actions import Moves
 from node.features.federation.parsing import Malformed
 from node.features.federation.rows import local_actor, remote_account
 from node.features.sign_in.security_actions import is_recent
@@ -20,8 +21,9 @@ from storage.ids import partition_of
 
 
 class Accounts:
-    def __init__(self, node: Node, keys: ActorKeys, actors: Actors, lookups: Lookups) -> None:
+    def __init__(self, node: Node, keys: ActorKeys, actors: Actors, lookups: Lookups, moves: Moves) -> None:
         self._node, self._keys, self._actors, self._lookups = node, keys, actors, lookups
+        self._moves = moves
 
     async def choose(self, caller: Caller, federates: bool | None, aliases: Sequence[str] | None) -> None:
         """`aliases`: handles or addresses of the accounts that may move to this one."""
@@ -59,6 +61,7 @@ class Accounts:
         if moved_to:
             raise Problem("invalid_field", "target: that account has moved, too")
         await self._keys.public_key(caller.user)
+        await self._moves.carry_over(caller.user, successor)
         since_ms = 0 if addresses.is_own(url) else site.federation_since_ms
         await caller.do(caller.home, MoveAccount(caller.user, url, successor, since_ms), retry=None)
         await node.database.require_visible(caller.home)

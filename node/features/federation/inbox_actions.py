@@ -28,6 +28,7 @@ from node.features.federation.delivery.acquaintances import Acquaintances, note_
 from node.features.federation.delivery_commands import RefuseFollow
 from node.features.federation.follower_sync import HEADER as SYNC_HEADER
 from node.features.federation.follower_sync import FollowerSync
+from node.features.federation.move_actions import Moves
 from node.features.federation.note_actions import Notes, is_overdue, is_temporary
 from node.features.federation.object_commands import OBJECTS
 from node.features.federation.order_actions import Incoming, Order, is_replaced_follow
@@ -50,9 +51,8 @@ from node.social.audiences import EVERYONE, audience_of
 from node.social.feature_levels import Level
 from node.social.keys import PostKey
 from node.social.newcomers import FOLLOWS
-from node.social.people import is_suspended
 from node.social.records import FOLLOW_REQUESTS, FOLLOWERS, POSTS
-from node.social.visibility import comment_audience
+from node.social.visibility import NOBODY, account_access, comment_audience
 from storage.ids import partition_of
 
 BURST_S: Final = 10  # for which a server may send all its activities at once
@@ -63,8 +63,9 @@ MOVED_AT_ONCE: Final = 100  # followers that are read together
 NO_ACCOUNT: Final = "there is no such account here"
 SUSPENDED: Final = "the account is suspended here"
 _REFERENCES: Final = ("inReplyTo", "quote", "quoteUrl", "quoteUri", "to", "cc")  # of a note
-# A suspended sender does not repeat these later. Its `Follow` is read only to be rejected.
-_WHILE_SUSPENDED: Final = frozenset({"Delete", "Undo", "Block", "Reject", "Follow"})
+# A suspended sender does not repeat these later. Its `Follow` is read only to be rejected, and its `Move`
+# only to restrict the new account.
+_WHILE_SUSPENDED: Final = frozenset({"Delete", "Undo", "Block", "Reject", "Follow", "Move"})
 _UNDONE: Final = {"Follow": FOLLOW, "Like": LIKE, "EmojiReact": LIKE, "Announce": REPOST, "Block": BLOCK}
 
 log = get_logger("federation")
@@ -78,10 +79,17 @@ def _may_give_up(activity: Json, sender: str) -> bool:
 
 class Inbox:
     def __init__(
-        self, node: Node, client: Client, actors: Actors, notes: Notes, contacts: Contacts, keys: ActorKeys
+        self,
+        node: Node,
+        client: Client,
+        actors: Actors,
+        notes: Notes,
+        moves: Moves,
+        contacts: Contacts,
+        keys: ActorKeys,
     ) -> None:
         self._node, self._client, self._actors, self._notes = node, client, actors, notes
-        self._contacts, self._acquaintances = contacts, Acquaintances(node, keys)
+        self._moves, self._contacts, self._acquaintances = moves, contacts, Acquaintances(node, keys)
         self._rate = Limit(node.settings.federation.activities_per_s * BURST_S, BURST_S, SERVERS_MAX)
         self._order, self._followers = Order(node, client, actors), FollowerSync(node, client)
         self._under_way: dict[str, int] = {}
@@ -147,6 +155,7 @@ class Inbox:
             elif handler := next(
                 (self._handlers[kind] for kind in sorted(kinds) if kind in self._handlers), None
             ):
+                sender = await self._moves.inherit(sender)
                 is_profile = "Update" in kinds and parsing.id_of(activity.get("object")) == actor
                 if not (sender.is_active or is_profile or kinds & _WHILE_SUSPENDED):
                     raise Malformed(SUSPENDED)
@@ -218,6 +227,8 @@ class Inbox:
         if parsing.id_of(document) == incoming.sender.account.actor:
             if await self._order.is_latest_profile(incoming):
                 await note_new_inbox(self._node.database, incoming.sender, await self._actors.store(document))
+            elif parsing.is_restricted(document):  # its id may be in use again
+                await self._actors.fetch(incoming.sender.account.actor, incoming.budget)
         elif dated := await self._order.dated(incoming, document):
             await self._store(incoming, dated)
 
@@ -333,22 +344,25 @@ class Inbox:
         await self._order.do(incoming, BLOCK, user, block)
 
     async def _move(self, incoming: Incoming) -> None:
-        """Let local followers follow the new account. If this is interrupted, the sender repeats the
-        activity."""
+        """Restrict the new account like the old one, and let local followers follow it. If this is
+        interrupted, the sender repeats the activity."""
         old, url, database = incoming.sender, parsing.id_of(incoming.json.get("target")), self._node.database
         if incoming.subject != old.account.actor or url == old.account.actor:
             raise Malformed("an actor can only move itself")
         if policy.addresses_of(self._node.site.view()).is_own(url):
             new = await self._local_user(url)
             with database.read() as rows:
-                aliases, is_active = local_actor(rows, new).aliases, not is_suspended(rows, new)
+                aliases = local_actor(rows, new).aliases
         else:
             remote = await self._actors.fetch(url, incoming.budget)
-            new, aliases, is_active = remote.user, remote.account.aliases, remote.is_active
-        if not is_active:  # the followers would lose the old account, and could not follow the new one
-            raise Malformed("the new account is suspended")
+            new, aliases = remote.user, remote.account.aliases
         if old.account.actor not in aliases:
             raise Malformed("the new account does not name the old one in alsoKnownAs")
+        await self._moves.carry_over(old.user, new)
+        with database.read() as rows:
+            is_active = old.is_active and account_access(rows, new, NOBODY).account
+        if not is_active:  # the followers would lose the old account, and could not follow the new one
+            raise Malformed("one of the two accounts is suspended")
         await incoming.caller.do(incoming.caller.home, NoteMove(old.user, url))
         while True:
             await database.require_current(incoming.caller.home)

@@ -1,6 +1,9 @@
 """Lets the latest action of a remote account win, in whatever order its activities arrive.
 
-`order_commands.py` has the rules. Below level 11, follows, likes, reposts and blocks count as they arrive.
+`order_commands.py` has the rules. Some servers use an id again, and such an activity looks like a repetition.
+So a repeated `Block` always counts, and its repeated `Undo` does not.
+
+Below level 11, follows, likes, reposts and blocks count as they arrive.
 """
 
 import re
@@ -9,6 +12,7 @@ from typing import Final, NamedTuple
 from weakref import WeakValueDictionary
 
 import trio
+from msgspec.structs import replace
 
 from cluster.clock import now_ms, now_s
 from cluster.partition.keys import STREAMS, StreamKey
@@ -23,6 +27,7 @@ from node.features.federation.object_commands import OBJECTS, Remember
 from node.features.federation.order_commands import (
     EDIT,
     LATEST_ACTIONS,
+    REPEATED_MS,
     UNDONE,
     EndLike,
     LatestActionKey,
@@ -39,9 +44,9 @@ from node.runtime.node import Node
 from node.runtime.rate_limits import Limit
 from node.social import changes
 from node.social.feature_levels import Level
-from node.social.keys import CommentPostKey
+from node.social.keys import BlockKey, CommentPostKey
 from node.social.people import rfc3339
-from node.social.records import COMMENT_POSTS
+from node.social.records import BLOCKS, COMMENT_POSTS
 from node.social.validation import DAY_MS
 from storage.ids import partition_of
 from storage.rows import Reader
@@ -118,6 +123,8 @@ class Order:
             caller.user, kind, target, self._digest(incoming, identifier), incoming.published_ms
         )
         async with self._locks.setdefault((caller.user, target), trio.Lock()):
+            if kind == BLOCK and await self._blocks_again(caller, action):
+                action = replace(action, digest=b"")  # only its date can outdate it
             if not await self._note(incoming, action):
                 return
             await act()
@@ -145,8 +152,28 @@ class Order:
         if target:
             action = NoteAction(caller.user, kind, target, digest, published_ms, is_undo=True)
             async with self._locks.setdefault((caller.user, target), trio.Lock()):
-                if await self._note(incoming, action):
+                if kind == BLOCK:
+                    await self._unblock(incoming, action)
+                elif await self._note(incoming, action):
                     await self._end(caller, kind, target)
+
+    async def _blocks_again(self, caller: Caller, action: NoteAction) -> bool:
+        """Return whether a `Block` with this id has arrived before, and the target is not blocked now."""
+        entry = await self._noted(caller, action.digest)
+        with self._node.database.read() as rows:
+            block = BLOCKS.get(rows, BlockKey(caller.user, action.target))
+        return bool(entry and entry.items) and not (block and block.by_user)
+
+    async def _unblock(self, incoming: Incoming, action: NoteAction) -> None:
+        """Carry out the `Undo` of a block, unless the same one has ended a block lately."""
+        caller, identifier = incoming.caller, parsing.id_of(incoming.json)
+        own = identifier and f"{identifier} {incoming.subject} {action.target} {action.published_ms}"
+        digest = self._digest(incoming, own)
+        earlier = await self._noted(caller, digest)
+        is_repeat = earlier is not None and now_ms() < earlier.at_ms + REPEATED_MS
+        if not is_repeat and await self._note(incoming, action):
+            await self._end(caller, BLOCK, action.target)
+            await self._note(incoming, NoteAction(caller.user, "", 0, digest, 0, is_undo=True))
 
     async def _named(self, incoming: Incoming, digest: bytes) -> tuple[str, int]:
         """Return kind and target of an undone id. It is marked first, in case its activity is under way."""

@@ -208,6 +208,10 @@ def parse_actor(document: Json, own_host: str, key_document: Json | None = None)
     )  # fmt: skip
 
 
+def is_restricted(actor: Json) -> bool:
+    return actor.get("suspended") is True
+
+
 def _keys(document: Json, actor: str, key_document: Json | None) -> tuple[PublicKey, ...]:
     listed = [*values(document.get("publicKey")), *values(document.get("assertionMethod"))]
     described = objects(listed)

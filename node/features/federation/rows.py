@@ -26,6 +26,7 @@ FOLLOW: Final = "follow"
 LIKE: Final = "like"
 REPOST: Final = "repost"
 BLOCK: Final = "block"
+MOVE: Final = "move"  # its author is the new account
 GONE: Final = "gone"  # deleted by its author, maybe before it arrived
 
 

@@ -11,6 +11,7 @@ from node.features.federation.delivery.streams import Deliveries
 from node.features.federation.inbox_actions import Inbox
 from node.features.federation.lookup_actions import Lookups
 from node.features.federation.media.file_actions import RemoteMedia
+from node.features.federation.move_actions import Moves
 from node.features.federation.note_actions import Notes
 from node.features.federation.serving import Serving
 from node.features.federation.upkeep import Upkeep
@@ -27,9 +28,10 @@ class Federation:
         self.contacts = Contacts()
         self.actors = Actors(node, self.client)
         self.notes = Notes(node, self.client, self.actors)
-        self.inbox = Inbox(node, self.client, self.actors, self.notes, self.contacts, self.keys)
+        self.moves = Moves(node, self.actors)
+        self.inbox = Inbox(node, self.client, self.actors, self.notes, self.moves, self.contacts, self.keys)
         self.lookups = Lookups(node, self.client, self.actors, self.notes)
-        self.accounts = Accounts(node, self.keys, self.actors, self.lookups)
+        self.accounts = Accounts(node, self.keys, self.actors, self.lookups, self.moves)
         self.deliveries = Deliveries(node, self.keys, self.contacts)
         self.serving = Serving(node, self.client, self.actors, self.keys)
         self.upkeep = Upkeep(node)

@@ -22,6 +22,7 @@ from node.features.federation.rows import (
     FOLLOW,
     KNOWN,
     MESSAGE,
+    MOVE,
     REMOTE_ACCOUNTS,
     REMOTE_OBJECTS,
     Known,
@@ -199,4 +200,6 @@ def _expiry_of(rows: Reader, item: int, origin: RemoteObject) -> ExpireObject | 
 def _names_something(rows: Reader, entry: Known) -> bool:
     if entry.kind in OBJECTS:
         return any(remote_object(rows, item) for item, _ in entry.items)
+    if entry.kind == MOVE:
+        return remote_account(rows, entry.items[0][0]) is not None
     return entry.kind in (ACTOR, FOLLOW, BLOCK) and remote_account(rows, entry.author) is not None

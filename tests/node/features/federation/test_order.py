@@ -38,12 +38,50 @@ async def test_an_undo_ends_its_own_activity_and_no_later_one(site, kind):
     for name in (lambda done: done, lambda done: done["id"]):
         first, second, third = (sam.activity(kind, subject, to=[PUBLIC]) for _ in range(3))
         undo_first, undo_second, undo_third = (sam.activity("Undo", name(a)) for a in (first, second, third))
-        await deliver(node, sam, undo_first, first, first)
+        repeats = kind != "Block"
+        await deliver(node, sam, undo_first, first, *[first] * repeats)
         assert not await is_in_force()
         await deliver(node, sam, second, third, undo_second, undo_first)
         assert await is_in_force()
-        await deliver(node, sam, undo_third, third, second)
+        await deliver(node, sam, undo_third, *[third, second] * repeats)
         assert not await is_in_force()
+
+
+@pytest.mark.parametrize("level", [11, 12])
+async def test_a_block_with_a_reused_id_counts_and_its_repeated_undo_does_not(tmp_path, monkeypatch, level):
+    monkeypatch.setattr(meta_rows, "supported_level", lambda _: level)
+    async with federating(tmp_path) as (node, peer):
+        sam = peer.actor("sam")
+        subject, is_in_force = await reaction(node, sam, "Block")
+        block, later = sam.activity("Block", subject), sam.activity("Block", subject)
+        for undone in (block, block["id"]):
+            undo = sam.activity("Undo", undone)
+            await deliver(node, sam, block, undo)
+            assert not await is_in_force()
+            await deliver(node, sam, block)
+            assert await is_in_force()
+            await deliver(node, sam, undo)
+            assert await is_in_force()
+        await deliver(node, sam, later, sam.activity("Undo", later))
+        assert not await is_in_force()
+        await deliver(node, sam, block)
+        assert await is_in_force()
+
+
+async def test_a_reject_and_a_suspension_with_a_reused_id_count(site):
+    node, peer, _ = site
+    ada, sam = await node.sign_up("ada"), peer.actor("sam")
+    reject = sam.activity("Reject", {"type": "Follow", "actor": actor_of(node, ada), "object": sam.id})
+    for _ in range(2):
+        await sam.followed_by(ada)
+        await deliver(node, sam, reject)
+        assert not (await sam.local(ada))["followed_by_me"]
+    suspension = sam.activity("Update", {**sam.document, "suspended": True})
+    await deliver(node, sam, suspension, sam.activity("Update", sam.document), suspension)
+    assert await sam.local(ada)
+    peer.publish(suspension["object"])
+    await deliver(node, sam, suspension)
+    assert await sam.local(ada) is None
 
 
 async def test_dates_decide_where_ids_cannot(site):
