@@ -6,6 +6,7 @@ Signed URLs that readers got before are still valid, so the rows decide whether 
 from node.social import media
 from node.social.blob_references import OF_HOLDS, PROVISIONAL, blob_partition, is_only_held
 from node.social.conversation_rows import MESSAGES_SENT, MessageKey, find_reported
+from node.social.held_uploads import is_held_medium
 from node.social.keys import PostKey
 from node.social.records import BLOB_REFERENCES, POSTS, Media, Post
 from node.social.visibility import story_of
@@ -23,6 +24,8 @@ def is_withheld(rows: Reader, blob_hash: bytes, viewer: int, *, is_moderator: bo
         if key.media & PROVISIONAL:
             return False
         medium = media.get(rows, reference.owner, key.media)
+        if medium is not None and is_held_medium(rows, key.media, medium):
+            continue
         if medium is None or _is_shown(rows, medium, is_owner=viewer == reference.owner):
             return False
     return True

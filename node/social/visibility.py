@@ -29,6 +29,7 @@ from node.social.audiences import (
     narrowest,
 )
 from node.social.audiences import FOLLOWERS as FOR_FOLLOWERS
+from node.social.held_uploads import is_held_upload
 from node.social.keys import (
     BlockKey,
     CloseFriendKey,
@@ -188,6 +189,8 @@ def find_post(rows: Reader, post_id: int, viewer: int) -> Post | None:
     """Return the post, or None if it is absent or hidden from the viewer."""
     post = POSTS.get(rows, PostKey(post_id))
     if post is None or is_gone(post) or not (post.published or post.author == viewer):
+        return None
+    if not post.published and is_held_upload(rows, post_id, post):
         return None
     if story_of(post) is not None:  # `find_story` finds it
         return None

@@ -22,6 +22,7 @@ from node.images.probe import HEIC, JXL, RAW_TYPES
 from node.social import grids, guest_photos
 from node.social.audiences import COMMENT_AUDIENCES, NAMES, AudienceName, audience_of
 from node.social.grids import Place
+from node.social.held_uploads import is_held_upload
 from node.social.keys import CommentAudienceKey, CommentKey, MediaKey, PostKey, UserKey
 from node.social.media import edit_of, focus_of, is_photo, message_of, typed_facts_of
 from node.social.media import get as get_medium
@@ -207,7 +208,7 @@ def read_posts(rows: Reader, ids: list[int]) -> Iterator[tuple[ArchivedPost, lis
     posts = POSTS.get_many(rows, [PostKey(post) for post in ids])
     for post_id in ids:
         post = posts.get(PostKey(post_id))
-        if post is not None and not is_gone(post):
+        if post is not None and not is_gone(post) and not is_held_upload(rows, post_id, post):
             yield _archived(rows, post_id, post)
 
 

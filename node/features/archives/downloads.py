@@ -15,6 +15,7 @@ from node.features.posts.guest_consent_rows import is_given_for
 from node.social import blob_references
 from node.social import media as media_rows
 from node.social.guest_photos import HELD, SHOWN, photos_of
+from node.social.held_uploads import is_held_upload
 from node.social.keys import MediaKey, PostKey, UserKey
 from node.social.media import ORIGINAL, is_photo
 from node.social.people import rfc3339
@@ -47,7 +48,7 @@ def download_items(
     for post_id in posts:
         post = POSTS.get(rows, PostKey(post_id))
         user = USERS.get(rows, UserKey(post.author)) if post else None
-        if post is None or user is None or is_gone(post):
+        if post is None or user is None or is_gone(post) or is_held_upload(rows, post_id, post):
             continue
         if is_addressed(rows, post, viewer):
             yield from _of_post(rows, f"{user.username}-{post_id}", post_id, post, viewer, guests)

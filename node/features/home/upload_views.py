@@ -2,7 +2,6 @@
 
 from typing import Final
 
-from node.features.album_access.reads import is_guest_upload_in_review
 from node.features.posts.reads import load_posts
 from node.features.posts.viewing import view_posts
 from node.features.posts.views import PostView
@@ -32,8 +31,6 @@ def uploads_page(
         if len(post_ids) == limit or passed == PASSED_MAX:
             break
         last = place
-        if is_guest_upload_in_review(rows, post_id):
-            continue
         if not unused or next(ALBUM_USES.scan(rows, post_id), None) is None:
             post_ids.append(post_id)
     else:

@@ -10,6 +10,7 @@ from node.http.withheld_files import is_withheld
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import media
+from node.social.held_uploads import is_held_medium
 from node.social.keys import CommentKey, CommentPostKey
 from node.social.records import COMMENT_POSTS, COMMENTS, PostMedia, ShownMore
 from node.social.visibility import NOBODY, SERVERS, account_access, shows_comment
@@ -40,6 +41,8 @@ def _find(node: Node, post_id: int, media_id: int, viewer: int) -> ShownMedium |
         if viewer not in (NOBODY, SERVERS) and not account_access(rows, viewer, viewer).account:
             return None
         upload = media.get(rows, viewer, media_id) if post_id == NO_POST else None
+        if upload is not None and is_held_medium(rows, media_id, upload):
+            return None
         sent = upload.variants if upload is not None and media.message_of(upload) else ()
         if sent and is_withheld(rows, sent[0].webp, viewer, is_moderator=False):
             return None  # its message is deleted, and only moderators still see it

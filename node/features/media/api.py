@@ -17,6 +17,7 @@ from node.images.raw import SENSOR_EDGE_MIN
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.social import media
+from node.social.held_uploads import is_held_medium
 from node.social.records import UNCROPPED, WHOLE, MediaMore, PhotoDescription, PhotoEdit
 from storage.rows import Reader
 
@@ -111,7 +112,7 @@ class OwnMedium(msgspec.Struct, frozen=True):
 )  # fmt: skip
 def medium(rows: Reader, viewer: int, media_id: int) -> Response:
     row = media.get(rows, viewer, media_id)
-    if row is None:
+    if row is None or is_held_medium(rows, media_id, row):
         raise Problem("not_found")
     more = row.more or MediaMore()
     return render(

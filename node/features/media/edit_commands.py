@@ -15,6 +15,7 @@ from node.features.media.derived_commands import write_variants
 from node.social import changes, findings
 from node.social import media as media_rows
 from node.social.findings import PictureChecks
+from node.social.held_uploads import is_held_medium
 from node.social.keys import PostKey, UploadExpiryKey
 from node.social.media import NO_MORE, READY, replace
 from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey, PersonTag
@@ -68,7 +69,7 @@ class SetAlt(msgspec.Struct, array_like=True, frozen=True, tag=1264):
 def own_medium(rows: Reader, owner: int, media_id: int) -> Media:
     """Raises Refused `not_found`."""
     medium = media_rows.get(rows, owner, media_id)
-    if medium is None:
+    if medium is None or is_held_medium(rows, media_id, medium):
         raise Refused("not_found", f"there is no medium {media_id}")
     return medium
 

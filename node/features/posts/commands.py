@@ -47,6 +47,7 @@ from node.social.audiences import audience_of
 from node.social.feature_levels import Level
 from node.social.findings import Review
 from node.social.hashtags import HASHTAG_MAX, HASHTAGS_MAX
+from node.social.held_uploads import is_held_medium
 from node.social.keys import PostKey, UserKey
 from node.social.legal_rows import CHANGED, DELETED
 from node.social.media import (
@@ -287,7 +288,8 @@ def _album(apply: Apply, author: int, media_ids: tuple[int, ...], post: Post | N
     album: Album = {}
     for media_id in media_ids:
         medium = media_rows.get(apply, author, media_id)
-        if medium is None or media_id in album or media_rows.is_apart(medium):
+        is_own = medium and not media_rows.is_apart(medium) and not is_held_medium(apply, media_id, medium)
+        if medium is None or media_id in album or not is_own:
             why = "comes twice" if media_id in album else "is not one of yours"
             raise Refused("invalid_field", f"media_ids: {media_id} {why}")
         album[media_id] = (medium, medium)

@@ -22,6 +22,7 @@ from node.features.posts.comment_mark_rows import (
 from node.features.posts.reply_photos import FileUrl, MessagePhoto, comment_photos, photo_views
 from node.social import grids
 from node.social.audiences import COMMENT_AUDIENCES, NAMES, AudienceName, audience_of
+from node.social.held_uploads import is_held_upload
 from node.social.keys import (
     BlockKey,
     CommentAudienceKey,
@@ -168,16 +169,17 @@ def drafts_page(rows: Reader, author: int, after: int | None, limit: int) -> Dra
 
 
 def load_posts(rows: Reader, posts: Iterable[int], viewer: int) -> tuple[SeenPost, ...]:
-    """Return the posts in the given order with the viewer's relation to them; deleted ones are left out. The
-    caller has checked that the viewer may see them."""
+    """Return the posts in the given order with the viewer's relation to them; deleted ones and held uploads
+    are left out. The caller has checked that the viewer may see them."""
     keys = [PostKey(post) for post in posts]
     stored = POSTS.get_many(rows, keys)
     likes = [LikeGivenKey(viewer, key.post) for key in keys] if _is_member(viewer) else []
     liked = {key.post for key in LIKES_GIVEN.get_many(rows, likes)}
     return tuple(
-        SeenPost(key.post, stored[key], key.post in liked)
+        SeenPost(key.post, post, key.post in liked)
         for key in keys
-        if key in stored and not is_gone(stored[key])
+        if (post := stored.get(key)) and not is_gone(post)
+        if post.published or not is_held_upload(rows, key.post, post)
     )
 
 

@@ -192,6 +192,36 @@ async def test_a_forbidden_picture_cannot_be_accepted(tmp_path):
         assert await waiting(ada, album) == (await ada.call("GET", "/v1/album-uploads"))["posts"] == []
 
 
+async def test_the_owner_can_neither_open_nor_delete_a_held_picture(tmp_path, monkeypatch):
+    monkeypatch.setattr("node.features.archives.builder.CHECK_INTERVAL_S", 0.02)
+    async with running(tmp_path / "node") as node:
+        ada, listed = await node.sign_up("ada"), picture((1, 2, 3))
+        album = await new_album(ada)
+        await import_list(node, f"type,value\nmd5,{md5(listed).hexdigest()}\n", category="child_safety")
+        await offer(node, await link_to(ada, album, may_add=True), listed)
+        await node.settled()
+        [case] = await queue(node)
+        held = case["items"][0]["post"]
+        post_id, media_id = held["id"], held["media"][0]["id"]
+        post, medium = f"/v1/posts/{post_id}", f"/v1/media/{media_id}"
+        for method, path in (
+            *(("GET", path) for path in (post, medium, f"{medium}/unedited", f"{medium}/file-facts")),
+            *(("GET", f"/api/v1/{path}") for path in (f"statuses/{post_id}", f"media/{media_id}")),
+            *(("DELETE", path) for path in (post, medium, f"/api/v1/statuses/{post_id}")),
+        ):
+            assert (await ada.ask(method, path)).status_code == 404, (method, path)
+        assert (await ada.ask("POST", "/v1/posts", json={"media_ids": [media_id]})).status_code == 422
+        archive = await opened(ada.ask, await made(ada.ask, "/v1/archives"))
+        assert listed not in map(archive.read, archive.namelist())
+        dismissed = await node.admin.post(
+            f"/v1/admin/cases/{case['case']['id']}/decide", json={"actions": ["dismiss"]}
+        )
+        assert dismissed.is_success, dismissed.text
+        await node.settled()
+        assert (await ada.call("GET", post))["hidden"] is None
+        await ada.call("DELETE", post)
+
+
 async def test_a_removed_photo_keeps_its_guest_and_can_be_sent_again(node, monkeypatch):
     monkeypatch.setattr("node.features.archives.builder.CHECK_INTERVAL_S", 0.02)
     ada = await node.sign_up("ada")
