@@ -34,7 +34,8 @@ from node.features.discovery.text import (
 CANDIDATES_MAX: Final = 1000  # a few milliseconds
 POPULAR_MAX: Final = 500  # whose words are compared one by one if there are more candidates
 ENOUGH: Final = 5  # posts or comments; with fewer, and without any name, typing errors are considered
-CORRECTIONS_MAX: Final = 6  # of a word
+CORRECTIONS_MAX: Final = 6  # of a word, among those that public posts have
+COMPARED_FORMS_MAX: Final = 32  # of a word, with the words of each popular object
 PLACES_MAX: Final = 200
 EXAMPLES_MAX: Final = 5  # posts of a place: the reader may not see the newest one
 _COUNTED_MAX: Final = 20  # words with the same beginning, to estimate how common it is
@@ -129,7 +130,11 @@ def searches_of(text: str) -> Searches:
 
 def with_few(matches: Mapping[Kind, Sequence[Match]]) -> list[Kind]:
     """Return the kinds for which typing errors are considered."""
-    return [kind for kind, hits in matches.items() if len(hits) < (1 if _TABLES[kind].is_name else ENOUGH)]
+    return [kind for kind, hits in matches.items() if len(hits) < enough(kind)]
+
+
+def enough(kind: Kind) -> int:
+    return 1 if _TABLES[kind].is_name else ENOUGH
 
 
 def add_new(matches: list[Match], further: Iterable[Match]) -> None:
@@ -157,9 +162,11 @@ def ranked(
 
 
 def with_corrections(term: Term, similar: Mapping[str, int]) -> Term:
-    """Add the CORRECTIONS_MAX most frequent of the similar forms."""
-    frequent = sorted(similar, key=lambda form: (-similar[form], form))[:CORRECTIONS_MAX]
-    return Term(tuple(dict.fromkeys((*term.forms, *frequent))))
+    """Add the CORRECTIONS_MAX similar forms that most public posts have, and all that none has. If hidden
+    words competed for a place, a missing correction would reveal them."""
+    ordered = sorted(similar, key=lambda form: (-similar[form], form))
+    chosen = [form for place, form in enumerate(ordered) if place < CORRECTIONS_MAX or not similar[form]]
+    return Term(tuple(dict.fromkeys((*term.forms, *chosen))))
 
 
 def split_beginning(start: str, completions: Sequence[tuple[str, int]]) -> Iterator[str]:
@@ -269,7 +276,9 @@ class IndexSearch:
             return f"instr(' ' || w.words || ' ', :{name})"
 
         conditions = [
-            " AND ".join(f"({' OR '.join(map(occurs, patterns(term)))})" for term in alternative)
+            " AND ".join(
+                f"({' OR '.join(map(occurs, patterns(term)[:COMPARED_FORMS_MAX]))})" for term in alternative
+            )
             for alternative in alternatives
         ]
         sources = [self._most_popular(kind)]
@@ -290,21 +299,25 @@ class IndexSearch:
         return tuple(with_corrections(term, self.similar(term)) for term in query_terms)
 
     def similar(self, term: Term) -> dict[str, int]:
-        """Return the forms with one difference that occur in the index, and how often they do."""
+        """Return the forms with one difference that occur in the index, and how many public posts have
+        them."""
         own = correctable(term)
         if not own:
             return {}
         similar = list(dict.fromkeys(word for form in own for word in neighbours(form.rstrip("*"))))
-        count, end = "(SELECT count FROM search_vocabulary WHERE word = value)", ""
+        count, end = "(SELECT public FROM search_vocabulary WHERE word = value)", ""
         if own[0].endswith("*"):
             beginning, end = "word >= value AND word < value || char(1114111)", "*"
             count = f"""
-                (SELECT sum(count) FROM (SELECT count FROM search_vocabulary WHERE {beginning} LIMIT
-                {_COUNTED_MAX}))
+                CASE WHEN EXISTS (SELECT 1 FROM search_vocabulary WHERE {beginning}) THEN (
+                    SELECT coalesce(sum(public), 0) FROM (
+                        SELECT public FROM search_vocabulary WHERE {beginning} AND public LIMIT {_COUNTED_MAX}
+                    )
+                ) END
             """
         query = f"""
             SELECT json_array(value, number) AS found
-            FROM (SELECT value, {count} AS number FROM json_each(:similar)) WHERE number > 0
+            FROM (SELECT value, {count} AS number FROM json_each(:similar)) WHERE number NOT NULL
         """
         known_words = self._all(query, {"similar": msgspec.json.encode(similar).decode()})
         return {word + end: number for word, number in known_words}

@@ -80,7 +80,11 @@ CREATE TABLE search_albums(
 );
 CREATE INDEX search_albums_home ON search_albums(home);
 CREATE INDEX search_albums_photos ON search_albums(photos);
-CREATE TABLE search_vocabulary(word TEXT PRIMARY KEY, count INTEGER NOT NULL) WITHOUT ROWID;
+CREATE TABLE search_vocabulary(
+    word TEXT PRIMARY KEY,
+    count INTEGER NOT NULL,
+    public INTEGER NOT NULL  -- how many public posts have it
+) WITHOUT ROWID;
 """
 KINDS: Final = ("people", "posts", "comments", "tags", "places", "albums")
 # The words need no tokenizer: they are separated by spaces and have no other ASCII characters than letters
@@ -112,7 +116,7 @@ class _Added(NamedTuple):
 
 class SearchTables:
     name: Final = "search"
-    format: Final = 8
+    format: Final = 9
     schema: Final = _SCHEMA + "".join(map(_WORDS.format, KINDS))
 
     def objects(self, tables: sqlite3.Connection, scope: Scope, limit: int) -> Batch:
@@ -147,6 +151,7 @@ class _Update:
         self._rows = rows
         self._added: list[_Added] = []
         self._counts: Counter[str] = Counter()  # by how much the vocabulary changes
+        self._public_counts: Counter[str] = Counter()
 
     # --- words -----------------------------------------------------------------------------------------
     def _replace_words(self, kind: str, number: int, old: str | None, new: str | None) -> None:
@@ -161,23 +166,29 @@ class _Update:
             self._run(f"INSERT INTO search_{kind}_words(rowid, words) VALUES (?, ?)", (number, new))
             self._counts.update(set(new.split(" ")))
 
+    def _count_public(self, text: str, *, is_public: bool) -> None:
+        """Count the words of a post that becomes public, or stops to be."""
+        (self._public_counts.update if is_public else self._public_counts.subtract)(set(text.split(" ")))
+
     def _words_of(self, kind: str, number: int) -> str | None:
         row = self._run(f"SELECT words FROM search_{kind}_words WHERE rowid = ?", (number,)).fetchone()
         return None if row is None else str(row[0])
 
     def vocabulary(self) -> None:
         """Count the words that corrections may suggest."""
+        counts, public = self._counts, self._public_counts
         changed = [
-            (word, by)
-            for word, by in self._counts.items()
-            if by and TYPO_LETTERS_MIN - 1 <= len(word) <= WORD_MAX and not word.isdecimal()
+            (word, counts.get(word, 0), public.get(word, 0))
+            for word in counts.keys() | public.keys()
+            if TYPO_LETTERS_MIN - 1 <= len(word) <= WORD_MAX and not word.isdecimal()
+            if counts.get(word) or public.get(word)
         ]
         add = """
-            INSERT INTO search_vocabulary VALUES (?, ?)
-            ON CONFLICT DO UPDATE SET count = count + excluded.count
+            INSERT INTO search_vocabulary VALUES (?, ?, ?)
+            ON CONFLICT DO UPDATE SET count = count + excluded.count, public = public + excluded.public
         """
         self._run_many(add, sorted(changed))
-        gone = [(word,) for word, by in changed if by < 0]
+        gone = [(word,) for word, by, _ in changed if by < 0]
         self._run_many("DELETE FROM search_vocabulary WHERE word = ? AND count <= 0", gone)
 
     # --- people ----------------------------------------------------------------------------------------
@@ -226,6 +237,11 @@ class _Update:
                 ) AS found WHERE id = found.number
             """
             self._run(change, (by, *where))
+        texts = f"""
+            SELECT words FROM search_posts CROSS JOIN search_posts_words AS w ON w.rowid = id WHERE {differs}
+        """
+        for (text,) in self._run(texts, where):
+            self._count_public(text, is_public=is_public)
         self._run(f"UPDATE search_posts SET public = NOT public WHERE {differs}", where)
 
     # --- posts -----------------------------------------------------------------------------------------
@@ -288,6 +304,8 @@ class _Update:
                 return
             self._untag(number, old)
             self._replace_words("posts", number, old.words, new)
+        if public:
+            self._count_public(new, is_public=True)
         self._added.append(_Added(number, post, None if old else new, public, place))
 
     def _write_added(self) -> None:
@@ -348,6 +366,8 @@ class _Update:
 
     def _untag(self, number: int, old: _Indexed) -> None:
         """Remove the post from its hashtags and its place. Those without posts are removed, too."""
+        if old.public:
+            self._count_public(old.words, is_public=False)
         tags = self._run("SELECT tag FROM search_tagged WHERE post = ?", (number,)).fetchall()
         self._run("DELETE FROM search_tagged WHERE post = ?", (number,))
         self._run("UPDATE search_posts SET place = NULL WHERE id = ?", (number,))

@@ -14,7 +14,7 @@ from cluster.row_cache.exactness import exactness
 from node.features.album_access.rows import ALBUMS, may_see
 from node.features.albums.views import AlbumView, view_albums
 from node.features.discovery.index import NotReady
-from node.features.discovery.search import ENOUGH, Kind, Match, Rank, add_new
+from node.features.discovery.search import Kind, Match, Rank, add_new, enough
 from node.features.discovery.site_index import SiteIndex
 from node.features.discovery.site_search import SiteSearch
 from node.features.discovery.text import has_all, terms, words
@@ -42,7 +42,7 @@ from storage.rows import Reader
 MIXED: Final[dict[Kind, int]] = {"people": 6, "tags": 8, "places": 4, "albums": 6, "posts": 24, "comments": 4}
 PAGE: Final = 24  # results of one kind
 # The index also counts hidden ones of these, so a missing correction would reveal their words.
-_OVERCOUNTED: Final[tuple[Kind, ...]] = ("comments", "albums")
+_OVERCOUNTED: Final[tuple[Kind, ...]] = ("people", "posts", "comments", "albums")
 UNRESOLVED: Final = Resolved()
 T = TypeVar("T")
 
@@ -96,6 +96,23 @@ class _Visible:
         self, matches: Mapping[Kind, list[Match]], limits: Mapping[Kind, int], after: Rank | None
     ) -> Found:
         results = Found()
+        for kind, limit in limits.items():
+            candidates = matches.get(kind, [])
+            exact = {"people": self._named, "posts": self._linked}.get(kind)
+            if exact:  # on the first page, and on no other one
+                first = [Match(Rank(-1, 0, 0, 0, -exact))] if after is None else []
+                candidates = [*first, *(match for match in candidates if match.id != exact)]
+            shown, last = take(candidates, after, limit, self._view(kind))
+            setattr(results, kind, shown)
+            if len(limits) == 1:
+                results.after = last
+        return results
+
+    def has_few(self, kind: Kind, matches: Sequence[Match]) -> bool:
+        shown, _ = take(matches, None, enough(kind), self._view(kind))
+        return len(shown) < enough(kind)
+
+    def _view(self, kind: Kind) -> Callable[[Sequence[Match]], Mapping[int, Any]]:
         views: dict[Kind, Callable[[Sequence[Match]], Mapping[int, Any]]] = {
             "people": self._people,
             "tags": self._tags,
@@ -104,23 +121,7 @@ class _Visible:
             "posts": self._posts,
             "comments": self._comments,
         }
-        for kind, limit in limits.items():
-            candidates = matches.get(kind, [])
-            exact = {"people": self._named, "posts": self._linked}.get(kind)
-            if exact:  # on the first page, and on no other one
-                first = [Match(Rank(-1, 0, 0, 0, -exact))] if after is None else []
-                candidates = [*first, *(match for match in candidates if match.id != exact)]
-            shown, last = take(candidates, after, limit, views[kind])
-            setattr(results, kind, shown)
-            if len(limits) == 1:
-                results.after = last
-        return results
-
-    def has_few(self, kind: Kind, matches: Sequence[Match]) -> bool:
-        view: Callable[[Sequence[Match]], Mapping[int, Any]]
-        view = self._albums if kind == "albums" else self._comments
-        shown, _ = take(matches, None, ENOUGH, view)
-        return len(shown) < ENOUGH
+        return views[kind]
 
     def _people(self, matches: Sequence[Match]) -> Mapping[int, UserView]:
         user_ids, avatar_url = [match.id for match in matches], self._node.avatar_url
@@ -246,7 +247,7 @@ async def find(
 
     for kind in _OVERCOUNTED:
         exact = [match for match in matches.get(kind, ()) if not match.rank.is_corrected]
-        if len(exact) >= ENOUGH and await node.database.with_rows(partial(has_few, kind, exact)):
+        if len(exact) >= enough(kind) and await node.database.with_rows(partial(has_few, kind, exact)):
             add_new(matches[kind], await from_index(search.corrected_matches(kind, text)))
     return await node.database.with_rows(lambda rows: visible(rows).results(matches, limits, after))
 

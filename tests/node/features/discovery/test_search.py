@@ -4,7 +4,7 @@ import pytest
 import trio
 
 from node.features.discovery import tag_views
-from node.features.discovery.search import ENOUGH
+from node.features.discovery.search import CORRECTIONS_MAX, ENOUGH
 from tests.node.features.comments.test_audiences import say, set_audience
 from tests.node.node_fixture import picture, running
 
@@ -220,3 +220,25 @@ async def test_withheld_comments_do_not_decide_about_corrections(node):
     await until(is_indexed)
     assert await texts(eve, "numbat") == await texts(eve, "wombel")
     assert set(await texts(ada, "numbat")) == {"numbat", "numbat wombel"}
+
+
+async def captions_found(user, word):
+    page = await user.call("GET", "/v1/search", params={"q": word, "kind": "posts"})
+    return {post["caption"] for post in page["posts"]}
+
+
+@pytest.mark.slow
+async def test_hidden_posts_neither_prevent_nor_displace_corrections(node):
+    ada, eve = await node.sign_up("ada"), await node.sign_up("eve")
+    await eve.call("POST", "/v1/follows", json={"followed_id": ada.id})
+    public = [f"numba{letter}" for letter in "uvwxyz"]
+    assert len(public) == CORRECTIONS_MAX
+    for caption in public:
+        await eve.post_photo(caption=caption)
+    await ada.post_photo(caption="numbet", audience="followers")
+    for _ in range(ENOUGH):
+        await ada.post_photo(caption="numbat numbab", audience="me")
+    await ada.post_photo(caption="last")
+    await until(lambda: captions_found(eve, "last"))
+    assert await captions_found(eve, "numbat") == {*public, "numbet"}
+    assert await captions_found(eve, "numbaq ") == {*public}
