@@ -77,6 +77,12 @@ def _may_give_up(activity: Json, sender: str) -> bool:
     return is_elsewhere and is_overdue(parsing.time_ms(activity.get("published")))
 
 
+def _is_removal(activity: Json, group: str) -> bool:
+    """A `Remove` with another target only unpins a post, or dismisses a moderator."""
+    kinds = parsing.types(activity)
+    return "Delete" in kinds or ("Remove" in kinds and parsing.id_of(activity.get("target")) in ("", group))
+
+
 class Inbox:
     def __init__(
         self,
@@ -179,8 +185,9 @@ class Inbox:
         for own in islice(filter(None, map(addresses.parse, urls)), REPORTED_MAX):
             await self._acquaintances.note_copy(incoming.sender, own)
 
-    async def _check_hint(self, activity: Json, budget: Budget) -> None:
-        """Servers pass on replies, and their deletions, to the followers of the post's author."""
+    async def _check_hint(self, activity: Json, budget: Budget, group: str = "") -> None:
+        """Servers pass on replies, and their deletions, to the followers of the post's author. `group` is on
+        the object's server and has removed it, which counts if the object names it as its audience."""
         url, embedded = parsing.id_of(activity.get("object")), parsing.first_object(activity.get("object"))
         entry, parent = await self._actors.known(url), parsing.id_of(embedded.get("inReplyTo"))
         if entry is not None and entry.kind in OBJECTS:
@@ -196,7 +203,7 @@ class Inbox:
             if not isinstance(error, Gone) and entry is not None and not await self._is_public(entry):
                 return  # its server hides it from the site's actor, so anybody could have it deleted
             document = {"type": "Tombstone"}
-        if "Tombstone" not in parsing.types(document):
+        if "Tombstone" not in parsing.types(document) and group not in parsing.ids(document.get("audience")):
             await self._notes.store(document, budget)
         elif entry is not None and "Delete" in parsing.types(activity):
             await self._notes.forget(url, entry.author)
@@ -400,8 +407,29 @@ class Inbox:
         """An embedded object is never believed."""
         url, is_followed = incoming.subject, await self._notes.is_followed(incoming.sender.user)
         if parsing.types(incoming.embedded) and not parsing.types(incoming.embedded) & parsing.NOTE_TYPES:
-            return  # groups announce the activities of their members
-        shared = await (self._notes.fetch(url, incoming.budget) if is_followed else self._notes.find(url))
+            await self._announce_activity(incoming, is_followed=is_followed)
+        elif is_followed:
+            await self._share(incoming, await self._notes.fetch(url, incoming.budget))
+        else:
+            await self._share(incoming, await self._notes.find(url))
+
+    async def _announce_activity(self, incoming: Incoming, *, is_followed: bool) -> None:
+        """Groups announce the activities of their members and moderators. A group decides about its own
+        repost; the rest is a hint to ask the object's server."""
+        activity, group = incoming.embedded, incoming.sender.account.actor
+        url, undone = parsing.id_of(activity.get("object")), parsing.first_object(activity.get("object"))
+        if _is_removal(activity, group):
+            if (removed := await self._notes.find(url)).post and not removed.comment:
+                await self._order.undo(incoming, REPOST, removed.post)
+            hint = {"type": "Delete", "object": url}
+            await self._check_hint(hint, incoming.budget, group if same_origin(group, url) else "")
+        elif "Update" in parsing.types(activity):
+            await self._check_hint(activity, incoming.budget)
+        elif "Undo" in parsing.types(activity) and _is_removal(undone, group) and is_followed:
+            url = parsing.id_of(undone.get("object"))
+            await self._share(incoming, await self._notes.restore(url, group, incoming.budget))
+
+    async def _share(self, incoming: Incoming, shared: Resolved) -> None:
         if shared.post and not shared.comment:
             share = partial(self._notes.share, incoming.sender, shared.post, incoming.json)
             await self._order.do(incoming, REPOST, shared.post, share)
@@ -412,6 +440,9 @@ class Inbox:
         if parsing.id_of(undone.get("actor")) not in ("", incoming.sender.account.actor):
             raise Malformed("only its actor undoes an activity")
         kind = next((_UNDONE[name] for name in sorted(parsing.types(undone)) if name in _UNDONE), "")
+        created = parsing.first_object(undone.get("object"))
+        if kind == REPOST and "Create" in parsing.types(created):
+            undone = created
         if kind and (url := parsing.id_of(undone.get("object"))):
             own = policy.addresses_of(self._node.site.view()).parse(url)
             if own is None:

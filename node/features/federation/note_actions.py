@@ -6,6 +6,9 @@
 | has photos or videos, and is public or for followers | a post, if somebody here follows, opens or is named |
 | otherwise names local accounts | a message to each, with the post that it answers |
 
+Named accounts that a post does not reach get it as a message, too. An edit that leaves a post without photos
+hides it until another edit brings some.
+
 A reply becomes a post only if it continues its author's own thread, and cannot be a comment. Until all nodes
 know unlisted notes and restricted comments, such notes become posts for followers, or messages.
 
@@ -15,6 +18,7 @@ The methods raise Malformed, Unreachable, Problem and Refused.
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
@@ -41,11 +45,14 @@ from node.features.federation.rows import (
     MESSAGE,
     POST,
     Known,
+    Mark,
     RemoteAccount,
     RemoteObject,
+    known,
     remote_account,
     remote_object,
 )
+from node.features.federation.upkeep_commands import ExpireObject, ForgetKnown
 from node.features.feeds import repost_actions
 from node.features.feeds.repost_commands import UNLISTED
 from node.features.messages.actions import open_pair
@@ -92,6 +99,7 @@ PARENTS_MAX: Final = 3  # that are fetched to find the post of a reply
 # For so long, a sender is asked to repeat what needs a third server that fails. Its later activities may
 # wait.
 PATIENCE_MS: Final = 10 * 60_000
+_COPIES: Final = "copies of "  # precedes the id of a post in the name of the messages that it has become
 
 log = get_logger("federation")
 
@@ -205,9 +213,33 @@ class Notes:
 
     async def forget(self, url: str, author: int) -> None:
         """Delete what the object has become here, and never store it again."""
-        mark = self._actors.mark(url)
-        command = DeleteObject(mark.digest, author)
-        await self._node.database.do(mark.partition, command, grows=False, delivered_to=ALL_DESTINATIONS)
+        for name in (url, _COPIES + url):
+            if name == url or await self._actors.known(name):
+                mark = self._actors.mark(name)
+                await self._tidy(mark.partition, DeleteObject(mark.digest, author))
+
+    async def restore(self, url: str, group: str, budget: Budget) -> Resolved:
+        """Like `fetch`, but a deleted note is stored anew if its server has it again, in this group."""
+        entry, database = await self._actors.known(url), self._node.database
+        if entry is None or entry.kind != GONE:
+            return await self.fetch(url, budget)
+        document, mark = await self._client.fetch(url, budget), self._actors.mark(url)
+        if parsing.id_of(document) != url or group not in parsing.audience_of(document):
+            raise Malformed("the note does not belong to this group")
+        parent = await self.find(parsing.id_of(document.get("inReplyTo")))
+        home = partition_of(parent.post or entry.author)
+        await database.require_current(home)
+        with database.read() as rows:
+            stored = known(rows, Mark(home, mark.digest))
+            items = [item for item, _ in stored.items] if stored else []
+        for item in items:
+            await self._tidy(home, ExpireObject(item, (0, 0)))
+        await self._tidy(mark.partition, ForgetKnown((mark.digest,), entry.at_ms + 1))
+        await database.require_visible(mark.partition)
+        return await self.store(document, budget, is_wanted=True)
+
+    async def _tidy(self, partition: int, command: DeleteObject | ExpireObject | ForgetKnown) -> None:
+        await self._node.database.do(partition, command, grows=False, delivered_to=ALL_DESTINATIONS)
 
     async def store(
         self, document: Json, budget: Budget, *, is_wanted: bool = False, parents: int = PARENTS_MAX
@@ -228,15 +260,17 @@ class Notes:
             # A repeated message may still lack some of its recipients.
             if kind != MESSAGE and not await self._is_later(note, entry.items[0][0]):
                 return await self.find(note.id)
-            if (kind == POST and not note.files) or (
-                kind == COMMENT and not (note.is_public or self._is_upgraded)
-            ):
+            if kind == COMMENT and not (note.is_public or self._is_upgraded):
                 await self.forget(note.id, author.user)  # this version cannot replace the stored one
                 return Resolved()
+        has_files = bool(note.files)
         if self._client.rule_for_account(author.account).rejects_media:
             note = note._replace(files=())
         named = await self.local_users((*note.mentions, *note.audience))
         if entry is not None and kind == POST:
+            await self._store_copies(note, author, named, is_wanted=is_wanted)
+            if not has_files:
+                note = note._replace(is_public=False, audience=())
             return await self._update_post(note, author, named, entry.items[0][0])
         if entry is not None and kind == COMMENT:
             return await self._update_comment(note, author, named, *entry.items[0])
@@ -249,10 +283,38 @@ class Notes:
                 return await self._store_comment(note, author, parent, named, is_new=True)
             is_post = is_own_thread and note.files and await self._post_reaches(note, author, named)
             if is_post and (is_wanted or named or await self.is_followed(author.user)):
+                await self._store_copies(note, author, named, is_wanted=is_wanted)
                 return await self._store_post(note, author, named, is_new=True, is_wanted=is_wanted)
         if not is_wanted and (recipients := named or await self._owner(document, parent.post)):
             await self._store_messages(note, author, recipients, parent, entry)
         return Resolved()
+
+    async def _store_copies(
+        self, note: RemoteNote, author: Remote, named: tuple[int, ...], *, is_wanted: bool
+    ) -> None:
+        """Send or update the messages for those whom a post names but does not reach. They come before the
+        post, because a repeated activity stops at a stored post."""
+        if is_wanted or not named:
+            return
+        entry, audience = await self._actors.known(_COPIES + note.id), _post_audience(note, author)
+        pairs = {conversation for _, conversation in entry.items} if entry else set()
+        await self._node.database.require_current(partition_of(author.user))
+        with self._node.database.read() as rows:
+            recipients = tuple(
+                user
+                for user in named
+                if pair_id(author.user, user) in pairs or audience not in audiences(rows, author.user, user)
+            )
+        if not recipients:
+            return
+        try:
+            await self._store_messages(note, author, recipients, Resolved(), entry, _COPIES)
+        except (Malformed, Problem, Refused) as error:
+            if is_temporary(error):
+                raise
+            log.info("post_not_sent_as_message", reason=str(error))
+        if (original := await self._actors.known(note.id)) and original.kind == GONE:  # deleted meanwhile
+            await self.forget(note.id, author.user)
 
     async def _is_later(self, note: RemoteNote, item: int) -> bool:
         await self._node.database.require_current(partition_of(item))
@@ -459,8 +521,15 @@ class Notes:
         )
 
     async def _store_messages(
-        self, note: RemoteNote, author: Remote, named: tuple[int, ...], parent: Resolved, entry: Known | None
+        self,
+        note: RemoteNote,
+        author: Remote,
+        named: tuple[int, ...],
+        parent: Resolved,
+        entry: Known | None,
+        prefix: str = "",
     ) -> None:
+        """`entry` is what `prefix` and the note's id name."""
         caller, parent = self._actors.caller(author), await self._subject_of(note, author, parent)
         review = (await caller.check(Reply(self._text(note, TEXT_MAX), note.files), counts=False)).review
         stored = {within: item for item, within in entry.items} if entry else {}
@@ -473,6 +542,7 @@ class Notes:
                 conversation = await open_pair(caller, user, for_comment=is_comment)
                 if is_new or await self._is_later(note, stored[conversation]):
                     origin = self._origin(MESSAGE, note, author, conversation, is_new=is_new)
+                    origin = replace(origin, mark=self._actors.mark(prefix + note.id))
                     answers = (parent.comment or parent.post) if is_comment else 0
                     await self._store_message(note, origin, user, parent.post, answers)
             except Refused as refusal:  # the other recipients may still get it

@@ -208,3 +208,42 @@ async def test_tombstones_of_unknown_objects_are_bounded(tmp_path):
         assert await ada.feed() == []
         finger = await node.http.get("/.well-known/webfinger", params={"resource": "ü" * 400 + "@ü"})
         assert finger.status_code == 404
+
+
+async def test_a_post_returns_when_an_edit_replaces_the_photo_that_another_removed(site):
+    node, peer, _ = site
+    ada, sam = await node.sign_up("ada"), peer.actor("sam")
+    await sam.followed_by(ada)
+    note = sam.photo_note()
+    await sam.send(node, "Create", note)
+    [post] = await ada.feed()
+    await ada.call("POST", f"/v1/posts/{post['id']}/comments", json={"text": "Nice"})
+    await sam.send(node, "Update", {**note, "attachment": [], "updated": now(5)})
+    await sam.send(node, "Update", {**note, "updated": now(2)})
+    assert (await ada.ask("GET", f"/v1/posts/{post['id']}")).status_code == 404
+    assert (await node.http.get(post["media"][0]["urls"]["large"]["jpeg"])).status_code == 404
+    await sam.send(node, "Update", {**note, "attachment": [peer.photo(name="New")], "updated": now(9)})
+    [again] = await ada.feed()
+    assert [medium["alt"] for medium in again["media"]] == ["New"]
+    assert len(await comments(ada, post["id"])) == 1
+
+
+async def test_a_photo_for_followers_is_a_message_for_others_whom_it_names(site):
+    node, peer, _ = site
+    ada, bob, sam = await node.sign_up("ada"), await node.sign_up("bob"), peer.actor("sam")
+    await sam.followed_by(ada)
+    note = sam.photo_note("First", to=[sam.followers], cc=[actor_of(node, ada), actor_of(node, bob)])
+
+    async def messages():
+        [request] = await conversations(bob, "?requests=true")
+        listed = await bob.call("GET", f"/v1/conversations/{request['id']}/messages")
+        return [(message["text"], len(message["photos"])) for message in listed["messages"]]
+
+    for _ in range(2):
+        await sam.send(node, "Create", note)
+    assert await messages() == [("First", 1)]
+    assert len(await ada.feed()) == 1 and await conversations(ada) == []
+    await sam.send(node, "Update", {**note, "content": "Second", "updated": now(5)})
+    assert await messages() == [("Second", 1)]
+    await sam.send(node, "Delete", note["id"])
+    assert await messages() == [("", 0)] and await ada.feed() == []
