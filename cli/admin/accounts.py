@@ -143,7 +143,9 @@ def list_accounts(
 @target_options
 @json_option
 def suspend(target: Target, username: str | None, user_id: str | None, reason: str, as_json: bool) -> None:
-    """Hide an account and end its sessions. Its content is kept, and the member can appeal."""
+    """Hide an account and end its sessions. Its content is kept, and the member can appeal.
+
+    If the site federates, Mastodon deletes a suspended member's posts and follows there after 30 days."""
     with admin(target) as client:
         user = find(client, username, user_id)
         suspended = client.post(f"/v1/admin/accounts/{user['id']}/suspend", dict, {"reason": reason})

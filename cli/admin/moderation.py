@@ -143,7 +143,9 @@ def decide(
     yes: bool,
     as_json: bool,
 ) -> None:
-    """Decide about one or several cases, or about some items of one."""
+    """Decide about one or several cases, or about some items of one.
+
+    If the site federates, Mastodon deletes a suspended member's posts and follows there after 30 days."""
     if items and len(case_ids) > 1:
         raise click.UsageError("--item belongs to a single case")
     body: dict[str, Any] = {"actions": actions, "reason": reason}

@@ -9,7 +9,7 @@ from node.features.checks.publishing import CHECKED
 from node.features.comments import actions
 from node.features.posts.comment_commands import COMMENT_MAX
 from node.features.posts.reads import CommentView, LikeState, comment_view, with_marks
-from node.features.posts.switch_rows import switches_of
+from node.features.posts.switch_rows import switches_for
 from node.http.problems import Body
 from node.http.request import Response, empty, render
 from node.http.routes import Routes
@@ -82,6 +82,5 @@ async def set_switches(caller: Caller, body: PostSwitches, post_id: int) -> Resp
     answers={200: SwitchesView}, sign_in="optional", problems=("not_found",),
 )  # fmt: skip
 def show_switches(rows: Reader, viewer: int, post_id: int) -> Response:
-    require_open_post(rows, post_id, viewer)
-    switches = switches_of(rows, post_id)
+    switches = switches_for(rows, post_id, require_open_post(rows, post_id, viewer).author, viewer)
     return render(SwitchesView(switches.comments_off, switches.reposts_off))

@@ -15,6 +15,7 @@ class OwnFederation(msgspec.Struct, frozen=True):
     actor: str  # the id by which other servers know the account
     aliases: tuple[str, ...]  # ids of the actors that may move to this one
     moved_to: str | None
+    name_refused: bool  # by Mastodon, because it begins or ends with a dot
 
 
 class PostFederation(msgspec.Struct, frozen=True):
@@ -27,11 +28,13 @@ def own_federation(node: Node, user: int) -> OwnFederation:
     site = node.site.view()
     with node.database.read() as rows:
         account, actor = USERS.get(rows, UserKey(user)), local_actor(rows, user)
+    name = account.username if account else ""
     addresses = policy.addresses_of(site)
     return OwnFederation(
         account is not None and policy.has_opted_in(site, account),
-        f"{account.username if account else ''}@{addresses.host}",
+        f"{name}@{addresses.host}",
         addresses.actor(user),
         actor.aliases,
         actor.moved_to or None,
+        name != name.strip("."),
     )

@@ -59,7 +59,7 @@ from node.features.messages.actions import open_pair
 from node.features.posts.choices import Choices
 from node.features.posts.commands import CAPTION_MAX
 from node.features.posts.comment_commands import COMMENT_MAX
-from node.features.posts.switch_rows import Switches, switches_of
+from node.features.posts.switch_rows import Approved, Switches, switches_of
 from node.features.posts.warning_rows import with_warning
 from node.runtime.caller import Caller
 from node.runtime.database import ALL_DESTINATIONS
@@ -446,9 +446,29 @@ class Notes:
         command = StorePost(
             self._origin(POST, note, author, 0, is_new=is_new), caption, note.location, hashtags(caption),
             note.files, note.published_ms, 0 < note.published_ms < now_ms() - age_ms_max, choices,
-            Switches(note.comments_off, note.reposts_off, is_unlisted=note.is_unlisted), None,
+            await self._switches(note, author), None,
         )  # fmt: skip
         return Resolved(post=await self._execute(partition_of(author.user), command))
+
+    async def _switches(self, note: RemoteNote, author: Remote) -> Switches:
+        switches = Switches(note.comments_off, note.reposts_off, is_unlisted=note.is_unlisted)
+        if self._node.database.level < Level.VERSION_1_2:
+            return switches
+        followers = author.account.followers
+        following = f"{followers.removesuffix('/followers') or note.author}/following"  # it is not stored
+
+        async def approved(urls: tuple[str, ...]) -> Approved | None:
+            users = await self.local_users(urls)
+            exempt = Approved(bool(followers) and followers in urls, following in urls, users)
+            return None if exempt == Approved() else exempt
+
+        return replace(
+            switches,
+            likes_off=note.likes_off,
+            commenters=await approved(note.commenters) if note.comments_off else None,
+            reposters=await approved(note.reposters) if note.reposts_off else None,
+            likers=await approved(note.likers) if note.likes_off else None,
+        )
 
     async def _update_post(
         self, note: RemoteNote, author: Remote, named: tuple[int, ...], post_id: int
@@ -477,7 +497,7 @@ class Notes:
         command = StorePost(
             self._origin(POST, note, author, 0, is_new=False), post.caption, post.location, post.hashtags,
             files, post.created_ms, False, choices,
-            Switches(note.comments_off, note.reposts_off, is_unlisted=is_unlisted), None,
+            replace(await self._switches(note, author), is_unlisted=is_unlisted), None,
         )  # fmt: skip
         await self._execute(partition_of(post_id), command, checked=command)  # its texts are the stored ones
 

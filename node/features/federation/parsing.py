@@ -83,6 +83,11 @@ class RemoteNote(NamedTuple):
     updated_ms: int
     comments_off: bool
     reposts_off: bool
+    likes_off: bool
+    # The actors and collections for which these are not off.
+    commenters: tuple[str, ...]
+    reposters: tuple[str, ...]
+    likers: tuple[str, ...]
 
 
 def decode(body: bytes) -> Json:
@@ -283,6 +288,8 @@ def parse_note(document: Json, own_host: str) -> RemoteNote:
     tags, rules = objects(document.get("tag")), first_object(document.get("interactionPolicy"))
     published_ms = time_ms(document.get("published"))
     edited_ms = time_ms(document.get("updated"))
+    mentions = tuple(filter(None, (id_of(tag.get("href")) for tag in tags if "Mention" in types(tag))))
+    is_locked = document.get("commentsEnabled") is False
     return RemoteNote(
         id=url,
         author=author,
@@ -295,14 +302,17 @@ def parse_note(document: Json, own_host: str) -> RemoteNote:
         is_public=is_public(document),
         is_unlisted=is_unlisted(document),
         audience=tuple(filter(origin_of, audience)),
-        mentions=tuple(filter(None, (id_of(tag.get("href")) for tag in tags if "Mention" in types(tag)))),
+        mentions=mentions,
         in_reply_to=id_of(document.get("inReplyTo")),
         replies=replies if same_origin(replies := id_of(document.get("replies")), url) else "",
         published_ms=published_ms,
         updated_ms=max(published_ms, edited_ms and edited_ms + 1),  # some servers name only the second
-        comments_off=document.get("commentsEnabled") is False
-        or not _permits(rules.get("canReply"), audience),
+        comments_off=is_locked or not _permits(rules.get("canReply"), audience),
         reposts_off=not _permits(rules.get("canAnnounce"), audience),
+        likes_off=not _permits(rules.get("canLike"), audience),
+        commenters=() if is_locked else (*mentions, *_approved(rules.get("canReply"))),
+        reposters=_approved(rules.get("canAnnounce")),
+        likers=_approved(rules.get("canLike")),
     )
 
 
@@ -314,10 +324,14 @@ def _page(document: Json) -> str:
     return page if same_origin(page := _link(pages), id_of(document)) else id_of(document)
 
 
+def _approved(rule: Any) -> tuple[str, ...]:
+    granted = first_object(rule)
+    return tuple(_references(granted.get("automaticApproval") or granted.get("always"), "id"))
+
+
 def _permits(rule: Any, audience: list[str]) -> bool:
     """Return whether all readers may do something without approval, which we cannot wait for."""
-    granted = first_object(rule)
-    allowed = set(_references(granted.get("automaticApproval") or granted.get("always"), "id"))
+    granted, allowed = first_object(rule), set(_approved(rule))
     return not granted or not _PUBLIC.isdisjoint(allowed) or (bool(audience) and allowed >= set(audience))
 
 

@@ -10,7 +10,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from node.features.posts.reposter_rows import count_repost
-from node.features.posts.switch_rows import switches_of
+from node.features.posts.switch_rows import switches_for, switches_of
 from node.social import changes, stored_notifications
 from node.social.audiences import EVERYONE
 from node.social.keys import SITE_PARTITION, USER_ROWS, PostKey, UserKey
@@ -113,7 +113,7 @@ def shows_repost(rows: Reader, user: int, post_id: int, viewer: int) -> bool:
 
 def may_repost(rows: Reader, post_id: int, post: Post, user: int) -> bool:
     """Return whether this is somebody else's public post, which the user's reposts may show."""
-    if post.author == user or switches_of(rows, post_id).reposts_off:
+    if post.author == user or switches_for(rows, post_id, post.author, user).reposts_off:
         return False
     author = USERS.get(rows, UserKey(post.author))
     return author is not None and is_public(post, author) and not hidden_between(rows, post.author, user)

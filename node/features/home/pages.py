@@ -37,7 +37,7 @@ from node.features.posts.choices import usual_choices
 from node.features.posts.html import PostHtml
 from node.features.posts.pictures import heights, widths
 from node.features.posts.reads import GridCursor
-from node.features.posts.switch_rows import switches_of
+from node.features.posts.switch_rows import switches_for
 from node.features.posts.threads import threads_page
 from node.features.posts.videos import OF_AUTHOR, album_text
 from node.features.posts.viewing import signed_urls, view_albums_of, view_post
@@ -179,7 +179,8 @@ def _show_post(
         people=people_in(rows, post_id, row, viewer, node.avatar_url),
         is_pinned=row.author == viewer and post_id in pinned(rows, viewer, viewer),
         is_reposted=has_reposted(rows, viewer, post_id), may_repost=may_repost(rows, post_id, row, viewer),
-        switches=switches_of(rows, post_id), origin=origin, guest=guest_of(rows, post_id),
+        switches=switches_for(rows, post_id, row.author, viewer), origin=origin,
+        guest=guest_of(rows, post_id),
         photos=view_guest_photos(node, rows, post_id, int(post.user.id), viewer) if is_addressed else (),
         story=find_author(rows, int(post.user.id), viewer, now_ms()) if viewer else None,
     )  # fmt: skip

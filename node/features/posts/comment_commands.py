@@ -26,7 +26,7 @@ from node.features.posts.comment_mark_rows import (
     comment_marks,
 )
 from node.features.posts.recall_commands import recall_comment
-from node.features.posts.switch_rows import ALL_ON, put_switches, switches_of
+from node.features.posts.switch_rows import ALL_ON, put_switches, switches_for
 from node.social import changes, legal_copies, mentions, newcomers, stored_notifications
 from node.social.album_uses import is_upload_in_album
 from node.social.audiences import (
@@ -216,7 +216,7 @@ def change_marks(apply: Apply, post_id: int, comment_id: int, **fields: Any) -> 
 
 def require_open_comments(apply: Apply, post_id: int, post: Post, writer: int) -> None:
     """Authors on other servers can always continue their own threads."""
-    if switches_of(apply, post_id).comments_off and not (
+    if switches_for(apply, post_id, post.author, writer).comments_off and not (
         apply.level >= Level.VERSION_1_1 and writer == post.author and remote_among(apply, [writer])
     ):
         raise Refused("forbidden", "the author has turned off comments on this post")

@@ -46,7 +46,8 @@ class Threads(msgspec.Struct, frozen=True):
 # --- likes ---------------------------------------------------------------------------------------------
 @routes.add(
     "POST", "/v1/posts/<id:post_id>/like", "Like a post", answers={200: LikeState},
-    problems=("not_found", "conflict"), idempotent_by_key=True, publishes=True, reads_only_session=True,
+    problems=("not_found", "forbidden", "conflict"), idempotent_by_key=True, publishes=True,
+    reads_only_session=True,
 )  # fmt: skip
 async def like(caller: Caller, post_id: int) -> Response:
     likes = await actions.like(caller, post_id, early=True)

@@ -5,7 +5,8 @@ from typing import Final
 import msgspec
 
 from cluster.partition.apply import Apply
-from node.social.keys import POST_ROWS
+from node.social.keys import POST_ROWS, FollowerKey, FollowingKey
+from node.social.records import FOLLOWERS, FOLLOWING
 from storage.keys import Id, Key
 from storage.records import Codec
 from storage.rows import Reader, Table
@@ -15,11 +16,24 @@ class SwitchesKey(Key, kind=0x93, family=POST_ROWS):
     post: Id
 
 
+class Approved(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Those for whom an author on another server has not turned something off."""
+
+    followers: bool = False
+    following: bool = False  # those whom the author follows
+    users: tuple[int, ...] = ()
+
+
 class Switches(msgspec.Struct, frozen=True, omit_defaults=True):
     comments_off: bool = False
     reposts_off: bool = False
     stays_local: bool = False  # other servers do not get it; chosen before it is published
     is_unlisted: bool = False  # on its own server. Only from level 11 on
+    # Of remote posts, from level 12 on:
+    likes_off: bool = False
+    commenters: Approved | None = None
+    reposters: Approved | None = None
+    likers: Approved | None = None
 
 
 ALL_ON: Final = Switches()
@@ -28,6 +42,29 @@ SWITCHES: Final = Table(SwitchesKey, Codec(Switches))
 
 def switches_of(rows: Reader, post_id: int) -> Switches:
     return SWITCHES.get(rows, SwitchesKey(post_id)) or ALL_ON
+
+
+def switches_for(rows: Reader, post_id: int, author: int, user: int) -> Switches:
+    """Return what is turned off for this user. Reads only the author's partition."""
+    switches = switches_of(rows, post_id)
+    if not (switches.commenters or switches.reposters or switches.likers):
+        return switches
+    follows = FOLLOWERS.has(rows, FollowerKey(author, user))
+    followed = FOLLOWING.get(rows, FollowingKey(author, user))
+
+    def is_among(approved: Approved | None) -> bool:
+        return approved is not None and (
+            user in approved.users
+            or (approved.followers and follows)
+            or (approved.following and followed is not None and followed.granted)
+        )
+
+    return msgspec.structs.replace(
+        switches,
+        comments_off=switches.comments_off and not is_among(switches.commenters),
+        reposts_off=switches.reposts_off and not is_among(switches.reposters),
+        likes_off=switches.likes_off and not is_among(switches.likers),
+    )
 
 
 def put_switches(apply: Apply, post_id: int, switches: Switches) -> None:
