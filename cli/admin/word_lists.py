@@ -1,11 +1,12 @@
 """Reads lists of forbidden words: one per line, CSV as spreadsheets save it, or JSON, also that of
 `heliograph moderation words list --json`."""
 
-import csv
 import re
 from typing import Final
 
 import msgspec
+
+from node.runtime.csv_rows import OpenQuote, read_rows
 
 ACTIONS: Final = ("hold", "reject")
 HEADINGS: Final = {
@@ -15,11 +16,9 @@ HEADINGS: Final = {
     **dict.fromkeys(("message", "nachricht"), "message"),
 }
 HEADING_ROWS: Final = 20  # that are searched for headings
-DECLARED: Final = re.compile("sep=(.)")  # Excel's own first line
 JSON_START: Final = re.compile(r"""\s*(?:\{\s*["'}]|\[\s*["'{\[\]])""")  # a phrase may begin with a bracket
 JSON_FORM: Final = 'Write JSON as ["word", …] or [{"entry": "word", "action": "reject"}, …]'
 OTHER_FORM: Final = re.compile(r"\s*(?:<[?!]?\w[^>]*>\s*<|\{\\rtf|(?:---\s+)?(?:\w+:\s+)?- \S|\w+ ?[=:] ?\[)")
-DELIMITERS: Final = (",", ";", "\t")  # a phrase with a comma needs quotes
 
 
 class Word(msgspec.Struct, frozen=True):
@@ -42,7 +41,10 @@ def read_words(text: str) -> WordList:
             given = _words_in(msgspec.json.decode(text))
         except (msgspec.DecodeError, RecursionError) as error:
             return WordList((), (f"1: {error}. {JSON_FORM}",))
-    rows = list(enumerate(given, 1)) if given is not None else _read_lines(text.splitlines())
+    try:
+        rows = list(enumerate(given, 1)) if given is not None else _read_lines(text)
+    except OpenQuote as error:
+        return WordList((), (f"{error.line}: a quotation mark is not closed",))
     words, problems = [], []
     for number, word in rows:
         if word.action and word.action not in ACTIONS:
@@ -80,17 +82,9 @@ def _words_in(value: object) -> list[Word]:
     ]
 
 
-def _read_lines(lines: list[str]) -> list[tuple[int, Word]]:
-    first = 0
-    if declared := DECLARED.fullmatch(lines[0]) if lines else None:
-        delimiter, first = declared[1], 1
-    else:
-        delimiter = _delimiter(lines)
-    reader = csv.reader((f"{line}\n" for line in lines[first:]), delimiter=delimiter)
-    rows, before = list[tuple[int, list[str]]](), first
-    for cells in reader:
-        rows.append((before + 1, [cell.strip() for cell in cells]))
-        before = first + reader.line_num
+def _read_lines(text: str) -> list[tuple[int, Word]]:
+    """Raises OpenQuote."""
+    rows = list(read_rows("\n".join(text.splitlines()), lambda cell: cell.lower() in (*ACTIONS, *HEADINGS)))
     names, begin = _headings([cells for _, cells in rows])
     words = []
     for number, cells in rows[begin:]:
@@ -109,14 +103,3 @@ def _headings(rows: list[list[str]]) -> tuple[list[str], int]:
         if "entry" in names and ("action" in names or not any(rows[:number])):
             return names, number + 1
     return ["entry", "action", "message"], 0
-
-
-def _delimiter(lines: list[str]) -> str:
-    """Return the separator with which most lines have an action, or else the one that most lines have."""
-
-    def fit(delimiter: str) -> tuple[int, int]:
-        rows = [next(csv.reader([line], delimiter=delimiter), []) for line in lines if line[:1] != "#"]
-        others = [cell.strip().lower() for row in rows for cell in row[1:]]
-        return sum(cell in (*ACTIONS, "action") for cell in others), len(others)
-
-    return max(DELIMITERS, key=fit)

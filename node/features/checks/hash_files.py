@@ -11,7 +11,6 @@ Withdrawn entries are left out. A line without a usable hash is reported with it
 read.
 """
 
-import csv
 import re
 from collections.abc import Iterable, Mapping
 from itertools import repeat
@@ -21,6 +20,7 @@ from xml.parsers import expat
 import msgspec
 
 from node.images.hash_index import KINDS, PDQ
+from node.runtime.csv_rows import DELIMITERS, find_delimiter, split_line
 
 PROBLEMS_MAX: Final = 100  # described; further ones are only counted
 LINE_SHOWN_MAX: Final = 40  # characters of a wrong line in its description
@@ -29,7 +29,6 @@ PDQ_ONES: Final = range(32, 225)
 
 _HEX: Final = re.compile(r"[0-9a-fA-F]+")
 _NAMED: Final = re.compile(r"([A-Za-z][\w-]*)\s*[:=]\s*([0-9a-fA-F]{32,})")
-_DELIMITERS: Final = "\t;,|"
 _COMMENTS: Final = ("#", "//", "; ", "%%%% HASHDEEP", "sep=")
 _COLUMNS_PREFIX: Final = "%%%%"  # of hashdeep
 # File names may contain every separator.
@@ -316,20 +315,20 @@ def _fields(line: str, usual: str) -> tuple[list[str], str]:
         return [line], usual
     if match := _SUM.fullmatch(line) or _TAGGED_SUM.fullmatch(line):
         return list(match.groups()), usual
-    present = [candidate for candidate in dict.fromkeys(usual + _DELIMITERS) if candidate in line]
-    splits = [(_split(line, candidate), candidate) for candidate in present[:1]]
-    if splits and not any(map(_has_digest, splits[0][0])):
-        splits += [(_split(line, candidate), candidate) for candidate in present[1:]]
-    if not splits:
+    if not any(delimiter in line for delimiter in DELIMITERS):
         return [field.strip(" '\"") for field in line.partition(" #")[0].split()], usual
-    return max(splits, key=lambda split: sum(map(_has_digest, split[0])))
+    if usual and any(map(_has_digest, fields := _split(line, usual))):
+        return fields, usual
+    delimiter = find_delimiter([line], _is_known)
+    return _split(line, delimiter), delimiter
 
 
 def _split(line: str, delimiter: str) -> list[str]:
-    try:
-        return [field.strip(" '\"") for field in next(csv.reader([line], delimiter=delimiter), [])]
-    except csv.Error:  # a field has more than 128 KiB
-        return [line]
+    return [field.strip(" '\"") for field in split_line(line, delimiter)]
+
+
+def _is_known(cell: str) -> bool:
+    return _has_digest(cell.strip(" '\"")) or bool(_columns([cell]))
 
 
 def _columns(fields: Iterable[str]) -> list[str]:

@@ -4,12 +4,7 @@ A line with an unknown value is skipped and named. An unknown column is named, a
 the values in that column look like severities or switches.
 """
 
-import csv
 import re
-from collections.abc import Iterator
-from contextlib import suppress
-from io import StringIO
-from itertools import islice
 from typing import Final, NamedTuple
 from unicodedata import normalize
 
@@ -19,6 +14,7 @@ from node.features.federation import policy
 from node.features.federation.addresses import host_of
 from node.features.federation.remote_text import plain
 from node.features.federation.rows import ServerRule
+from node.runtime.csv_rows import Row, read_rows
 
 COMMENT_MAX: Final = 300  # characters
 _LEVELS: Final = {
@@ -27,8 +23,6 @@ _LEVELS: Final = {
 }  # fmt: skip
 # Values that begin like these show that an unknown column has severities.
 _LEVEL_STEMS: Final = (*_LEVELS, "mute", "ban", "deny", "reject", "defederate", "sperr", "gesperrt", "stumm")
-_HEADING_ROWS: Final = 50  # titles and comments may precede the headings
-_DELIMITERS: Final = ",;\t|"
 # The columns in Mastodon's order, with their headings as `_word` writes them.
 _HEADINGS: Final = {
     "domain": "domain domains domainname host hostname server instance instanz",
@@ -49,11 +43,6 @@ _BOOLEANS: Final = {
 class RuleList(NamedTuple):
     rules: dict[str, ServerRule]  # by domain
     skipped: list[str]  # columns and lines, each with the reason
-
-
-class _Row(NamedTuple):
-    line: int
-    cells: list[str]
 
 
 def domain_of(text: str) -> str:
@@ -79,8 +68,10 @@ def read_list(text: str, level: str) -> RuleList:
         raise ValueError("this is JSON; export the list as CSV or as text")
     result, lines = RuleList({}, []), dict[str, int]()
     # Lists that were pasted one after the other each have their own headings.
-    tables: list[tuple[_Row | None, list[_Row]]] = [(None, [])]
-    for row in _rows(text, max(_DELIMITERS, key=lambda delimiter: _fit(text, delimiter))):
+    tables: list[tuple[Row | None, list[Row]]] = [(None, [])]
+    for row in read_rows(text, _is_known):
+        if _is_comment(row):
+            continue
         if _is_headings(row):
             tables.append((row, []))
         else:
@@ -104,33 +95,13 @@ def read_list(text: str, level: str) -> RuleList:
     return result
 
 
-def _rows(text: str, delimiter: str) -> Iterator[_Row]:
-    """Yield the rows that are neither empty nor comments. Raises ValueError."""
-    lines = list(StringIO(text, newline=None))
-    reader = csv.reader(lines, delimiter=delimiter, skipinitialspace=True, strict=True)
-    line = 1
-    try:
-        while line <= len(lines):
-            try:
-                cells = next(reader)
-            except csv.Error:
-                if reader.line_num > line:  # an open quotation mark would swallow the next rules
-                    raise
-                cells = next(csv.reader([lines[line - 1]], reader.dialect, strict=False))
-            row, line = _Row(line, [cell.strip() for cell in cells]), reader.line_num + 1
-            if any(row.cells) and not _is_comment(row):
-                yield row
-    except csv.Error as error:
-        raise ValueError(f"line {line}: check its quotation marks ({error})") from None
-
-
-def _is_comment(row: _Row) -> bool:
+def _is_comment(row: Row) -> bool:
     """Headings may begin with "#", too. A lone "# Domains" is a comment, because severities may follow."""
     first = row.cells[0]
     return first.startswith("sep=") or (first.startswith("#") and (not any(row.cells[1:]) or "." in first))
 
 
-def _is_prose(row: _Row) -> bool:
+def _is_prose(row: Row) -> bool:
     """Return whether a row looks more like a comment with commas than like unknown headings."""
     has_heading = any(
         cell.startswith("#") or _COLUMNS.get(_word(cell)) in ("severity", *_SWITCHES)
@@ -139,27 +110,21 @@ def _is_prose(row: _Row) -> bool:
     return re.match(r"#+(\s|$)", row.cells[0]) is not None and not has_heading
 
 
-def _fit(text: str, delimiter: str) -> int:
-    """Return how many cells of the first rows are understood with this delimiter."""
-    count = 0
-    with suppress(ValueError):  # reported when the list is read with the best delimiter
-        for row in islice(_rows(text, delimiter), _HEADING_ROWS):
-            if _is_headings(row) or not _is_prose(row):
-                count += sum(_word(cell) in _COLUMNS or _is_domain(cell) for cell in row.cells)
-    return count
+def _is_known(cell: str) -> bool:
+    return _word(cell) in _COLUMNS or cell.lower() in _LEVELS or _is_domain(cell)
 
 
 def _is_domain(cell: str) -> bool:
     return "." in cell and not re.search(r"[\s,;|]", cell)
 
 
-def _is_headings(row: _Row) -> bool:
+def _is_headings(row: Row) -> bool:
     columns = {_COLUMNS.get(_word(cell)) for cell in row.cells}
     may_be_rule = "severity" not in columns and any(_is_domain(cell.rstrip(".")) for cell in row.cells)
     return "domain" in columns and not may_be_rule
 
 
-def _skip_titles(rows: list[_Row], skipped: list[str]) -> None:
+def _skip_titles(rows: list[Row], skipped: list[str]) -> None:
     """Remove the rows that precede the first rule. Raises ValueError for unknown headings."""
     are_rules = (
         not row.cells[0].startswith("#")
@@ -179,7 +144,7 @@ def _skip_titles(rows: list[_Row], skipped: list[str]) -> None:
     del rows[:first]
 
 
-def _columns(headings: _Row, rows: list[_Row], skipped: list[str]) -> list[str]:
+def _columns(headings: Row, rows: list[Row], skipped: list[str]) -> list[str]:
     """Return the meaning of each column, which is empty for an unknown one. Raises ValueError."""
     columns = [_COLUMNS.get(_word(cell), "") for cell in headings.cells]
     for column in ("domain", "severity", *_SWITCHES):

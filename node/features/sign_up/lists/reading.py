@@ -4,7 +4,6 @@ Nothing is guessed silently. Each line that gives no account is reported with th
 the character set and the meaning of each column.
 """
 
-import csv
 import re
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -20,6 +19,7 @@ from node.features.sign_up.lists.columns import Columns, columns_of
 from node.features.sign_up.lists.decoding import decode_table
 from node.features.sign_up.lists.errors import Finding, NotAList
 from node.features.sign_up.lists.writing import unguarded
+from node.runtime.csv_rows import OpenQuote, read_rows
 from node.social import validation
 from node.social.feature_levels import Level
 from node.social.validation import DISPLAY_NAME_MAX
@@ -27,10 +27,8 @@ from node.social.validation import DISPLAY_NAME_MAX
 BYTES_MAX: Final = 2 << 20  # of a file
 PEOPLE_MAX: Final = 5000  # in a file: more than any school has
 HEADING_ROWS: Final = 20  # the headings are among the first rows; titles may precede them
-SAMPLE_ROWS: Final = 60  # that decide about the separator
+SAMPLE_ROWS: Final = 60  # that show whether a column has names
 CELL_MAX: Final = 1000  # characters; more are a quotation mark that is not closed
-DELIMITERS: Final = (";", ",", "\t", "|")
-DECLARED: Final = re.compile(r"sep=(.)\n")  # Excel's own first line
 FORMULA_TEXT: Final = re.compile(r'="([^"]*)"')  # how some programs keep the zeros of a number
 LOST: Final = re.compile("[?\ufffd]")  # in place of letters that a program could not save
 # How spreadsheets write a number again: with separators, with decimals, or without its last digits.
@@ -113,7 +111,11 @@ def read_people(data: bytes) -> PeopleList:
     text = reading.text.replace("\r\n", "\n").replace("\r", "\n")
     if not text.strip():
         raise NotAList("empty")
-    rows, layout, at = _best_table(text)
+    rows = list(_rows(text))
+    layout, at = _find_headings(rows)
+    if not layout.has_people:
+        start = rows[0] if rows else _Row(1, [], 0)
+        raise NotAList("no_headings", start.line, found=", ".join(filter(None, start.cells))[:100])
     people: list[Person] = []
     findings: list[Finding] = []
     if reading.doubt:
@@ -148,50 +150,23 @@ def read_people(data: bytes) -> PeopleList:
 
 
 # --- rows ------------------------------------------------------------------------------------------------
-def _best_table(text: str) -> tuple[list[_Row], Columns, int]:
-    """Return the rows as the best separator gives them, the columns, and the number of the row with the
-    headings."""
-    first_line, declared = 1, DECLARED.match(text)
-    if declared:
-        text, first_line = text[declared.end() :], 2
-    best: tuple[tuple[int, int], str] = (0, 0), ""
-    for delimiter in (declared[1],) if declared else DELIMITERS:
-        sample = list(_rows(text, delimiter, first_line, SAMPLE_ROWS))
-        layout, at = _find_headings(sample)
-        longer = sum(len(row.cells) > sample[at].width for row in sample[at:])
-        if layout.has_people and ((layout.known, -longer) > best[0] or not best[1]):
-            best = (layout.known, -longer), delimiter
-    if not best[1]:
-        start = next(_rows(text, ";", first_line, 1), _Row(1, [], 0))
-        raise NotAList("no_headings", start.line, found=", ".join(filter(None, start.cells))[:100])
-    rows = list(_rows(text, best[1], first_line))
-    layout, at = _find_headings(rows[:SAMPLE_ROWS])
-    return rows, layout, at
-
-
-def _rows(text: str, delimiter: str, line: int, limit: int | None = None) -> Iterator[_Row]:
-    """Return the rows that are not empty, with the number of their first line. Raises NotAList for a
-    quotation mark that is not closed."""
-    lines = re.findall("[^\n]*\n|[^\n]+$", text)
-    reader = csv.reader(lines, delimiter=delimiter)
-    count, before = 0, 0
+def _rows(text: str) -> Iterator[_Row]:
+    """Yield the rows that are not empty. Raises NotAList for a quotation mark that is not closed."""
     try:
-        for cells in reader:
-            start, before = before, reader.line_num
+        for line, cells in read_rows(text, _is_heading):
             if any(len(cell) > CELL_MAX for cell in cells):
-                raise NotAList("open_quote", start + line)
-            if before == len(lines) and before - start > 1 and "".join(lines[start:]).count('"') % 2:
-                raise NotAList("open_quote", start + line)
+                raise OpenQuote(line)
             clean = [_clean(cell) for cell in cells]
             while clean and not clean[-1]:
                 clean.pop()
             if clean:
-                yield _Row(start + line, clean, len(cells))
-                count += 1
-                if count == limit:
-                    return
-    except csv.Error:  # a cell above 128 KiB, or a NUL
-        raise NotAList("open_quote", before + line) from None
+                yield _Row(line, clean, len(cells))
+    except OpenQuote as error:
+        raise NotAList("open_quote", error.line) from None
+
+
+def _is_heading(cell: str) -> bool:
+    return bool(cell) and len(cell) <= CELL_MAX and columns_of([_clean(cell)]).known > 0
 
 
 def _clean(cell: str) -> str:
