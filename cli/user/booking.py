@@ -12,6 +12,7 @@ from cli.client.admin_client import failure
 from cli.client.api_client import ApiClient, api_command
 from cli.client.confirmation import confirm
 from cli.client.confirmation import number as checked_number
+from cli.client.local_times import LocalTime
 from cli.client.output import FAILED, Failure, fail, json_option, note, print_json, print_result, print_table
 from cli.client.text_files import read_file
 
@@ -45,8 +46,10 @@ def booking() -> None:
 
 @booking.command("create")
 @click.argument("title")
-@click.option("--starts", required=True, help="When the event begins, such as 2027-03-01T19:30+01:00.")
-@click.option("--ends", help="When the event ends.")
+@click.option(
+    "--starts", type=LocalTime(), required=True, help="When the event begins, such as 2027-03-01T19:30+01:00."
+)
+@click.option("--ends", type=LocalTime(), help="When the event ends.")
 @click.option("--seats", type=click.IntRange(1), help="How many people can come.")
 @click.option(
     "--plan",
@@ -55,7 +58,7 @@ def booking() -> None:
 )
 @click.option("--place", default="", help="Where it is.")
 @click.option("--text", default="", help="What people should know.")
-@click.option("--opens", help="When booking begins.  [default: now]")
+@click.option("--opens", type=LocalTime(), help="When booking begins.  [default: now]")
 @click.option(
     "--per-account",
     type=click.IntRange(1, 20),
@@ -87,7 +90,7 @@ def create(
         raise click.UsageError("use either --seats or --plan")
     body: dict[str, Any] = {
         "title": title,
-        "starts_at": _moment("--starts", starts),
+        "starts_at": starts,
         "place": place,
         "text": text,
         "per_account": per_account,
@@ -95,9 +98,9 @@ def create(
         "audience": "followers" if followers else "everyone",
     }
     if ends is not None:
-        body["ends_at"] = _moment("--ends", ends)
+        body["ends_at"] = ends
     if opens is not None:
-        body["opens_at"] = _moment("--opens", opens)
+        body["opens_at"] = opens
     if plan is not None:
         try:
             body["plan"] = msgspec.json.decode(read_file(plan))
@@ -111,8 +114,10 @@ def create(
 
 @booking.command("move")
 @click.argument("event")
-@click.option("--starts", help="When the event begins. Without --ends, it keeps its duration.")
-@click.option("--ends", help="When the event ends.")
+@click.option(
+    "--starts", type=LocalTime(), help="When the event begins. Without --ends, it keeps its duration."
+)
+@click.option("--ends", type=LocalTime(), help="When the event ends.")
 @click.option("--no-end", is_flag=True, help="Remove the end.")
 @click.option("--place", help="Where it is.")
 @api_command
@@ -134,9 +139,9 @@ def move(
         raise click.UsageError("use either --ends or --no-end")
     body: dict[str, str | None] = {"ends_at": None} if no_end else {}
     if starts is not None:
-        body["starts_at"] = _moment("--starts", starts)
+        body["starts_at"] = starts
     if ends is not None:
-        body["ends_at"] = _moment("--ends", ends)
+        body["ends_at"] = ends
     if place is not None:
         body["place"] = place
     if not body:
@@ -329,14 +334,6 @@ def _path(event: str) -> str:
     if not event.isascii() or not event.isdigit():
         raise click.UsageError(f"{event!r} is not the id of an event")
     return f"{EVENTS}/{event}"
-
-
-def _moment(option: str, text: str) -> str:
-    """Return a time with its zone; without one, that of this computer is meant. Raises click.UsageError."""
-    try:
-        return datetime.fromisoformat(text).astimezone().isoformat()
-    except (ValueError, OverflowError):
-        raise click.UsageError(f"{option}: {text!r} is not a time such as 2027-03-01T19:30") from None
 
 
 def _local(time: str) -> str:

@@ -2,13 +2,13 @@
 drafts` and `heliograph preferences`."""
 
 from collections.abc import Callable
-from datetime import datetime
 from functools import wraps
 from typing import Any, Final, TypeVar, cast
 
 import click
 
 from cli.client.api_client import ApiClient, api_command
+from cli.client.local_times import LocalTime
 from cli.client.output import json_option, print_fields, print_json, print_table, printable
 from node.features.posts.choices import ALL_FACTS, LICENSES
 from node.social.audiences import BY_NAME
@@ -70,18 +70,6 @@ def post_options(command: F) -> F:
     date = click.option("--date", help="The post's own date: 1954, 1954-07 or 1954-07-12.")
     local = click.option("--local-only/--federate", default=None, help="Keep it from other servers, or not.")
     return cast(F, date(_usual(draft(at(local(run))))))
-
-
-class LocalTime(click.ParamType[str]):
-    """A time in this machine's time zone, unless it names another."""
-
-    name = "time"
-
-    def convert(self, value: Any, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        try:
-            return datetime.fromisoformat(value).astimezone().isoformat()
-        except ValueError:
-            self.fail(f"{value!r} is not a time such as 2027-01-31T18:00", param, ctx)
 
 
 def chosen(given: Options) -> Options:

@@ -12,9 +12,10 @@ import * as draft from "./draft.js";
 import { saveTags } from "./people_tags.js";
 import { isVideo } from "./photo_types.js";
 import { PieceList, SUBMITS } from "./piece_list.js";
-import { changedOptions, chosenOptions, showSchedule } from "./post_options.js";
+import { changedOptions, chosenOptions } from "./post_options.js";
 import { Told, failureText, problemText } from "./problems.js";
 import { forgetUploads } from "./resumable.js";
+import { showLocalTime } from "./time_fields.js";
 import { t } from "./words.js";
 
 const LOOK_MS = 400;
@@ -40,7 +41,7 @@ export class NewPost extends PieceList {
     this.stop = this.querySelector('[data-act="cancel"]');
     this.choosers = [...this.querySelectorAll('input[type="file"]')];
     this.querySelector('[data-act="draft"]')?.addEventListener("click", () => this.publish({ draft: true }));
-    showSchedule(this.form);
+    if (this.form.elements.publish_at) showLocalTime(this.form.elements.publish_at);
     complete(this.form.elements.caption);
     for (const chooser of this.choosers) {
       chooser.addEventListener("change", () => this.take(chooser));

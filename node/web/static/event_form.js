@@ -1,16 +1,12 @@
 // The form for an event: organisers choose times in their own time zone, and the server gets them in UTC.
 
 import { h } from "./dom.js";
+import { instantOf, showLocalTime } from "./time_fields.js";
 
 const form = document.querySelector(".event-form");
 const fields = [...form.querySelectorAll('input[type="datetime-local"]')];
 
-for (const field of fields) {
-  const time = new Date(field.dataset.at);
-  if (Number.isNaN(time.getTime())) continue;
-  time.setMinutes(time.getMinutes() - time.getTimezoneOffset());
-  field.value = time.toISOString().slice(0, "2026-12-24T18:00".length);
-}
+fields.forEach(showLocalTime);
 for (const hint of form.querySelectorAll(".in-utc")) hint.hidden = true;
 
 // The end keeps its distance from the start, and booking that closes at one of them still does. Both are noted before
@@ -32,6 +28,6 @@ form.addEventListener("change", ({ target }) => {
 form.addEventListener("submit", () => {
   for (const old of form.querySelectorAll("[data-utc]")) old.remove(); // from before the way back to this page
   for (const field of fields.filter(({ value }) => value)) {
-    form.append(h("input", { type: "hidden", "data-utc": true, name: `${field.name}_utc`, value: new Date(field.value).toISOString() }));
+    form.append(h("input", { type: "hidden", "data-utc": true, name: `${field.name}_utc`, value: instantOf(field) }));
   }
 });

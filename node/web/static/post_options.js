@@ -3,6 +3,8 @@
 // Only fields that were changed are sent. So everything else follows from the author's preferences, and nothing new is sent to
 // a cluster that is being upgraded.
 
+import { instantOf } from "./time_fields.js";
+
 const isSwitched = (box) => box.checked !== box.defaultChecked;
 
 /** The changed options, as the API takes them. */
@@ -17,7 +19,7 @@ export function changedOptions(form) {
   if (facts.some(isSwitched)) wanted.show_facts = facts.filter((box) => box.checked).map((box) => box.value);
   if (isSwitched(original)) wanted.original_download = original.checked;
   if (local && isSwitched(local)) wanted.local_only = local.checked;
-  if (at && at.value !== at.defaultValue) wanted.publish_at = at.value ? new Date(at.value).toISOString() : null;
+  if (at && at.value !== at.defaultValue) wanted.publish_at = instantOf(at);
   return wanted;
 }
 
@@ -41,15 +43,6 @@ export function chosenOptions(form) {
     ...usualOptions(form),
     date: date.value.trim() || null,
     local_only: Boolean(local?.checked),
-    publish_at: at.value ? new Date(at.value).toISOString() : null,
+    publish_at: instantOf(at),
   };
-}
-
-/** Show the time of a scheduled post in the reader's time zone. */
-export function showSchedule(form) {
-  const field = form.elements.publish_at;
-  if (!field?.dataset.at) return;
-  const time = new Date(field.dataset.at);
-  time.setMinutes(time.getMinutes() - time.getTimezoneOffset());
-  field.defaultValue = time.toISOString().slice(0, 16);
 }
