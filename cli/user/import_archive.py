@@ -25,7 +25,7 @@ import msgspec
 
 from cli.client.admin_client import failure
 from cli.client.api_client import ApiClient, api_command
-from cli.client.output import FAILED, Failure, ProgressBar, json_option, note, print_json, progress
+from cli.client.output import FAILED, Failure, ProgressBar, json_option, note, print_json, printable, progress
 from cli.client.resumable import NewUpload, UnfinishedUploads, upload_marked
 from cli.client.retries import resuming
 from cli.user.archive_files import DAMAGED, Archive, Member
@@ -36,6 +36,7 @@ from cli.user.import_plan import (
     FoundProfile,
     Item,
     Plan,
+    Skipped,
     WantedFile,
     read_plan,
 )
@@ -57,6 +58,7 @@ BYTES: Final = {"Content-Type": "application/octet-stream"}
 JSON: Final = {"Content-Type": "application/json"}
 REFUSED_FILE: Final = (413, 415, 422)  # other files of the post may be fine
 PROBLEMS_SHOWN: Final = 20
+NAMES_SHOWN: Final = 10  # in one line
 
 BODY_BYTES_MAX: Final = 900_000  # of a request with posts; a node accepts a little more
 PROFILE: Final = "profile"  # the key of a post that stands for the profile picture
@@ -66,6 +68,11 @@ WHY: Final = {
     "shared": "somebody else's post",
     "direct": "a message to single people",
     "unreadable": "unreadable",
+    "no_address": "a line without an address such as ada@photos.example",
+    "blocked_server": "not blocked: only admins can block a whole server",
+    "unknown_blocked": "not blocked: this site does not know the account",
+    "unknown_muted": "not muted: this site does not know the account",
+    "refused_hashtag": "not followed: the hashtag is banned, or you follow too many",
 }
 NOTES: Final = {
     "likes": "without its likes",
@@ -131,7 +138,8 @@ def import_files(
                 raise Failure(
                     f"this is an archive of {plan.other_service}, which cannot be imported. {OTHER}"
                 )
-            raise Failure(f"there are no posts in these files. {_hint(files)}")
+            unused = _some(plan.unused_files()) or "none was found"
+            raise Failure(f"there are no posts in these files: {unused}. {_hint(files)}")
         if plan.unknown_audience and not as_json:
             note(IN_DOUBT)
         if plan.older_node and not as_json:
@@ -159,6 +167,11 @@ def _lower_priority() -> None:
     """Let other programs go first, such as a node on the same machine."""
     if hasattr(os, "nice"):
         os.nice(NICE)
+
+
+def _some(names: list[str]) -> str:
+    more = f" and {len(names) - NAMES_SHOWN} more" if len(names) > NAMES_SHOWN else ""
+    return printable(", ".join(names[:NAMES_SHOWN])) + more
 
 
 def _hint(files: Iterable[Path]) -> str:
@@ -499,8 +512,8 @@ def _fields(post: FoundPost) -> dict[str, Any]:
 
 
 def _take_settings(api: ApiClient, plan: Plan) -> list[str]:
-    """Return the settings that have changed. Raises Failure: without them, posts could be seen by more
-    people."""
+    """Return the settings that have changed, and add what was left out to the plan. Raises Failure: without
+    them, posts could be seen by more people."""
     taken: list[str] = []
     for settings in plan.settings:
         answer = resuming(
@@ -508,7 +521,9 @@ def _take_settings(api: ApiClient, plan: Plan) -> list[str]:
         )
         if not answer.is_success:
             raise failure(answer.status_code, answer.content)
-        taken += msgspec.json.decode(answer.content)["taken"]
+        result = msgspec.json.decode(answer.content)
+        taken += result["taken"]
+        plan.skipped += msgspec.convert(result.get("skipped", ()), list[Skipped])  # older nodes have none
     return list(dict.fromkeys(taken))
 
 
@@ -560,11 +575,15 @@ def _print(
     for item in items:
         counts[item.state] += 1
     here = {person.user.username for person in plan.people if person.user is not None}
+    unknown = list(dict.fromkeys(person.name for person in plan.people if person.user is None))
+    unused = plan.unused_files()
     if as_json:
         print_json(
             {
                 **counts,
                 "people": sorted(here),
+                "unknown_people": unknown,
+                "unused_files": unused,
                 "profile": profile,
                 "settings": settings,
                 "unknown_audience": plan.unknown_audience,
@@ -576,7 +595,8 @@ def _print(
     else:
         note(f"{counts['imported']} posts imported, {counts['exists']} existed already")
         for reason, count in Counter(item.reason for item in items if item.state == "skipped").items():
-            note(f"left out: {count} × {reason}")
+            names = [item.name for item in items if item.reason == reason and item.name]
+            note(f"left out: {count} × {reason}" + (f" ({_some(names)})" if names else ""))
         for word, count in Counter(word for item in items for word in item.notes).items():
             note(f"{count} × {NOTES.get(word, word)}")
         for word in settings:
@@ -594,5 +614,9 @@ def _print(
             note(f"… and {len(problems) - PROBLEMS_SHOWN} more; --json lists all")
         if here:
             note(f"people whom you followed there, or others with their names: {', '.join(sorted(here))}")
+        if unknown:
+            note(f"people whom you followed there, and who were not found here: {_some(unknown)}")
+        if unused:
+            note(f"nothing was imported from these files: {_some(unused)}")
     if lost := counts["missing"] + counts["failed"] + sum(item.state == "failed" for item in collections):
         raise Failure(f"{lost} items could not be imported", FAILED)

@@ -7,6 +7,7 @@ the documents, sends their items in batches, and makes drafts if one that limits
 import re
 from collections.abc import Iterator
 from functools import cache
+from itertools import filterfalse
 from typing import Any, Final, NamedTuple
 
 import msgspec
@@ -26,6 +27,8 @@ BAD_ITEMS: Final = (400, 413, 422)  # the response to items that cannot be decod
 NUL: Final = re.compile(rb"(?<!\\)((?:\\\\)*)\\u0000")  # nodes refuse this character everywhere
 WINDOWS: Final = "cp1252"  # the encoding of texts that are not in UTF-8 and have no mark
 UNKNOWN_AUDIENCE: Final = "unknown_audience"  # a note
+HIDDEN: Final = re.compile(r"(^|/)\.[^/]*$")  # files that systems add to folders
+LISTS: Final = re.compile(r"block|mut(e|ing)|\.csv$", re.IGNORECASE)  # people miss these most
 TOP: Final = ""  # the document is the list
 WHOLE: Final = "."  # the document is the only item
 
@@ -226,7 +229,15 @@ class Plan:
         self.knows_privacy: dict[str, bool] = {}  # of the account, by its network
         self.older_node = False  # it cannot check whether the archive says who saw the posts
         self.has_items: list[tuple[str, bool]] = []  # for the path of each document
+        self.without_items: list[str] = []  # the paths of all other files
         self._by_file: dict[str, FoundPost] = {}
+
+    def unused_files(self) -> list[str]:
+        """Return the paths of the files from which nothing is imported."""
+        files = [self.profile.picture, *(file for post in self.posts.values() for file in post.wanted())]
+        used = {file.path.rpartition("/")[2] for file in files if file}
+        unused = (path for path in self.without_items if path.rpartition("/")[2] not in used)
+        return sorted(filterfalse(HIDDEN.search, unused), key=lambda path: not LISTS.search(path))
 
     def checked(self, path: str, answer: Answer, *, restores: bool) -> Answer:
         """Return the answer for a person who chose no audience. Call this when all documents are read."""
@@ -324,6 +335,7 @@ def read_plan(api: ApiClient, archives: list[Archive], visibility: str | None) -
                     name for name, pattern in known.other_services.items() if re.search(pattern, member.name)
                 )
                 plan.other_service = plan.other_service or next(others, "")
+                plan.without_items.append(member.name)
                 continue
             try:
                 content = _read(member)
@@ -332,6 +344,8 @@ def read_plan(api: ApiClient, archives: list[Archive], visibility: str | None) -
             except (*DAMAGED, msgspec.DecodeError, UnicodeDecodeError, NotText) as error:
                 plan.damaged.append((member.name, f"unreadable: {error}"))
                 candidates = []
+            if candidates and not any(items for _, items in candidates):
+                plan.without_items.append(member.name)
             of_member = [
                 answer
                 for document, items in candidates

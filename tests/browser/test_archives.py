@@ -13,7 +13,7 @@ from cli.drawings import landscape
 from tests.browser import archive_samples
 from tests.browser.api_users import Newcomers
 from tests.cli.live import running
-from tests.cli.user.test_imports import packed
+from tests.cli.user.test_imports import LISTS, packed
 from tests.node.features.imports.test_unknown_audiences import KNOWN, PHOTO, UNKNOWN, index
 
 pytestmark = pytest.mark.no_service_worker
@@ -189,3 +189,17 @@ def test_only_the_real_privacy_file_decides_with_any_node(visit, people, tmp_pat
         report = imported(browser, ada, archive)
     assert "1 post imported" in report and ("older release" in report) == is_older
     assert bool(ada.call("GET", "/v1/drafts")["posts"]) == ("damaged" in report) == (case in UNKNOWN)
+
+
+def test_the_report_names_all_that_lists_leave_out(visit, people, tmp_path):
+    for name, text in LISTS.items():
+        (tmp_path / name).write_text(text)
+    with visit() as browser:
+        page = browser.sign_in(people("ada"), "/settings/archives")
+        page.set_input_files("#files", [tmp_path / name for name in LISTS])
+        page.get_by_role("button", name="Import", exact=True).click()
+        entries = page.locator("[data-report] li")
+        expect(entries.filter(has_text="stranger@far.example")).to_contain_text("not blocked: this site")
+        expect(entries.filter(has_text="a whole server")).to_contain_text("far.example")
+        expect(page.get_by_text("wasn’t found here: owl@near.example")).to_be_visible()
+        expect(page.get_by_text("Nothing is imported from this file: bookmarks.csv")).to_be_visible()

@@ -5,7 +5,6 @@ and Refused.
 """
 
 from collections.abc import Awaitable, Callable, Iterable
-from contextlib import suppress
 from typing import Final, get_args
 
 import msgspec
@@ -23,7 +22,15 @@ from node.features.albums.upload_actions import clean_name
 from node.features.blocks.actions import block
 from node.features.discovery.actions import choose_feed_order, follow_tag
 from node.features.follows.actions import mute
-from node.features.imports.formats.planned import CollectedPost, PlannedCollection, PlannedSettings
+from node.features.imports.formats.planned import (
+    REFUSED_HASHTAG,
+    UNKNOWN_BLOCKED,
+    UNKNOWN_MUTED,
+    CollectedPost,
+    PlannedCollection,
+    PlannedSettings,
+    SkippedItem,
+)
 from node.features.imports.restore_commands import ExpectForeignText, ImportHighlight, KeepFromServers
 from node.features.media.actions import set_rights
 from node.features.media.rights_commands import Downloads
@@ -50,8 +57,9 @@ DOWNLOADS: Final = get_args(Downloads)  # the widest first
 
 
 # --- settings ------------------------------------------------------------------------------------------
-async def take_settings(caller: Caller, settings: PlannedSettings) -> list[str]:
-    """Take over the settings, and return the names of those that people should be told of."""
+async def take_settings(caller: Caller, settings: PlannedSettings) -> tuple[list[str], list[SkippedItem]]:
+    """Take over the settings. Return the names of those that people should be told of, and the accounts and
+    hashtags that are left out."""
     caller.require_accepted_texts()
     database, taken = caller.node.database, list[str]()
     await database.require_current(caller.home)
@@ -78,14 +86,20 @@ async def take_settings(caller: Caller, settings: PlannedSettings) -> list[str]:
         await set_read_receipts(caller, are_shown=False)
     if settings.ranked_feed:
         await choose_feed_order(caller, is_ranked=True)
+    skipped = []
     for tag in settings.hashtags:
-        with suppress(Problem, Refused):  # this site has banned it, or the account follows too many
+        try:
             await follow_tag(caller, tag)
-    if await _with_people(caller, settings.blocked, block):
-        taken.append("blocks")
-    if await _with_people(caller, settings.muted, mute):
-        taken.append("mutes")
-    return taken
+        except (Problem, Refused):
+            skipped.append(SkippedItem(f"#{tag}", REFUSED_HASHTAG))
+    for setting, names, act, reason in (
+        ("blocks", settings.blocked, block, UNKNOWN_BLOCKED),
+        ("mutes", settings.muted, mute, UNKNOWN_MUTED),
+    ):
+        found = await _with_people(caller, names, act)
+        taken += [setting] if found else []
+        skipped += [SkippedItem(name, reason) for name in dict.fromkeys(names) if name not in found]
+    return taken, skipped
 
 
 def _preferences(settings: PlannedSettings, usual: Preferences, level: int) -> Choices:
@@ -106,21 +120,21 @@ def _preferences(settings: PlannedSettings, usual: Preferences, level: int) -> C
 
 async def _with_people(
     caller: Caller, names: Iterable[str], act: Callable[[Caller, int], Awaitable[None]]
-) -> int:
-    """Block or mute those who have these names here, and return their number. A namesake loses less by that
+) -> set[str]:
+    """Block or mute those who have these names here, and return their names. A namesake loses less by that
     than the caller would by being seen."""
-    node, count = caller.node, 0
+    node, found = caller.node, set[str]()
     with node.database.read() as rows:
-        users = {user for name in names if (user := node.find_user(rows, name))} - {caller.user}
-    for user in sorted(users):
+        users = {name: user for name in names if (user := node.find_user(rows, name)) and user != caller.user}
+    for name, user in users.items():
         try:
             await act(caller, user)
         except Refused as refusal:
             if refusal.code != "not_found":  # otherwise the two do not see each other anyway
                 raise
         else:
-            count += 1
-    return count
+            found.add(name)
+    return found
 
 
 async def expect_foreign_text(caller: Caller, album_id: int, text: str) -> None:

@@ -6,7 +6,7 @@ import msgspec
 
 from node.features.checks.publishing import CHECKED
 from node.features.imports import restore_actions
-from node.features.imports.formats.planned import PlannedCollection, PlannedSettings
+from node.features.imports.formats.planned import PlannedCollection, PlannedSettings, SkippedItem
 from node.http.callers import caller_of
 from node.http.request import Request, Response, render
 from node.http.routes import Routes
@@ -17,6 +17,7 @@ routes = Routes("imports")
 
 class TakenSettings(msgspec.Struct, frozen=True):
     taken: tuple[str, ...]  # of "private", "federation", "blocks" and "mutes": what others will notice
+    skipped: tuple[SkippedItem, ...]  # the accounts and hashtags that were left out
 
 
 class TakenCollection(msgspec.Struct, frozen=True):
@@ -30,7 +31,8 @@ class TakenCollection(msgspec.Struct, frozen=True):
 )  # fmt: skip
 async def import_settings(node: Node, request: Request, body: PlannedSettings) -> Response:
     caller = caller_of(node, request)  # without a retry key: repeating this changes nothing
-    return render(TakenSettings(tuple(await restore_actions.take_settings(caller, body))))
+    taken, skipped = await restore_actions.take_settings(caller, body)
+    return render(TakenSettings(tuple(taken), tuple(skipped)))
 
 
 @routes.add(

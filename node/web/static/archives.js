@@ -20,6 +20,7 @@ const BUSY = [408, 429, 500, 502, 503, 504];
 const AGAIN_MS = 1000; // doubles with each retry
 const AGAIN_MS_MAX = 30000;
 const ITEMS_SHOWN = 200;
+const NAMES_SHOWN = 10; // in one sentence
 const BODY_LETTERS = 300000; // of a request with posts
 const LOOK_MS = 2000; // for photos that the server fetches
 const LINKED = "/v1/imports/linked";
@@ -236,12 +237,14 @@ function fieldsOf({ post, files, captions, guests }) {
   return own;
 }
 
-/** Take the settings over before any post, so that the account is private first. Returns those that have changed. */
-async function takeSettings({ settings }, signal) {
+/** Take the settings over before any post, so that the account is private first. Returns those that have changed, and
+ * adds what was left out to the plan. */
+async function takeSettings({ settings, skipped }, signal) {
   const taken = new Set();
   for (const text of settings) {
     const answer = await patient(() => call("POST", "/v1/imports/settings", { body: JSON.parse(text), signal }), signal);
     for (const name of answer.taken) taken.add(name);
+    skipped.push(...(answer.skipped ?? [])); // older nodes have none
   }
   return taken;
 }
@@ -303,6 +306,7 @@ class ArchiveImport extends HTMLElement {
     try {
       const chosen = [...files.files];
       const plan = await readPlan(chosen, visibility.value, stopping.signal);
+      this.tellNames("archives_unused_files", plan.unusedFiles);
       if (!plan.posts.size && !plan.skipped.length && !plan.people.length && !plan.settings.size) {
         throw new Told(plan.otherService ? t("archives_other_service", { name: plan.otherService }) : t("archives_nothing"));
       }
@@ -356,7 +360,13 @@ class ArchiveImport extends HTMLElement {
     if (fields.failed) this.report.append(h("p", { class: "wrong" }, t("archives_profile_failed", { why: fields.failed })));
   }
 
+  tellNames(key, names) {
+    const shown = [...names.slice(0, NAMES_SHOWN), ...(names.length > NAMES_SHOWN ? ["…"] : [])];
+    if (names.length) this.report.append(h("p", {}, t(key, { count: names.length, names: shown.join(", ") })));
+  }
+
   tellPeople(people) {
+    this.tellNames("archives_unknown_people", [...new Set(people.filter((one) => !one.user).map((one) => one.name))]);
     const here = people.filter((one) => one.user);
     if (!here.length) return;
     const links = here.map(({ user }) => h("li", {}, h("a", { class: "link", href: href(`/@${user.username}`) }, `@${user.username}`)));

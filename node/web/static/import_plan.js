@@ -12,6 +12,8 @@ const WHOLE = "."; // the document is the only item
 const UNKNOWN_AUDIENCE = "unknown_audience"; // a note
 const BAD_ITEMS = [400, 413, 422];
 const ITEM_LETTERS = 400000; // with fields that are only wanted
+const HIDDEN = /(^|\/)\.[^/]*$/; // files that systems add to folders
+const LISTS = /block|mut(e|ing)|\.csv$/i; // people miss these most
 const ACTOR = /(^|\/)(actor|account)\.json$/;
 const INSTAGRAM_PROFILE = /^(?!(.*\/)?threads\/[^/]*$)(.*\/)?personal_information\.(json|html)$/;
 // The documents on which the audience of posts depends. cli/user/import_plan.py has the same table, and explains it.
@@ -30,6 +32,8 @@ export async function readPlan(files, visibility, signal) {
   const options = { ...(visibility && { visibility }), ...(restores && { restores }), comment_audiences }; // older nodes refuse what they do not announce
   const answers = [];
   const damaged = [];
+  const read = new Set(); // the paths of documents with items, and of damaged ones
+  const paths = [];
   const hasItems = []; // for the path of each document; a profile in HTML counts only if its table is complete
   const knowsPrivacy = {}; // of the account, by its network
   for (const file of files) {
@@ -37,10 +41,12 @@ export async function readPlan(files, visibility, signal) {
       signal.throwIfAborted();
       const fitting = documents.filter((one) => new RegExp(one.pattern).test(member.name));
       plan.otherService ??= Object.keys(others).find((name) => new RegExp(others[name]).test(member.name));
+      paths.push(member.name);
       if (!fitting.length) continue;
       const first = answers.length;
       for (const [document, items] of await listsOf(member, fitting)) {
         if (!items) damaged.push(member.name);
+        if (items?.length !== 0) read.add(member.name);
         hasItems.push([member.name, items?.length && (!document.is_text || items.at(-1).includes("</table"))]);
         for (const batch of batches(items ?? [])) answers.push(...(await planned(member.name, document, batch, options, signal)));
       }
@@ -57,7 +63,16 @@ export async function readPlan(files, visibility, signal) {
     add(plan, answer);
   }
   for (const post of plan.posts.values()) if (plan.changes.has(post.source_id)) Object.assign(post.choices, plan.changes.get(post.source_id));
+  plan.unusedFiles = unusedFiles(plan, paths.filter((path) => !read.has(path)));
   return plan;
+}
+
+/** Those of the paths that no post needs. */
+function unusedFiles({ posts, profile }, paths) {
+  const nameOf = (path) => path.slice(path.lastIndexOf("/") + 1);
+  const wanted = [...posts.values()].flatMap(({ files, guest_photos: guests = [] }) => [...files, ...guests, ...files.flatMap(({ captions = [] }) => captions)]);
+  const used = new Set([profile.picture, ...wanted].filter(Boolean).map(({ path }) => nameOf(path)));
+  return paths.filter((path) => !used.has(nameOf(path)) && !HIDDEN.test(path)).sort((one, other) => LISTS.test(other) - LISTS.test(one));
 }
 
 /** Makes drafts if a document that limits the audience is damaged, or is missing and the node cannot notice that. */
@@ -85,7 +100,7 @@ function makeDrafts(answer, notes, onlyFollowers) {
 async function listsOf(member, documents) {
   if (member.size > DOCUMENT_BYTES) return [[documents[0], null]];
   const text = decoded(await (await member.blob()).arrayBuffer());
-  if (documents[0].is_text) return documents.map((one) => [one, one.separator ? text.split(one.separator).slice(1) : text.split(/\r?\n/)]);
+  if (documents[0].is_text) return documents.map((one) => [one, one.separator ? text.split(one.separator).slice(1) : text.split(/\r\n?|\n/)]);
   let whole = null;
   try {
     // The server refuses the character NUL everywhere.

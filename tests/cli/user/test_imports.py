@@ -243,3 +243,32 @@ def test_archives_of_other_services_are_named(node, tmp_path, path, service):
     person = Person(node, tmp_path / "home").sign_up(service.split()[0].lower() + "_user")
     refused = person.type("import", packed(tmp_path / "a.zip", {path: {}}), code=1)
     assert f"archive of {service}" in refused.stderr
+
+
+LISTS = {
+    "Blocking-2026-07-04.CSV": "pest@photos.example\r\nstranger@far.example\r\nsomebody\r\n",
+    "muting (1).csv": "Account address;Hide notifications\nLOUD@Photos.Example;1\nquiet@far.example;1\n;\n",
+    "blocked_domains.csv": "far.example\n",
+    "following_accounts.csv": "Account address,Show boosts\nowl@near.example,true\n",
+    "bookmarks.csv": "https://far.example/1\n",
+    "._bookmarks.csv": "hidden",
+}
+
+
+@pytest.mark.slow
+def test_the_report_names_all_that_lists_leave_out(tmp_path):
+    archive = packed(tmp_path / "lists.zip", {name: text.encode() for name, text in LISTS.items()})
+    with running(tmp_path / "data", "http.public_url=http://photos.example") as url:
+        lea, *_ = [Person(url, tmp_path / name).sign_up(name) for name in ("lea", "pest", "loud")]
+        result, report = lea.json("import", archive), lea.type("import", archive).stderr
+        refusal = lea.type("import", packed(archive, {"lists.csv": b"a"}), code=1).stderr
+    assert result["settings"] == ["blocks", "mutes"]
+    assert {item["name"]: item["reason"] for item in result["items"]} == {
+        "stranger@far.example": import_archive.WHY["unknown_blocked"],
+        "quiet@far.example": import_archive.WHY["unknown_muted"],
+        "somebody": import_archive.WHY["no_address"],
+        "far.example": import_archive.WHY["blocked_server"],
+    }
+    assert (result["unknown_people"], result["unused_files"]) == (["owl@near.example"], ["bookmarks.csv"])
+    assert all(name in report for name in ("stranger@", "(far.example)", "owl@", "bookmarks.csv"))
+    assert "lists.csv" in refusal

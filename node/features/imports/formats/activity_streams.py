@@ -6,7 +6,7 @@ see a post.
 """
 
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from html import unescape
 from itertools import islice
@@ -15,7 +15,10 @@ from typing import Any, Final
 import msgspec
 
 from node.features.imports.formats.planned import (
+    BLOCKED_SERVER,
     DIRECT,
+    NAME_MAX,
+    NO_ADDRESS,
     SHARED,
     UNREADABLE,
     FollowedPerson,
@@ -35,6 +38,7 @@ from node.features.imports.formats.planned import (
 )
 from node.features.posts.commands import CAPTION_MAX
 from node.social.text_links import Mention, find_links
+from node.social.validation import HANDLE_MAX
 
 SOURCE: Final = "activitypub"  # ids are addresses, so they are unique among all servers
 PUBLIC: Final = ("https://www.w3.org/ns/activitystreams#Public", "as:Public", "Public")
@@ -47,6 +51,8 @@ BREAK: Final = re.compile(r"<br\b[^<>]*>", re.IGNORECASE)
 PARAGRAPH: Final = re.compile(r"<(?:p|div|li|blockquote)\b[^<>]*>", re.IGNORECASE)
 TAG: Final = re.compile(r"<[a-zA-Z/!?][^<>]*>")
 ADDRESS: Final = re.compile(r"[^\s\"',;|@]{1,64}@[^\s\"',;|@.]+(?:\.[^\s\"',;|@.]+)+")
+# The first line of a list of accounts or of servers.
+HEADINGS: Final = re.compile(r"sep=|(?:^|[,;\t|])\W*(?:account|(?:account )?address|domain)\"?(?:[,;\t|]|$)")
 LINE_MAX: Final = 1000  # characters of a line with an address
 LINK: Final = re.compile(r"<a\s([^<>]*)>((?:</?span[^<>]*>|[^<>]){1,200})</a>", re.IGNORECASE)
 HOST: Final = re.compile(r"https?://([\w.-]{1,253})", re.IGNORECASE)
@@ -199,19 +205,36 @@ def states_privacy(item: Any) -> bool:
 def follows(_document: str, items: list[Any]) -> Iterator[Planned]:
     """Yield the lines of `following_accounts.csv`, each with an address such as ada@photos.example, wherever
     spreadsheets have put it."""
-    return map(FollowedPerson, _addresses(items))
+    return _accounts(items, lambda addresses: map(FollowedPerson, addresses))
 
 
 def blocks(_document: str, items: list[Any]) -> Iterator[Planned]:
-    return settings(blocked=_addresses(items))
+    return _accounts(items, lambda addresses: settings(blocked=addresses))
 
 
 def mutes(_document: str, items: list[Any]) -> Iterator[Planned]:
-    return settings(muted=_addresses(items))
+    return _accounts(items, lambda addresses: settings(muted=addresses))
 
 
-def _addresses(lines: list[Any]) -> list[str]:
-    return [address[0] for line in texts(lines) if (address := ADDRESS.search(line[:LINE_MAX]))]
+def blocked_servers(_document: str, items: list[Any]) -> Iterator[Planned]:
+    return (SkippedItem(line[:NAME_MAX], BLOCKED_SERVER) for line in _entries(items))
+
+
+def _accounts(items: list[Any], plan: Callable[[list[str]], Iterable[Planned]]) -> Iterator[Planned]:
+    """Yield the plan for the addresses in a list, and the lines that have none."""
+    addresses = []
+    for line in _entries(items):
+        if (address := ADDRESS.search(line)) and len(address[0]) <= HANDLE_MAX:
+            addresses.append(address[0])
+        else:
+            yield SkippedItem(line[:NAME_MAX], NO_ADDRESS)
+    yield from plan(addresses)
+
+
+def _entries(items: list[Any]) -> list[str]:
+    """Return the lines of a list that are neither empty nor its headings."""
+    lines = (line[:LINE_MAX].strip(' \t\r,;|"') for line in texts(items))
+    return [line for line in lines if line and ("@" in line or not HEADINGS.search(line.lower()))]
 
 
 # --- mentions ------------------------------------------------------------------------------------------

@@ -49,6 +49,15 @@ class Document(msgspec.Struct, frozen=True):
         return re.search(self.pattern, path) is not None
 
 
+def _list_named(words: str, unless: str = "") -> Document:
+    """Return a list of accounts or servers, by a word in its name: networks, browsers and people name such
+    files in many ways. The patterns of documents have no flag that ignores case."""
+    start = r"(^|/)(?!\.)" + (f"(?![^/]*({unless}))" if unless else "")
+    pattern = rf"{start}([^/]*[-_ .])?({words})[^/]*\.(csv|tsv|txt)$"
+    return Document(re.sub("[a-z]", lambda letter: f"[{letter[0]}{letter[0].upper()}]", pattern), LIST, True)
+
+
+_SERVERS: Final = "domain|instance|server"
 # At the top if somebody packed or chose only these files.
 _INSTAGRAM: Final = (
     r"(^|(^|/)(content|media)/)"
@@ -95,13 +104,15 @@ READERS: Final[dict[Document, Read]] = {
     Document(r"(^|/)profile\.json$", OBJECT, privacy_of=instagram.SOURCE): instagram.old_profile,
     Document(r"(^|/)connections\.json$", OBJECT): instagram.old_following,
     Document(r"(^|/)following(_[0-9]+)?\.json$", "relationships_following"): instagram.following,
+    Document(r"(^|/)blocked_(accounts|profiles)\.json$", "relationships_blocked_users"): instagram.blocks,
     Document(r"(^|/)outbox[^/]*\.json$", "orderedItems"): activity_streams.outbox,
     Document(r"(^|/)outbox[^/]*\.json$", "items"): activity_streams.outbox,
     Document(r"(^|/)outbox[^/]*\.json$", "data"): activity_streams.outbox,
     Document(r"(^|/)actor\.json$", OBJECT, privacy_of=activity_streams.SOURCE): activity_streams.actor,
-    Document(r"(^|/)follow(ing|s)[^/]*\.csv$", LIST, is_text=True): activity_streams.follows,
-    Document(r"(^|/)block(ed_accounts|s)[^/]*\.csv$", LIST, is_text=True): activity_streams.blocks,
-    Document(r"(^|/)mute(d_accounts|s)[^/]*\.csv$", LIST, is_text=True): activity_streams.mutes,
+    _list_named("follow(ing|s|ed)", unless="tag"): activity_streams.follows,
+    _list_named("block", unless=_SERVERS): activity_streams.blocks,
+    _list_named("mut(e|ing)", unless=_SERVERS): activity_streams.mutes,
+    _list_named(f"(block[^/]*({_SERVERS})|({_SERVERS})[^/]*block)"): activity_streams.blocked_servers,
     Document(
         r"(^|/)(pixelfed|api)-statuses[^/]*\.json$", LIST, singles=("data",), within="data"
     ): pixelfed.statuses,

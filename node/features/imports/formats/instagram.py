@@ -26,6 +26,7 @@ import msgspec
 
 from node.features.imports.formats.activity_streams import with_servers
 from node.features.imports.formats.planned import (
+    NAMES_MAX,
     UNREADABLE,
     FollowedPerson,
     Planned,
@@ -38,6 +39,7 @@ from node.features.imports.formats.planned import (
     has_flag,
     iso_ms,
     post,
+    settings,
     unix_ms,
 )
 
@@ -130,7 +132,8 @@ class _OldProfile(msgspec.Struct):
 
 
 class _OldConnections(msgspec.Struct):
-    following: dict[str, Any]  # by username
+    following: dict[str, Any] = {}  # by username
+    blocked_users: dict[str, Any] = {}
 
 
 class _Link(msgspec.Struct):
@@ -320,18 +323,28 @@ def old_states_privacy(item: Any) -> bool:
 
 def old_following(_document: str, items: list[Any]) -> Iterator[Planned]:
     for item in items:
-        connections = convert(item, _OldConnections)
-        yield from map(FollowedPerson, connections.following if connections else ())
+        connections = convert(item, _OldConnections) or _OldConnections()
+        yield from map(FollowedPerson, connections.following)
+        names = list(connections.blocked_users)
+        for start in range(0, len(names), NAMES_MAX):
+            yield from settings(blocked=names[start : start + NAMES_MAX])
 
 
 def following(_document: str, items: list[Any]) -> Iterator[Planned]:
+    return map(FollowedPerson, _usernames(items))
+
+
+def blocks(_document: str, items: list[Any]) -> Iterator[Planned]:
+    return settings(blocked=list(_usernames(items)))
+
+
+def _usernames(items: list[Any]) -> Iterator[str]:
     for item in items:
         followed = convert(item, _Followed)
         if followed is not None and followed.string_list_data:
             link = followed.string_list_data[0]
-            name = link.value or followed.title or link.href.rstrip("/").rpartition("/")[2]
-            if name:
-                yield FollowedPerson(name)
+            if name := link.value or followed.title or link.href.rstrip("/").rpartition("/")[2]:
+                yield name
 
 
 def profile(_document: str, items: list[Any]) -> Iterator[Planned]:

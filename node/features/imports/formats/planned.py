@@ -29,6 +29,11 @@ NO_MEDIA: Final = "no_media"  # only text
 SHARED: Final = "shared"  # somebody else's post
 DIRECT: Final = "direct"  # a message to single people
 UNREADABLE: Final = "unreadable"
+NO_ADDRESS: Final = "no_address"  # a line in a list of accounts
+BLOCKED_SERVER: Final = "blocked_server"  # only admins block whole servers
+UNKNOWN_BLOCKED: Final = "unknown_blocked"  # an account that this site does not know, or does not show
+UNKNOWN_MUTED: Final = "unknown_muted"
+REFUSED_HASHTAG: Final = "refused_hashtag"  # this site has banned it, or the account follows too many
 
 # What an imported post lacks or has differently. Clients have texts for these words, too.
 NOT_CROPPED: Final = "not_cropped"  # so it is a draft

@@ -186,6 +186,15 @@ def test_private_accounts_of_other_networks_are_recognised():
     assert blocks.settings.blocked == ("eve@a.example",)
 
 
+def test_blocks_of_instagram_are_read():
+    blocked = {"title": "eve", "string_list_data": [{"href": "https://www.instagram.com/_u/eve"}]}
+    for [found] in (
+        read("connections/blocked_profiles.json", [blocked], "relationships_blocked_users"),
+        read("connections.json", [{"blocked_users": {"eve": "2019-01-01T00:00:00"}}], "."),
+    ):
+        assert found.settings.blocked == ("eve",)
+
+
 def test_posts_of_other_networks_keep_their_warnings_and_switches():
     at, url = "2020-01-01T00:00:00Z", "https://a.example/a.jpg"
     note = {
