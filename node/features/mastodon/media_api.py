@@ -13,6 +13,7 @@ from node.features.mastodon.routes import MastodonRoutes, not_offered
 from node.features.media import actions
 from node.features.media.edit_commands import own_medium
 from node.features.media.part_receiver import PartReceiver
+from node.features.posts.actions import describe_medium
 from node.http.request import Request, Response, render
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
@@ -54,7 +55,7 @@ async def describe(caller: Caller, request: Request, media_id: int) -> Response:
             raise not_offered(NO_THUMBNAIL)
     focus = focus_given(parameters.focus)
     if parameters.description is not None:
-        await actions.set_alt(caller, media_id, parameters.description)
+        await describe_medium(caller, media_id, parameters.description)
     await change_focus(caller, media_id, focus)
     return _answer(caller, request, media_id, unfinished=200)
 

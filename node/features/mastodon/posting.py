@@ -229,8 +229,11 @@ async def edit_direct(caller: Caller, located: Located, change: StatusChange) ->
     with caller.node.database.read() as rows:
         photos = photos_of(rows, located.id, located.message)
     alts = {str(photo): medium.alt for photo, medium in photos.items()}
+    focuses = {str(photo): media.focus_of(medium) for photo, medium in photos.items()}
     is_described_anew = any(
-        new.description not in (None, alts.get(new.id)) for new in change.media_attributes
+        new.description not in (None, alts.get(new.id))
+        or focus_given(new.focus) not in (None, focuses.get(new.id))
+        for new in change.media_attributes
     )
     if is_described_anew or (change.media() != [*photos] and change.media_ids is not None):
         raise not_offered("Only the text of a direct message can be edited. Delete and redraft it instead.")
@@ -242,14 +245,20 @@ async def edit_direct(caller: Caller, located: Located, change: StatusChange) ->
     )
 
 
-async def edit(caller: Caller, target: Target, change: StatusChange, base: str) -> Status | None:
+async def edit(
+    caller: Caller, target: Target, change: StatusChange, base: str, publish_at_ms: int | None = None
+) -> Status | None:
     """Change a post, which keeps its audience, or a comment. Returns the comment, which moderators may have
     to read before it can be found again."""
     node, media_ids = caller.node, change.media()
     with node.database.read() as rows:
-        shown = msgspec.json.decode(Rendering(node, rows, caller.user, base).target(target) or b"{}")
+        rendering = Rendering(node, rows, caller.user, base)
+        planned = None if target.comment else scheduled_status(rendering, target.post)
+        shown = planned["params"] if planned else msgspec.json.decode(rendering.target(target) or b"{}")
         leaves_site = node.site.view().federation != OFF and not switches_of(rows, target.post).stays_local
-    if change.visibility in NARROWER.get(shown.get("visibility"), ()) or (change.local_only and leaves_site):
+    is_narrower = change.visibility in NARROWER.get(shown.get("visibility"), ())
+    is_planned_anew = planned and change.visibility not in ("", shown["visibility"])
+    if is_narrower or is_planned_anew or (change.local_only and leaves_site):
         raise not_offered("An edit in an app cannot change who sees a status. Delete and redraft it instead.")
     if target.comment:
         if media_ids:
@@ -273,7 +282,10 @@ async def edit(caller: Caller, target: Target, change: StatusChange, base: str) 
         caller, target.post, caption=with_warning(warning, text if change.status is None else change.status),
         alts={medium: new.description for medium, new in described.items() if new.description is not None},
         media=media_ids or None,
-        choices=Choices(is_covered=is_covered if is_covered or was_covered else None, warning=warning),
+        choices=Choices(
+            is_covered=is_covered if is_covered or was_covered else None, warning=warning,
+            publish_at_ms=publish_at_ms,
+        ),
     )  # fmt: skip
     for media_id, focus in focuses.items():
         await change_focus(caller, media_id, focus)

@@ -51,8 +51,8 @@ VERSION_FIELDS: Final = ("content", "spoiler_text", "sensitive", "account", "med
 routes = MastodonRoutes()
 
 
-class NewTime(msgspec.Struct, frozen=True):
-    scheduled_at: str
+class ScheduledChange(StatusChange, frozen=True):
+    scheduled_at: str = ""
 
 
 class Deletion(msgspec.Struct, frozen=True):
@@ -410,12 +410,14 @@ def scheduled(node: Node, request: Request, post_id: int) -> Response:
     return _scheduled(node, request, post_id)
 
 
-@routes.add("PUT", SCHEDULED, "Change the time of a scheduled status", scope=WRITE, publishes=True)
-async def reschedule(caller: Caller, request: Request, parameters: NewTime, post_id: int) -> Response:
+@routes.add("PUT", SCHEDULED, "Change a scheduled status or its time", scope=WRITE, publishes=True)
+async def reschedule(caller: Caller, request: Request, parameters: ScheduledChange, post_id: int) -> Response:
     _scheduled(caller.node, request, post_id)
-    await actions.edit_post(
-        caller, post_id, choices=Choices(publish_at_ms=posting.time_given(parameters.scheduled_at))
-    )
+    at_ms = posting.time_given(parameters.scheduled_at) if parameters.scheduled_at else None
+    if parameters == ScheduledChange(scheduled_at=parameters.scheduled_at):
+        await actions.edit_post(caller, post_id, choices=Choices(publish_at_ms=at_ms))
+    else:
+        await posting.edit(caller, Target(post_id), parameters, base_of(caller.node, request), at_ms)
     await caller.node.database.require_visible(caller.home)
     return _scheduled(caller.node, request, post_id)
 

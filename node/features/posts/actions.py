@@ -19,9 +19,11 @@ from node.features.media.actions import (
     Promise,
     declared_upload,
     review_descriptions,
+    set_alt,
     upload_lifetime_ms,
     wait_for_media,
 )
+from node.features.media.edit_commands import own_medium
 from node.features.media.upload_commands import Promised
 from node.features.posts import preference_commands
 from node.features.posts.choices import NONE, Choices, checked_facts, checked_license
@@ -52,7 +54,7 @@ from node.social.keys import PostKey
 from node.social.mentions import MENTIONS_MAX
 from node.social.text_links import Mention, find_links
 from node.social.validation import is_blank
-from node.social.visibility import require_own_post
+from node.social.visibility import find_post, require_own_post
 from storage.ids import partition_of
 
 MENTION_SIGNS: Final = "@＠"
@@ -147,6 +149,27 @@ async def edit_post(
     if await _changes_what_moderators_judge(caller, command) or await _hides_typed_facts(caller, command):
         await require_unlocked(caller, (post,))
     await caller.do(partition_of(post), command, checked=command)
+
+
+async def describe_medium(caller: Caller, media: int, alt: str) -> None:
+    """Describe a medium for its next post, and in its drafts and scheduled posts. Raises Problem conflict if
+    only published posts show it, with another description: these change only by an edit."""
+    await caller.node.database.require_current(caller.home)
+    with caller.node.database.read() as rows:
+        shown_in = own_medium(rows, caller.user, media).posts
+        posts = {post_id: post for post_id in shown_in if (post := find_post(rows, post_id, caller.user))}
+    outdated = [
+        post_id
+        for post_id, post in posts.items()
+        if any(entry.media == media and entry.alt != alt for entry in post.media)
+    ]
+    if outdated and all(post.published for post in posts.values()):
+        raise Problem("conflict", "This medium is published. Edit its post to change the description.")
+    await set_alt(caller, media, alt)
+    for post_id in outdated:
+        if not posts[post_id].published:
+            await edit_post(caller, post_id, alts={media: alt})
+    await caller.node.database.require_visible(caller.home)
 
 
 async def _prepare(caller: Caller, command: PostCommand, edited: int = 0) -> PostCommand:

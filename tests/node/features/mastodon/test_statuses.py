@@ -150,6 +150,33 @@ async def test_uploads_and_scheduled_posts_are_changed_only_by_their_owner(node)
         assert (await bob.ask(method, address, params=later)).status_code == 404
 
 
+async def test_changes_of_a_scheduled_status_are_kept_or_refused(node):
+    ada = await node.sign_up("ada")
+    planned = await post(ada, status="Old", scheduled_at="2099-01-01T00:00:00Z")
+    path, photo = f"/api/v1/scheduled_statuses/{planned['id']}", planned["media_attachments"][0]["id"]
+    await ada.call("PUT", f"/api/v1/media/{photo}", data={"description": "Red", "focus": "0.5,0"})
+    [shown] = (await ada.call("GET", path))["media_attachments"]
+    assert (shown["description"], shown["meta"]["focus"]["x"]) == ("Red", 0.5)
+    change = {"status": "New", "media_attributes": [{"id": photo, "description": "Blue", "focus": "1,0"}]}
+    changed = await ada.call("PUT", path, json=change | {"scheduled_at": "2099-02-01T00:00:00Z"})
+    [shown] = changed["media_attachments"]
+    assert (shown["description"], shown["meta"]["focus"]["x"]) == ("Blue", 1)
+    assert (changed["params"]["text"], changed["scheduled_at"][:7]) == ("New", "2099-02")
+    assert (await ada.ask("PUT", path, json={"visibility": "private"})).status_code == 422
+
+
+async def test_a_description_reaches_a_draft_and_is_refused_for_a_published_photo(node):
+    ada = await node.sign_up("ada")
+    photo = (await upload(ada))["id"]
+    draft = await ada.call("POST", "/v1/posts", json={"media_ids": [photo], "draft": True})
+    await ada.call("PUT", f"/api/v1/media/{photo}", data={"description": "Red"})
+    published = await ada.call("PATCH", f"/v1/posts/{draft['id']}", json={"draft": False})
+    assert published["media"][0]["alt"] == "Red"
+    await ada.call("PUT", f"/api/v1/media/{photo}", data={"description": "Red"})
+    refusal = await ada.ask("PUT", f"/api/v1/media/{photo}", data={"description": "Blue"})
+    assert refusal.is_client_error and "Edit its post" in refusal.text
+
+
 async def test_a_scheduled_post_appears_above_what_was_read(node, monkeypatch):
     ada = await node.sign_up("ada")
     planned = await post(ada, status="#later", scheduled_at="2099-01-01T00:00:00Z")
