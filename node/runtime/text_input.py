@@ -9,6 +9,7 @@ letters without anybody noticing. Files that a person checks, or whose language 
 import codecs
 import re
 import unicodedata
+from collections.abc import Callable
 from typing import BinaryIO, Final
 
 # The longer marks come first, because the mark of UTF-32 begins with that of UTF-16.
@@ -104,6 +105,19 @@ def cut(text: str, length_max: int) -> str:
     if text[end] in _FLAG_LETTERS:
         end -= (end - len(text[:end].rstrip(_FLAG_LETTERS))) % 2
     return text[: end or length_max]
+
+
+def without_middle(name: str, size_max: int, size: Callable[[str], int] = len) -> str:
+    """Shorten a file's name in its middle, because its end has the number and the extension."""
+    if size(name) <= size_max:
+        return name
+    half = (size_max - size("…")) // 2
+    start, end = cut(name, half), name[-half:]
+    while size(start) > half:
+        start = cut(start, len(start) - 1)
+    while end and (size(end) > half or _ATTACHED.match(end) or unicodedata.category(end[0])[0] == "M"):
+        end = end[1:]
+    return f"{start}…{end}"
 
 
 def _decoded(raw: bytes, name: str) -> str:

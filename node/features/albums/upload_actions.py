@@ -30,7 +30,7 @@ from node.images.probe import sniff_video
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import resolve_mentions
-from node.runtime.text_input import cleaned_name
+from node.runtime.text_input import cleaned_name, without_middle
 from node.social.album_uses import ALBUM_USES, guest_of, is_upload
 from node.social.feature_levels import Level
 from node.social.hashtags import hashtags
@@ -157,7 +157,7 @@ async def add_upload(caller: Caller, album_id: int, stored: UploadPost, upload: 
 def clean_name(name: str) -> str:
     """Return a file's name without folders and invisible characters."""
     name = unicodedata.normalize("NFC", re.split(r"[/\\]", name)[-1])
-    return cleaned_name(name, NAME_MAX)
+    return without_middle(cleaned_name(name, 10 * NAME_MAX), NAME_MAX)
 
 
 def _photo_type(file: Received) -> str:

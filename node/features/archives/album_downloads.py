@@ -24,6 +24,7 @@ from node.features.media.derived_queue import Photo
 from node.http.request import Request, Response
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.runtime.text_input import cleaned_name, without_middle
 from node.social import media as media_rows
 from node.social.visibility import offers_originals
 from storage.rows import Reader
@@ -31,8 +32,10 @@ from storage.rows import Reader
 MADE_WITHIN_S: Final = 45.0  # for one file; proxies usually end a response that is silent for a minute
 TRIES_MAX: Final = 3  # to make one file; then a smaller one takes its place
 MADE_AHEAD: Final = 2  # files; so few that readers of single photos hardly wait
-NAME_MAX: Final = 30  # characters of a title or an uploaded file's name; file systems allow 255 bytes
-_UNSAFE: Final = re.compile(r"[^\w -]+")
+# File systems allow 255 bytes. The rest is for the extension, and for marks such as "-reduced".
+NAME_BYTES_MAX: Final = 220
+AUTHOR_BYTES_MAX: Final = 90  # of a guest's name within them
+_UNSAFE: Final = re.compile(r'[<>:"/\\|?*%]+')  # Windows forbids these, and browsers decode the last
 
 
 async def send_album(
@@ -61,16 +64,19 @@ def album_items(rows: Reader, photos: Iterable[Shown], viewer: int) -> list[Down
         photo = Photo(shown.post.author, shown.medium.media)
         medium = media_rows.get(rows, *photo) if is_downloadable(rows, shown, viewer) else None
         if medium is not None and photo.media not in items:
-            stem = _safe(PurePosixPath(file_name(shown, viewer)).stem)
             guest = shown.photo.guest
-            author = shown.author.username if guest is None else _safe(f"guest {guest}")
-            name = "-".join(filter(None, (f"{len(items) + 1:04}", author, stem)))
+            author = shown.author.username if guest is None else _safe(f"guest {guest}", AUTHOR_BYTES_MAX)
+            start = f"{len(items) + 1:04}-{author}"
+            stem = _safe(PurePosixPath(file_name(shown, viewer)).stem, NAME_BYTES_MAX - len(start.encode()))
+            name = f"{start}-{stem}" if stem else start
             items[photo.media] = DownloadItem(name, photo, medium, offers_originals(shown.post), True)
     return list(items.values())
 
 
-def _safe(text: str) -> str:
-    return _UNSAFE.sub("_", text)[:NAME_MAX].strip(" _-")
+def _safe(text: str, bytes_max: int = NAME_BYTES_MAX) -> str:
+    """Return a text as a part of a file's name that all systems accept."""
+    name = "_".join(filter(None, _UNSAFE.split(cleaned_name(text, len(text)).strip(" .")))).strip(" .")
+    return without_middle(name, bytes_max, lambda part: len(part.encode()))
 
 
 async def send_full_sizes(

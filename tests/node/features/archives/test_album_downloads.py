@@ -1,11 +1,14 @@
 """The ZIP file of an album has the full sizes, as far as each author allows."""
 
+import re
 from io import BytesIO
+from urllib.parse import unquote
 from zipfile import ZipFile
 
 import pytest
 from PIL import Image
 
+from tests.node.features.albums.test_uploads import new_album, send
 from tests.node.node_fixture import picture
 
 
@@ -42,3 +45,20 @@ async def test_each_author_decides_what_the_download_has(node):
     assert (await node.http.get(download)).status_code == 401
     await ada.call("PATCH", album, json={"audience": "me"})
     assert (await dan.ask("GET", download)).status_code == 404
+
+
+@pytest.mark.slow
+async def test_names_keep_their_marks_and_their_ends(node):
+    ada = await node.sign_up("ada")
+    title = "नदी किनारे, می\u200cروم (2026) 👩\u200d👧"
+    album = await new_album(ada, title=title)
+    stems = ("नदी किनारे", "2026-07-04_Summer-festival_Stage_0412", "कि" * 100 + "_0413", "a\u202eb?c")
+    for number, stem in enumerate(stems):
+        await send(ada, album, number, f"{stem}.jpg")
+    await node.settled()
+    response = await ada.ask("GET", f"{album}/download")
+    assert unquote(response.headers["content-disposition"]).endswith(f"''{title}.zip")
+    hindi, long, longest, unsafe = contents(response)
+    assert (hindi, long) == (f"0001-ada-{stems[0]}.jpg", f"0002-ada-{stems[1]}.jpg")
+    assert re.fullmatch("0003-ada-(कि)+…(कि)+_0413.jpg", longest) and len(longest.encode()) <= 255
+    assert unsafe == "0004-ada-ab_c.jpg"
