@@ -12,6 +12,7 @@ from functools import partial
 from itertools import islice
 from typing import Final
 
+import msgspec
 import trio
 
 from cluster.clock import now_s
@@ -19,7 +20,7 @@ from node.http.problems import Body
 from node.http.request import STALE_HEADER, Request
 from node.http.routes import parse_query
 from node.http.withheld_files import is_withheld
-from node.images.probe import MEDIA_TYPES, VIDEO_TYPES
+from node.images.probe import MEDIA_TYPES, TIFF, TIFF_RAW_TYPES, VIDEO_TYPES
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.runtime.tokens import Signer, TokenError
@@ -46,6 +47,7 @@ VIEW: Final = "media"  # the purpose of the signatures
 MODERATORS: Final = (1 << 63) - 1  # in place of a viewer in their signatures: they may see every post
 EXTENSIONS: Final = {
     **{media_type.extension: media_type.mime for media_type in (*MEDIA_TYPES, *VIDEO_TYPES)},
+    **dict.fromkeys(TIFF_RAW_TYPES, TIFF.mime),  # their blobs have this type
     "jpeg": "image/jpeg",
     "jpg": "image/jpeg",
     "m4a": "audio/mp4",
@@ -155,6 +157,8 @@ def _find_served(name: str, rows: Reader) -> tuple[bytes, Blob, PartList | None,
     served = blob_references.served(rows, digest)
     if served is None or served.type != EXTENSIONS[match[2]]:
         raise Problem("not_found")
+    if match[2] in TIFF_RAW_TYPES:
+        served = msgspec.structs.replace(served, type=TIFF_RAW_TYPES[match[2]].mime)
     references = islice(
         BLOB_REFERENCES.scan(rows, blob_references.blob_partition(digest), digest), _OWNERS_MAX
     )

@@ -23,6 +23,7 @@ from PIL import Image, ImageChops, ImageFile, UnidentifiedImageError
 
 from node.images import exif, heif, jpeg, jxl, png, raw, webp
 from node.images.colour import ADOBE_RGB_COLOURS, Colours, icc_profile, packing
+from node.images.metadata.maker_notes import has_adobe_rgb_preview
 from node.images.probe import (
     AVIF,
     AVIF_BRANDS,
@@ -262,12 +263,11 @@ def _decode_preview(data: bytes, kind: MediaType, edge: int) -> Original:
             "This raw file has no large preview in one JPEG picture; export it as JPEG or TIFF."
         )
     original = msgspec.structs.replace(_decode_jpeg(preview, edge), type=kind)
-    block = raw.tags_of(data, kind)
-    tags = exif.read(block)
+    tags = exif.read(raw.tags_of(data, kind))
     orientation = next(iter(tags.numbers(tags.image.get(ORIENTATION_TAG))), UPRIGHT)
     if original.orientation == UPRIGHT and 1 <= orientation <= 8:
         original = msgspec.structs.replace(original, orientation=orientation)
-    if not original.profile and exif.declares_adobe_rgb(block):
+    if not original.profile and original.picture.mode == "RGB" and has_adobe_rgb_preview(data, kind):
         original = msgspec.structs.replace(original, colours=ADOBE_RGB_COLOURS)
     size = original.width, original.height
     return msgspec.structs.replace(

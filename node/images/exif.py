@@ -109,15 +109,15 @@ def read(block: bytes) -> Exif:
     [first] = struct.unpack_from(order + ("8xQ" if block.startswith(BIG_TIFF) else "4xI"), block)
     image = directory(block, order, first)
     exif = Exif(order, image)
-    photo = _pointed(block, exif, image, PHOTO_POINTER)
-    return Exif(order, image, photo, _pointed(block, exif, photo, INTEROPERABILITY_POINTER))
+    photo = pointed(block, exif, image, PHOTO_POINTER)
+    return Exif(order, image, photo, pointed(block, exif, photo, INTEROPERABILITY_POINTER))
 
 
 def declares_adobe_rgb(block: bytes) -> bool:
     """Return whether the colours are Adobe RGB (DCF 2.0, "optional colour space"). Some cameras write no
     profile."""
     exif = read(block)
-    space = next(iter(exif.numbers(exif.photo.get(COLOUR_SPACE))), SRGB)
+    space = next(iter(exif.numbers(exif.photo.get(COLOUR_SPACE))), None)
     index = exif.interoperability.get(INTEROPERABILITY_INDEX)
     return space == ADOBE_RGB or (
         space != SRGB and index is not None and index.data.startswith(ADOBE_RGB_INDEX)
@@ -148,7 +148,8 @@ def directory(block: bytes, order: str, at: int, origin: int | None = None) -> D
     return entries
 
 
-def _pointed(block: bytes, exif: Exif, of: Directory, pointer: int) -> Directory:
+def pointed(block: bytes, exif: Exif, of: Directory, pointer: int) -> Directory:
+    """Return the directory to which a tag points; empty without this tag."""
     places = exif.numbers(of.get(pointer))
     return directory(block, exif.order, places[0]) if places else {}
 
@@ -188,12 +189,12 @@ def write(exif: Exif) -> bytes:
     start = (b"II*\0" if order == "<" else b"MM\0*") + struct.pack(f"{order}I", 8)
     photo, others = dict(exif.photo), exif.interoperability
     # A pointer is as long as any other number, so the sizes are known before the offsets.
-    pointed = Entry(LONG, 1, bytes(4))
+    pointer = Entry(LONG, 1, bytes(4))
     if others:
-        photo[INTEROPERABILITY_POINTER] = pointed
+        photo[INTEROPERABILITY_POINTER] = pointer
     image = dict(exif.image)
     if photo:
-        image[PHOTO_POINTER] = pointed
+        image[PHOTO_POINTER] = pointer
     photo_at = 8 + len(_directory_bytes(image, order, 8))
     others_at = photo_at + len(_directory_bytes(photo, order, 0)) if photo else photo_at
     if photo:

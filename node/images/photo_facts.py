@@ -1,14 +1,15 @@
 """Reads how a photo was taken: camera, lens, exposure and time, from EXIF, XMP and maker notes.
 
 Cameras pad texts with spaces and NULs, repeat the maker in the model, and write zeros, dashes or impossible
-numbers for what they do not know. The place is never read, nor the time zone, which would reveal a part of
-it. Runs without a codec.
+numbers for what they do not know. The place is never read. The time zone would reveal a part of it, so it is
+kept apart from the facts. Runs without a codec.
 """
 
 import re
 import struct
 from collections.abc import Iterator, Sequence
 from datetime import datetime
+from itertools import product
 from typing import Final, NamedTuple
 
 import msgspec
@@ -20,7 +21,7 @@ from node.images.metadata import maker_notes
 from node.images.metadata.blocks import LENS_MODEL, Metadata, read_metadata
 from node.images.probe import MediaType
 from node.runtime.text_input import cleaned
-from node.social.records import FACT_MAX, FIRST_YEAR, PhotoDescription, PhotoFacts
+from node.social.records import FACT_MAX, FIRST_YEAR, ExactTime, PhotoDescription, PhotoFacts
 
 LENS_MAKE, LENS_SPECIFICATION, DNG_LENS_INFO = 0xA433, 0xA432, 0xC630
 FOCAL_LENGTH, FOCAL_LENGTH_35_MM = 0x920A, 0xA405
@@ -30,6 +31,7 @@ EXPOSURE_TIME, SHUTTER_SPEED = 0x829A, 0x9201
 ISO_TAGS: Final = (0x8827, 0x8833, 0x8831, 0x8832)
 ISO_UNKNOWN: Final = 65_535
 TAKEN, DIGITISED = 0x9003, 0x9004
+ZONE_AND_FRACTION: Final = {TAKEN: (0x9011, 0x9291), DIGITISED: (0x9012, 0x9292)}  # the tags for each time
 FILM: Final = -1  # EXIF has no tag for it
 
 AUX, EXIF_EX = "http://ns.adobe.com/exif/1.0/aux/", "http://cipa.jp/exif/1.0/"
@@ -77,12 +79,15 @@ UNKNOWN: Final = frozenset(("", "unknown", "none", "n/a", "null", "undefined", "
 _NO_LENS: Final = re.compile(r"[0. -]+mm(?: f/?[0.-]+)?|no[ -]?lens|unknown\b.*|\d{5,}", re.IGNORECASE)
 _FRACTION: Final = re.compile(r"(-?\d+(?:\.\d+)?)(?:/(\d+))?")
 _TIME: Final = re.compile(r"(\d{4})\D(\d\d?)\D(\d\d?)(?:\D+(\d\d?)\D(\d\d?)(?:\D(\d\d?))?)?")
+_AFTER_TIME: Final = re.compile(r"(?:[.,](\d+))?(.*)")  # XMP has the fraction and the zone there
+_ZONE: Final = re.compile(r"Z|([+-])(0?\d|1[0-4])(?::?([0-5]\d))?")
 
 
 class PhotoDetails(NamedTuple):
     description: PhotoDescription
     facts: PhotoFacts
     standard_facts: PhotoFacts
+    exact_time: ExactTime | None
 
 
 def read_photo(data: bytes, kind: MediaType) -> PhotoDetails:
@@ -90,16 +95,34 @@ def read_photo(data: bytes, kind: MediaType) -> PhotoDetails:
     unreadable or impossible is left out."""
     metadata = read_metadata(data, kind)
     standard = msgspec.structs.replace(facts_of(metadata.standard), focal_length="")
-    return PhotoDetails(read_description(metadata), _all_facts(metadata), standard)
-
-
-def _all_facts(metadata: Metadata) -> PhotoFacts:
-    """Take each fact from the first source that has it. Any name of the lens is preferred to its range."""
     # TIFF and DNG files may have all tags in their first directory.
     sources = [
         Exif(tags.exif.order, tags.exif.image, tags.exif.image | tags.exif.photo) for tags in metadata.tags
     ]
     sources.append(_as_tags(metadata.properties))
+    facts = _all_facts(metadata, sources)
+    return PhotoDetails(read_description(metadata), facts, standard, _exact_time(sources, facts.taken))
+
+
+def _exact_time(sources: Sequence[Exif], taken: str) -> ExactTime | None:
+    """Take the zone and the fraction of a second from the first sources that have them for this time."""
+    zones: list[str] = []
+    fractions: list[str] = []
+    for tags, (tag, (zone_tag, fraction_tag)) in product(sources, ZONE_AND_FRACTION.items()):
+        text = _text(tags.photo, tag)
+        if "T" in taken and _time(text) == taken and (rest := _AFTER_TIME.match(_TIME.sub("", text, 1))):
+            zones += exif.text_of(tags.photo.get(zone_tag)).strip(), rest[2].strip()
+            fractions += exif.text_of(tags.photo.get(fraction_tag)).strip(), rest[1] or ""
+    zone, minutes = next(filter(None, map(_ZONE.fullmatch, zones)), None), None
+    if zone is not None:
+        minutes = (-1 if zone[1] == "-" else 1) * (60 * int(zone[2] or 0) + int(zone[3] or 0))
+    digits = next(filter(str.isdecimal, fractions), "")
+    exact = ExactTime(minutes, int(digits[:6].ljust(6, "0")))
+    return None if exact == ExactTime() else exact
+
+
+def _all_facts(metadata: Metadata, sources: Sequence[Exif]) -> PhotoFacts:
+    """Take each fact from the first source that has it. Any name of the lens is preferred to its range."""
     facts = {
         name: value
         for tags in reversed(sources)

@@ -36,13 +36,22 @@ AVIF = MediaType("AVIF", "image/avif", "avif")
 GIF = MediaType("GIF", "image/gif", "gif")
 HEIC = MediaType("HEIC", "image/heic", "heic")
 JXL = MediaType("JPEG XL", "image/jxl", "jxl")
-TIFF = MediaType("TIFF", "image/tiff", "tif")  # DNG, NEF, ARW and PEF begin with the same bytes
+TIFF = MediaType("TIFF", "image/tiff", "tif")
 CR2 = MediaType("CR2", "image/x-canon-cr2", "cr2")
 CR3 = MediaType("CR3", "image/x-canon-cr3", "cr3")
 RAF = MediaType("RAF", "image/x-fuji-raf", "raf")
 ORF = MediaType("ORF", "image/x-olympus-orf", "orf")
 RW2 = MediaType("RW2", "image/x-panasonic-rw2", "rw2")
 RAW_TYPES = (TIFF, CR2, CR3, RAF, ORF, RW2)  # those that may have sensor data
+# Raw files that begin like TIFF, by extension. They are uploaded and decoded as TIFF; `raw.exact_type` tells
+# them apart.
+TIFF_RAW_TYPES = {
+    extension: MediaType(extension.upper(), f"image/x-{maker}-{extension}", extension)
+    for extension, maker in {
+        "dng": "adobe", "nef": "nikon", "nrw": "nikon", "arw": "sony", "pef": "pentax", "srw": "samsung",
+        "3fr": "hasselblad", "iiq": "phaseone", "erf": "epson", "mef": "mamiya", "mos": "leaf",
+    }.items()
+}  # fmt: skip
 SIGNATURES = {
     b"\xff\x0a": JXL,
     b"\x00\x00\x00\x0cJXL \r\n\x87\n": JXL,
@@ -84,7 +93,8 @@ ALIASES = {
     "image/heic-sequence": HEIC,
     "image/heif-sequence": HEIC,
     "image/avif-sequence": AVIF,
-    **{f"image/{name}": TIFF for name in ("tif", "dng", "adobe-dng", "nikon-nef", "sony-arw", "pentax-pef")},
+    **{f"image/{name}": TIFF for name in ("tif", "dng")},
+    **{kind.mime.replace("/x-", "/"): TIFF for kind in TIFF_RAW_TYPES.values()},
     **{kind.mime.replace("/x-", "/"): kind for kind in RAW_TYPES},
     # Clients that do not know the type. Most photos are JPEG, and the content decides once it is there.
     "": JPEG,  # what browsers say of file names that their system does not know

@@ -9,7 +9,7 @@ import struct
 from typing import Final
 
 from node.images import exif
-from node.images.probe import CR3, RAF, TIFF, MediaType
+from node.images.probe import CR3, RAF, TIFF, TIFF_RAW_TYPES, MediaType
 
 START: Final = b"\xff\xd8\xff"
 CANDIDATES_MAX: Final = 20_000  # each tile of sensor data may be one
@@ -22,6 +22,15 @@ SUBDIRECTORIES, COMPRESSION, PHOTOMETRIC, DNG_VERSION = 0x014A, 0x0103, 0x0106, 
 PART_OFFSETS: Final = (0x0111, 0x0144)  # the tags of strips and of tiles
 SENSOR_COLOURS: Final = frozenset((32803, 34892))  # a colour filter array; linear raw
 SENSOR_COMPRESSIONS: Final = frozenset((32767, 34713, 65535))  # of Sony, Nikon and Pentax
+OLD_JPEG, PENTAX_COMPRESSION = 6, 65535
+PREVIEW_COLOUR_SPACE: Final = 0xC71A  # of DNG
+PREVIEW_ADOBE_RGB: Final = 3
+# How the names of makers begin, with the extensions of their raw files.
+MAKERS: Final = {
+    "nikon": "nef", "sony": "arw", "pentax": "pef", "ricoh": "pef", "asahi": "pef", "samsung": "srw",
+    "hasselblad": "3fr", "phase one": "iiq", "seiko epson": "erf", "epson": "erf", "mamiya": "mef",
+    "leaf": "mos",
+}  # fmt: skip
 CANON_HEAD_BYTES: Final = 1 << 20  # in which a CR3 file has its tags
 
 
@@ -31,6 +40,31 @@ def is_raw_tiff(data: bytes) -> bool:
     return DNG_VERSION in tags.image or any(
         _has_sensor_data(tags, directory) for directory in _directories(data, tags)
     )
+
+
+def exact_type(data: bytes, kind: MediaType) -> MediaType:
+    """Return the type by which programs know a file: raw converters do not develop a file named `.tif`."""
+    if kind != TIFF or not is_raw_tiff(data):
+        return kind
+    tags = exif.read(data)
+    if DNG_VERSION in tags.image:
+        return TIFF_RAW_TYPES["dng"]
+    make = exif.text_of(tags.image.get(exif.MAKE)).strip().lower()
+    extension = next((extension for maker, extension in MAKERS.items() if make.startswith(maker)), "")
+    compressions = [tags.numbers(directory.get(COMPRESSION)) for directory in _directories(data, tags)]
+    is_compact = "coolpix" in exif.text_of(tags.image.get(exif.MODEL)).lower()
+    if extension == "nef" and is_compact and compressions[0] == (OLD_JPEG,):  # NEF has a plain thumbnail
+        extension = "nrw"
+    elif extension == "srw" and (PENTAX_COMPRESSION,) in compressions:  # Pentax built Samsung's SLR cameras
+        extension = "pef"
+    return TIFF_RAW_TYPES.get(extension, kind)
+
+
+def preview_colour_spaces(data: bytes) -> set[int]:
+    """Return the colour spaces that a DNG file names for its previews."""
+    tags = exif.read(data)
+    entries = (directory.get(PREVIEW_COLOUR_SPACE) for directory in _directories(data, tags))
+    return {space for entry in entries for space in tags.numbers(entry) if space}
 
 
 def _directories(data: bytes, tags: exif.Exif) -> list[exif.Directory]:
@@ -89,13 +123,16 @@ def tags_of(data: bytes, kind: MediaType) -> bytes:
     """Return the EXIF data of a TIFF or raw file; empty if only its preview has any."""
     if kind != CR3:
         return b"" if kind == RAF else data
-    image, photo = (_canon_box(data, name) for name in (b"CMT1", b"CMT2"))
-    return exif.write(exif.Exif(image.order, image.image, photo.image)) if image.image else b""
+    image, block = exif.read(canon_box(data, b"CMT1")), canon_box(data, b"CMT2")
+    photo = exif.read(block)
+    others = exif.pointed(block, photo, photo.image, exif.INTEROPERABILITY_POINTER)
+    return exif.write(exif.Exif(image.order, image.image, photo.image, others)) if image.image else b""
 
 
-def _canon_box(data: bytes, name: bytes) -> exif.Exif:
+def canon_box(data: bytes, name: bytes) -> bytes:
+    """Return a box of a CR3 file, which has one directory after a TIFF header; empty if it is missing."""
     at = data.find(name, 4, CANON_HEAD_BYTES)
     if at < 0:
-        return exif.Exif()
+        return b""
     size = min(int.from_bytes(data[at - 4 : at], "big"), CANON_HEAD_BYTES)
-    return exif.read(data[at + 4 : at - 4 + size])
+    return data[at + 4 : at - 4 + size]

@@ -10,9 +10,11 @@ from typing import Literal
 import msgspec
 
 from node.images.matches import NOT_CHECKED, ListResult
+from node.images.probe import TIFF_RAW_TYPES
 from node.social import photo_sizes
+from node.social.feature_levels import Level
 from node.social.photo_sizes import EDGES
-from node.social.records import MediaMore, PhotoDescription, PhotoFacts
+from node.social.records import ExactTime, MediaMore, PhotoDescription, PhotoFacts
 
 Format = Literal["webp", "jpeg"]
 EXTENSIONS: dict[Format, str] = {"webp": "webp", "jpeg": "jpg"}
@@ -22,8 +24,9 @@ MIME = {"webp": "image/webp", "jpeg": "image/jpeg", "avif": "image/avif"}
 
 # The number of the settings in `encoding.py` and `variants.py`. Raise it with each change that readers see:
 # `heliograph media remake` finds the photos that were made before. 2: the colours of HDR photos. 3: Adobe RGB
-# that only EXIF declares. 4: layouts of TIFF, and the shadows of linear files.
-ENCODING_SETTINGS = 4
+# that only EXIF declares. 4: layouts of TIFF, and the shadows of linear files. 5: Adobe RGB that only a
+# maker's note declares, and the types of raw files.
+ENCODING_SETTINGS = 5
 
 
 Point = tuple[int, int]  # in percent from the left and from the top of the upright picture
@@ -100,9 +103,15 @@ class Processed(msgspec.Struct, frozen=True, tag_field="of", tag="variants"):
     # Those of `facts` that level 10 reads: from the standard places in EXIF, without the focal length.
     # Posts in its archives showed no others.
     standard_facts: PhotoFacts = PhotoFacts()
+    exact_time: ExactTime | None = None  # of `facts.taken`
 
     def files(self) -> tuple[VariantFile, ...]:
         return self.variants
+
+    def raw_type(self, level: int) -> str:
+        """Return the type that the medium gets in place of TIFF at this feature level; empty if none."""
+        is_raw_tiff = any(self.type == kind.mime for kind in TIFF_RAW_TYPES.values())
+        return self.type if is_raw_tiff and level >= Level.VERSION_1_2 else ""
 
 
 def more_about(facts: PhotoFacts | None) -> MediaMore:

@@ -33,6 +33,7 @@ from node.images.edits import UPRIGHT_BY, decode_edited
 from node.images.list_matching import ForbiddenPictures
 from node.images.photo_facts import read_photo
 from node.images.probe import JPEG, PHOTO_BYTES_MAX, WEBP
+from node.images.raw import exact_type
 from node.images.variant_specs import (
     CENTRE,
     FORMATS,
@@ -78,7 +79,8 @@ def make_variants(
     """
     data = read_original(source)
     original = decode_published(data, edit)
-    description, facts, standard_facts = read_photo(data, original.type)
+    description, facts, standard_facts, exact_time = read_photo(data, original.type)
+    kind = exact_type(data, original.type)
     animated = is_animated(data, original.type)
     del data  # it needs as much memory as a small picture
     passed_over = list(original.passed_over)
@@ -101,12 +103,13 @@ def make_variants(
     return Processed(
         width=original.height if lying else original.width,
         height=original.width if lying else original.height,
-        type=original.type.mime,
+        type=kind.mime,
         placeholder=placeholder(flat[id(pictures[SCALED[0].name])]),
         variants=variants,
         passed_over=tuple(passed_over),
         facts=facts,
         standard_facts=standard_facts,
+        exact_time=exact_time,
         description=description,
         animated=animated,
         raw_preview=original.raw_preview,

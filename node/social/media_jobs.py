@@ -106,6 +106,7 @@ class CompleteJob(msgspec.Struct, array_like=True, frozen=True, tag=126):
     variants: tuple[VariantPair, ...]  # in the order of VARIANTS
     more: MediaMore | None = None  # what else was found out; only from Level.VIDEOS on
     checks: PictureChecks | None = None  # only from `Level.MODERATION` on
+    raw_type: str = ""  # of a raw file that was uploaded as TIFF; only from level 12 on
 
 
 class FailJob(msgspec.Struct, array_like=True, frozen=True, tag=127):
@@ -187,6 +188,7 @@ def complete_job(apply: Apply, command: CompleteJob) -> None:
     ready = replace(
         medium,
         state=READY,
+        type=command.raw_type or medium.type,
         width=command.width,
         height=command.height,
         placeholder=command.placeholder,

@@ -168,6 +168,14 @@ class PostMedia(_Record, frozen=True):
     variants: tuple[VariantPair, ...]  # in the order of VARIANTS; empty before they exist
 
 
+class ExactTime(_More, frozen=True):
+    """What a file says about the time of a photo besides its clock. It only sorts photos: the zone would
+    reveal a part of the place."""
+
+    zone_minutes: int | None = None  # ahead of UTC
+    microseconds: int = 0
+
+
 class PhotoFacts(_More, frozen=True):
     """How a photo was taken, as its file or its owner says; "" and 0 if unknown. Never the place."""
 
@@ -180,6 +188,7 @@ class PhotoFacts(_More, frozen=True):
     focal_length: str = ""  # millimetres: "50", "4.25". This and the next from level 11 on
     film: Published = ""  # the film stock
     typed: tuple[str, ...] = ()  # those that the owner or an archive set or cleared; from level 11 on
+    exact_time: ExactTime | None = None  # of `taken`, unless that was typed; from level 12 on
 
 
 TEXT_FACTS: Final = ("camera", "lens", "film")

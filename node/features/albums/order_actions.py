@@ -19,7 +19,7 @@ from node.features.albums.order_commands import (
     RemoveAlbumPhotos,
     SortAlbumPhotos,
 )
-from node.features.albums.order_reads import SortedBy, SortKey, sort_key
+from node.features.albums.order_reads import Sortable, SortedBy, sort_keys, sortable
 from node.features.albums.reads import shown_order
 from node.runtime.caller import Caller
 from storage.ids import partition_of
@@ -37,15 +37,16 @@ async def sort_photos(caller: Caller, album_id: int, by: SortedBy, *, descending
         homes = {partition_of(photo.by) for _, photo in ALBUM_PHOTOS.scan(rows, album_id)}
     for home in homes:
         await database.require_current(home)
-    keys: dict[int, SortKey] = {}
+    photos: dict[int, Sortable] = {}
     for start in range(0, len(order), READ_AT_ONCE):
         with database.read() as rows:
-            keys |= {
-                media: sort_key(rows, listed, media, by) for media in order[start : start + READ_AT_ONCE]
-            }
+            for media in order[start : start + READ_AT_ONCE]:
+                if photo := sortable(rows, listed, media, by):
+                    photos[media] = photo
         await trio.lowlevel.checkpoint()
-    known = sorted((media for media in order if keys[media]), key=keys.__getitem__, reverse=descending)
-    unknown = [media for media in order if not keys[media]]
+    keys = sort_keys(photos)
+    known = sorted(keys, key=keys.__getitem__, reverse=descending)
+    unknown = [media for media in order if media not in keys]
     await send_to_album(caller, album_id, SortAlbumPhotos(caller.user, album_id, (*known, *unknown)))
 
 

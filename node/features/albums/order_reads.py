@@ -2,7 +2,10 @@
 
 import re
 import unicodedata
-from typing import Literal
+from bisect import bisect_left
+from collections.abc import Mapping
+from datetime import UTC, datetime, timedelta
+from typing import Final, Literal, NamedTuple
 
 from node.features.album_access.reads import Listed, find_shown
 from node.features.album_access.rows import (
@@ -12,11 +15,21 @@ from node.features.album_access.rows import (
 from node.features.albums.reads import shown_order
 from node.social import media as media_rows
 from node.social.album_uses import is_upload
-from node.social.people import rfc3339
+from node.social.records import ExactTime, PhotoFacts
 from storage.rows import Reader
 
 SortedBy = Literal["taken", "name"]
 SortKey = tuple[str | int, ...]
+MINUTE_US: Final = 60_000_000
+EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
+
+
+class Sortable(NamedTuple):
+    """What decides the position of a photo. Times are microseconds since 1970."""
+
+    name: SortKey = ()
+    clock_us: int | None = None  # what the camera's clock showed
+    utc_us: int | None = None
 
 
 def removable_places(rows: Reader, listed: Listed, user: int) -> list[tuple[int, int]]:
@@ -27,20 +40,43 @@ def removable_places(rows: Reader, listed: Listed, user: int) -> list[tuple[int,
     return [(media, at) for at, media in enumerate(shown_order(rows, listed), 1) if media in own]
 
 
-def sort_key(rows: Reader, listed: Listed, media: int, by: SortedBy) -> SortKey:
-    """Return an empty key for a photo that cannot be sorted."""
+def sortable(rows: Reader, listed: Listed, media: int, by: SortedBy) -> Sortable | None:
+    """Return None for a photo that cannot be sorted."""
     shown = find_shown(rows, listed, media, listed[1].owner)
     photo = ALBUM_PHOTOS.get(rows, AlbumPhotoKey(listed[0], media))
     if shown is None or photo is None:
-        return ()
+        return None
     name = natural_key(photo.more.name) if photo.more and photo.more.name else ()
     if by == "name":
-        return name
+        return Sortable(name) if name else None
     post, medium = shown.post, media_rows.get(rows, photo.by, media)
-    taken = medium.more.facts.taken if medium and medium.more and medium.more.facts else ""
-    taken = taken or (post.more.date if post.more else "")
-    taken = taken or ("" if is_upload(post) else rfc3339(post.created_ms))
-    return (taken, *name) if taken else ()
+    facts = (medium.more.facts if medium and medium.more else None) or PhotoFacts()
+    taken = facts.taken or (post.more.date if post.more else "")
+    if not taken:
+        return None if is_upload(post) else Sortable(name, utc_us=1000 * post.created_ms)
+    exact = facts.exact_time or ExactTime()
+    clock = datetime.fromisoformat(taken if len(taken) > len("1998-07") else f"{taken}-01-01"[:10])
+    clock_us = (clock.replace(tzinfo=UTC) - EPOCH) // timedelta(microseconds=1) + exact.microseconds
+    zone = exact.zone_minutes
+    return Sortable(name, clock_us, None if zone is None else clock_us - zone * MINUTE_US)
+
+
+def sort_keys(photos: Mapping[int, Sortable]) -> dict[int, SortKey]:
+    """A photo without a zone gets that of the photo whose clock was nearest to its own."""
+    zoned = sorted(
+        (clock_us, utc_us) for _, clock_us, utc_us in photos.values() if clock_us and utc_us is not None
+    )
+
+    def instant_us(photo: Sortable) -> int:
+        if photo.utc_us is not None or photo.clock_us is None:
+            return photo.utc_us or 0
+        own_us = photo.clock_us
+        at = bisect_left(zoned, (own_us,))
+        neighbours = zoned[max(0, at - 1) : at + 1]
+        clock_us, utc_us = min(neighbours, key=lambda times: abs(times[0] - own_us), default=(0, 0))
+        return own_us - clock_us + utc_us
+
+    return {media: (instant_us(photo), *photo.name) for media, photo in photos.items()}
 
 
 def natural_key(name: str) -> SortKey:

@@ -18,7 +18,7 @@ from node.features.posts.guest_consent_rows import FOR_FOLLOWERS, is_given_for, 
 from node.features.posts.reads import visible_users
 from node.features.posts.switch_rows import switches_of
 from node.features.posts.warning_rows import split_caption
-from node.images.probe import HEIC, JXL, RAW_TYPES
+from node.images.probe import HEIC, JXL, RAW_TYPES, TIFF_RAW_TYPES
 from node.social import grids, guest_photos
 from node.social.audiences import COMMENT_AUDIENCES, NAMES, AudienceName, audience_of
 from node.social.grids import Place
@@ -54,7 +54,7 @@ POSTS_PER_DOCUMENT: Final = 500
 # Of a post, the newest. A longer list is in a document of its own, so that memory use has a limit.
 COMMENTS_MAX: Final = 1000
 NAMES_AT_ONCE: Final = 200  # authors of comments that are read together
-PREVIEWED: Final = frozenset(kind.mime for kind in (HEIC, JXL, *RAW_TYPES))
+PREVIEWED: Final = frozenset(kind.mime for kind in (HEIC, JXL, *RAW_TYPES, *TIFF_RAW_TYPES.values()))
 EXTENSIONS: Final = {**post_views.EXTENSIONS, "image/jpeg": "jpg"}
 
 
@@ -269,7 +269,7 @@ def _facts(medium: Media) -> PhotoFacts | None:
     """Return None for videos, and for photos whose facts are not read yet."""
     facts = medium.more.facts if medium.more else None
     if facts is not None:
-        return msgspec.structs.replace(facts, typed=())
+        return msgspec.structs.replace(facts, typed=(), exact_time=None)
     return PhotoFacts() if is_photo(medium) and medium.variants else None
 
 

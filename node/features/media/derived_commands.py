@@ -44,6 +44,7 @@ class ReplaceVariants(msgspec.Struct, array_like=True, frozen=True, tag=191):
     placeholder: str
     variants: tuple[VariantPair, ...]  # in the order of VARIANTS
     more: MediaMore  # what the worker found out
+    raw_type: str = ""  # as in `CompleteJob`
 
 
 def add_derived(apply: Apply, command: AddDerived) -> None:
@@ -64,7 +65,8 @@ def replace_variants(apply: Apply, command: ReplaceVariants) -> None:
     if len(command.variants) != len(VARIANTS):
         raise Refused("invalid_field", f"variants: {len(command.variants)}, want {', '.join(VARIANTS)}")
     derived = tuple(file for file in (medium.more or NO_MORE).derived if file.name == ORIGINAL)
-    after = replace(medium, variants=command.variants, placeholder=command.placeholder)
+    mime = command.raw_type or medium.type
+    after = replace(medium, variants=command.variants, placeholder=command.placeholder, type=mime)
     after = media_rows.with_more(after, **{**found_out(command.more), "derived": derived})
     write_variants(apply, owner, media_id, medium, after)
 

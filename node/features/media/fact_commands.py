@@ -46,6 +46,8 @@ def set_facts(apply: Apply, command: SetFacts) -> None:
         name: value for name, value in msgspec.structs.asdict(command.facts).items() if name in command.names
     }
     values["typed"] = tuple(sorted({*values, *media_rows.typed_facts_of(medium)}))
+    if "taken" in values:
+        values["exact_time"] = None
     after = media_rows.with_more(medium, facts=replace(editable_facts(medium), **values))
     posts_before = {post_id: POSTS.get(apply, PostKey(post_id)) for post_id in medium.posts}
     update_ready(apply, owner, command.media, medium, after)

@@ -525,6 +525,8 @@ class JobRunner:
             return media_jobs.FailJob(media, job.attempt, str(error), False, tries.most, tries.backoff_ms)
         has_all_facts = self._engine.level >= Level.VERSION_1_1
         facts = facts_as_shown(processed, shown) if has_all_facts else processed.standard_facts
+        if self._engine.level >= Level.VERSION_1_2 and facts.taken == processed.facts.taken:
+            facts = msgspec.structs.replace(facts, exact_time=processed.exact_time)
         more, listed = more_about(self._texts.allowed_facts(facts)), processed.listed
         if has_all_facts:
             more = msgspec.structs.replace(more, raw_preview=processed.raw_preview)
@@ -543,6 +545,7 @@ class JobRunner:
             media, job.attempt, processed.width, processed.height, processed.placeholder, variants,
             more,
             self._lists.result(lists, listed),
+            processed.raw_type(self._engine.level),
         )  # fmt: skip
 
     async def _make_loop(self, media: int, owner: int, folder: Path, lists: tuple[Path, ...]) -> Loop | None:
@@ -565,6 +568,10 @@ class JobRunner:
         inspected = await self._videos.inspect(
             claimed.original, claimed.mime, folder, lists=self._lists.files(lists)
         )
+        if inspected.loses_sound and not inspected.listed.match:  # a match must reach the moderators
+            raise ImageRefused(
+                "This video has sound that cannot be decoded; export it with AAC, or without sound."
+            )
         facts, poster = inspected.facts, inspected.poster
         size = facts.width, facts.height
         video = Video(duration_ms=facts.duration_ms, has_sound=facts.has_sound, settings=VIDEO_SETTINGS)

@@ -32,7 +32,7 @@ async def original_file(
     node: Node, request: Request, post_id: int, post: Post, entry: PostMedia, viewer: int
 ) -> Response:
     """Return the original of a photo without private data, as a file to save. Raises Problem."""
-    if not offers_originals(post) or entry.type not in BY_MIME:
+    if not offers_originals(post) or not entry.type.startswith("image/"):
         raise Problem("not_found")
     photo = Photo(post.author, entry.media)
     digest = _made(node, photo)

@@ -199,7 +199,10 @@ class Remaker(LeaderTask):
         variants = await store_variants(self._receiver, media, owner, processed)
         # Facts are read only once: the owner may have changed them, and posts must reveal nothing new.
         more = more_about(facts=None)
-        command = ReplaceVariants(owner, media, source_of(medium), processed.placeholder, variants, more)
+        raw_type = processed.raw_type(self._database.level)
+        command = ReplaceVariants(
+            owner, media, source_of(medium), processed.placeholder, variants, more, raw_type
+        )
         await self._database.do(partition_of(media), command, delivered_to=ALL_DESTINATIONS)
         with self._database.read() as rows:
             now = media_rows.get(rows, owner, media)

@@ -26,7 +26,7 @@ from node.features.posts.detail_views import LicenseView, details_of
 from node.features.posts.reads import CommentView
 from node.features.posts.video_views import VideoView, view_video
 from node.features.video.playlists import PLAYLISTS
-from node.images.probe import JXL, RAW_TYPES
+from node.images.probe import JXL, RAW_TYPES, TIFF_RAW_TYPES
 from node.runtime.byte_cache import ByteCache
 from node.social.audiences import NAMES, AudienceName, audience_of
 from node.social.keys import FollowerKey, PostKey, UserKey
@@ -58,7 +58,7 @@ EXTENSIONS: Final = {
     "image/avif": "avif",
     "image/gif": "gif",
     "image/heic": "heic",
-    **{kind.mime: kind.extension for kind in (JXL, *RAW_TYPES)},
+    **{kind.mime: kind.extension for kind in (JXL, *RAW_TYPES, *TIFF_RAW_TYPES.values())},
     "video/mp4": "mp4",
     "video/quicktime": "mov",
     "video/x-matroska": "mkv",

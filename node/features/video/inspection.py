@@ -32,6 +32,7 @@ from node.features.video.streams import (
     UNINDEXED,
     Original,
     is_sideways,
+    loses_sound,
     opened,
     refusing,
     square_size,
@@ -81,9 +82,11 @@ def inspect(job: InspectVideo) -> Inspected:
                 processed = _variants(original, poster, facts, job.into)
                 forbidden = ForbiddenPictures(job.lists)
                 listed = forbidden.find(lambda: _bytes(file), _checked_frames(original, poster, facts))
+            has_tracks = bool(original.container.streams.audio)
+        is_silenced = has_tracks and loses_sound(file, job.mime)
     finally:
         file.close()
-    return Inspected(facts, processed, listed)
+    return Inspected(facts, processed, listed, is_silenced)
 
 
 def make_preview(job: MakePreview) -> MadePreview:

@@ -89,6 +89,24 @@ def damaged_tracks(container: InputContainer) -> set[int]:
     return {index for index, count in failures.items() if count}
 
 
+def has_only_unusable_sound(container: InputContainer) -> bool:
+    """Read the beginning of a file. Returns whether it has sound, and none of it can be decoded."""
+    known = {track.index for track in known_tracks(container)}
+    if not known:
+        return bool(container.streams.audio)
+    has_failed, read_bytes = False, 0
+    with suppress(av.error.FFmpegError):  # the file was cut off
+        for packet in container.demux():
+            if packet.stream.index in known and not packet.is_discard:
+                if decoded(packet):
+                    return False
+                has_failed = has_failed or packet.size > 0
+            read_bytes += packet.size
+            if read_bytes > TRIED_BYTES_MAX:
+                break
+    return has_failed
+
+
 def heard_tracks(container: InputContainer, damaged: Collection[int]) -> list[AudioStream]:
     """Return the tracks that players play: the default one, and those that belong to it. Others have another
     language, a commentary, or a codec for the players of a phone."""

@@ -23,7 +23,7 @@ from av.video.stream import VideoStream
 
 from node.features.video.parts_file import PartsFile
 from node.features.video.recipes import WORKER_PROCESSORS_MAX
-from node.features.video.sound import damaged_tracks, heard_tracks, known_tracks
+from node.features.video.sound import damaged_tracks, has_only_unusable_sound, heard_tracks, known_tracks
 from node.images.variant_specs import ImageRefused
 
 FORMATS: Final = {  # MIME type → FFmpeg's demuxer
@@ -138,6 +138,13 @@ def opened(file: PartsFile, mime: str) -> Iterator[Original]:
         container = _open(file, mime)  # seeking would miss the sound before the first picture
     with container:
         yield Original(container, damaged)
+
+
+def loses_sound(file: PartsFile, mime: str) -> bool:
+    """Return whether a video with sound would be silent."""
+    file.seek(0)
+    with _open(file, mime) as container:
+        return has_only_unusable_sound(container)
 
 
 def _open(file: PartsFile, mime: str) -> InputContainer:

@@ -57,6 +57,7 @@ const FAILURES = [
   [/at most 5K/, "film_pixels"],
   [/longer than (?<hours>\d+) hours/, "film_long"],
   [/no pictures, only sound/, "film_no_picture"],
+  [/sound that cannot be decoded/, "film_sound"],
   [/codec that is not supported/, "film_codec"],
   [/not an image of a kind/, "problem_no_picture"],
   [/did not come in time/, "problem_too_late"],

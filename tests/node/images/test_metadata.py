@@ -14,7 +14,7 @@ from node.images.descriptions import ACDSEE, credit_properties
 from node.images.metadata.blocks import JPEG_EXTENDED_XMP, Metadata
 from node.images.photo_facts import AUX, EXIF_EX, MICROSOFT, read_photo
 from node.runtime.text_input import cleaned, cleaned_name
-from node.social.records import PhotoFacts
+from node.social.records import ExactTime, PhotoFacts
 from tests.node.images.sample_images import encode
 from tests.node.images.test_more_formats import halves, raw_file, saved
 from tests.node.images.test_photo_facts import tags
@@ -90,7 +90,7 @@ FILES = {
 @pytest.mark.parametrize("name", FILES)
 def test_caption_and_lens_are_found_and_damage_is_harmless(name):
     data, rng = FILES[name](), random.Random(1)
-    description, facts, standard = read(data)
+    description, facts, standard, _ = read(data)
     assert (description.caption, facts.lens, facts.focal_length, standard.lens) == (CAPTION, LENS, "135", "")
     for _ in range(30):
         damaged = bytearray(data)
@@ -267,3 +267,12 @@ def test_real_values_in_xmp_come_before_substitutes_in_exif():
     real = packet('exif:FocalLength="50" exif:DateTimeOriginal="1975-06-01"')
     data = jpeg(exif=tags(xA405=75, x9004="2024:01:01 10:00:00"), xmp=real)
     assert read(data)[1] == PhotoFacts(focal_length="50", taken="1975-06-01")
+
+
+@pytest.mark.parametrize(
+    ("rest", "exact"),
+    [(".25-03:30", ExactTime(-210, 250_000)), ("Z", ExactTime(0)), ("", None), ("+99:00", None)],
+)
+def test_xmp_has_the_zone_and_the_fraction_in_its_time(rest, exact):
+    details = read(jpeg(xmp=packet(f'exif:DateTimeOriginal="2024-05-17T18:30:05{rest}"')))
+    assert (details.facts.taken, details.exact_time) == ("2024-05-17T18:30:05", exact)

@@ -5,6 +5,7 @@ import io
 import pytest
 from PIL import ExifTags, Image
 
+from cluster.members import meta_rows
 from node.features.albums.commands import ADDED_MAX, PHOTOS_MAX, AlbumChoices, CreateAlbum
 from node.features.albums.order_commands import (
     REMOVED_MAX,
@@ -12,9 +13,12 @@ from node.features.albums.order_commands import (
     RemoveAlbumPhotos,
     SortAlbumPhotos,
 )
+from node.social.feature_levels import Level
 from tests.node.features.albums.test_commands import add, order
 from tests.node.features.albums.test_pages import news
 from tests.node.features.albums.test_uploads import ids, new_album, send
+from tests.node.node_fixture import picture, running
+from tests.node.node_fixture import picture
 from tests.node.social.social_fixture import refused
 from tests.node.web.visitors import Visitor
 
@@ -112,3 +116,54 @@ async def test_the_page_works_without_scripts_and_names_no_hidden_photo(node):
         assert await ids(ada, album) == [his, hers]
         await owner.send(page, page, do="remove", **selected)
         assert await ids(ada, album) == [hers]
+
+
+def taken_at(time, zone="", fraction=""):
+    exif, file, tags = Image.Exif(), io.BytesIO(), ExifTags.Base
+    exif[ExifTags.IFD.Exif] = {
+        tags.DateTimeOriginal: f"2024:05:20 {time}:00", tags.OffsetTimeOriginal: zone,
+        tags.SubsecTimeOriginal: fraction,
+    }  # fmt: skip
+    Image.new("RGB", (20, 20)).save(file, "JPEG", exif=exif)
+    return file.getvalue()
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("level", "expected"), [(Level.VERSION_1_2, [0, 1, 2, 3, 4, 5]), (Level.VERSION_1_1, [0, 2, 5, 4, 1, 3])]
+)
+async def test_zones_and_fractions_count_but_are_not_shown(tmp_path, monkeypatch, level, expected):
+    monkeypatch.setattr(meta_rows, "supported_level", lambda _: level)
+    async with running(tmp_path / "node") as node:
+        ada = await node.sign_up("ada")
+        await ada.call("PATCH", "/v1/users/me/preferences", json={"show_facts": ["taken"]})
+        album = await new_album(ada)
+        times = (
+            ("15:00", "-04:00"), ("19:05", "+00:00"), ("15:06",), ("19:07", "   :  "),
+            ("15:10", "-04:00", "070"), ("15:10", "-04:00", "4"),
+        )  # fmt: skip
+        files = [taken_at(*time) for time in times]
+        sent = [(await send(ada, album, file, f"{9 - at}.jpg"))["id"] for at, file in enumerate(files)]
+        await node.settled()
+
+        async def sorted_places():
+            await ada.call("POST", f"{album}/sort", json={"by": "taken"})
+            return [sent.index(photo) for photo in await ids(ada, album)]
+
+        assert await sorted_places() == expected
+        assert "zone" not in (await ada.ask("GET", f"{album}/photos")).text
+        await ada.call("PATCH", f"/v1/media/{sent[1]}", json={"facts": {"taken": "2024-05-20 15:01"}})
+        assert (await sorted_places())[:3] == [0, 1, 2], "a typed time has no zone"
+
+
+async def test_a_former_contributor_does_not_learn_a_later_title(node):
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    album = await new_album(ada, audience="me")
+    await ada.call("PUT", f"{album}/contributors/{ben.id}")
+    photo = await ben.call("POST", f"{album}/uploads", files={"photo": ("a.jpg", picture())})
+    await ada.call("DELETE", f"{album}/contributors/{ben.id}")
+    await ada.call("PATCH", album, json={"title": "Secret"})
+    await ada.call("DELETE", f"{album}/photos/{photo['id']}")
+    await node.settled()
+    notice = (await ben.call("GET", "/v1/notifications"))["notifications"][0]
+    assert (notice["type"], notice["text"], notice["page"]) == ("album_photo_removed", None, None)

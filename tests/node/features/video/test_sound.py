@@ -2,6 +2,8 @@
 
 import io
 from fractions import Fraction
+from pathlib import Path
+from tempfile import mkdtemp
 
 import av
 import numpy as np
@@ -9,7 +11,7 @@ import pytest
 from av.stream import Disposition
 
 from node.features.video.sound import Mixer
-from tests.node.features.video.test_playback import post_video
+from tests.node.features.video.test_playback import post_video, upload
 from tests.node.features.video.test_segments import LENGTH_S, early
 from tests.node.features.video.worker_fixture import Workshop
 from tests.node.node_fixture import running
@@ -184,6 +186,32 @@ def test_pictures_play_if_no_sound_can_be_decoded(tmp_path):
     path = recording(tmp_path / "a.mp4", tone("stereo"), codec="aac", change=garbage)
     made = Workshop(tmp_path, path).publish()
     assert made.pictures and made.sound is None
+
+
+@pytest.mark.parametrize("name", ["a.mp4", "a.mkv"])
+def test_lost_sound_is_noticed_before_a_video_is_published(tmp_path, name):
+    def loses_sound(*frames, change):
+        folder = Path(mkdtemp(dir=tmp_path))
+        path = recording(folder / name, *frames, codec="aac", change=change)
+        return Workshop(folder, path).inspect().loses_sound
+
+    def damaged_start(packet):
+        return garbage(packet) if packet.pts < 80_000 else bytes(packet)
+
+    assert loses_sound(tone("stereo"), change=garbage)
+    assert not loses_sound(tone("stereo"), tone("stereo"), change=garbage)
+    assert not loses_sound(tone("stereo", seconds=2), change=damaged_start)
+
+
+@pytest.mark.slow
+async def test_an_upload_whose_sound_has_no_decoder_is_refused_with_the_cause(tmp_path):
+    path = recording(tmp_path / "a.mkv", tone("stereo"), codec="aac")
+    path.write_bytes(path.read_bytes().replace(b"A_AAC", b"A_XYZ"))
+    async with running(tmp_path / "node") as node:
+        ada = await node.sign_up("ada")
+        medium = await upload(ada, path)
+        await node.settled()
+        assert "sound that cannot be decoded" in (await ada.call("GET", f"/v1/media/{medium}"))["failure"]
 
 
 @pytest.mark.slow
