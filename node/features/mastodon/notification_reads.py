@@ -9,13 +9,20 @@ from collections.abc import Callable, Iterator
 from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
-from node.features.messages.reads import commented_item, conversations_of, is_visible, message_page
+from node.features.messages.reads import (
+    commented_item,
+    conversations_of,
+    is_visible,
+    message_page,
+    notifies_apps,
+)
 from node.features.notifications.marker_commands import markers_of
 from node.features.notifications.reads import PRIVATE_REPLY, all_events, is_shown
 from node.features.posts.reads import visible_users
-from node.social.conversation_rows import ACCEPTED, pair_id
+from node.social.conversation_rows import DECLINED, pair_id
 from node.social.keys import FollowerKey, FollowRequestKey, FollowRequestListKey
 from node.social.records import FOLLOW_REQUEST_LIST, FOLLOW_REQUESTS, FOLLOWERS
+from node.social.visibility import muted
 from storage.ids import ID_MAX, time_of
 from storage.rows import Reader
 
@@ -101,12 +108,15 @@ def _messages(rows: Reader, user: int, below: int, above: int) -> Iterator[Event
         me, conversation = listed.me, listed.conversation
         if conversation.newest <= above:
             break
-        if me.request_state != ACCEPTED or not is_visible(rows, user, conversation):
+        if me.request_state == DECLINED or not is_visible(rows, user, conversation):
             continue
         events += [
             Event(message_id, "mention", message.sender, conversation=listed.id)
             for message_id, message in message_page(rows, listed, below, MESSAGES_READ_MAX).messages
             if not (message.gone or message.event or commented_item(rows, listed.id, message_id, message))
             and me.muted_until_ms <= time_of(message_id)
+            and notifies_apps(rows, listed, message_id)
         ]
+    silent = muted(rows, user, {event.user for event in events})
+    events = [event for event in events if event.user not in silent]
     return iter(sorted(events, reverse=True))

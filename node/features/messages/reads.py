@@ -14,6 +14,7 @@ from typing import Final, NamedTuple
 from cluster.partition.commands import Refused
 from node.social.checked_media import listed_category
 from node.social.conversation_rows import (
+    ACCEPTED,
     ADDED_MAX,
     CONVERSATIONS,
     CONVERSATIONS_MAX,
@@ -271,6 +272,15 @@ def _is_readable(rows: Reader, located: Located) -> bool:
     if message.gone or message.event or not _is_shown(rows, listed, message_id, message):
         return False
     return not is_hidden(rows, listed.me.user, message.sender)
+
+
+def notifies_apps(rows: Reader, listed: Listed, message_id: int) -> bool:
+    """Return whether apps are notified of a message. They have no list of requests, so the first message of a
+    request notifies them."""
+    if listed.me.request_state != REQUESTED:
+        return listed.me.request_state == ACCEPTED
+    first = next(readable_messages(rows, listed, are_later=True), None)
+    return first is not None and first.id == message_id
 
 
 def readable_messages(

@@ -4,7 +4,13 @@ from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
 from node.features.accounts.push_subscription_commands import MESSAGES_MAX
-from node.features.messages.reads import commented_item, conversations_of, is_visible, unread_messages
+from node.features.messages.reads import (
+    commented_item,
+    conversations_of,
+    is_visible,
+    notifies_apps,
+    unread_messages,
+)
 from node.features.notifications.groups import entries, first_id, read_state
 from node.features.notifications.reads import Notification
 from node.features.notifications.setting_commands import NotificationSettings
@@ -149,7 +155,7 @@ def _messages(rows: Reader, user: int, device: PushSubscription, now_ms: int) ->
         if conversation.number <= known or time_of(conversation.newest) <= oldest_ms:
             continue
         if (
-            me.request_state != ACCEPTED
+            (me.request_state != ACCEPTED and device.app is None)  # browsers get "message_request"
             or me.muted_until_ms > now_ms
             or not is_visible(rows, user, conversation)
         ):
@@ -158,6 +164,7 @@ def _messages(rows: Reader, user: int, device: PushSubscription, now_ms: int) ->
             message
             for message in unread_messages(rows, user, listed)
             if not (message[1].event or commented_item(rows, listed.id, *message))
+            and notifies_apps(rows, listed, message[0])
         ]
         if not new or new[0][1].number <= known:  # only the group has changed, or a notification is sent
             continue

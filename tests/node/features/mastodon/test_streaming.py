@@ -64,6 +64,29 @@ async def test_a_websocket_gets_what_its_user_may_see_until_the_token_ends(node,
             await his.get_message()
 
 
+@pytest.mark.slow
+async def test_only_the_first_message_of_a_stranger_notifies_apps(tmp_path, monkeypatch):
+    monkeypatch.setattr(push_sender, "TICK_S", 0.02)
+    monkeypatch.setattr(push_news, "SOON_MS", 20)
+    with PushService() as service:
+        async with running(tmp_path / "node", service.allowed) as node:
+            ada, bob, eve = [await node.sign_up(name) for name in ("ada", "bob", "eve")]
+            app, device = copy(ada), service.new_device()
+            app.access_token = await token_of(node, "ada", "read push")
+            body = {"subscription": device.subscription, "data": {"alerts": {"mention": True}}}
+            await app.call("POST", "/api/v1/push/subscription", json=body)
+            await ada.call("POST", f"/api/v1/accounts/{eve.id}/mute")
+            sent = [
+                await sender.call("POST", f"/v1/users/{ada.id}/messages", json={"text": text})
+                for sender, text in ((eve, "Muted"), (bob, "Hello"), (bob, "Again"))
+            ]
+            pushed = await trio.to_thread.run_sync(device.wait_for)
+            await node.settled()
+            [mention] = await app.call("GET", "/api/v1/notifications")
+            assert (mention["type"], mention["status"]["id"]) == ("mention", sent[1]["id"])
+            assert (str(pushed["notification_id"]), pushed["body"]) == (mention["id"], "Hello")
+
+
 async def test_server_sent_events(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     assert (await node.http.get(f"{STREAMING}/health")).text == "OK"
