@@ -86,6 +86,13 @@ class MessageMarksKey(Key, kind=0x06, family=CONVERSATION_ROWS):
     message: Descending
 
 
+class CoveredMessageKey(Key, kind=0x07, family=CONVERSATION_ROWS):
+    """Messages whose photos moderators have marked as sensitive. Only from level 12 on."""
+
+    conversation: Id
+    message: U64
+
+
 class MembershipKey(Key, kind=0x68, family=USER_ROWS):
     """The conversations of a user, in no useful order."""
 
@@ -182,6 +189,7 @@ class ReportedMessage(msgspec.Struct, array_like=True, frozen=True):
 
 CONVERSATIONS: Final = Table(ConversationKey, Codec(Conversation))
 MESSAGES_SENT: Final = Table(MessageKey, Codec(Message))
+COVERED_MESSAGES: Final = Table(CoveredMessageKey, Codec(Present))
 MESSAGE_MARKS: Final = Table(MessageMarksKey, GrownCodec(MessageMarks))
 HIDDEN_MESSAGES: Final = Table(HiddenMessageKey, Codec(Present))
 MEMBERSHIPS: Final = Table(MembershipKey, GrownCodec(Membership))
@@ -258,6 +266,10 @@ def marks_of(rows: Reader, conversation_id: int, message_id: int) -> MessageMark
 
 def messaging_of(rows: Reader, user: int) -> Messaging:
     return MESSAGING.get(rows, MessagingKey(user)) or Messaging()
+
+
+def is_covered(rows: Reader, conversation_id: int, message_id: int) -> bool:
+    return COVERED_MESSAGES.has(rows, CoveredMessageKey(conversation_id, message_id))
 
 
 def find_reported(rows: Reader, message: int) -> ReportedMessage | None:

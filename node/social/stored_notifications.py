@@ -19,6 +19,7 @@ from cluster.partition.apply import Apply
 from node.social import changes
 from node.social.feature_levels import Level
 from node.social.keys import USER_ROWS, BlockKey, CountsKey, FollowingKey, MuteKey
+from node.social.moderator_news import NewsKind
 from node.social.records import BLOCKS, COUNTS, FOLLOWING, MUTES
 from node.social.state_machine import encode
 from storage.ids import partition_of, time_of
@@ -56,6 +57,7 @@ StoredKind = Literal[
     "album_guest_photos",  # from the same level on
     "seats_booked", "seats_returned", "draw_lost",  # from the same level on
     LaterKind,
+    NewsKind,  # only from Level.VERSION_1_2 on
 ]  # fmt: skip
 # Nobody is named as having acted: `by` is stored as 0, after blocks and mutes were checked.
 IMPERSONAL: Final = (
@@ -64,6 +66,7 @@ IMPERSONAL: Final = (
     *("decision_undone", "application_approved", "quota_changed", "album_uninvited", "album_photo_removed"),
     *("group_added", "group_removed", "backup_failed", "certificate_failed", "bucket_failed", "cdn_failed"),
     *("original_ready", "site_is_copy", "album_guest_photos", "seats_booked", "seats_returned", "draw_lost"),
+    *get_args(NewsKind),
 )
 # A new one replaces that of the same kind, person and subject.
 REPLACING: Final = frozenset(

@@ -30,6 +30,7 @@ exclude("work on photos and videos that is under way", CHECKSUMS, ARCHIVE_NEWS, 
     conversation_rows.CONVERSATIONS,
     conversation_rows.MESSAGES_SENT,
     conversation_rows.MESSAGE_MARKS,
+    conversation_rows.COVERED_MESSAGES,
     conversation_rows.MEMBERSHIPS,
     own=True,
 )

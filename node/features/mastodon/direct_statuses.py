@@ -38,6 +38,7 @@ from node.social.conversation_rows import (
     Message,
     MessageMarks,
     MessageMarksKey,
+    is_covered,
     marks_of,
 )
 from node.social.people import rfc3339
@@ -82,7 +83,8 @@ class Thread:
             in_reply_to_account_id=str(answered.author) if answered else None,
             replies_count=int(any(readable_messages(rows, listed, message_id, are_later=True))),
             account=Raw(rendering.author(message.sender)), mentions=mentions,
-            media_attachments=rendering.photos(message_id, photos), sensitive=any_sensitive(photos.values()),
+            media_attachments=rendering.photos(message_id, photos),
+            sensitive=any_sensitive(photos.values()) or is_covered(rows, listed.id, message_id),
             favourites_count=len(likers(rows, viewer, marks)), favourited=viewer in marks.liked_by,
             bookmarked=viewer in marks.saved_by, reblogged=False, muted=listed.me.muted_until_ms > now_ms(),
         )  # fmt: skip

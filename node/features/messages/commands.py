@@ -27,6 +27,7 @@ from node.social.conversation_rows import (
     ATTACHMENTS,
     CONVERSATIONS,
     CONVERSATIONS_MAX,
+    COVERED_MESSAGES,
     DECLINED,
     DELETED,
     FORMER_MEMBERS,
@@ -48,6 +49,7 @@ from node.social.conversation_rows import (
     Attachment,
     Conversation,
     ConversationKey,
+    CoveredMessageKey,
     FormerMemberKey,
     GroupNamesKey,
     HiddenMessageKey,
@@ -62,6 +64,7 @@ from node.social.conversation_rows import (
     ReportedMessageKey,
     find_member,
     find_reported,
+    is_covered,
     messaging_of,
     not_found,
     pair_id,
@@ -465,6 +468,8 @@ def _release(apply: Apply, conversation_id: int, message_id: int, message: Messa
     if message.text and not message.event:
         legal_copies.keep_message(apply, conversation_id, message_id, message.sender, message.text)
     mark_commands.put_marks(apply, conversation_id, message_id, UNMARKED)
+    if is_covered(apply, conversation_id, message_id):
+        COVERED_MESSAGES.delete(apply, CoveredMessageKey(conversation_id, message_id))
     if message.photos and not REPORTED_MESSAGES.has(apply, ReportedMessageKey(apply.partition, message_id)):
         photo_commands.drop_photos(apply, message.sender, message_id, message.photos)
 

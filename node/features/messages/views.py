@@ -34,6 +34,7 @@ from node.social.conversation_rows import (
     UNMARKED,
     Message,
     MessagingKey,
+    is_covered,
     marks_of,
     messaging_of,
     unread,
@@ -172,6 +173,7 @@ def _view_message(
     has_content = not message.gone and sender is not None
     attached, text = (message.attachment, message.text) if has_content else (None, "")
     marks = marks_of(rows, conversation, message_id) if has_content else UNMARKED
+    covered = bool(message.photos) and is_covered(rows, conversation, message_id)
     return MessageView(
         id=str(message_id),
         conversation_id=str(conversation),
@@ -179,7 +181,7 @@ def _view_message(
         user=sender,
         text=text,
         unlinked_mentions=mention_reads.in_fixed_text(rows, node.find_user, message_id, text),
-        photos=view_photos(node, rows, viewer, message_id, message) if has_content else (),
+        photos=view_photos(node, rows, viewer, message_id, message, covered=covered) if has_content else (),
         attachment=view_attachment(node, rows, viewer, attached) if attached else None,
         event=msgspec.convert(message.event, Event) if message.event else None,
         about=tuple(shown[user] for user in message.about if user in shown),
@@ -191,10 +193,10 @@ def _view_message(
 
 
 def view_photos(
-    node: ReadNode, rows: Reader, viewer: int, message_id: int, message: Message
+    node: ReadNode, rows: Reader, viewer: int, message_id: int, message: Message, *, covered: bool = False
 ) -> tuple[MessagePhoto, ...]:
     """Return the photos of a message, with URLs that are signed for the viewer."""
-    return photo_views(signed_urls(node), viewer, photos_of(rows, message_id, message))
+    return photo_views(signed_urls(node), viewer, photos_of(rows, message_id, message), is_covered=covered)
 
 
 def read_list(

@@ -28,6 +28,7 @@ from node.features.moderation.case_commands import (
     CaseMemberKey,
 )
 from node.features.moderation.decision_messages import SetLimited
+from node.social import moderator_news
 from node.social.feature_levels import Level
 from node.social.findings import CATEGORIES, FLOOD
 from node.social.state_machine import encode
@@ -144,6 +145,7 @@ def _flood_case(apply: Apply, flood: Flood) -> tuple[int, Case]:
         return flood.case, case
     new_case_id, case = _open(apply, FLOOD, 0)
     FLOODS.put(apply, FloodKey(apply.partition), case_commands.replace(flood, case=new_case_id))
+    moderator_news.add(apply, "new_reports", new_case_id)
     return new_case_id, case
 
 

@@ -19,7 +19,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.social import changes
+from node.social import changes, moderator_news
 from node.social.feature_levels import Level
 from node.social.findings import (
     ALBUM,
@@ -59,6 +59,7 @@ CASE_ROWS: Final = 0x50  # rows of a case: partition | 0x50 | case | kind | …
 _NEVER_IN_GROUP: Final = (GUEST_PHOTO, DECISION, EVENT, ALBUM)  # only the account itself leads to them
 
 HOUR_MS: Final = 3600 * 1000
+URGENT_MS: Final = HOUR_MS  # moderators are notified at once of categories that must be decided so soon
 
 
 SOURCE_MAX: Final = (1 << 16) - 1  # above the number of every source
@@ -257,6 +258,9 @@ def add_finding(apply: Apply, _: int, finding: Finding) -> None:
     is_known = CASE_REPORTS.has(apply, key)
     if is_known and item is not None and not item.decision:
         return
+    was_urgent = item is not None and not item.decision and item.patience_ms <= URGENT_MS
+    is_urgent = patience_ms <= URGENT_MS and not was_urgent
+    moderator_news.add(apply, "urgent_report" if is_urgent else "new_reports", case_id)
     after = replace(case, categories=_with_category(case.categories, finding.category))
     if not is_known:
         is_new_reporter = finding.by and next(CASE_REPORTS.scan(apply, case_id, finding.by), None) is None
@@ -448,6 +452,7 @@ def forget(apply: Apply, case_id: int, deleted_account: int = 0) -> None:
         if ACCUSED.get(apply, accused) == AccusedIn(case_id):
             ACCUSED.delete(apply, accused)
     CASES.delete(apply, CaseKey(case_id))
+    moderator_news.forget(apply, case_id)
     if next(HOLDS.scan(apply, apply.partition), None) is not None:
         apply.add_work(encode(KeepReports(case_id, case.account)))
     apply.add_work(encode(ForgetCase(case_id, deleted_account)))
@@ -491,6 +496,7 @@ def _after_checks(case_id: int) -> CaseReportKey:
 
 def account_gone(apply: Apply, _: int, message: AccountGone) -> None:
     REPORTERS.delete(apply, ReporterKey(apply.partition, message.account))
+    moderator_news.forget(apply, message.account)
     accused = AccusedKey(apply.partition, message.account)
     accusation = ACCUSED.get(apply, accused)
     if accusation is None:

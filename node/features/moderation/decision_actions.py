@@ -27,7 +27,7 @@ from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.site_settings import DAY_MS
-from node.social.findings import ALBUM, DECISION, EVENT, POST, TOPIC
+from node.social.findings import ALBUM, COMMENT, DECISION, EVENT, MESSAGE, POST, TOPIC
 from node.social.hiding import DELETE, DISMISS, HIDE, REMOVE, RESTORE, SENSITIVE, SUSPEND
 from node.social.keys import SITE_PARTITION, UserKey
 from node.social.people import is_suspended
@@ -230,6 +230,10 @@ def _decision(caller: Caller, ruling: Ruling, items: tuple[Item, ...], case_id: 
             raise Refused("invalid_field", "actions: an album cannot be marked as sensitive; mark its photos")
         # An album cannot be hidden, and its owner must read what has happened.
         actions = tuple(REMOVE if action == HIDE else action for action in actions)
+    if SENSITIVE in actions and items and not any(item.kind in (POST, COMMENT, MESSAGE) for item in items):
+        raise Refused(
+            "invalid_field", "actions: only posts, comments and messages can be marked as sensitive"
+        )
     return Decision(actions, items, ruling.reason.strip(), caller.user, case_id, appeal_ms(caller.node))
 
 

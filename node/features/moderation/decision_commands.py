@@ -19,6 +19,7 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts import commands as accounts
 from node.features.accounts import held_text_rows, session_commands
+from node.features.moderation.cover_commands import send_cover
 from node.features.moderation.decision_messages import (
     OF_ACCOUNT,
     Decision,
@@ -298,6 +299,8 @@ def _act(apply: Apply, work: CarryOut, item: Item) -> NoticeItem | None:
     """Returns what the notice contains about an item; None if it is not by the person."""
     actions, user = work.content.actions, work.user
     text = before = ""
+    if SENSITIVE in actions:
+        send_cover(apply, item.kind, item.id, user, is_covered=True)
     if item.kind == POST:
         post = POSTS.get(apply, PostKey(item.id))
         if post is not None and post.author == user and not post.deleting:
@@ -349,7 +352,7 @@ def _change_comment(apply: Apply, work: CarryOut, comment: int) -> None:
     for action, why in ((HIDE, MODERATION), (REMOVE, REMOVED), (DELETE, DELETE)):
         if action in actions:
             apply.send(home, encode(HoldComment(comment, work.user, work.decision, why)))
-    if DISMISS in actions:
+    if DISMISS in actions or (SENSITIVE in actions and apply.level >= Level.VERSION_1_2):
         apply.send(home, encode(ShowComment(comment, work.user, REVIEW)))
 
 
@@ -452,6 +455,8 @@ def _restore_item(
     others: DecisionsInForce,
     grants: bool,
 ) -> None:
+    if SENSITIVE in actions and not others.covers(item.id):
+        send_cover(apply, item.kind, item.id, user, is_covered=False)
     if item.kind == POST:
         post = POSTS.get(apply, PostKey(item.id))
         if post is None or post.author != user or post.deleting:

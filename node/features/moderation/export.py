@@ -12,6 +12,7 @@ from node.features.moderation.legal_hold_commands import KEPT_ENTRIES, KEPT_REPO
 from node.social.findings import REPORT
 from node.social.keys import SITE_PARTITION
 from node.social.legal_rows import HELD, HOLD_USES, HOLDS, KEPT, KEPT_FILES
+from node.social.moderator_news import LAST_ALERTS, MODERATOR_NEWS
 from node.social.people import rfc3339
 from node.social.sections import exclude, section
 from storage.rows import Reader
@@ -75,7 +76,8 @@ def reports(rows: Reader, user: int) -> Iterator[Any]:
                 }
 
 
-exclude("belongs to the site or a partition, not to a person", CASE_COUNTS, FLOODS)
+exclude("belongs to the site or a partition, not to a person", CASE_COUNTS, FLOODS, LAST_ALERTS)
+exclude("alerts for moderators that are under way", MODERATOR_NEWS)
 exclude("an index of accounts", RECENT_SIGN_UPS)
 exclude("an index of decisions, which are in the archive", LOGGED, REMOVED_DUE)
 exclude("an index of cases, whose reports are in the archive", QUEUE, ACCUSED, CASE_MEMBERS)

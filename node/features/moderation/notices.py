@@ -99,6 +99,10 @@ class DecisionsInForce:
                 self._after[decision] = replace(self._after[decision], state_before=state_before)
         return bool(suspending)
 
+    def covers(self, item_id: int) -> bool:
+        """Return whether one of them marks the item as sensitive."""
+        return any(SENSITIVE in self._after[decision].actions for decision, _ in self._items(item_id))
+
     def marks(self, post: int) -> bool:
         """Return whether one of them marks the post as sensitive, which it was not before."""
         positions = [

@@ -177,8 +177,8 @@ def what_is_missing(fields: dict[str, str]) -> str:
     """Return the key of the text that explains why a decision is not valid."""
     if not actions_of(fields):
         return "decide_choose"
-    if fields.get("content") == SENSITIVE and fields.get("reason", "").strip() and HAS_ALBUM in fields:
-        return "item_album_sensitive"
+    if fields.get("content") == SENSITIVE and fields.get("reason", "").strip():
+        return "item_album_sensitive" if HAS_ALBUM in fields else "decide_not_sensitive"
     return "decide_not_group" if fields.get("reason", "").strip() else "decide_reason_missing"
 
 

@@ -7,7 +7,6 @@ Admins in a partition that is unreachable get theirs when it is back.
 """
 
 from functools import partial
-from itertools import groupby, islice
 from typing import Final, Literal, get_args
 
 import trio
@@ -18,12 +17,11 @@ from cluster.replication.engine import Stopped
 from node.features.mail import address_commands
 from node.features.mail.mailer import Mailer
 from node.features.notifications.alert_commands import NO_LETTER, AlertAdmin
+from node.features.notifications.staff import find_staff
 from node.runtime.database import Database
 from node.runtime.logs import get_logger
 from node.runtime.supervision import Backlog, Skipped
 from node.runtime.text_input import cleaned
-from node.social.keys import UserKey
-from node.social.records import NAMES, USERS
 from storage.ids import partition_of
 
 log = get_logger("admin")
@@ -31,7 +29,6 @@ log = get_logger("admin")
 Topic = Literal["backup", "certificate", "bucket", "cdn"]  # each has a notification `TOPIC_failed` and a mail
 Notice = Literal["site_is_copy"]  # a notification alone: its mail would only be sent when it is outdated
 DETAIL_MAX: Final = 2000  # characters in the mail; the notification shows the first 200
-NAMES_AT_ONCE: Final = 200  # read without a pause for requests: 2 ms
 RECHECK_S: Final = 3600.0  # finding the admins reads all accounts, so a repeated cause waits this long
 WAITING_S_MAX: Final = 3 * 24 * 3600.0  # of an alert for a partition; then the reminder is due
 
@@ -59,7 +56,8 @@ class AdminAlerts:
         return await self.backlog.attempt(digest, partial(self._alert_all, topic, digest, detail))
 
     async def _alert_all(self, topic: Topic | Notice, cause: int, detail: str, skipped: Skipped) -> None:
-        admins = await self._admins(skipped)
+        staff = await find_staff(self._database, self._partitions, skipped)
+        admins = [user for user, role in staff.roles.items() if role == "admin"]
         for user in admins:
             if not self._database.is_reachable(partition_of(user)):
                 skipped.add(partition_of(user))
@@ -84,32 +82,3 @@ class AdminAlerts:
         if (await self._database.do(partition_of(user), command, bool, grows=False)).result:
             log.info("admin_alerted", topic=topic, user=user)
             await self._database.visible(partition_of(user))
-
-    async def _admins(self, skipped: Skipped) -> set[int]:
-        """Return the admins of the partitions that can be read. The rows of a partition that has no leader
-        may lack a new admin, so it counts as skipped all the same."""
-        admins: set[int] = set()
-        for partition in self._partitions:
-            if not self._database.is_reachable(partition):
-                skipped.add(partition)
-            with skipped.if_unavailable(partition):
-                await self._add_admins(partition, admins, skipped)
-        return admins
-
-    async def _add_admins(self, partition: int, admins: set[int], skipped: Skipped) -> None:
-        """Add the admins whose names are in the partition. The account of a changed name is in another."""
-        last = None
-        while True:
-            with self._database.read() as rows:
-                names = list(islice(NAMES.scan(rows, partition, beyond=last), NAMES_AT_ONCE))
-                users = sorted((name.user for _, name in names if name.user), key=partition_of)
-                for home, some in groupby(users, partition_of):
-                    with skipped.if_unavailable(home):
-                        accounts = USERS.get_many(rows, set(map(UserKey, some)))
-                        admins.update(
-                            key.user for key, account in accounts.items() if account.role == "admin"
-                        )
-            await trio.lowlevel.checkpoint()
-            if len(names) < NAMES_AT_ONCE:
-                return
-            last = names[-1][0]

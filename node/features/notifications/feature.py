@@ -5,6 +5,7 @@ from node.features.live_events.service import LiveEvents
 from node.features.mail.mailer import Mailer
 from node.features.notifications import api, events, pages, push_api
 from node.features.notifications.admin_alerts import AdminAlerts
+from node.features.notifications.moderator_alerts import ModeratorAlerts
 from node.features.notifications.push_sender import PushSender
 from node.features.notifications.vapid import Vapid, contact_of
 from node.runtime.guarded_client import GuardedClient
@@ -33,5 +34,6 @@ def install(app: App) -> None:
     app.run(push.conversations.run)
     app.run(push.key.run)
     app.run(alerts.backlog.run)
+    app.lead(ModeratorAlerts(node.database, node.get(Mailer)))
     app.closers.append(push.aclose)
     app.serve(pages.routes, push_api.routes)

@@ -14,6 +14,7 @@ from typing import Any, Final, Literal, NamedTuple, TypeVar, cast, get_args
 
 from node.features.album_access.reaction_rows import noticed_uploads
 from node.features.album_access.reads import find_open_post, open_comment
+from node.features.album_access.rows import ALBUMS, may_see
 from node.features.archives.commands import ARCHIVE_NEWS
 from node.features.copies.reads import is_copy
 from node.features.messages.reads import find_readable
@@ -23,6 +24,7 @@ from node.features.moderation.notices import Notice
 from node.features.moderation.removal_commands import REMOVALS, Removal
 from node.features.moderation.report_commands import ANSWERS, Answer
 from node.features.posts.reads import visible_entries
+from node.social.album_uses import AlbumKey
 from node.social.conversation_rows import pair_id
 from node.social.findings import COMMENT, POST
 from node.social.hiding import DELETE, REMOVE, RESTORE, SUSPEND
@@ -68,7 +70,8 @@ PAGES: Final = {
     **dict.fromkeys(("album_invited", "album_photos", "album_photo_removed"), "/albums/{}"),
     **dict.fromkeys(("first_message", "message_request", "group_added", PRIVATE_REPLY), "/messages/{}"),
     "album_guest_photos": "/albums/{}/waiting",
-    "role_moderator": "/admin/queue",
+    **dict.fromkeys(("role_moderator", "urgent_report", "new_reports"), "/admin/queue"),
+    "new_applications": "/admin/applications",
     "site_is_copy": "/admin",
     **dict.fromkeys(
         ("role_admin", "backup_failed", "certificate_failed", "bucket_failed", "cdn_failed"), "/admin"
@@ -89,7 +92,7 @@ class Notification(NamedTuple):
 
 
 def page_of(kind: str, subject: int) -> str | None:
-    if kind == "event_cancelled" and not subject:  # nothing is left of the event
+    if kind in ("event_cancelled", "album_photo_removed") and not subject:  # it is deleted or hidden
         return None
     return PAGES[kind].format(subject) if kind in PAGES else None
 
@@ -193,6 +196,10 @@ def is_shown(rows: Reader, user: int, notification: Notification) -> Notificatio
     more. The caller has checked the user who acted."""
     if notification.kind == "site_is_copy" and not is_copy(rows):
         return None
+    if notification.kind == "album_photo_removed":  # a former contributor may not learn a later title
+        album = ALBUMS.get(rows, AlbumKey(notification.subject))
+        if album is None or not may_see(rows, album, user):
+            return notification._replace(text="", subject=0)
     if notification.kind == "decision" and not notification.text:
         notice = find_notice(rows, user, notification.place)
         if notice and notice.reason == NO_REASON and notice.actions in ((SUSPEND,), (RESTORE,)):

@@ -36,6 +36,7 @@ class CommentMarks(msgspec.Struct, frozen=True, omit_defaults=True):
     # From level 11 on:
     is_unlisted: bool = False
     photos: tuple[int, ...] = ()  # media of a writer on another server
+    is_covered: bool = False  # moderators have marked its photos as sensitive. From level 12 on
 
 
 class EndCommentLikes(msgspec.Struct, array_like=True, frozen=True, tag=1310):

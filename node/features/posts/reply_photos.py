@@ -29,19 +29,27 @@ class MessagePhoto(msgspec.Struct, frozen=True, omit_defaults=True):
 def comment_photos(
     rows: Reader, post_id: int, comment_id: int, writer: int, *, with_forbidden: bool = False
 ) -> dict[int, Media]:
-    """Return the photos of a comment, in order."""
+    """Return the photos of a comment, in order. Those that moderators have covered seem to be sensitive."""
+    marks = comment_marks(rows, post_id, comment_id)
     return {
-        photo: medium
-        for photo in comment_marks(rows, post_id, comment_id).photos
+        photo: _covered(medium) if marks.is_covered else medium
+        for photo in marks.photos
         if (medium := media.get(rows, writer, photo)) and (with_forbidden or not listed_category(rows, photo))
     }
+
+
+def _covered(medium: Media) -> Media:
+    file = media.remote_file(medium)
+    return media.with_more(medium, remote=file and msgspec.structs.replace(file, is_sensitive=True))
 
 
 def any_sensitive(photos: Iterable[Media]) -> bool:
     return any(file and file.is_sensitive for file in map(media.remote_file, photos))
 
 
-def photo_views(file_url: FileUrl, viewer: int, photos: dict[int, Media]) -> tuple[MessagePhoto, ...]:
+def photo_views(
+    file_url: FileUrl, viewer: int, photos: dict[int, Media], *, is_covered: bool = False
+) -> tuple[MessagePhoto, ...]:
     """The URLs are signed for the viewer. Devices keep no copy (`passing`), because the text may be
     deleted."""
 
@@ -55,7 +63,7 @@ def photo_views(file_url: FileUrl, viewer: int, photos: dict[int, Media]) -> tup
         video = medium.more.video if medium.more and not media.is_photo(medium) else None
         return MessagePhoto(
             str(photo), medium.alt, medium.width, medium.height, small, large,
-            url(video.plain, "mp4") if video else None, any_sensitive([medium]),
+            url(video.plain, "mp4") if video else None, is_covered or any_sensitive([medium]),
         )  # fmt: skip
 
     return tuple(view(photo, medium) for photo, medium in photos.items())

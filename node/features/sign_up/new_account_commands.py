@@ -15,7 +15,7 @@ from node.features.accounts import commands as accounts
 from node.features.accounts import waiting_account_commands
 from node.features.accounts.commands import SignedUp, SignUp
 from node.features.sign_up.invitation_commands import InvitationUsed
-from node.social import site_texts
+from node.social import moderator_news, site_texts
 from node.social.records import UserMore, Waiting
 from node.social.state_machine import encode
 from storage.ids import partition_of
@@ -62,6 +62,7 @@ def create_account(apply: Apply, command: CreateAccount) -> SignedUp:
     signed_up = accounts.sign_up(apply, sign_up, more if more != UserMore() else None, state)
     site_texts.note_acceptance(apply, signed_up.user, command.accepted_texts)
     if application is not None:
+        moderator_news.send_application(apply, signed_up.user)
         until_ms = apply.now + waiting_account_commands.APPLIED_MS
         waiting = Waiting(
             waiting_account_commands.APPLIED, apply.now, until_ms, application.answer, application.email,

@@ -20,6 +20,7 @@ from tests.node.features.federation.test_delivery import followed
 from tests.node.features.federation.test_media import film, photo
 from tests.node.features.federation.test_reaches import requested, visited
 from tests.node.features.federation.test_shown import collection
+from tests.node.features.moderation.test_covers import report_and_mark
 from tests.node.web.visitors import Visitor
 
 
@@ -89,6 +90,26 @@ async def test_the_photos_of_a_comment_are_shown_as_long_as_it_is(site):
     await set_audience(ada, post, "everyone")
     await sam.send(node, "Update", {**note, "content": "Gone", "attachment": [], "updated": now(5)})
     assert await codes(node, *urls) == {404}
+
+
+@pytest.mark.slow
+async def test_moderators_cover_the_photos_of_a_comment(site):
+    node, peer, _ = site
+    ada, sam = await followed(node, peer)
+    post = await ada.post_photo()
+    await sam.send(node, "Create", sam.note("", inReplyTo=note_of(node, post), attachment=[peer.photo()]))
+    [comment] = await comments_on(node, post)
+
+    async def covers():
+        await node.settled()
+        [shown], status = await comments_on(node, post), await visited(node, f"{STATUSES}/{comment['id']}")
+        return {shown["photos"][0].get("sensitive", False), status["sensitive"]}
+
+    assert await covers() == {False}
+    decision = (await report_and_mark(ada, "comment", comment["id"])).json()["id"]
+    assert await covers() == {True}
+    assert (await node.admin.post(f"/v1/admin/decisions/{decision}/undo")).is_success
+    assert await covers() == {False}
 
 
 @pytest.mark.slow

@@ -9,6 +9,7 @@ import trio
 
 from node.features.mail import queue_commands as mail_queue
 from node.features.notifications.admin_alerts import Topic
+from node.social import moderator_news
 from node.web.i18n import Catalogue
 from tests.node.cluster_fixture import running_cluster
 from tests.node.features.answers import problem
@@ -230,6 +231,7 @@ async def test_the_owner_is_warned_of_a_new_api_key(node, server):
 def test_every_mail_can_be_written_with_the_values_that_its_sender_gives():
     given = {"confirm": {"link"}, "recovery": {"link"}, "test": {"url"}, "rejected": {"reason"}}
     given |= {f"{topic}_failed": {"detail"} for topic in get_args(Topic)}
+    given |= {kind: {"page"} for kind in moderator_news.KINDS}
     for path in (Path(__file__).parents[4] / "node").rglob("*.py"):
         for name, values in re.findall(r'\.notify\([\w.]+, "(\w+)"(.*)\)', path.read_text()):
             given[name] = set(re.findall(r"(\w+)=", values))
