@@ -50,6 +50,9 @@ class UserMore(_More, frozen=True):
     federates: bool | None = None  # None: if the account is younger than the site's federation
     actor: str = ""  # the id of an account of another server; its username is `name@host`
     standing: str = ""  # of that server: "" | "limited" | "blocked"
+    # The posts and comments of such an account that visitors see: "all" | "listed" | "none". Only from
+    # level 12 on; until its actor is stored again, it counts as "listed".
+    on_web: str = ""
 
 
 class User(_Record, frozen=True):

@@ -10,6 +10,8 @@ a viewer, the result is the same as if it did not exist. `viewer` is NOBODY for 
 A comment is visible to those who see its post and belong to the audience for which it was written, so opening
 a post or an account does not open its comments (`withheld_comments`).
 
+Visitors see only those posts and comments of a remote account that its server shows on the web.
+
 Muted people are visible, but feeds, notifications and suggestions leave them out (`muted`).
 
 Feed pages repeat these checks in `feeds/page_builder.py`, because they read the rows of many authors at
@@ -40,6 +42,8 @@ from node.social.keys import (
     PostKey,
     UserKey,
 )
+from node.social.mark_rows import COMMENT_MARKS, SWITCHES, CommentMarksKey, SwitchesKey
+from node.social.photo_sizes import remote_name
 from node.social.records import (
     BLOCKS,
     CLOSE_FRIENDS,
@@ -185,6 +189,25 @@ def is_gone(post: Post) -> bool:
     return post.deleting or (post.more is not None and post.more.hidden == REMOVED)
 
 
+def is_remote_post(post: Post) -> bool:
+    """Return whether the post is from another server, without reading its author."""
+    return any(remote_name(pair.jpeg) for entry in post.media[:1] for pair in entry.variants[:1])
+
+
+def is_for_members(rows: Reader, post_id: int, post: Post, viewer: int) -> bool:
+    """Return whether the viewer is a visitor, and the post's own server hides it from the web."""
+    if viewer not in (NOBODY, GUESTS) or not is_remote_post(post):
+        return False
+    switches = SWITCHES.get(rows, SwitchesKey(post_id))
+    author = USERS.get(rows, UserKey(post.author))
+    return _hides_from_web(author, is_unlisted=switches is not None and switches.is_unlisted)
+
+
+def _hides_from_web(author: User | None, *, is_unlisted: bool) -> bool:
+    on_web = author.more.on_web if author and author.more and is_remote(author) else "all"
+    return on_web == "none" or (is_unlisted and on_web != "all")
+
+
 def find_post(rows: Reader, post_id: int, viewer: int) -> Post | None:
     """Return the post, or None if it is absent or hidden from the viewer."""
     post = POSTS.get(rows, PostKey(post_id))
@@ -194,7 +217,7 @@ def find_post(rows: Reader, post_id: int, viewer: int) -> Post | None:
         return None
     if story_of(post) is not None:  # `find_story` finds it
         return None
-    if not account_access(rows, post.author, viewer).posts:
+    if not account_access(rows, post.author, viewer).posts or is_for_members(rows, post_id, post, viewer):
         return None
     return post if is_addressed(rows, post, viewer) else None
 
@@ -217,13 +240,31 @@ def reply_audience(rows: Reader, post_id: int, post: Post, answers: int = 0) -> 
 def withheld_comments(rows: Reader, post_id: int, comment_ids: Iterable[int], viewer: int) -> set[int]:
     """Return those of a post's comments that were written neither for the viewer nor by the viewer. The
     caller checks the post, and the accounts of the writers."""
-    kept = COMMENT_AUDIENCES.get_many(rows, [CommentAudienceKey(post_id, comment) for comment in comment_ids])
+    comments = list(comment_ids)
+    withheld = _comments_for_members(rows, post_id, comments) if viewer in (NOBODY, GUESTS) else set()
+    kept = COMMENT_AUDIENCES.get_many(rows, [CommentAudienceKey(post_id, comment) for comment in comments])
     if not kept:
-        return set()
+        return withheld
     post = POSTS.get(rows, PostKey(post_id))
     addressed = audiences(rows, post.author, viewer) if post else ()
-    return {
+    return withheld | {
         key.comment for key, row in kept.items() if row.audience not in addressed and row.writer != viewer
+    }
+
+
+def _comments_for_members(rows: Reader, post_id: int, comment_ids: list[int]) -> set[int]:
+    comments = COMMENTS.get_many(rows, [CommentKey(post_id, comment) for comment in comment_ids])
+    accounts = USERS.get_many(rows, [UserKey(user) for user in {row.author for row in comments.values()}])
+    writers = {
+        CommentMarksKey(post_id, key.comment): writer
+        for key, row in comments.items()
+        if _hides_from_web(writer := accounts.get(UserKey(row.author)), is_unlisted=True)
+    }
+    marks = COMMENT_MARKS.get_many(rows, list(writers)) if writers else {}
+    return {
+        key.comment
+        for key, writer in writers.items()
+        if _hides_from_web(writer, is_unlisted=key in marks and marks[key].is_unlisted)
     }
 
 

@@ -19,11 +19,9 @@ from node.features.posts.comment_commands import (
 from node.features.posts.comment_mark_rows import (
     COMMENT_LIKES,
     COMMENT_LIKES_GIVEN,
-    COMMENT_MARKS,
     NO_MARKS,
     CommentLikeGivenKey,
     CommentLikeKey,
-    CommentMarksKey,
     EndCommentLikes,
 )
 from node.features.posts.switch_rows import put_switches, switches_of
@@ -33,6 +31,7 @@ from node.social.findings import COMMENT, Review, report
 from node.social.hiding import REVIEW
 from node.social.keys import CommentKey, CommentPostKey, CountsKey, HeldCommentKey, PostKey
 from node.social.legal_rows import CHANGED
+from node.social.mark_rows import COMMENT_MARKS, CommentMarksKey
 from node.social.media import check_text, replace
 from node.social.published_texts import PublishedProse
 from node.social.records import (

@@ -3,9 +3,10 @@
 from collections.abc import Iterator
 from typing import Any
 
-from node.features.posts.comment_mark_rows import COMMENT_LIKES, COMMENT_LIKES_GIVEN, COMMENT_MARKS
-from node.features.posts.switch_rows import ALL_ON, SWITCHES, switches_of
+from node.features.posts.comment_mark_rows import COMMENT_LIKES, COMMENT_LIKES_GIVEN
+from node.features.posts.switch_rows import ALL_ON, switches_of
 from node.social import grids
+from node.social.mark_rows import COMMENT_MARKS, SWITCHES
 from node.social.sections import exclude, link, section
 from storage.rows import Reader
 

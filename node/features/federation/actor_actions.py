@@ -101,9 +101,18 @@ class Actors:
             remote = await self.stored(url)
             if remote is None or remote.may_have_returned:
                 remote = await self.fetch(url, budget)
+            elif self._lacks_web_choice(remote):
+                remote = await self._refreshed(remote, budget)
         if remote.account.actor != url or not remote.is_active:
             raise Malformed("this is not the id of an active account")
         return remote
+
+    def _lacks_web_choice(self, remote: Remote) -> bool:
+        """Return whether the account was last stored below level 12."""
+        with self._node.database.read() as rows:
+            user = USERS.get(rows, UserKey(remote.user))
+        is_known = user and user.more and user.more.on_web
+        return not is_known and self._node.database.level >= Level.VERSION_1_2
 
     async def fetch(self, url: str, budget: Budget) -> Remote:
         return await self.store_fetched(await self._client.fetch(url, budget))
@@ -144,6 +153,8 @@ class Actors:
             raise Malformed(f"this site does not federate with the domain of {account.handle}")
         avatar = "" if rule.rejects_media else actor.avatar
         command = StoreActor(account, "", "", avatar, actor.published_ms, policy.standing_of(rule), None)
+        if node.database.level >= Level.VERSION_1_2:
+            command = replace(command, on_web=actor.on_web)
         await Caller(node).check(command)  # a rejected handle rejects the account
         with suppress(Problem):  # the account is stored without rejected texts; the check counts them
             command = await Caller(node).check(
@@ -230,7 +241,7 @@ class Actors:
     async def signer(self, request: SignedRequest, key_id: str, address: str, budget: Budget) -> Remote:
         """Return the account whose key has signed a request from `address`. Also raises BadSignature."""
         if (remote := await self._holder(key_id)) and _has_signed(remote, request, key_id):
-            return await self._rechecked(remote, budget)
+            return await self._refreshed(remote, budget) if remote.may_have_returned else remote
         async with self._alone(key_id):
             if (remote := await self._holder(key_id)) and _has_signed(remote, request, key_id):
                 return remote
@@ -248,13 +259,13 @@ class Actors:
                 return remote
         raise BadSignature("the signature does not match the key")
 
-    async def _rechecked(self, remote: Remote, budget: Budget) -> Remote:
-        if remote.may_have_returned and self._later_fetches.take(str(remote.user), now_s()).allowed:
+    async def _refreshed(self, remote: Remote, budget: Budget) -> Remote:
+        if self._later_fetches.take(str(remote.user), now_s()).allowed:
             try:
                 current = await self.fetch(remote.account.actor, budget)
                 return current if current.user == remote.user else remote
             except (Malformed, Unreachable) as error:
-                log.debug("suspension_not_checked", reason=str(error))
+                log.debug("actor_not_refreshed", reason=str(error))
         return remote
 
     async def _holder(self, key_id: str) -> Remote | None:

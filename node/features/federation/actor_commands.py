@@ -62,6 +62,7 @@ class StoreActor(msgspec.Struct, array_like=True, frozen=True, tag=1960):
     created_ms: int
     standing: str
     review: Review | None
+    on_web: str = ""  # as in `UserMore`; only from level 12 on
 
 
 class NoteMove(msgspec.Struct, array_like=True, frozen=True, tag=1961):
@@ -126,6 +127,9 @@ def store_actor(apply: Apply, command: StoreActor) -> int:
     _set_handles(apply, user, account, before or after, after)
     if account.state == "active":
         _update_profile(apply, user, account, command)
+    if command.on_web and (account := accounts.require_account(apply, user)).more:
+        more = replace(account.more, on_web=command.on_web)
+        accounts.put(apply, user, account, replace(account, more=more))
     return user
 
 

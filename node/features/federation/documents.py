@@ -18,7 +18,7 @@ from node.features.federation.addresses import PUBLIC
 from node.features.federation.media.attachments import Attachments
 from node.features.federation.rows import generation, remote_account, remote_object
 from node.features.mastodon.attachments import NO_POST
-from node.features.posts.comment_mark_rows import COMMENT_MARKS, NO_MARKS, CommentMarksKey, is_unlisted
+from node.features.posts.comment_mark_rows import NO_MARKS, is_unlisted
 from node.features.posts.reposter_rows import reposters_of
 from node.features.posts.switch_rows import switches_of
 from node.features.posts.warning_rows import split_caption
@@ -29,6 +29,7 @@ from node.social.conversation_rows import CONVERSATIONS, MESSAGES_SENT, Conversa
 from node.social.feature_levels import Level
 from node.social.hashtags import Hashtag, find_hashtags
 from node.social.keys import CommentKey, CommentPostKey, FollowerKey, PostKey, UserKey
+from node.social.mark_rows import COMMENT_MARKS, CommentMarksKey
 from node.social.mentions import COMMENT_LINKS, MENTIONS_MAX, REPLIES, CommentLinksKey, ReplyKey
 from node.social.people import rfc3339
 from node.social.publication import is_imported

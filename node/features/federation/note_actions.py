@@ -59,7 +59,7 @@ from node.features.messages.actions import open_pair
 from node.features.posts.choices import Choices
 from node.features.posts.commands import CAPTION_MAX
 from node.features.posts.comment_commands import COMMENT_MAX
-from node.features.posts.switch_rows import Approved, Switches, switches_of
+from node.features.posts.switch_rows import switches_of
 from node.features.posts.warning_rows import with_warning
 from node.runtime.caller import Caller
 from node.runtime.database import ALL_DESTINATIONS
@@ -84,6 +84,7 @@ from node.social.feature_levels import Level
 from node.social.findings import Review
 from node.social.hashtags import hashtags
 from node.social.keys import CommentPostKey, PostKey, UserKey
+from node.social.mark_rows import Approved, Switches
 from node.social.mentions import MENTIONS_MAX
 from node.social.newcomers import COMMENTS
 from node.social.published_texts import PublishedProse, marked_texts

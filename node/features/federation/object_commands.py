@@ -34,11 +34,12 @@ from node.features.posts import commands as posts
 from node.features.posts import comment_commands as comments
 from node.features.posts.choices import Choices
 from node.features.posts.comment_mark_rows import comment_marks
-from node.features.posts.switch_rows import Switches, put_switches
+from node.features.posts.switch_rows import put_switches
 from node.social.audiences import EVERYONE, checked_audience
 from node.social.conversation_rows import MESSAGES_SENT, Attachment, MessageKey
 from node.social.findings import Review
 from node.social.keys import CommentKey, CommentPostKey, ImportKey, PostKey, RemoteObjectKey
+from node.social.mark_rows import Switches
 from node.social.media import check_text, replace
 from node.social.publication import pending_post
 from node.social.published_texts import Published, PublishedProse, Unreviewed

@@ -58,6 +58,7 @@ class Actor(NamedTuple):
     bio: str
     avatar: str
     published_ms: int
+    on_web: str  # as in `UserMore`
 
     @property
     def handle(self) -> str:
@@ -209,12 +210,18 @@ def parse_actor(document: Json, own_host: str, key_document: Json | None = None)
     avatar = _link(document.get("icon"))
     return Actor(
         account, f"{name}@{host}", plain(natural(document, "name"), DISPLAY_NAME_MAX, lines=False), bio,
-        avatar if host_of(avatar) != own_host else "", time_ms(document.get("published")),
+        avatar if host_of(avatar) != own_host else "", time_ms(document.get("published")), _on_web(document),
     )  # fmt: skip
 
 
+def _on_web(actor: Json) -> str:
+    if actor.get("hidesToPublicFromUnauthedWeb") is True:
+        return "none"
+    return "listed" if actor.get("hidesCcPublicFromUnauthedWeb") is True else "all"
+
+
 def is_restricted(actor: Json) -> bool:
-    return actor.get("suspended") is True
+    return actor.get("suspended") is True or _on_web(actor) != "all"
 
 
 def _keys(document: Json, actor: str, key_document: Json | None) -> tuple[PublicKey, ...]:

@@ -23,13 +23,7 @@ from node.features.mastodon.attachments import attachment
 from node.features.mastodon.entities import Attachment, Status, Visibility
 from node.features.mastodon.status_ids import Target, status_id_of
 from node.features.pins.commands import PINS, PinsKey
-from node.features.posts.comment_mark_rows import (
-    COMMENT_LIKES_GIVEN,
-    COMMENT_MARKS,
-    NO_MARKS,
-    CommentLikeGivenKey,
-    CommentMarksKey,
-)
+from node.features.posts.comment_mark_rows import COMMENT_LIKES_GIVEN, NO_MARKS, CommentLikeGivenKey
 from node.features.posts.reads import visible_users
 from node.features.posts.reply_photos import any_sensitive, comment_photos
 from node.features.posts.reposter_rows import reposters_of
@@ -41,6 +35,7 @@ from node.runtime.node import Node
 from node.social import media
 from node.social.audiences import audience_of
 from node.social.keys import CommentKey, LikeGivenKey, PostKey, UserKey
+from node.social.mark_rows import COMMENT_MARKS, CommentMarksKey
 from node.social.media import signed_until
 from node.social.mentions import COMMENT_LINKS, REPLIES, CommentLinksKey, ReplyKey
 from node.social.people import NOBODY, rfc3339

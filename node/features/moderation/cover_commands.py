@@ -6,7 +6,7 @@ from typing import Any, Final
 import msgspec
 
 from cluster.partition.apply import Apply
-from node.features.posts.comment_mark_rows import COMMENT_MARKS, CommentMarksKey, comment_marks
+from node.features.posts.comment_mark_rows import comment_marks
 from node.social import changes
 from node.social.conversation_rows import (
     COVERED_MESSAGES,
@@ -19,6 +19,7 @@ from node.social.conversation_rows import (
 from node.social.feature_levels import Level
 from node.social.findings import COMMENT, MESSAGE
 from node.social.keys import CommentKey, CommentPostKey, HeldCommentKey
+from node.social.mark_rows import COMMENT_MARKS, CommentMarksKey
 from node.social.records import COMMENT_POSTS, COMMENTS, HELD_COMMENTS
 from node.social.state_machine import encode
 from storage.ids import partition_of

@@ -19,12 +19,7 @@ from node.features.album_access.reaction_rows import (
     note_reaction,
     require_upload,
 )
-from node.features.posts.comment_mark_rows import (
-    COMMENT_MARKS,
-    CommentMarksKey,
-    EndCommentLikes,
-    comment_marks,
-)
+from node.features.posts.comment_mark_rows import EndCommentLikes, comment_marks
 from node.features.posts.recall_commands import recall_comment
 from node.features.posts.switch_rows import ALL_ON, put_switches, switches_for
 from node.social import changes, legal_copies, mentions, newcomers, stored_notifications
@@ -51,6 +46,7 @@ from node.social.keys import (
     HeldCommentKey,
     PostKey,
 )
+from node.social.mark_rows import COMMENT_MARKS, CommentMarksKey
 from node.social.media import check_text, drop_photos
 from node.social.published_texts import PublishedProse
 from node.social.records import (

@@ -6,15 +6,11 @@ import msgspec
 
 from node.features.posts.switch_rows import switches_of
 from node.social.keys import POST_ROWS, USER_ROWS
+from node.social.mark_rows import COMMENT_MARKS, CommentMarks, CommentMarksKey
 from node.social.records import PostOf
 from storage.keys import U64, Id, Key
 from storage.records import Codec
 from storage.rows import Present, Reader, Table
-
-
-class CommentMarksKey(Key, kind=0x91, family=POST_ROWS):
-    post: Id
-    comment: U64
 
 
 class CommentLikeKey(Key, kind=0x92, family=POST_ROWS):
@@ -30,15 +26,6 @@ class CommentLikeGivenKey(Key, kind=0x92, family=USER_ROWS):
     comment: U64
 
 
-class CommentMarks(msgspec.Struct, frozen=True, omit_defaults=True):
-    likes: int = 0
-    edited_ms: int = 0
-    # From level 11 on:
-    is_unlisted: bool = False
-    photos: tuple[int, ...] = ()  # media of a writer on another server
-    is_covered: bool = False  # moderators have marked its photos as sensitive. From level 12 on
-
-
 class EndCommentLikes(msgspec.Struct, array_like=True, frozen=True, tag=1310):
     """Work: delete the likes of a deleted comment."""
 
@@ -47,7 +34,6 @@ class EndCommentLikes(msgspec.Struct, array_like=True, frozen=True, tag=1310):
 
 
 NO_MARKS: Final = CommentMarks()
-COMMENT_MARKS: Final = Table(CommentMarksKey, Codec(CommentMarks))
 COMMENT_LIKES: Final = Table(CommentLikeKey, Codec(Present))
 COMMENT_LIKES_GIVEN: Final = Table(CommentLikeGivenKey, Codec(PostOf))
 

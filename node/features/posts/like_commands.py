@@ -17,11 +17,10 @@ from node.features.posts.switch_rows import switches_for
 from node.social import changes
 from node.social.audiences import InAlbum
 from node.social.keys import CountsKey, LikeGivenKey, LikeKey, LikeListKey, PostKey, UserKey
-from node.social.photo_sizes import remote_name
 from node.social.records import COUNTS, LIKE_LIST, LIKES, LIKES_GIVEN, POSTS, USERS, EdgeEnd, Post
 from node.social.records import Like as LikeRow
 from node.social.state_machine import encode
-from node.social.visibility import is_remote, require_published_post, require_visible_post
+from node.social.visibility import is_remote, is_remote_post, require_published_post, require_visible_post
 from storage.ids import partition_of
 
 
@@ -76,7 +75,7 @@ def like(apply: Apply, command: Like) -> Likes:
         post = require_published_post(apply, post_id, viewer)
     if LIKES.has(apply, LikeKey(post_id, viewer)):
         return Likes(post.likes, True)
-    if _has_remote_files(post) and switches_for(apply, post_id, post.author, viewer).likes_off:
+    if is_remote_post(post) and switches_for(apply, post_id, post.author, viewer).likes_off:
         raise Refused("forbidden", "the author accepts likes of this post only from certain people")
     version = apply.mint()
     LIKES.put(apply, LikeKey(post_id, viewer), LikeRow(version, apply.now))
@@ -86,11 +85,6 @@ def like(apply: Apply, command: Like) -> Likes:
     apply.send(partition_of(viewer), encode(Liked(viewer, post_id, version, apply.now)))
     changes.announce(apply, changes.Liked(post.author, post_id, viewer, version))
     return Likes(count, True)
-
-
-def _has_remote_files(post: Post) -> bool:
-    """Only remote posts can refuse likes, so local ones spare the read."""
-    return any(remote_name(pair.jpeg) for entry in post.media[:1] for pair in entry.variants[:1])
 
 
 def unlike(apply: Apply, command: Unlike) -> Likes:

@@ -13,12 +13,7 @@ import msgspec
 from node.features.accounts.mention_reads import FindUser, in_comment, no_user
 from node.features.album_access.reads import closed_comments, require_open_post
 from node.features.posts import draft_commands
-from node.features.posts.comment_mark_rows import (
-    COMMENT_LIKES_GIVEN,
-    COMMENT_MARKS,
-    CommentLikeGivenKey,
-    CommentMarksKey,
-)
+from node.features.posts.comment_mark_rows import COMMENT_LIKES_GIVEN, CommentLikeGivenKey
 from node.features.posts.reply_photos import FileUrl, MessagePhoto, comment_photos, photo_views
 from node.social import grids
 from node.social.audiences import COMMENT_AUDIENCES, NAMES, AudienceName, audience_of
@@ -32,6 +27,7 @@ from node.social.keys import (
     PostKey,
     UserKey,
 )
+from node.social.mark_rows import COMMENT_MARKS, CommentMarksKey
 from node.social.mentions import first_comments
 from node.social.people import NOBODY, AvatarUrl, PeoplePage, ShortUser, rfc3339, short_users, user_views
 from node.social.records import (
@@ -48,6 +44,7 @@ from node.social.validation import id_ms
 from node.social.visibility import (
     GUESTS,
     audiences,
+    is_for_members,
     is_gone,
     listed,
     muted,
@@ -147,8 +144,9 @@ def grid_page(rows: Reader, author: int, viewer: int, after: GridCursor | None, 
             if len(seen_posts) == limit:
                 return GridPage(tuple(seen_posts), GridCursor(_TOP, last.id, last.at_ms))
             last = place
-            if post in posts and audience_of(posts[post].post) in shown:
-                seen_posts.append(posts[post])
+            seen = posts.get(post)
+            if seen and audience_of(seen.post) in shown and not is_for_members(rows, post, seen.post, viewer):
+                seen_posts.append(seen)
         if len(batch) <= limit:
             return GridPage(tuple(seen_posts), None)
     return GridPage(tuple(seen_posts), GridCursor(_TOP, last.id, last.at_ms))

@@ -5,39 +5,12 @@ from typing import Final
 import msgspec
 
 from cluster.partition.apply import Apply
-from node.social.keys import POST_ROWS, FollowerKey, FollowingKey
+from node.social.keys import FollowerKey, FollowingKey
+from node.social.mark_rows import SWITCHES, Approved, Switches, SwitchesKey
 from node.social.records import FOLLOWERS, FOLLOWING
-from storage.keys import Id, Key
-from storage.records import Codec
-from storage.rows import Reader, Table
-
-
-class SwitchesKey(Key, kind=0x93, family=POST_ROWS):
-    post: Id
-
-
-class Approved(msgspec.Struct, frozen=True, omit_defaults=True):
-    """Those for whom an author on another server has not turned something off."""
-
-    followers: bool = False
-    following: bool = False  # those whom the author follows
-    users: tuple[int, ...] = ()
-
-
-class Switches(msgspec.Struct, frozen=True, omit_defaults=True):
-    comments_off: bool = False
-    reposts_off: bool = False
-    stays_local: bool = False  # other servers do not get it; chosen before it is published
-    is_unlisted: bool = False  # on its own server. Only from level 11 on
-    # Of remote posts, from level 12 on:
-    likes_off: bool = False
-    commenters: Approved | None = None
-    reposters: Approved | None = None
-    likers: Approved | None = None
-
+from storage.rows import Reader
 
 ALL_ON: Final = Switches()
-SWITCHES: Final = Table(SwitchesKey, Codec(Switches))
 
 
 def switches_of(rows: Reader, post_id: int) -> Switches:

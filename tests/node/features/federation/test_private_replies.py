@@ -82,4 +82,5 @@ async def test_a_reply_that_could_not_be_a_comment_is_no_more_than_a_message(sit
             words = {"words": [{"entry": "lovely", "action": "hold"}]}
             (await node.admin.post("/v1/admin/forbidden-words", json=words)).raise_for_status()
     await reply(sam, ada, note_of(node, post))
-    assert not await mentions(ada) and not await notified(ada)
+    requests = [] if obstacle in ("blocked", "limited") else ["direct"]
+    assert [status["visibility"] for status in await mentions(ada)] == requests and not await notified(ada)
