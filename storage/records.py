@@ -10,13 +10,14 @@ of all versions are in tests/fixtures.
 
 import struct
 from collections.abc import Callable, Mapping
-from typing import Any, Generic, TypeVar, cast
+from typing import Any, Generic, TypeVar, cast, get_args
 
 import msgspec
 from isal.isal_zlib import crc32
 
 T = TypeVar("T")
 _HEADER_BYTES = 5
+MAP_FIELDS_MAX = 15  # of a msgpack map whose head is one byte
 
 
 class RecordDamaged(Exception):
@@ -44,8 +45,16 @@ class Codec(Generic[T]):
     """Encodes and decodes the records of one type, with its version and upgrades."""
 
     def __init__(
-        self, type_: type[T], version: int = 1, upgrades: Mapping[int, Callable[[Any], Any]] | None = None
+        self,
+        type_: type[T],
+        version: int = 1,
+        upgrades: Mapping[int, Callable[[Any], Any]] | None = None,
+        *,
+        has_large_map: bool = False,
     ) -> None:
+        """`has_large_map`: the type was released with more than MAP_FIELDS_MAX fields."""
+        if not has_large_map:
+            require_small_maps(type_)
         self.version = version
         self._type = type_
         self._upgrades = dict(upgrades or {})
@@ -103,6 +112,24 @@ class GrownCodec(Codec[T]):
             return body if getattr(value, name) != default else shorter + body[start:-end]
 
         self._encode = encode_short
+
+
+def require_small_maps(type_: Any) -> None:
+    """Raise TypeError if the type contains a record that omits defaults and has too many fields. msgspec
+    begins its map by the number of declared fields, so one more would change the bytes of every such record."""
+    if isinstance(type_, type) and issubclass(type_, msgspec.Struct):
+        config, count = type_.__struct_config__, len(type_.__struct_fields__)
+        is_small_map = config.omit_defaults and not config.array_like
+        if is_small_map and count > MAP_FIELDS_MAX:
+            raise TypeError(
+                f"{type_.__name__} has {count} fields, and more than {MAP_FIELDS_MAX} would change stored "
+                'bytes. See "A full record" in CONTRIBUTING.md'
+            )
+        inner = [hint for cls in type_.__mro__ for hint in vars(cls).get("__annotations__", {}).values()]
+    else:
+        inner = list(get_args(type_))
+    for hint in inner:
+        require_small_maps(hint)
 
 
 def _array_head(count: int) -> bytes:

@@ -7,8 +7,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from storage.records import Codec, GrownCodec, RecordDamaged, RecordTooNew
-from tests.storage.declared import TABLES, table_examples
+from storage.records import MAP_FIELDS_MAX, Codec, GrownCodec, RecordDamaged, RecordTooNew, require_small_maps
+from tests.storage.declared import TABLES, UNIONS, table_examples
 from tests.storage.freeze import frozen_records
 
 KEY = b"\x00\x07\x24key"
@@ -143,3 +143,24 @@ def test_an_added_field_is_written_only_when_it_is_used(fields):
     used = after(*values, "x")
     assert new.decode(KEY, new.encode(KEY, used)) == used
     assert old.decode(KEY, new.encode(KEY, used)) == before(*values), "older nodes ignore the field"
+
+
+def test_a_sixteenth_field_of_a_map_would_change_stored_bytes_and_is_rejected():
+    def map_with(count):
+        fields = [(f"f{number}", int, 0) for number in range(count)]
+        return msgspec.defstruct("More", fields, frozen=True, omit_defaults=True)
+
+    full, overfull = map_with(MAP_FIELDS_MAX), map_with(MAP_FIELDS_MAX + 1)
+    assert msgspec.msgpack.encode(full(f0=1)) != msgspec.msgpack.encode(overfull(f0=1))
+    Codec(full)
+    for record in (
+        overfull,
+        msgspec.defstruct("Row", [("more", tuple[overfull | None, ...])], array_like=True),
+    ):
+        with pytest.raises(TypeError, match="More has 16 fields"):
+            Codec(record)
+
+
+def test_no_stored_message_or_work_has_an_overfull_map():
+    for type_ in (*UNIONS["message"], *UNIONS["work"], *UNIONS["change"]):
+        require_small_maps(type_)

@@ -164,7 +164,7 @@ class _AccountCodec(Codec[RemoteAccount]):
     Encoding it again as a plain map gives the bytes of the versions that had fewer fields."""
 
     def __init__(self) -> None:
-        super().__init__(RemoteAccount)
+        super().__init__(RemoteAccount, has_large_map=True)
         encode = self._encode
         self._encode = lambda account: encode(msgspec.msgpack.decode(encode(account)))
 
