@@ -27,7 +27,8 @@ RECORDS = ROOT / "tests" / "fixtures" / "records.txt"
 MESSAGES = ROOT / "tests" / "fixtures" / "messages.txt"
 LEVELS = ROOT / "tests" / "fixtures" / "levels.txt"
 HOW = "see tests/storage/freeze.py"
-GROWN = {"meta-command:11@2": 1}  # fields that were added at the end of a record inside the message
+# Fields that were added at the end of a record inside the message, where `map_field_count` misses them.
+GROWN = {"meta-command:11@2": 1, "command:400@19": 1}
 LEVELLED = ("command", "message", "work")
 
 
