@@ -8,7 +8,6 @@ import csv
 import re
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import suppress
-from io import StringIO
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -35,7 +34,7 @@ class OpenQuote(ValueError):
 
 def read_rows(text: str, is_known: IsKnown) -> Iterator[Row]:
     """Yield the rows that are not empty. Raises OpenQuote."""
-    lines = list(StringIO(text, newline=None))
+    lines = re.findall("[^\n]*\n|[^\n]+", re.sub("\r\n?", "\n", text))
     if lines and (declared := _DECLARED.fullmatch(lines[0])):
         return _rows(["\n", *lines[1:]], declared[1])
     later = (line for line in lines[SAMPLE_LINES:] if line[0] != "#" and _ANY_DELIMITER.search(line))

@@ -111,11 +111,12 @@ def without_middle(name: str, size_max: int, size: Callable[[str], int] = len) -
     """Shorten a file's name in its middle, because its end has the number and the extension."""
     if size(name) <= size_max:
         return name
-    half = (size_max - size("…")) // 2
-    start, end = cut(name, half), name[-half:]
-    while size(start) > half:
+    room = size_max - size("…")
+    start, end = cut(name, room // 2), name[-room:]
+    while size(start) > room // 2:
         start = cut(start, len(start) - 1)
-    while end and (size(end) > half or _ATTACHED.match(end) or unicodedata.category(end[0])[0] == "M"):
+    room -= size(start)
+    while end and (size(end) > room or _ATTACHED.match(end) or unicodedata.category(end[0])[0] == "M"):
         end = end[1:]
     return f"{start}…{end}"
 
