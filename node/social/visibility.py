@@ -254,7 +254,7 @@ def withheld_comments(rows: Reader, post_id: int, comment_ids: Iterable[int], vi
 
 def _comments_for_members(rows: Reader, post_id: int, comment_ids: list[int]) -> set[int]:
     comments = COMMENTS.get_many(rows, [CommentKey(post_id, comment) for comment in comment_ids])
-    accounts = USERS.get_many(rows, [UserKey(user) for user in {row.author for row in comments.values()}])
+    accounts = USERS.get_many(rows, [UserKey(row.author) for row in comments.values()])
     writers = {
         CommentMarksKey(post_id, key.comment): writer
         for key, row in comments.items()
