@@ -116,7 +116,7 @@ class GrownCodec(Codec[T]):
 
 def require_small_maps(type_: Any) -> None:
     """Raise TypeError if the type contains a record that omits defaults and has too many fields. msgspec
-    begins its map by the number of declared fields, so one more would change the bytes of every such record."""
+    begins its map by the number of declared fields, so one more would change the bytes of all its rows."""
     if isinstance(type_, type) and issubclass(type_, msgspec.Struct):
         config, count = type_.__struct_config__, len(type_.__struct_fields__)
         is_small_map = config.omit_defaults and not config.array_like

@@ -42,6 +42,8 @@ READERS_MAX: Final = 1024  # slots of the reader table: about three for each pro
 _DATA: Final = "data.mdb"  # names given by LMDB
 _LOCK: Final = "lock.mdb"
 META_PAGES: Final = 2  # at the start of each file
+# Near a quota, other writers can take the space again before each retry. After more, the disk is failing.
+DOUBTFUL_FAILURES_MAX: Final = 10
 IDLE_READS_MAX: Final = 8  # read transactions that LMDB keeps for reuse
 
 
@@ -98,8 +100,11 @@ def _is_no_space(error: lmdb.Error, path: Path) -> bool:
 
 def _may_have_been_full(error: lmdb.Error, path: Path) -> bool:
     """Return whether a commit may have ended in a short write although there is space now: the node releases
-    its reserve at the very moment when the disk is full."""
-    return str(error).endswith(os.strerror(errno.EIO)) and measure(path).free_bytes < JUST_RELEASED_BYTES
+    its reserve at the very moment when the disk is full, and btrfs frees what it had set aside. The free
+    space of a disk ignores quotas, so only an allocation shows that there is plenty."""
+    if not str(error).endswith(os.strerror(errno.EIO)):
+        return False
+    return measure(path).free_bytes < JUST_RELEASED_BYTES or is_out_of_space(path, JUST_RELEASED_BYTES)
 
 
 def _make_lock_file(path: Path) -> None:
@@ -204,7 +209,7 @@ class Shard:
         self._environment.reader_check()  # frees slots of a process that was killed
         self._rows = self._environment.open_db(None)
         self.commits = 0
-        self.has_doubtful_failure = False  # since the last commit, one failed that may have lacked space
+        self.doubtful_failures = 0  # of commits in a row, which may have lacked space
 
     def _check_length(self) -> None:
         """Raise ShardDamaged if the file is too short for the pages in use, because reading beyond its end
@@ -355,11 +360,13 @@ class WriteTransaction:
             self._transaction.commit()
         except lmdb.Error as error:
             if not _is_no_space(error, shard.path):
-                if shard.has_doubtful_failure or not _may_have_been_full(error, shard.path):
+                if shard.doubtful_failures == DOUBTFUL_FAILURES_MAX or not _may_have_been_full(
+                    error, shard.path
+                ):
                     raise
-                shard.has_doubtful_failure = True  # a second one is taken for a failing disk
+                shard.doubtful_failures += 1
             raise ShardFull(f"{shard.path}: {error}") from error
-        shard.has_doubtful_failure = False
+        shard.doubtful_failures = 0
         shard.commits += 1
 
     def retry(self) -> "WriteTransaction":

@@ -349,10 +349,12 @@ SHORT_WRITES = """
 import resource, sys
 from pathlib import Path
 from storage import shard as shards
-shards.JUST_RELEASED_BYTES, shards.is_out_of_space = int(sys.argv[2]), lambda _: False
+shards.JUST_RELEASED_BYTES, quota_left = int(sys.argv[2]), int(sys.argv[3])
+shards.is_out_of_space = lambda _, allocated_bytes=0: allocated_bytes > quota_left
+shards.DOUBTFUL_FAILURES_MAX = 2
 shard = shards.Shard(Path(sys.argv[1]), map_bytes=64 << 20)
 resource.setrlimit(resource.RLIMIT_FSIZE, (100_000, 100_000))
-for _ in range(2):
+for _ in range(3):
     transaction = shard.begin()
     transaction.write({b"key": bytes(200_000)})
     try:
@@ -362,9 +364,15 @@ for _ in range(2):
 """
 
 
-@pytest.mark.parametrize(("released", "errors"), [(1 << 62, "ShardFull Error"), (0, "Error Error")])
-def test_a_short_write_is_repeated_once_if_the_reserve_may_just_have_been_released(
-    tmp_path, released, errors
-):
-    command = [sys.executable, "-c", SHORT_WRITES, tmp_path / "shard", str(released)]
+@pytest.mark.parametrize(
+    ("released", "quota_left", "errors"),
+    [
+        (1 << 62, 1 << 63, "ShardFull ShardFull Error"),
+        (2, 1, "ShardFull ShardFull Error"),
+        (2, 3, "Error " * 3),
+    ],
+    ids=["full disk", "quota", "failing disk"],
+)
+def test_a_short_write_is_repeated_if_space_may_just_have_been_freed(tmp_path, released, quota_left, errors):
+    command = [sys.executable, "-c", SHORT_WRITES, tmp_path / "shard", str(released), str(quota_left)]
     assert subprocess.check_output(command, text=True).split() == errors.split()
