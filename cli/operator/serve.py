@@ -23,6 +23,7 @@ from cli.operator.crash_restart import Restarts
 from cluster.partition.commands import Refused
 from cluster.peers.certificates import BadCertificate
 from cluster.peers.hello import STALE_BOOT
+from cluster.raft.ready import CommitLost, LogLost
 from node.app import Addresses, run_node
 from node.membership.join_state import CannotJoin, Expelled
 from node.operations.maintenance.boot_count import COMMAND as RESET_BOOTS
@@ -193,7 +194,7 @@ def _report(error: BaseException, data: Path, settings: Settings, serving: bool)
             log.error("node_cannot_run", reason=text, data=str(data))
             if settings.logs.format == "json":
                 click.echo(f"Error: {message(text)}", err=True)
-        return DENIED if any(isinstance(cause, Expelled) for cause in causes) else FAILED
+        return DENIED if any(isinstance(cause, Expelled | LogLost) for cause in causes) else FAILED
     log.critical("node_failed", exc_info=error)
     return FAILED
 
@@ -210,6 +211,18 @@ def _operational(error: BaseException, data: Path, serving: bool) -> str:
         return (
             f"a shard is damaged: {error}. Restore a backup into another directory, and keep this one for "
             "analysis"
+        )
+    if isinstance(error, LogLost):
+        return (
+            f"this node lacks writes that it has confirmed ({error}): its data directory comes from a "
+            "snapshot or a copy, or its disk lost synced writes. Run `heliograph cluster revoke NODE` on "
+            "another member, and start this node on an empty directory, with an invitation"
+        )
+    if isinstance(error, CommitLost):
+        return (
+            f"the cluster has lost confirmed writes ({error}): other members were started from snapshots "
+            "or copies. Keep this data directory, which has these writes. To continue from it, stop all "
+            f"nodes and run `heliograph cluster recover --data {data}`"
         )
     if isinstance(error, ShardFull):
         return f"{error}. Nothing is lost. Free disk space and start the node again"

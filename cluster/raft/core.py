@@ -55,9 +55,11 @@ from cluster.raft.ready import (
     DEFAULTS,
     Change,
     ChangeRefused,
+    CommitLost,
     HandingOver,
     HardState,
     LeaderStatus,
+    LogLost,
     NeedEntries,
     NeedSnapshot,
     NotLeader,
@@ -463,7 +465,7 @@ class Raft:
     def _truncate_log(self, index: int) -> None:
         """Remove the entries from `index` on."""
         if index <= self.commit:
-            raise AssertionError(f"group {self.group}: truncation at {index}, commit index {self.commit}")
+            raise CommitLost(f"group {self.group}: the leader lacks entry {index}, which is committed here")
         self.log.truncate(index)
         self.configurations.truncate(index)
 
@@ -607,7 +609,9 @@ class Raft:
             return
         progress.active = True
         if message.match > self.log.last:
-            raise AssertionError(f"{sender.hex()} confirms entry {message.match} of {self.log.last}")
+            raise LogLost(
+                f"group {self.group}: entry {message.match} is committed, but the log ends at {self.log.last}"
+            )
         if progress.flow is Flow.SNAPSHOT and message.match < self.log.base:
             return  # The follower sent this before the snapshot arrived.
         if progress.accepted(message.match):
@@ -657,8 +661,8 @@ class Raft:
 
     def _commit_to(self, index: int) -> None:
         if index > self.log.last:
-            raise AssertionError(
-                f"group {self.group}: commit index {index} after the last entry {self.log.last}"
+            raise LogLost(
+                f"group {self.group}: entry {index} was confirmed, but the log ends at {self.log.last}"
             )
         if index > self.commit:
             self.commit = index

@@ -144,6 +144,16 @@ class Lost(Exception):
     """Another leader has replaced the entry, so the command has had no effect and may be proposed again."""
 
 
+class LogLost(AssertionError):
+    """This replica lacks entries that it has confirmed, so its disk was set back. The node must stop.
+    Simulations never set a disk back, so there it is a broken invariant."""
+
+
+class CommitLost(AssertionError):
+    """The leader lacks entries that are committed here, so the disks of its voters were set back. The node
+    must stop."""
+
+
 class Overfull(Exception):
     """Too many requests wait for a majority. This one was not accepted; try again later."""
 

@@ -23,7 +23,7 @@ from typing import Final, TypeVarTuple
 
 import trio
 
-from cluster.replication.waiters import Postponed
+from cluster.replication.waiters import Postponed, Stopped
 from node.runtime.database import Database
 from node.runtime.logs import get_logger
 from storage.shard import DAMAGE
@@ -48,8 +48,9 @@ def report(task: str, error: Exception, **context: object) -> None:
 
 
 def is_postponed(error: Exception) -> bool:
-    """Return whether the error, or all in its group, are caused by the cluster's state and not by a bug."""
-    return BaseExceptionGroup("", [error]).split(Postponed)[1] is None
+    """Return whether the error, or all in its group, are caused by the cluster's state and not by a bug. The
+    engine reports itself why it has stopped."""
+    return BaseExceptionGroup("", [error]).split((Postponed, Stopped))[1] is None
 
 
 async def supervised(run: Callable[[*Arguments], Awaitable[object]], *arguments: *Arguments) -> None:

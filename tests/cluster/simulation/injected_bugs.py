@@ -73,7 +73,7 @@ def injected_into(part, *expected, options=OPTIONS, application=SocialApplicatio
     return take
 
 
-CORE = ("AssertionError",)  # the core's own assertions
+CORE = ("AssertionError", "LogLost", "CommitLost")  # the core's own assertions
 SAFETY = ("state machine safety", "leader completeness", "log matching", "election safety", *CORE)
 DURABLE = ("durable before answered", "synced before applied", *SAFETY)
 
