@@ -4,6 +4,7 @@ What a user may do with a certain post or account is decided by the state machin
 it.
 """
 
+from functools import partial
 from typing import Final
 
 from cluster.clock import now_s
@@ -14,9 +15,10 @@ from node.http.problem_mapping import MAJORITY_RETRY_AFTER_S
 from node.http.request import Request
 from node.membership.clock_check import clock_problem
 from node.runtime import api_key_format
+from node.runtime.current_keys import with_current_keys
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
-from node.runtime.tokens import Claims, Expired, NotYetValid, TokenError
+from node.runtime.tokens import Claims, Expired, NotYetValid, TokenError, UnknownKey
 from node.social.people import Signed, is_suspended
 
 SIGNED_OUT: Final = ("unauthenticated", "suspended")  # codes of a session that is not valid any more
@@ -31,10 +33,16 @@ async def read_claims(
     # Browsers also send the password of a proxy in front of this site, with another scheme.
     if scheme.lower() == "bearer":
         token = credentials.strip()
-        if not token.startswith(api_key_format.APP_PREFIX):
-            return _verify(node, token)
-        _check_app_token(node, token, required=required)
-        return None
+        try:
+            try:
+                claims = _verify(node, token)
+            except UnknownKey:
+                claims = await with_current_keys(node, partial(_verify, node, token))
+        except TokenError as error:
+            raise _rejection(node, error) from None
+        if claims is None and required:
+            raise Problem("forbidden", "this token belongs to no account; let a user sign in to the app")
+        return claims
     if cookies.has_session(request) and not request.path.startswith(APP_API):
         request.by_cookie = True
         return await cookies.claims(request, checks_csrf=checks_csrf)
@@ -43,27 +51,21 @@ async def read_claims(
     return None
 
 
-def _check_app_token(node: ReadNode, token: str, *, required: bool) -> None:
-    try:
+def _verify(node: ReadNode, token: str) -> Claims | None:
+    """Return None for the token of an app without a user. Raises TokenError."""
+    if token.startswith(api_key_format.APP_PREFIX):
         api_key_format.client_id_in(node.signer, token)
-    except TokenError as error:
-        raise Problem("unauthenticated", str(error)) from None
-    if required:
-        raise Problem("forbidden", "this token belongs to no account; let a user sign in to the app")
+        return None
+    if token.startswith(api_key_format.PREFIX):
+        return Claims(*api_key_format.parse(node.signer, token), 0, 0, "")
+    return node.keyring.verify(token, now_s())
 
 
-def _verify(node: ReadNode, token: str) -> Claims:
-    try:
-        if token.startswith(api_key_format.PREFIX):
-            return Claims(*api_key_format.parse(node.signer, token), 0, 0, "")
-        return node.keyring.verify(token, now_s())
-    except TokenError as error:
-        # Only tokens that this cluster signed are worth a look at the data.
-        is_signed = isinstance(error, Expired | NotYetValid)
-        trouble = clock_problem(node) if is_signed and isinstance(node, Node) else None
-        if trouble:
-            raise Problem("unavailable", trouble) from None
-        raise Problem("unauthenticated", str(error)) from None
+def _rejection(node: ReadNode, error: TokenError) -> Problem:
+    # Only tokens that this cluster signed are worth a look at the data.
+    is_signed = isinstance(error, Expired | NotYetValid)
+    trouble = clock_problem(node) if is_signed and isinstance(node, Node) else None
+    return Problem("unavailable", trouble) if trouble else Problem("unauthenticated", str(error))
 
 
 def find_session(node: ReadNode, claims: Claims, *, is_current: bool) -> Signed:

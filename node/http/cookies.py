@@ -24,6 +24,7 @@ from node.http.conditions import SAFE
 from node.http.forwarded import hint, is_over_tls
 from node.http.request import Request
 from node.runtime.caller import Caller
+from node.runtime.current_keys import parse_refresh_token
 from node.runtime.node import ForMainProcess, Node, ReadNode
 from node.runtime.problems import Problem
 from node.runtime.refresh_tokens import RefreshToken, Tokens
@@ -90,7 +91,7 @@ class Cookies:
     async def _renew(self, request: Request, refresh: str, expired: Claims | None) -> Claims:
         """Return the claims of a new pair of tokens, which is sent with the response. `expired` are those of
         the old access token. Raises Problem."""
-        token = RefreshToken.parse(refresh, self._node.signer)
+        token = await parse_refresh_token(self._node, refresh)
         is_read = request.method in SAFE and _expired_recently(expired, token)
         # Counted per user, because a whole school may share one address. The token's signature proves the
         # user.

@@ -9,7 +9,7 @@ import hmac
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from typing import Final, NamedTuple
 
-from node.runtime.tokens import Signer, TokenError
+from node.runtime.tokens import Signer, TokenError, UnknownKey
 from storage.ids import time_of
 
 PREFIX: Final = "hgk_"
@@ -17,6 +17,7 @@ APP_PREFIX: Final = "hga_"  # of a token that names only an app, and counts as a
 _PURPOSE: Final = "api key"
 _ID_BYTES: Final = 8
 _SECRET_BYTES: Final = 26  # with the ids a multiple of three, so that base64 needs no padding
+_INVALID: Final = "this is not an API key of this site, or an admin has ended it"
 _CHARACTERS: Final = (2 * _ID_BYTES + _SECRET_BYTES) // 3 * 4
 
 
@@ -43,7 +44,8 @@ def parse(signer: Signer, text: str) -> KeyIds:
             ids = KeyIds(*(int.from_bytes(data[at : at + _ID_BYTES], "big") for at in (0, _ID_BYTES)))
             if hmac.compare_digest(key_text(signer, *ids).encode(), text.encode()):
                 return ids
-    raise TokenError("this is not an API key of this site, or an admin has ended it")
+            raise UnknownKey(_INVALID)
+    raise TokenError(_INVALID)
 
 
 def app_token(signer: Signer, client_id: str) -> str:

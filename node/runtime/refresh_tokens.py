@@ -10,7 +10,7 @@ from blake3 import blake3
 
 from node.runtime.database import Retry
 from node.runtime.problems import Problem
-from node.runtime.tokens import Signer, TokenError
+from node.runtime.tokens import Signer, TokenError, UnknownKey
 
 SECRET_BYTES: Final = 32
 TOKEN_BYTES: Final = 16 + SECRET_BYTES  # user id, session id, secret
@@ -40,15 +40,30 @@ class RefreshToken(msgspec.Struct, frozen=True):
     @classmethod
     def parse(cls, token: str, signer: Signer) -> "RefreshToken":
         """Parse the text of a token. Raises Problem unauthenticated."""
+        try:
+            return cls.verified(token, signer)
+        except TokenError:
+            raise invalid_token() from None
+
+    @classmethod
+    def verified(cls, token: str, signer: Signer) -> "RefreshToken":
+        """Like `parse`, but raises TokenError."""
         encoded, _, signature = token.partition(".")
         try:
             data = urlsafe_b64decode(encoded.encode())
-            signer.verify(REFRESH, (encoded,), 0, signature, -1)
-        except (NotBase64, ValueError, TokenError):
+        except (NotBase64, ValueError):
             data = b""
         if len(data) != TOKEN_BYTES:
-            raise Problem("unauthenticated", "this is not a refresh token of this site")
+            raise TokenError("the refresh token is malformed")
+        try:
+            signer.verify(REFRESH, (encoded,), 0, signature, -1)
+        except (ValueError, TokenError) as error:
+            raise UnknownKey(str(error)) from None
         return cls(int.from_bytes(data[:8], "big"), int.from_bytes(data[8:16], "big"), data[16:])
+
+
+def invalid_token() -> Problem:
+    return Problem("unauthenticated", "this is not a refresh token of this site")
 
 
 def new_secret(retry: Retry | None) -> bytes:

@@ -59,6 +59,15 @@ class Expired(TokenError):
         self.claims = claims
 
 
+class UnknownKey(TokenError):
+    """No key that this node knows has signed it; a newer one may have. `issuer` is the node that an access
+    token names, unverified."""
+
+    def __init__(self, why: str, issuer: str = "") -> None:
+        super().__init__(why)
+        self.issuer = issuer
+
+
 class NotYetValid(TokenError):
     """The token was issued in the future, so the clock of this node or of the issuing node is wrong."""
 
@@ -94,25 +103,27 @@ class MemberKeys:
         self._seen: dict[str, PublicKey] = {}
         self._refreshed_at = 0
         self._refreshes = 0
+        self.has_removed = False  # a key was removed or changed; the verifier resets this
 
-    def refresh(self, now: int, limit: int = 1) -> bool:
-        """Read the rows again, but at most `limit` times per second. Returns whether a key was removed or
-        changed."""
+    def refresh(self, now: int, limit: int = 1) -> None:
+        """Read the rows again, but at most `limit` times per second."""
         if now == self._refreshed_at:
             if self._refreshes >= limit:
-                return False
+                return
         else:
             self._refreshed_at, self._refreshes = now, 0
         self._refreshes += 1
+        self.read()
+
+    def read(self) -> None:
         rows = dict(list(self._rows().items())[:MEMBER_KEYS_MAX])
         if rows == self._seen:
-            return False
-        is_removed = any(rows.get(kid) != row for kid, row in self._seen.items())
+            return
+        self.has_removed |= any(rows.get(kid) != row for kid, row in self._seen.items())
         self._seen = rows
         self._keys = {
             kid: (Ed25519PublicKey.from_public_bytes(row.public), row.node.hex()) for kid, row in rows.items()
         }
-        return is_removed
 
     def find(self, kid: str, now: int) -> tuple[Ed25519PublicKey, str] | None:
         """Return the key and the id of its node. An unknown key is looked up in the rows, because it may be
@@ -134,6 +145,13 @@ class TokenVerifier:
         self._cache_entries = cache_entries
         self._verified: dict[str, Claims] = {}
         self._kids: dict[str, str] = {}  # by the header of a token that was valid, as it is written
+        self._learnt_version = -1
+
+    def learn(self, version: int) -> None:
+        """Read the members' keys now, unless that was done for this version of the meta group."""
+        if version != self._learnt_version:
+            self._learnt_version = version
+            self._member_keys.read()
 
     def verify(self, token: str, now: int) -> Claims:
         """Return the claims of a token of this cluster. Raises Expired, NotYetValid, TokenError.
@@ -142,9 +160,11 @@ class TokenVerifier:
         so a changed token is never found there.
         """
         claims = self._verified.get(token)
-        if claims is not None and claims.node_id != self._own and self._member_keys.refresh(now):
-            self._forget_other_members()
-            claims = None
+        if claims is not None and claims.node_id != self._own:
+            self._member_keys.refresh(now)
+            if self._member_keys.has_removed:
+                self._forget_other_members()
+                claims = None
         if claims is None:
             claims = self._check(token, now)
             self._keep(token, claims)
@@ -162,22 +182,26 @@ class TokenVerifier:
 
     def _forget_other_members(self) -> None:
         """Remove the tokens of other members from the cache, because their member may have been removed."""
-        own = self._own
+        own, self._member_keys.has_removed = self._own, False
         self._verified = {token: claims for token, claims in self._verified.items() if claims.node_id == own}
 
-    def _find(self, kid: object, now: int) -> tuple[Ed25519PublicKey, str]:
+    def _find(self, token: str, kid: object, now: int) -> tuple[Ed25519PublicKey, str]:
         """Return the key and the id of its node. Raises TokenError."""
         if isinstance(kid, str):
             own = self.own_keys.get(kid)
             entry = (own, self._own) if own is not None else self._member_keys.find(kid, now)
             if entry is not None:
                 return entry
-        raise TokenError("the access token was signed with a key that this node does not know")
+        try:
+            issuer = str(jwt.decode(token, options={"verify_signature": False}).get("iss"))
+        except (jwt.InvalidTokenError, RecursionError) as error:
+            raise TokenError(f"the access token is not valid: {error}") from None
+        raise UnknownKey("the access token was signed with a key that this node does not know", issuer)
 
     def _read_own(self, token: str, kid: str, now: int) -> Claims | None:
         """Return the claims of a token with a known header; None if PyJWT must check it. Raises
         TokenError."""
-        key, issuer = self._find(kid, now)
+        key, issuer = self._find(token, kid, now)
         try:
             payload = read_payload(token, key)
             if payload is None or payload.iss != issuer:
@@ -196,7 +220,7 @@ class TokenVerifier:
             return own_claims
         try:
             kid = jwt.get_unverified_header(token).get("kid")
-            key, issuer = self._find(kid, now)
+            key, issuer = self._find(token, kid, now)
             claims = jwt.decode(
                 token,
                 key,
@@ -249,7 +273,7 @@ class Keyring(TokenVerifier):
                 self._remember(record)
         if all(record.private is None for record in self._records.values()):
             self._add(now)
-        self._select_signing_key()
+        self.select_signing_key()
 
     def issue(self, user_id: int, session_id: int, now: int) -> str:
         """Return a token for a user's session, valid for token_s from `now`."""
@@ -265,15 +289,17 @@ class Keyring(TokenVerifier):
         self._keep(token, Claims(user_id, session_id, now, now + self._token_s, self._own))
         return token
 
-    def rotate(self, now: int) -> str:
-        """Create a new signing key and return its kid. Tokens of the old key stay valid until they expire."""
+    def rotate(self, now: int, *, signs: bool = True) -> str:
+        """Create a new signing key and return its kid. Tokens of the old key stay valid until they expire.
+        Without `signs`, the old key is used until `select_signing_key`."""
         fresh = self._add(now)
         for record in list(self._records.values()):
             if record.private is not None and record.kid != fresh:
                 retired = msgspec.structs.replace(record, private=None, retired_at=now)
                 self._records[record.kid] = retired
                 self._write(retired)
-        self._select_signing_key()
+        if signs:
+            self.select_signing_key()
         self.forget_expired(now)
         return fresh
 
@@ -309,7 +335,7 @@ class Keyring(TokenVerifier):
         self._records[record.kid] = record
         self.own_keys[record.kid] = Ed25519PublicKey.from_public_bytes(_to_bytes(record.public))
 
-    def _select_signing_key(self) -> None:
+    def select_signing_key(self) -> None:
         """Sign with the newest private key. There may be two if the node crashed during a rotation."""
         signing = [record for record in self._records.values() if record.private is not None]
         newest = max(signing, key=lambda record: (record.created_at, record.kid))

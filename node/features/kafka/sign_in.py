@@ -4,6 +4,7 @@ SCRAM-SHA-256 does not send the key, so it also works without TLS. PLAIN sends i
 """
 
 from collections.abc import Mapping
+from functools import partial
 from os import urandom
 from typing import Final, NamedTuple
 
@@ -20,6 +21,7 @@ from node.features.kafka.messages import (
 )
 from node.features.kafka.scram import BadExchange, Started, Verifier
 from node.runtime import api_key_format
+from node.runtime.current_keys import with_current_keys
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -154,7 +156,10 @@ class SignIn:
         await _receive_keys(self._node)
         try:
             _, username, password = message.decode().split("\0")
-            account = Account(*api_key_format.parse(self._node.signer, password))
+            parse = partial(api_key_format.parse, self._node.signer, password)
+            account = Account(*await with_current_keys(self._node, parse))
+        except Problem as problem:
+            raise Undecided(problem.detail) from None
         except (ValueError, TokenError):
             return None
         user, _, is_current = await self._verifiers.of(username)

@@ -14,6 +14,7 @@ from node.features.oauth.reads import app_of
 from node.features.sign_in.security_actions import is_recent
 from node.runtime import api_key_format
 from node.runtime.caller import Caller
+from node.runtime.current_keys import with_current_keys
 from node.runtime.logs import get_logger
 from node.runtime.problems import Problem
 from node.runtime.tokens import TokenError
@@ -74,7 +75,7 @@ async def revoke(caller: Caller, app: Registration, token: str) -> None:
     if token.startswith(api_key_format.APP_PREFIX):
         raise OAuthError("unsupported_token_type", "a token without an account opens nothing; discard it")
     try:
-        user, key = api_key_format.parse(node.signer, token)
+        user, key = await with_current_keys(node, lambda: api_key_format.parse(node.signer, token))
         await node.database.require_current(partition_of(user))
         with node.database.read() as rows:
             holder = app_of(rows, user, key)

@@ -14,9 +14,10 @@ from node.http.problems import Body
 from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
 from node.runtime.caller import Caller
+from node.runtime.current_keys import parse_refresh_token
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.runtime.refresh_tokens import RefreshToken, Tokens
+from node.runtime.refresh_tokens import Tokens
 
 routes = Routes("accounts")
 
@@ -163,7 +164,7 @@ async def sign_in(node: Node, request: Request, caller: Caller, sessions: Sessio
 async def refresh_session(
     node: Node, request: Request, caller: Caller, sessions: Sessions, body: Refresh
 ) -> Response:
-    old = RefreshToken.parse(body.refresh_token, node.signer)
+    old = await parse_refresh_token(node, body.refresh_token)
     return render(sessions.tokens(await sessions.refresh(caller, device_of(node, request), old)))
 
 
