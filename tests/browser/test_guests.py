@@ -119,3 +119,19 @@ def test_a_contributor_uploads_photos_and_the_owner_arranges_them(visit, people,
         assert not serious_findings(owner)
         page.goto(f"{url}/albums")
         assert not serious_findings(page)
+
+
+def test_a_guest_link_leaves_no_trace_in_local_storage(visit, people, url):
+    ada = people("ada", "Ada L.")
+    ada.album(1, caption="Summer party")
+    link = ada.call("POST", "/v1/guest-links", json={})["url"]
+    with visit(PHONE) as phone:
+        guest = phone.page()
+        guest.goto(link)
+        guest.evaluate(
+            "localStorage.setItem('heliograph-list-null', JSON.stringify({address: location.href}))"
+        )
+        guest.reload()  # deletes what an earlier version has stored
+        guest.locator("a.tile").click()
+        expect(guest.get_by_text("Summer party")).to_be_visible()
+        assert "shared" not in guest.evaluate("JSON.stringify(localStorage)")
