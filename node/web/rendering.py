@@ -41,6 +41,12 @@ MODULES: Final = (
 )  # fmt: skip
 
 Frame = Sequence[str | bytes | Piece]  # the text of a page, and the names of the pieces within it
+# The `accept` of inputs for photos. Older Safari ignores `image/*`, and converts every photo of an unlisted
+# type to the first listed one.
+PHOTO_ACCEPT: Final = (
+    "image/jpeg,image/png,image/webp,image/gif,image/*,"
+    ".heic,.heif,.hif,.avif,.jxl,.tif,.tiff,.dng,.cr2,.cr3,.nef,.arw,.raf,.orf,.rw2,.pef"
+)
 
 
 class OpenGraph(msgspec.Struct, frozen=True):
@@ -87,6 +93,7 @@ class Pages:
         environment.globals.update(
             href=self.href, asset=cache(lambda name: self.href(assets.url(name))), modules=MODULES,
             bare=False, asking_counted=REQUESTS_COUNTED_MAX, audience_names=BY_NAME,
+            photo_accept=PHOTO_ACCEPT,
         )  # fmt: skip
         self.environment = environment  # features add their filters and globals
         # Parts that all pages of a language share are rendered once: they are half of a template's work.

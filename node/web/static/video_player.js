@@ -377,7 +377,7 @@ class VideoPlayer extends HTMLElement {
   async watchProgress(signal) {
     for (let wait = LOOK_MS; this.shown.progress !== null && (this.isMine || !this.video); wait = Math.min(LOOK_MS_MAX, wait * LOOK_GROWTH)) {
       await calm(wait, signal);
-      if (document.hidden || !this.checkVisibility()) continue;
+      if (document.hidden || !this.getClientRects().length) continue;
       const medium = await this.look();
       signal.throwIfAborted();
       if (!medium) continue;
