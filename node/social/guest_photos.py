@@ -14,6 +14,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social import checked_media, legal_copies, media
+from node.social.feature_levels import Level
 from node.social.hiding import DELETE, DISMISS, HIDE, REMOVE
 from node.social.keys import POST_ROWS, PostKey
 from node.social.records import POSTS
@@ -58,7 +59,7 @@ class AcceptGuestPhoto(msgspec.Struct, array_like=True, frozen=True, tag=423):
 
 
 class RemoveGuestPhoto(msgspec.Struct, array_like=True, frozen=True, tag=424):
-    """Refused `not_found`, `forbidden`. Removing a photo twice changes nothing."""
+    """Refused `not_found`, `forbidden`, `in_review`. Removing a photo twice changes nothing."""
 
     user: int
     post: int
@@ -86,8 +87,11 @@ def remove_guest_photo(apply: Apply, command: RemoveGuestPhoto) -> None:
     else:
         post = require_own_post(apply, command.post, command.user)
     key = GuestPhotoKey(command.post, command.media)
-    if GUEST_PHOTOS.has(apply, key):
-        _delete(apply, post.author, key)
+    if (photo := GUEST_PHOTOS.get(apply, key)) is None:
+        return
+    if photo.state == HELD and not command.as_moderator and apply.level >= Level.VERSION_1_2:
+        raise Refused("in_review", f"photo {command.media}: a moderator must see it first")
+    _delete(apply, post.author, key)
 
 
 def hold(apply: Apply, post: int, media_id: int) -> None:

@@ -69,7 +69,7 @@ async def accept_photo(caller: Caller, post_id: int, photo_id: int) -> Response:
 
 @routes.add(
     "DELETE", f"{PATH}/<id:photo_id>", "Remove a photo that a guest added to your post", answers={204: None},
-    problems=("not_found", "forbidden"),
+    problems=("not_found", "forbidden", "in_review"),
 )  # fmt: skip
 async def remove_photo(caller: Caller, post_id: int, photo_id: int) -> Response:
     await actions.remove_photo(caller, post_id, photo_id)

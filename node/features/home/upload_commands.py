@@ -9,6 +9,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from node.features.posts.commands import begin_deletion
 from node.social import grids
+from node.social.held_uploads import is_held_upload
 from node.social.keys import GridStartKey, PostKey
 from node.social.media import has_room
 from node.social.media_jobs import note_failed_upload
@@ -47,7 +48,9 @@ def delete_uploads(apply: Apply, command: DeleteUploads) -> int:
         if not has_room(apply):
             return passed
         post = POSTS.get(apply, PostKey(post_id)) if partition_of(post_id) == apply.partition else None
-        if post and post.author == command.user and grids.is_album_only(post) and not is_gone(post):
+        if post is None or post.author != command.user or is_gone(post):
+            continue
+        if grids.is_album_only(post) and not is_held_upload(apply, post_id, post):
             begin_deletion(apply, post_id, post)
     return len(command.posts)
 

@@ -7,6 +7,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.features.media.edit_commands import own_medium
 from node.social import media as media_rows
 from node.social.publication import update_ready
 from node.social.visibility import require_active_user
@@ -25,9 +26,7 @@ class SetFocus(msgspec.Struct, array_like=True, frozen=True, tag=107):
 
 def set_focus(apply: Apply, command: SetFocus) -> None:
     require_active_user(apply, command.owner)
-    medium = media_rows.get(apply, command.owner, command.media)
-    if medium is None:
-        raise Refused("not_found", f"there is no medium {command.media}")
+    medium = own_medium(apply, command.owner, command.media)
     if not media_rows.is_photo(medium):
         raise Refused("conflict", f"medium {command.media} is no photo; only photos have a focal point")
     if medium.state != media_rows.READY:

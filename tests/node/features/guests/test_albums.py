@@ -211,6 +211,9 @@ async def test_the_owner_can_neither_open_nor_delete_a_held_picture(tmp_path, mo
         ):
             assert (await ada.ask(method, path)).status_code == 404, (method, path)
         assert (await ada.ask("POST", "/v1/posts", json={"media_ids": [media_id]})).status_code == 422
+        await ada.call("POST", "/v1/album-uploads/delete", json={"post_ids": [post_id]})
+        await ada.ask("PATCH", medium, json={"focus": {"x": 10, "y": 10}})
+        assert (await queue(node))[0]["items"][0]["post"]["media"][0]["focus"] == held["media"][0]["focus"]
         archive = await opened(ada.ask, await made(ada.ask, "/v1/archives"))
         assert listed not in map(archive.read, archive.namelist())
         dismissed = await node.admin.post(
@@ -220,6 +223,18 @@ async def test_the_owner_can_neither_open_nor_delete_a_held_picture(tmp_path, mo
         await node.settled()
         assert (await ada.call("GET", post))["hidden"] is None
         await ada.call("DELETE", post)
+
+
+async def test_the_author_of_a_post_cannot_remove_a_held_picture(node):
+    ada, listed = await node.sign_up("ada"), picture((1, 2, 3))
+    post = await ada.post_photo()
+    await import_list(node, f"type,value\nmd5,{md5(listed).hexdigest()}\n", category="child_safety")
+    await add(node, await shared(ada, post, may_add=True), listed)
+    await node.settled()
+    path = f"/v1/posts/{post['id']}/guest-photos"
+    [photo] = (await ada.call("GET", path))["photos"]
+    assert (await ada.ask("DELETE", f"{path}/{photo['id']}")).json()["code"] == "in_review"
+    assert (await ada.ask("GET", f"/api/v1/media/{photo['id']}")).status_code == 404
 
 
 async def test_a_removed_photo_keeps_its_guest_and_can_be_sent_again(node, monkeypatch):
