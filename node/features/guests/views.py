@@ -15,9 +15,9 @@ from node.social import media as media_rows
 from node.social.album_uses import is_album
 from node.social.guest_links import GuestLink
 from node.social.guest_photos import HELD, SHOWN, GuestPhoto, photos_of
-from node.social.keys import MediaKey
+from node.social.keys import MediaKey, PostKey
 from node.social.people import rfc3339
-from node.social.records import MEDIA, Media
+from node.social.records import MEDIA, POSTS, Media
 from node.social.visibility import GUESTS
 from storage.rows import Reader
 
@@ -34,6 +34,7 @@ class GuestPhotoView(msgspec.Struct, frozen=True):
     height: int
     small_url: str | None
     large_url: str | None
+    sensitive: bool = False  # as its post is: clients cover it until the reader uncovers it
 
 
 class GuestLinkView(msgspec.Struct, frozen=True):
@@ -59,6 +60,8 @@ def view_guest_photos(
     if not photos:
         return ()
     known = MEDIA.get_many(rows, [MediaKey(author, media_id) for media_id, _ in photos])
+    post = POSTS.get(rows, PostKey(post_id))
+    is_covered = post is not None and post.more is not None and post.more.sensitive
     sees_all, now = viewer in (author, MODERATORS), now_ms()
     # Guests look for what they have just added.
     sees_new = viewer == GUESTS
@@ -80,7 +83,7 @@ def view_guest_photos(
         views.append(
             GuestPhotoView(
                 str(media_id), photo.name, rfc3339(photo.added_ms), state, medium.width, medium.height,
-                small, large,
+                small, large, is_covered,
             )
         )  # fmt: skip
     return tuple(views)

@@ -49,6 +49,7 @@ from node.social.album_uses import AlbumKey, guest_of, is_upload
 from node.social.audiences import CLOSE, ME, audience_of
 from node.social.conversation_rows import find_reported
 from node.social.findings import ALBUM, COMMENT, DECISION, EVENT, GUEST_PHOTO, MESSAGE, POST, USER
+from node.social.held_uploads import is_held_upload
 from node.social.hiding import SUSPEND
 from node.social.keys import (
     MediaKey,
@@ -592,8 +593,9 @@ def _notice_item(node: ReadNode, rows: Reader, user: int, item: NoticeItem, view
     if item.kind == POST:
         post = POSTS.get(rows, PostKey(item.id))
         if post is not None and post.author == user and not post.deleting:
-            is_served = viewer == MODERATORS or not is_evidence(post)
-            url = node.get(Renderer).thumbnail_url(post, viewer, True, now_ms()) if is_served else None
+            is_served = viewer == MODERATORS or not (is_evidence(post) or is_held_upload(rows, item.id, post))
+            if is_served:
+                url = node.get(Renderer).thumbnail_url(post, viewer, True, now_ms(), uncovered=True)
     return DecisionItem(item.kind, str(item.id), item.text, url)
 
 

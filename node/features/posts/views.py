@@ -381,10 +381,14 @@ class Renderer:
             **(details_of(post.more) if post.more else {}),
         )
 
-    def thumbnail_url(self, post: Post, viewer: int, private: bool, now_ms: int) -> str | None:
+    def thumbnail_url(
+        self, post: Post, viewer: int, private: bool, now_ms: int, *, uncovered: bool = False
+    ) -> str | None:
         """Return the URL of the first photo of a published post, in the one square size; None before it
-        exists."""
+        exists. Thumbnails have no cover, so others get that of a sensitive post only with `uncovered`."""
         if not post.media or len(post.media[0].variants) != len(VARIANTS):
+            return None
+        if post.more and post.more.sensitive and viewer != post.author and not uncovered:
             return None
         signed = private or bool(audience_of(post))
         return self._url(post.media[0].variants[0].jpeg, "jpeg", viewer, signed, signed_until(now_ms))

@@ -51,6 +51,7 @@ class StoryView(msgspec.Struct, frozen=True):
     reaction: str | None  # of the reader
     view_count: int | None  # None for others than the author
     unlinked_mentions: tuple[str, ...] = ()  # names in the caption that belong to somebody else by now
+    sensitive: bool = False  # clients cover it until the reader uncovers it
 
 
 class StoryAuthorView(msgspec.Struct, frozen=True):
@@ -103,6 +104,7 @@ def view_story(
         seen=is_own or view is not None,
         reaction=(view.reaction or None) if view else None,
         view_count=view_count(rows, story_id) if is_own and not is_over else None,
+        sensitive=post.more is not None and post.more.sensitive,
     )
 
 

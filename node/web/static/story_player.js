@@ -98,7 +98,7 @@ class StoryPlayer extends HTMLElement {
   // --- fingers, mouse and keys
   touched(event) {
     this.from = null;
-    if (event.button !== 0 || event.target.closest("a, button, form, video-player .bar")) return;
+    if (event.button !== 0 || event.target.closest("a, button, form, label, video-player .bar")) return;
     this.from = event.timeStamp;
     this.pause(true);
   }

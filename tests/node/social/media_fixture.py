@@ -34,7 +34,7 @@ KEPT_AFTER_DELETION = {
     *("AuditKey", "AuditHeadKey", "SignUpInvitationKey", "InvitationUseKey"),  # belong to the site
     *("SiteTextKey", "LogoKey", "PushKeyKey", "KafkaListenerKey", "GenerationKey"),  # belong to the site, too
     *("HashListKey", "HashChunkKey", "ForbiddenWordKey", "TagRuleKey"),  # belong to the site
-    *("ScheduleKey", "SiteCertificateKey"),  # belong to the site
+    *("ScheduleKey", "SiteCertificateKey", "LastAlertKey"),  # belong to the site
     *("GridStartKey", "RemakeKey", "CdnKey", "ObjectTotalKey"),  # belong to the partition
     *("ObjectKey", "LooseObjectKey", "RestoreKey", "PurgeKey"),  # deleted after a bucket or CDN has answered
     *(

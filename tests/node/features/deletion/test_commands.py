@@ -257,6 +257,10 @@ def write_messages(network, user, other):
     network.run(conversation, DeleteMessage(other, conversation, sent.message, False))
     network.run(user, SetMessaging(user, True))
     network.run(other, ReportMessage(other, conversation, sent.message, "spam", ""))
+    covered = network.run(conversation, SendMessage(user, conversation, "Look"), Sent).message
+    network.run(other, ReportMessage(other, conversation, covered, "nudity", ""))
+    network.settle()
+    decide(network, user, "sensitive", ("message", covered))
     group = network.run(user, CreateGroup(user, (other,), "Family", 0), int)
     network.settle()
     network.run(group, SendMessage(other, group, "Hello, both"))
