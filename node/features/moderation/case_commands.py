@@ -257,7 +257,9 @@ def add_finding(apply: Apply, _: int, finding: Finding) -> None:
     item = CASE_ITEMS.get(apply, CaseItemKey(case_id, finding.subject))
     is_known = CASE_REPORTS.has(apply, key)
     if is_known and item is not None and not item.decision:
-        return
+        if patience_ms >= item.patience_ms or apply.level < Level.VERSION_1_2:
+            return
+        weight = 0  # the same reporter has only made it more urgent
     was_urgent = item is not None and not item.decision and item.patience_ms <= URGENT_MS
     is_urgent = patience_ms <= URGENT_MS and not was_urgent
     moderator_news.add(apply, "urgent_report" if is_urgent else "new_reports", case_id)

@@ -151,14 +151,14 @@ def forward_report(apply: Apply, command: ForwardReport) -> None:
 
 
 def record(apply: Apply, user: int, kind: str, subject: int, category: str, text: str) -> bool:
-    """Write a report in the partition of the reporter. Returns whether it is the first one of this subject.
+    """Write a report in the partition of the reporter. Returns whether it is new to the moderators.
     Raises Refused as `MakeReport`."""
     require_active_user(apply, user)
     if category not in USER_CATEGORIES:
         raise Refused("invalid_field", f"category: want one of {', '.join(USER_CATEGORIES)}")
     check_text("text", text, TEXT_MAX)
     key = ReportKey(user, subject)
-    if REPORTS.has(apply, key):
+    if (earlier := REPORTS.get(apply, key)) is not None and not _replaces(apply, category, earlier):
         return False
     known = sorted((report.at_ms, key.subject) for key, report in REPORTS.scan(apply, user))
     if sum(at_ms > apply.now - DAY_MS for at_ms, _ in known) >= PER_DAY_MAX:
@@ -167,6 +167,14 @@ def record(apply: Apply, user: int, kind: str, subject: int, category: str, text
         REPORTS.delete(apply, ReportKey(user, oldest))
     REPORTS.put(apply, key, Report(kind, category, apply.now, ""))
     return True
+
+
+def _replaces(apply: Apply, category: str, earlier: Report) -> bool:
+    """Return whether a report of the same subject counts again: it is more urgent, or the earlier one is
+    answered and a day old."""
+    is_over = bool(earlier.answer) and earlier.at_ms <= apply.now - DAY_MS
+    is_more_urgent = CATEGORIES[category] < CATEGORIES[earlier.category]
+    return apply.level >= Level.VERSION_1_2 and (is_over or is_more_urgent)
 
 
 USER_CATEGORIES: Final = tuple(name for name in CATEGORIES if name not in (FLOOD, APPEAL))
