@@ -47,6 +47,7 @@ class KeyService:
         self._database = database
         self._engine = database.router.engine
         self._links: Links | None = None
+        self.rotating = trio.Lock()  # for the key of access tokens: a rotation retires all other keys
         self._receiving = trio.Lock()
         self._retry_at = 0.0
 

@@ -272,8 +272,8 @@ class Keyring(TokenVerifier):
             if record is not None:
                 self._remember(record)
         if all(record.private is None for record in self._records.values()):
-            self._add(now)
-        self.select_signing_key()
+            self.add(now)
+        self._select_signing_key()
 
     def issue(self, user_id: int, session_id: int, now: int) -> str:
         """Return a token for a user's session, valid for token_s from `now`."""
@@ -289,17 +289,16 @@ class Keyring(TokenVerifier):
         self._keep(token, Claims(user_id, session_id, now, now + self._token_s, self._own))
         return token
 
-    def rotate(self, now: int, *, signs: bool = True) -> str:
-        """Create a new signing key and return its kid. Tokens of the old key stay valid until they expire.
-        Without `signs`, the old key is used until `select_signing_key`."""
-        fresh = self._add(now)
+    def rotate(self, now: int, fresh: str = "") -> str:
+        """Sign with a result of `add`, or else with a new key, and return its kid. Tokens of the old key stay
+        valid until they expire."""
+        fresh = fresh or self.add(now)
         for record in list(self._records.values()):
             if record.private is not None and record.kid != fresh:
                 retired = msgspec.structs.replace(record, private=None, retired_at=now)
                 self._records[record.kid] = retired
                 self._write(retired)
-        if signs:
-            self.select_signing_key()
+        self._select_signing_key()
         self.forget_expired(now)
         return fresh
 
@@ -322,7 +321,8 @@ class Keyring(TokenVerifier):
             for record in self._records.values()
         )
 
-    def _add(self, now: int) -> str:
+    def add(self, now: int) -> str:
+        """Create a key that does not sign yet, and return its kid."""
         private = Ed25519PrivateKey.generate()
         public, secret = private.public_key().public_bytes_raw(), private.private_bytes_raw()
         kid = _kid(public)
@@ -335,7 +335,7 @@ class Keyring(TokenVerifier):
         self._records[record.kid] = record
         self.own_keys[record.kid] = Ed25519PublicKey.from_public_bytes(_to_bytes(record.public))
 
-    def select_signing_key(self) -> None:
+    def _select_signing_key(self) -> None:
         """Sign with the newest private key. There may be two if the node crashed during a rotation."""
         signing = [record for record in self._records.values() if record.private is not None]
         newest = max(signing, key=lambda record: (record.created_at, record.kid))

@@ -119,9 +119,11 @@ async def rotate(node: Node, query: RotateQuery) -> Response:
         detail = f"{KEYS_PER_MEMBER_MAX} keys may still have valid tokens: wait until some have expired"
         raise Problem("conflict", detail)
     purposes = await node.keys.replace(query.purposes.split(",") if query.purposes else ())
-    kid = keyring.rotate(now_s(), signs=False)  # other nodes must know the key before its first token
-    await node.get(ClusterMember).publish_keys()
-    keyring.select_signing_key()
+    async with node.keys.rotating:
+        kid = keyring.add(now_s())
+        await node.get(ClusterMember).publish_keys()  # other nodes must know the key before its first token
+        keyring.rotate(now_s(), kid)
+        await node.get(ClusterMember).publish_keys()
     return render(Rotated(kid, len(keyring.public_keys()), purposes))
 
 
