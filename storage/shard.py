@@ -24,7 +24,14 @@ from storage.keys import KeyDamaged
 from storage.read_check import ShardDamaged as ShardDamaged  # imported by users of the shard
 from storage.read_check import check_absent, scan_checked
 from storage.records import RecordDamaged
-from storage.space import JUST_RELEASED_BYTES, NO_SPACE, disable_copy_on_write, is_out_of_space, measure
+from storage.space import (
+    CRITICAL_BYTES,
+    JUST_RELEASED_BYTES,
+    NO_SPACE,
+    disable_copy_on_write,
+    is_out_of_space,
+    measure,
+)
 
 # Versions 0.9 and 1.0 cannot read each other's files; an environment stays with the version that made it.
 LMDB_ENGINE: Final = 0  # 0.9
@@ -95,7 +102,7 @@ def _is_no_space(error: lmdb.Error, path: Path) -> bool:
     text = str(error)
     if any(text.endswith(os.strerror(number)) for number in NO_SPACE):
         return True
-    return text.endswith(os.strerror(errno.EIO)) and is_out_of_space(path)
+    return text.endswith(os.strerror(errno.EIO)) and is_out_of_space(path, CRITICAL_BYTES)
 
 
 def _may_have_been_full(error: lmdb.Error, path: Path) -> bool:

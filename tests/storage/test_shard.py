@@ -351,7 +351,7 @@ from pathlib import Path
 from storage import shard as shards
 shards.JUST_RELEASED_BYTES, quota_left = int(sys.argv[2]), int(sys.argv[3])
 shards.is_out_of_space = lambda _, allocated_bytes=0: allocated_bytes > quota_left
-shards.DOUBTFUL_FAILURES_MAX = 2
+shards.DOUBTFUL_FAILURES_MAX, shards.CRITICAL_BYTES = 2, 1
 shard = shards.Shard(Path(sys.argv[1]), map_bytes=64 << 20)
 resource.setrlimit(resource.RLIMIT_FSIZE, (100_000, 100_000))
 for _ in range(3):
@@ -369,9 +369,10 @@ for _ in range(3):
     [
         (1 << 62, 1 << 63, "ShardFull ShardFull Error"),
         (2, 1, "ShardFull ShardFull Error"),
+        (2, 0, "ShardFull " * 3),
         (2, 3, "Error " * 3),
     ],
-    ids=["full disk", "quota", "failing disk"],
+    ids=["full disk", "quota", "used up quota", "failing disk"],
 )
 def test_a_short_write_is_repeated_if_space_may_just_have_been_freed(tmp_path, released, quota_left, errors):
     command = [sys.executable, "-c", SHORT_WRITES, tmp_path / "shard", str(released), str(quota_left)]
