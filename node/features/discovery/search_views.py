@@ -42,7 +42,7 @@ from storage.rows import Reader
 MIXED: Final[dict[Kind, int]] = {"people": 6, "tags": 8, "places": 4, "albums": 6, "posts": 24, "comments": 4}
 PAGE: Final = 24  # results of one kind
 # The index also counts hidden ones of these, so a missing correction would reveal their words.
-_OVERCOUNTED: Final[tuple[Kind, ...]] = ("people", "posts", "comments", "albums")
+_OVERCOUNTED: Final[tuple[Kind, ...]] = ("people", "places", "posts", "comments", "albums")
 UNRESOLVED: Final = Resolved()
 T = TypeVar("T")
 
