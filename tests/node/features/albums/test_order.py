@@ -18,7 +18,6 @@ from tests.node.features.albums.test_commands import add, order
 from tests.node.features.albums.test_pages import news
 from tests.node.features.albums.test_uploads import ids, new_album, send
 from tests.node.node_fixture import picture, running
-from tests.node.node_fixture import picture
 from tests.node.social.social_fixture import refused
 from tests.node.web.visitors import Visitor
 
