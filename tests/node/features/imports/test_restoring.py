@@ -53,7 +53,8 @@ FIELDS = {
     },
     Switches: {
         "comments_off": "comments_off", "reposts_off": "reposts_off", "stays_local": "local_only",
-        "is_unlisted": "only of other servers",
+        **dict.fromkeys(("is_unlisted", "likes_off"), "only of other servers"),
+        **dict.fromkeys(("commenters", "reposters", "likers"), "only of other servers"),
     },
     Cover: {"warning": "warning", "by_moderators": MODERATED},
     PostMedia: {
@@ -69,7 +70,7 @@ FIELDS = {
     },
     UserMore: {
         **dict.fromkeys(("invited_by", "invitation", "accepted_terms", "quota_bytes"), MODERATED),
-        **dict.fromkeys(("actor", "standing"), "only of other servers"),
+        **dict.fromkeys(("actor", "standing", "on_web"), "only of other servers"),
         "limited": "private", "downloads": "downloads", "keeps_credits": "keep_credits",
         "refuses_indexing": "search_engines", "federates": "federates",
     },
