@@ -124,7 +124,7 @@ class Order:
         )
         async with self._locks.setdefault((caller.user, target), trio.Lock()):
             if kind == BLOCK and await self._blocks_again(caller, action):
-                action = replace(action, digest=b"")  # only its date can outdate it
+                action = replace(action, digest=b"", published_ms=0)  # its date may be in use again, too
             if not await self._note(incoming, action):
                 return
             await act()

@@ -68,6 +68,19 @@ async def test_a_block_with_a_reused_id_counts_and_its_repeated_undo_does_not(tm
         assert await is_in_force()
 
 
+async def test_a_repeated_block_counts_although_its_undo_has_a_later_date(site):
+    node, peer, _ = site
+    sam = peer.actor("sam")
+    subject, is_in_force = await reaction(node, sam, "Block")
+    block = sam.activity("Block", subject, published=now(-50))
+    for undone_s in (-20, -10):
+        undo = sam.activity("Undo", block, published=now(undone_s))
+        await deliver(node, sam, block, undo)
+        assert not await is_in_force()
+        await deliver(node, sam, block, undo)
+        assert await is_in_force()
+
+
 async def test_a_reject_and_a_suspension_with_a_reused_id_count(site):
     node, peer, _ = site
     ada, sam = await node.sign_up("ada"), peer.actor("sam")
