@@ -7,7 +7,8 @@
 | otherwise names local accounts | a message to each, with the post that it answers |
 
 Named accounts that a post does not reach get it as a message, too. An edit that leaves a post without photos
-hides it until another edit brings some.
+hides it until another edit brings some. If an edit brings the first ones, the note's messages stay, as copies
+of the new post.
 
 A reply becomes a post only if it continues its author's own thread, and cannot be a comment. Until all nodes
 know unlisted notes and restricted comments, such notes become posts for followers, or messages.
@@ -33,6 +34,7 @@ from node.features.federation.object_commands import (
     OBJECTS,
     DeleteObject,
     NarrowComment,
+    RenameMessages,
     StoreComment,
     StoreMessage,
     StorePost,
@@ -56,6 +58,9 @@ from node.features.federation.upkeep_commands import ExpireObject, ForgetKnown
 from node.features.feeds import repost_actions
 from node.features.feeds.repost_commands import UNLISTED
 from node.features.messages.actions import open_pair
+from node.features.moderation.decision_commands import notices
+from node.features.moderation.decision_messages import OF_CONTENT
+from node.features.moderation.notices import hidden_by
 from node.features.posts.choices import Choices
 from node.features.posts.commands import CAPTION_MAX
 from node.features.posts.comment_commands import COMMENT_MAX
@@ -220,13 +225,16 @@ class Notes:
                 await self._tidy(mark.partition, DeleteObject(mark.digest, author))
 
     async def restore(self, url: str, group: str, budget: Budget) -> Resolved:
-        """Like `fetch`, but a deleted note is stored anew if its server has it again, in this group."""
+        """Like `fetch`, but a deleted note is stored anew if its server has it again, in this group, and
+        no decision of our moderators stands against it."""
         entry, database = await self._actors.known(url), self._node.database
         if entry is None or entry.kind != GONE:
             return await self.fetch(url, budget)
         document, mark = await self._client.fetch(url, budget), self._actors.mark(url)
-        if parsing.id_of(document) != url or group not in parsing.audience_of(document):
+        if parsing.id_of(document) != url or group not in parsing.ids(document.get("audience")):
             raise Malformed("the note does not belong to this group")
+        if await self._is_moderated(url, entry.author):
+            raise Malformed("moderators have hidden, removed or covered this note")
         parent = await self.find(parsing.id_of(document.get("inReplyTo")))
         home = partition_of(parent.post or entry.author)
         await database.require_current(home)
@@ -239,7 +247,26 @@ class Notes:
         await database.require_visible(mark.partition)
         return await self.store(document, budget, is_wanted=True)
 
-    async def _tidy(self, partition: int, command: DeleteObject | ExpireObject | ForgetKnown) -> None:
+    async def _is_moderated(self, url: str, author: int) -> bool:
+        """Return whether a decision hides, removes or covers what the note has become. It would not apply
+        to a new item. The origin of an item outlives its deletion."""
+        database = self._node.database
+        await database.require_current(partition_of(author))
+        with database.read() as rows:
+            items = {
+                item.id
+                for _, notice in notices(rows, author)
+                for item in notice.items
+                if item.kind in OBJECTS and not notice.undone_ms
+                if set(OF_CONTENT) & set(notice.actions) or hidden_by(notice.actions, item.before)
+            }
+        await database.require_current(*set(map(partition_of, items)))
+        with database.read() as rows:
+            return any((origin := remote_object(rows, item)) and origin.url == url for item in items)
+
+    async def _tidy(
+        self, partition: int, command: DeleteObject | ExpireObject | ForgetKnown | RenameMessages
+    ) -> None:
         await self._node.database.do(partition, command, grows=False, delivered_to=ALL_DESTINATIONS)
 
     async def store(
@@ -275,6 +302,10 @@ class Notes:
             return await self._update_post(note, author, named, entry.items[0][0])
         if entry is not None and kind == COMMENT:
             return await self._update_comment(note, author, named, *entry.items[0])
+        if entry is not None and kind == MESSAGE and await self._becomes_post(note, author, named, entry):
+            mark, copies = self._actors.mark(note.id), self._actors.mark(_COPIES + note.id)
+            await self._tidy(mark.partition, RenameMessages(mark.digest, author.user, copies))
+            kind = GONE
         parent, is_own_thread = await self._parent(
             note, author, budget, parents, is_wanted=is_wanted, is_named=bool(named)
         )
@@ -289,6 +320,19 @@ class Notes:
         if not is_wanted and (recipients := named or await self._owner(document, parent.post)):
             await self._store_messages(note, author, recipients, parent, entry)
         return Resolved()
+
+    async def _becomes_post(
+        self, note: RemoteNote, author: Remote, named: tuple[int, ...], messages: Known
+    ) -> bool:
+        """Return whether an edit makes a post of a note that has only become messages."""
+        if self._node.database.level < Level.VERSION_1_2 or note.in_reply_to or not note.files:
+            return False
+        return (
+            _post_audience(note, author) != ME
+            and (bool(named) or await self.is_followed(author.user))
+            and await self._is_later(note, messages.items[0][0])
+            and not await self._is_moderated(note.id, author.user)
+        )
 
     async def _store_copies(
         self, note: RemoteNote, author: Remote, named: tuple[int, ...], *, is_wanted: bool

@@ -24,6 +24,7 @@ from node.features.federation.rows import (
     REMOTE_OBJECTS,
     Known,
     KnownKey,
+    Mark,
     RemoteObject,
     remote_object,
 )
@@ -120,6 +121,22 @@ class DeleteObject(msgspec.Struct, array_like=True, frozen=True, tag=1974):
 
     digest: bytes
     author: int
+
+
+class RenameMessages(msgspec.Struct, array_like=True, frozen=True, tag=2600):
+    """Sent to the partition of the mark. Gives the author's messages another mark, so that the note can
+    become a post. Has no effect on other objects."""
+
+    digest: bytes
+    author: int
+    mark: Mark
+
+
+class SetMark(msgspec.Struct, array_like=True, frozen=True, tag=2600):
+    """Sent to the partition of an item."""
+
+    item: int
+    mark: Mark
 
 
 class Index(msgspec.Struct, array_like=True, frozen=True, tag=1970):
@@ -293,6 +310,24 @@ def delete_object(apply: Apply, command: DeleteObject) -> None:
     KNOWN.put(apply, key, Known(GONE, command.author, apply.now))
 
 
+def rename_messages(apply: Apply, command: RenameMessages) -> None:
+    key = KnownKey(apply.partition, command.digest)
+    entry = KNOWN.get(apply, key)
+    if entry is None or (entry.kind, entry.author) != (MESSAGE, command.author):
+        return
+    KNOWN.delete(apply, key)
+    apply.send(command.mark.partition, encode(Index(command.mark.digest, entry)))
+    for item, _ in entry.items:
+        apply.send(partition_of(item), encode(SetMark(item, command.mark)))
+
+
+def set_mark(apply: Apply, _: int, message: SetMark) -> None:
+    """The expiry of an item deletes the row of its mark, which must not be that of the post."""
+    if origin := remote_object(apply, message.item):
+        key = RemoteObjectKey(apply.partition, message.item)
+        REMOTE_OBJECTS.put(apply, key, replace(origin, mark=message.mark))
+
+
 def _drop_all(apply: Apply, entry: Known) -> None:
     for item, _ in entry.items if entry.kind in OBJECTS else ():
         apply.send(partition_of(item), encode(DropItem(item)))
@@ -321,5 +356,6 @@ COMMANDS: Final[_Functions] = {
     StoreMessage: store_message,
     Remember: remember,
     DeleteObject: delete_object,
+    RenameMessages: rename_messages,
 }
-MESSAGES: Final[_Functions] = {Index: index, DropItem: drop_item}
+MESSAGES: Final[_Functions] = {Index: index, DropItem: drop_item, SetMark: set_mark}

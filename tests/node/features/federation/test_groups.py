@@ -70,3 +70,58 @@ async def test_a_group_removes_and_restores_a_comment_and_no_other_group_does(si
         for group, count in ((rival, before), (club, after)):
             await announce(node, group, activity)
             assert len(await comments(ada, post["id"])) == count
+
+
+async def decide(node, kind, item, action):
+    ruling = {"kind": kind, "id": item, "actions": [action], "reason": "Spam"}
+    assert (await node.admin.post("/v1/admin/decisions", json=ruling)).is_success
+    await node.settled()
+
+
+@pytest.mark.parametrize("action", ["hide", "remove", "delete", "sensitive"])
+@pytest.mark.parametrize("kind", ["post", "comment"])
+async def test_no_activity_undoes_a_decision_of_our_moderators(site, kind, action):
+    node, peer, _ = site
+    ada, club, sam, note = await announced(node, peer, peer)
+    [post] = await ada.feed()
+    if kind == "comment":
+        note = sam.photo_note(inReplyTo=note["id"], audience=club.id)
+        await sam.send(node, "Create", note)
+
+    async def shown():
+        return await (ada.feed() if kind == "post" else comments(ada, post["id"]))
+
+    [item] = await shown()
+    await decide(node, kind, item["id"], action)
+    for seconds, attachment in ((1, []), (2, [peer.photo(name="New")])):
+        await sam.send(node, "Update", {**note, "attachment": attachment, "updated": now(seconds)})
+    await announce(node, club, note["id"])
+    assert [entry["id"] for entry in await shown()] == [item["id"]] * (action == "sensitive")
+    if (kind, action) == ("post", "sensitive"):
+        assert (await ada.call("GET", f"/api/v1/statuses/{item['id']}"))["sensitive"]
+
+    deletion = sam.activity("Delete", note["id"])
+    await announce(node, club, deletion)
+    await announce(node, club, sam.activity("Undo", deletion))
+    assert await shown() == []
+    await sam.send(node, "Delete", note["id"])
+    await sam.send(node, "Create", {**note, "updated": now(3)})
+    await announce(node, club, note["id"])
+    assert await shown() == []
+
+    if action != "delete":
+        [decision] = (await node.admin.get("/v1/admin/decisions")).json()["decisions"]
+        assert (await node.admin.post(f"/v1/admin/decisions/{decision['id']}/undo")).is_success
+        await announce(node, club, sam.activity("Undo", deletion))
+        assert len(await shown()) == 1
+
+
+async def test_an_addressee_does_not_restore_what_its_author_has_deleted(site):
+    node, peer, other = site
+    ada, sam, kim = await node.sign_up("ada"), peer.actor("sam"), other.actor("kim")
+    for actor in (sam, kim):
+        await actor.followed_by(ada)
+    note = sam.photo_note(cc=[sam.followers, kim.id])
+    await sam.send(node, "Create", note)
+    await announce(node, kim, kim.activity("Undo", await sam.send(node, "Delete", note["id"])))
+    assert await ada.feed() == []
