@@ -18,7 +18,7 @@ from node.features.checks.publishing import use_allowance
 from node.features.comments.actions import like_comment
 from node.features.deletion.commands import DeleteAccount
 from node.features.federation import parsing, policy, signatures
-from node.features.federation.actor_actions import Actors
+from node.features.federation.actor_actions import Actors, Remote
 from node.features.federation.actor_commands import NoteMove, RemoteFollow
 from node.features.federation.actor_keys import ActorKeys
 from node.features.federation.addresses import host_of, registered_domain, same_origin
@@ -233,11 +233,23 @@ class Inbox:
         document = await self._own_object(incoming)
         if parsing.id_of(document) == incoming.sender.account.actor:
             if await self._order.is_latest_profile(incoming):
-                await note_new_inbox(self._node.database, incoming.sender, await self._actors.store(document))
+                updated = await self._actors.store(document)
+                await note_new_inbox(self._node.database, incoming.sender, updated)
+                await self._note_moved_to(incoming, updated)
             elif parsing.is_restricted(document):  # its id may be in use again
                 await self._actors.fetch(incoming.sender.account.actor, incoming.budget)
         elif dated := await self._order.dated(incoming, document):
             await self._store(incoming, dated)
+
+    async def _note_moved_to(self, incoming: Incoming, updated: Remote) -> None:
+        """Some moves arrive only in a profile. That is stored even if the new account does not answer."""
+        if updated.account.moved_to not in ("", updated.account.actor):
+            try:
+                await self._restrict_heir(incoming, updated.account.moved_to)
+            except (Malformed, Unreachable, Problem, Refused) as error:
+                if is_temporary(error):
+                    raise
+                log.debug("move_not_confirmed", reason=str(error))
 
     async def _store(self, incoming: Incoming, document: Json) -> Resolved:
         if not parsing.values(document.get("attributedTo")):
@@ -356,16 +368,7 @@ class Inbox:
         old, url, database = incoming.sender, parsing.id_of(incoming.json.get("target")), self._node.database
         if incoming.subject != old.account.actor or url == old.account.actor:
             raise Malformed("an actor can only move itself")
-        if policy.addresses_of(self._node.site.view()).is_own(url):
-            new = await self._local_user(url)
-            with database.read() as rows:
-                aliases = local_actor(rows, new).aliases
-        else:
-            remote = await self._actors.fetch(url, incoming.budget)
-            new, aliases = remote.user, remote.account.aliases
-        if old.account.actor not in aliases:
-            raise Malformed("the new account does not name the old one in alsoKnownAs")
-        await self._moves.carry_over(old.user, new)
+        new = await self._restrict_heir(incoming, url)
         with database.read() as rows:
             is_active = old.is_active and account_access(rows, new, NOBODY).account
         if not is_active:  # the followers would lose the old account, and could not follow the new one
@@ -382,6 +385,22 @@ class Inbox:
                 return
             for viewer in viewers:
                 await self._move_follower(Caller.on_behalf_of(self._node, viewer), old.user, new)
+
+    async def _restrict_heir(self, incoming: Incoming, url: str) -> int:
+        """Restrict the account to which the sender has moved, if it confirms that. Returns its id."""
+        old, is_local = incoming.sender, policy.addresses_of(self._node.site.view()).is_own(url)
+        if is_local:
+            new = await self._local_user(url)
+            with self._node.database.read() as rows:
+                aliases = local_actor(rows, new).aliases
+        else:
+            remote = await self._actors.fetch(url, incoming.budget)
+            new, aliases = remote.user, remote.account.aliases
+        if old.account.actor not in aliases:
+            raise Malformed("the new account does not name the old one in alsoKnownAs")
+        was_seen = old.account.moved_to == url  # before this activity, so a sanction may be later
+        await self._moves.carry_over(old.user, new, with_sanctions=not (is_local and was_seen))
+        return new
 
     async def _move_follower(self, follower: Caller, old: int, new: int) -> None:
         try:

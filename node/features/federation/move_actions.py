@@ -1,8 +1,9 @@
 """Carries the restrictions of an account over to the one to which it has moved: members' blocks and mutes,
-and moderators' limits and suspensions.
+a remote account's own blocks of members, and moderators' limits and suspensions.
 
 Both accounts must confirm a move, or anybody could get another account blocked, or learn who blocks it. Each
-restriction is carried over once, so it can be ended for the new account alone.
+restriction is carried over once, so it can be ended for the new account alone. Sanctions move only when the
+move is first seen: a later one may be about somebody who has taken over the old account.
 
 The methods raise Problem and Refused.
 """
@@ -36,13 +37,14 @@ from node.social.findings import USER
 from node.social.hiding import LIMIT, SUSPEND
 from node.social.keys import BlockKey, MuteKey, UserKey
 from node.social.records import BLOCKS, MUTED_BY, MUTES, USERS, User
-from node.social.visibility import remote_among
+from node.social.visibility import is_remote, remote_among
 from storage.ids import partition_of
 from storage.rows import Reader
 
 MOVES_MAX: Final = 5  # of a chain, that one `Move` follows
 ASK_INTERVAL_S: Final = 300.0  # between two fetches of a restricted account that another names as its alias
 ASK_TIMEOUT_S: Final = 4.0  # for all of them, while the sender of an activity waits
+_SANCTIONS: Final = frozenset({LIMIT, SUSPEND})
 
 log = get_logger("federation")
 
@@ -52,10 +54,13 @@ class Moves:
         self._node, self._actors = node, actors
         self._asked = Limit(1, ASK_INTERVAL_S, SERVERS_MAX)
 
-    async def carry_over(self, old: int, new: int) -> None:
+    async def carry_over(self, old: int, new: int, *, with_sanctions: bool = True) -> None:
         """Restrict the new account of a confirmed move, and those to which that one has moved already."""
+        inherited: frozenset[str] = frozenset()  # by `old` just now, because moves may overtake each other
         for _ in range(MOVES_MAX):
-            await self._carry(old, new, await self._carried_ms(old, new))
+            since_ms = await self._carried_ms(old, new)
+            sanctions = _SANCTIONS if with_sanctions and not since_ms else inherited
+            inherited = await self._carry(old, new, since_ms, sanctions)
             moved = self._actors.by_id(new)
             later = moved and moved.account.moved_to and await self._actors.stored(moved.account.moved_to)
             if not moved or not later or moved.account.actor not in later.account.aliases:
@@ -71,16 +76,17 @@ class Moves:
             if old is None or old.user == new.user:
                 continue
             since_ms = await self._carried_ms(old.user, new.user)
+            sanctions = frozenset() if since_ms else _SANCTIONS
             with self._node.database.read() as rows:
-                is_restricted = any(self._restrictions(rows, old.user, new.user, since_ms))
-            if is_restricted and (since_ms or await self._has_moved(old, new, deadline)):
-                await self._carry(old.user, new.user, since_ms)
+                is_restricted = any(self._restrictions(rows, old.user, new.user, since_ms, sanctions))
+            # A move is remembered even without restrictions, so that later sanctions stay behind.
+            is_first = not since_ms and old.account.moved_to == new.account.actor
+            if is_first or (is_restricted and (since_ms or await self._has_moved(old, new, deadline))):
+                await self._carry(old.user, new.user, since_ms, sanctions)
                 new = self._actors.by_id(new.user) or new
         return new
 
     async def _has_moved(self, old: Remote, new: Remote, deadline: float) -> bool:
-        if old.account.moved_to == new.account.actor:
-            return True
         if self._asked.take(f"{old.user} {new.user}", now_s()).allowed:
             try:
                 with trio.fail_at(deadline):
@@ -95,33 +101,40 @@ class Moves:
         entry = await self._actors.known(_name_of(old, new))
         return entry.at_ms if entry else 0
 
-    async def _carry(self, old: int, new: int, since_ms: int) -> None:
+    async def _carry(self, old: int, new: int, since_ms: int, sanctions: frozenset[str]) -> frozenset[str]:
+        """Return those of the `sanctions` that the new account has got."""
         database, mark = self._node.database, self._actors.mark(_name_of(old, new))
         await database.require_current(partition_of(old), partition_of(new))
         with database.read() as rows:
-            restrictions = list(self._restrictions(rows, old, new, since_ms))
+            restrictions = list(self._restrictions(rows, old, new, since_ms, sanctions))
         for user, command in restrictions:  # if this is interrupted, the next attempt does the rest
             await self._restrict(user, command)
         await database.do(mark.partition, Remember(mark.digest, MOVE, new, old), grows=False)
         await database.require_visible(mark.partition, partition_of(new))
+        return frozenset(
+            command.content.actions[0] for _, command in restrictions if isinstance(command, Decide)
+        )
 
     def _restrictions(
-        self, rows: Reader, old: int, new: int, since_ms: int
+        self, rows: Reader, old: int, new: int, since_ms: int, sanctions: frozenset[str]
     ) -> Iterator[tuple[int, msgspec.Struct]]:
-        """Yield the commands for the restrictions since that time which the new account lacks, each with the
-        user in whose partition it runs."""
+        """Yield the commands for these sanctions, and for the blocks and mutes since that time, which the new
+        account lacks, each with the user in whose partition it runs."""
         before, after = USERS.get(rows, UserKey(old)), USERS.get(rows, UserKey(new))
         if before is None or after is None:
             return
-        for action in sorted(_sanctions(before) - _sanctions(after)):
+        for action in sorted(sanctions & (_sanctions(before) - _sanctions(after))):
             decided = (notice for _, notice in notices(rows, old) if not notice.undone_ms)
             notice = next((notice for notice in decided if action in notice.actions), None)
-            if (notice.at_ms if notice else 0) >= since_ms:
-                reason = f"@{before.username}: {notice.reason if notice else NO_REASON}"[:REASON_MAX]
-                by, items = notice.by if notice else 0, (Item(USER, new),)
-                decision = Decision((action,), items, reason, by, 0, appeal_ms(self._node))
-                yield new, Decide(new, decision, as_admin=False)
+            reason = f"@{before.username}: {notice.reason if notice else NO_REASON}"[:REASON_MAX]
+            by, items = notice.by if notice else 0, (Item(USER, new),)
+            decision = Decision((action,), items, reason, by, 0, appeal_ms(self._node))
+            yield new, Decide(new, decision, as_admin=False)
         for key, block in BLOCKS.scan(rows, old):
+            if block.by_user and block.since_ms >= since_ms and key.other != new and is_remote(before):
+                carried = BLOCKS.get(rows, BlockKey(new, key.other))
+                if not (carried and carried.by_user):
+                    yield new, BlockUser(new, key.other)
             if block.by_other and key.other != new and not remote_among(rows, [key.other]):
                 own, carried = (BLOCKS.get(rows, BlockKey(key.other, user)) for user in (old, new))
                 if own and own.since_ms >= since_ms and not (carried and carried.by_user):
