@@ -18,6 +18,7 @@ from node.features.imports.formats.planned import (
     BLOCKED_SERVER,
     DIRECT,
     NAME_MAX,
+    NAMES_MAX,
     NO_ADDRESS,
     SHARED,
     UNREADABLE,
@@ -51,9 +52,10 @@ BREAK: Final = re.compile(r"<br\b[^<>]*>", re.IGNORECASE)
 PARAGRAPH: Final = re.compile(r"<(?:p|div|li|blockquote)\b[^<>]*>", re.IGNORECASE)
 TAG: Final = re.compile(r"<[a-zA-Z/!?][^<>]*>")
 ADDRESS: Final = re.compile(r"[^\s\"',;|@]{1,64}@[^\s\"',;|@.]+(?:\.[^\s\"',;|@.]+)+")
+DOMAIN: Final = re.compile(r"(?:\*\.|@)?[\w-]+(?:\.[\w-]+)+(?![^\s\"',;|])")  # as a line's first cell
 # The first line of a list of accounts or of servers.
 HEADINGS: Final = re.compile(r"sep=|(?:^|[,;\t|])\W*(?:account|(?:account )?address|domain)\"?(?:[,;\t|]|$)")
-LINE_MAX: Final = 1000  # characters of a line with an address
+LINE_MAX: Final = 1000  # characters of a line in which addresses are looked for
 LINK: Final = re.compile(r"<a\s([^<>]*)>((?:</?span[^<>]*>|[^<>]){1,200})</a>", re.IGNORECASE)
 HOST: Final = re.compile(r"https?://([\w.-]{1,253})", re.IGNORECASE)
 SHORT_NAME: Final = re.compile(r"@\w[\w.-]*")
@@ -209,32 +211,37 @@ def follows(_document: str, items: list[Any]) -> Iterator[Planned]:
 
 
 def blocks(_document: str, items: list[Any]) -> Iterator[Planned]:
-    return _accounts(items, lambda addresses: settings(blocked=addresses))
+    """Yield the blocked accounts, and report blocked servers. A file's name does not say which it has."""
+    return _accounts(items, lambda addresses: settings(blocked=addresses), domain_reason=BLOCKED_SERVER)
 
 
 def mutes(_document: str, items: list[Any]) -> Iterator[Planned]:
     return _accounts(items, lambda addresses: settings(muted=addresses))
 
 
-def blocked_servers(_document: str, items: list[Any]) -> Iterator[Planned]:
-    return (SkippedItem(line[:NAME_MAX], BLOCKED_SERVER) for line in _entries(items))
-
-
-def _accounts(items: list[Any], plan: Callable[[list[str]], Iterable[Planned]]) -> Iterator[Planned]:
-    """Yield the plan for the addresses in a list, and the lines that have none."""
-    addresses = []
+def _accounts(
+    items: list[Any], plan: Callable[[list[str]], Iterable[Planned]], domain_reason: str = NO_ADDRESS
+) -> Iterator[Planned]:
+    """Yield the plan for all addresses in a list, the lines that have none, and the ends of long lines."""
+    addresses: list[str] = []
     for line in _entries(items):
-        if (address := ADDRESS.search(line)) and len(address[0]) <= HANDLE_MAX:
-            addresses.append(address[0])
-        else:
-            yield SkippedItem(line[:NAME_MAX], NO_ADDRESS)
-    yield from plan(addresses)
+        matches, end = list(ADDRESS.finditer(line, 0, LINE_MAX)), LINE_MAX
+        if len(line) > LINE_MAX and matches and matches[-1].end() >= LINE_MAX - 1:  # it may be cut off
+            end = matches.pop().start()
+        in_line = [match[0] for match in matches if len(match[0]) <= HANDLE_MAX]
+        addresses += in_line
+        if not in_line:
+            yield SkippedItem(line[:NAME_MAX], domain_reason if DOMAIN.match(line[:end]) else NO_ADDRESS)
+        elif "@" in line[end:]:
+            yield SkippedItem(line[end:][:NAME_MAX], UNREADABLE)
+    for start in range(0, len(addresses), NAMES_MAX):
+        yield from plan(addresses[start : start + NAMES_MAX])
 
 
 def _entries(items: list[Any]) -> list[str]:
     """Return the lines of a list that are neither empty nor its headings."""
-    lines = (line[:LINE_MAX].strip(' \t\r,;|"') for line in texts(items))
-    return [line for line in lines if line and ("@" in line or not HEADINGS.search(line.lower()))]
+    lines = (line.strip(' \t\r,;|"') for line in texts(items))
+    return [line for line in lines if line and ("@" in line or not HEADINGS.search(line[:LINE_MAX].lower()))]
 
 
 # --- mentions ------------------------------------------------------------------------------------------

@@ -49,15 +49,21 @@ class Document(msgspec.Struct, frozen=True):
         return re.search(self.pattern, path) is not None
 
 
+# The words by which lists of accounts are found: networks, browsers and people name such files in many ways.
+_FOLLOWS: Final = "follow(ing|s|ed)"
+_BLOCKS: Final = "(domain|instance|server)?block"
+_MUTES: Final = "mut(e|ing)"
+
+
 def _list_named(words: str, unless: str = "") -> Document:
-    """Return a list of accounts or servers, by a word in its name: networks, browsers and people name such
-    files in many ways. The patterns of documents have no flag that ignores case."""
-    start = r"(^|/)(?!\.)" + (f"(?![^/]*({unless}))" if unless else "")
-    pattern = rf"{start}([^/]*[-_ .])?({words})[^/]*\.(csv|tsv|txt)$"
+    """Return a list whose name has one of these words, and not the whole word `unless`. The first word of any
+    list decides, because a server's name may follow. The patterns have no flag that ignores case."""
+    start = r"(^|/)(?!\.)" + (f"(?!([^/]*[-_ .])?({unless})[-_ .])" if unless else "")
+    other_words = f"((?!{_FOLLOWS}|{_BLOCKS}|{_MUTES})[^-_ ./]*[-_ .])*"
+    pattern = rf"{start}{other_words}({words})[^/]*\.(csv|tsv|txt)$"
     return Document(re.sub("[a-z]", lambda letter: f"[{letter[0]}{letter[0].upper()}]", pattern), LIST, True)
 
 
-_SERVERS: Final = "domain|instance|server"
 # At the top if somebody packed or chose only these files.
 _INSTAGRAM: Final = (
     r"(^|(^|/)(content|media)/)"
@@ -109,10 +115,9 @@ READERS: Final[dict[Document, Read]] = {
     Document(r"(^|/)outbox[^/]*\.json$", "items"): activity_streams.outbox,
     Document(r"(^|/)outbox[^/]*\.json$", "data"): activity_streams.outbox,
     Document(r"(^|/)actor\.json$", OBJECT, privacy_of=activity_streams.SOURCE): activity_streams.actor,
-    _list_named("follow(ing|s|ed)", unless="tag"): activity_streams.follows,
-    _list_named("block", unless=_SERVERS): activity_streams.blocks,
-    _list_named("mut(e|ing)", unless=_SERVERS): activity_streams.mutes,
-    _list_named(f"(block[^/]*({_SERVERS})|({_SERVERS})[^/]*block)"): activity_streams.blocked_servers,
+    _list_named(_FOLLOWS, unless="(hash)?tags?"): activity_streams.follows,
+    _list_named(_BLOCKS): activity_streams.blocks,
+    _list_named(_MUTES): activity_streams.mutes,
     Document(
         r"(^|/)(pixelfed|api)-statuses[^/]*\.json$", LIST, singles=("data",), within="data"
     ): pixelfed.statuses,

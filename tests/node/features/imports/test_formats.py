@@ -419,3 +419,40 @@ def test_mentions_of_other_networks_name_their_server(content, tag, caption):
 def test_mentions_of_instagram_name_their_server():
     [found] = read("posts_1.json", [{"media": [photo("a", 1_700_000_000, "With @ada.")]}])
     assert found.caption == "With @ada@instagram.com."
+
+
+@pytest.mark.parametrize(
+    ("name", "readers"),
+    [
+        ("blocked_accounts_old-server.csv", ["blocks"]),
+        ("blocks-myinstance.csv", ["blocks"]),
+        ("blocked_accounts (mydomain.social).csv", ["blocks"]),
+        ("blocked_accounts_follows.example.csv", ["blocks"]),
+        ("old/Domain_Blocks.csv", ["blocks"]),
+        ("domainblocks.txt", ["blocks"]),
+        ("muted_accounts_server1.csv", ["mutes"]),
+        ("mutes-block.example.csv", ["mutes"]),
+        ("following_accounts_instagram.csv", ["follows"]),
+        ("following_accounts_vintage.town.csv", ["follows"]),
+        ("followed_tags.csv", []),
+        ("followed-hashtags (1).csv", []),
+        ("unblocked.csv", []),
+    ],
+)
+def test_the_first_known_word_of_a_name_says_which_list_it_is(name, readers):
+    assert [reader.__name__ for document, reader in READERS.items() if document.fits(name)] == readers
+
+
+def test_each_line_of_blocks_has_accounts_or_a_server():
+    lines = ["#domain,#severity", "far.example,suspend", "somebody", "al@far.example, pest@photos.example"]
+    *skipped, planned = read("blocked_domains.csv", lines)
+    assert skipped == [SkippedItem(lines[1], "blocked_server"), SkippedItem("somebody", "no_address")]
+    assert planned.settings.blocked == ("al@far.example", "pest@photos.example")
+
+
+def test_no_address_of_long_lines_is_lost_without_a_word():
+    addresses = [f"pest{number:03}@far.example" for number in range(300)]
+    plans = read("mutes.csv", [" ".join(addresses[at : at + 30]) for at in range(0, 300, 30)])
+    assert [name for planned in plans for name in planned.settings.muted] == addresses
+    rest, planned = read("mutes.csv", [", ".join(addresses)])
+    assert list(planned.settings.muted) == addresses[:47] and rest.name.startswith(addresses[47])
