@@ -315,9 +315,10 @@ def _fields(line: str, usual: str) -> tuple[list[str], str]:
         return [line], usual
     if match := _SUM.fullmatch(line) or _TAGGED_SUM.fullmatch(line):
         return list(match.groups()), usual
-    if not any(delimiter in line for delimiter in DELIMITERS):
+    present = [delimiter for delimiter in DELIMITERS if delimiter in line]
+    if not present:
         return [field.strip(" '\"") for field in line.partition(" #")[0].split()], usual
-    if usual and any(map(_has_digest, fields := _split(line, usual))):
+    if usual and (any(map(_has_digest, fields := _split(line, usual))) or present == [usual]):
         return fields, usual
     delimiter = find_delimiter([line], _is_known)
     return _split(line, delimiter), delimiter
