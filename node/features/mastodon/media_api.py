@@ -55,7 +55,7 @@ async def describe(caller: Caller, request: Request, media_id: int) -> Response:
             raise not_offered(NO_THUMBNAIL)
     focus = focus_given(parameters.focus)
     if parameters.description is not None:
-        await describe_medium(caller, media_id, parameters.description)
+        await describe_medium(caller, media_id, parameters.description, refuses_published=True)
     await change_focus(caller, media_id, focus)
     return _answer(caller, request, media_id, unfinished=200)
 

@@ -52,6 +52,7 @@ from node.social.hashtags import hashtags
 from node.social.hiding import REVIEW
 from node.social.keys import PostKey
 from node.social.mentions import MENTIONS_MAX
+from node.social.publication import NO_POST_MORE
 from node.social.text_links import Mention, find_links
 from node.social.validation import is_blank
 from node.social.visibility import find_post, require_own_post
@@ -133,9 +134,10 @@ async def edit_post(
     alts: Mapping[int, str] | None = None,
     media: Sequence[int] | None = None,
     choices: Choices = NONE,
+    step: str = "",
 ) -> None:
     """Change a post, or publish a draft. None leaves a part unchanged. `alts` has descriptions by medium, and
-    `media` are all media of the post, in their new order."""
+    `media` are all media of the post, in their new order. `step` is that of `Caller.do`."""
     if media is not None:
         await wait_for_media(caller.node, caller.user, media)
     alts = dict(sorted((alts or {}).items()))
@@ -148,12 +150,13 @@ async def edit_post(
     command = await _prepare(caller, command, edited=post)
     if await _changes_what_moderators_judge(caller, command) or await _hides_typed_facts(caller, command):
         await require_unlocked(caller, (post,))
-    await caller.do(partition_of(post), command, checked=command)
+    await caller.do(partition_of(post), command, checked=command, step=step)
 
 
-async def describe_medium(caller: Caller, media: int, alt: str) -> None:
-    """Describe a medium for its next post, and in its drafts and scheduled posts. Raises Problem conflict if
-    only published posts show it, with another description: these change only by an edit."""
+async def describe_medium(caller: Caller, media: int, alt: str, *, refuses_published: bool = False) -> None:
+    """Describe a medium for later posts, and in its drafts and scheduled posts. Published posts change only
+    by an edit. With `refuses_published`, raises Problem conflict if only these show it, with another
+    description."""
     await caller.node.database.require_current(caller.home)
     with caller.node.database.read() as rows:
         shown_in = own_medium(rows, caller.user, media).posts
@@ -163,13 +166,20 @@ async def describe_medium(caller: Caller, media: int, alt: str) -> None:
         for post_id, post in posts.items()
         if any(entry.media == media and entry.alt != alt for entry in post.media)
     ]
-    if outdated and all(post.published for post in posts.values()):
+    if refuses_published and outdated and not any(map(_awaits_publication, posts.values())):
         raise Problem("conflict", "This medium is published. Edit its post to change the description.")
     await set_alt(caller, media, alt)
     for post_id in outdated:
-        if not posts[post_id].published:
-            await edit_post(caller, post_id, alts={media: alt})
+        if _awaits_publication(posts[post_id]):
+            await edit_post(caller, post_id, alts={media: alt}, step=f"alt {media} in {post_id}")
     await caller.node.database.require_visible(caller.home)
+
+
+def _awaits_publication(post: records.Post) -> bool:
+    """Return whether a post is a draft, or waits for its files. Stories and hidden posts have no `published`
+    either."""
+    more = post.more or NO_POST_MORE
+    return more.draft or not (post.published or more.hidden or more.story)
 
 
 async def _prepare(caller: Caller, command: PostCommand, edited: int = 0) -> PostCommand:

@@ -4,7 +4,7 @@ from functools import partial
 from typing import Final
 
 from node.features.installation import App, ReadApp
-from node.features.posts import api, derived_api, pages, preferences_api, reactions_api
+from node.features.posts import api, derived_api, medium_changes_api, pages, preferences_api, reactions_api
 from node.features.posts.compact import CompactPosts
 from node.features.posts.draft_commands import PublishScheduled, next_scheduled_ms
 from node.features.posts.html import PostHtml
@@ -33,4 +33,4 @@ def install(app: App) -> None:
         event="scheduled_posts_published",
         grows=True,
     )
-    app.serve(derived_api.routes, preferences_api.routes, pages.routes)
+    app.serve(derived_api.routes, medium_changes_api.routes, preferences_api.routes, pages.routes)

@@ -5,6 +5,7 @@ from datetime import UTC, datetime, timedelta
 import trio
 from structlog.testing import capture_logs
 
+from tests.node.features.albums.test_uploads import new_album, send
 from tests.node.features.answers import problem
 from tests.node.features.wall_clock import LATER_S, advance_clock
 from tests.node.images.sample_images import encode, photo
@@ -55,6 +56,38 @@ async def test_a_post_with_all_options(node):
     ):
         answer = await ada.ask("PATCH", f"/v1/posts/{post['id']}", json=body)
         assert answer.status_code in (409, 422), answer.text
+
+
+async def test_a_description_reaches_drafts_and_scheduled_posts_but_no_published_ones(node):
+    ada = await node.sign_up("ada")
+    medium = await uploaded(ada)
+
+    async def posted(**options):
+        post = await ada.call("POST", "/v1/posts", json={"media_ids": [medium], **options})
+        return f"/v1/posts/{post['id']}"
+
+    async def alts(*paths):
+        return [(await ada.call("GET", path))["media"][0]["alt"] for path in paths]
+
+    published = await posted()
+    assert (await ada.call("PATCH", f"/v1/media/{medium}", json={"alt": "Red"}))["alt"] == "Red"
+    draft, scheduled = await posted(draft=True), await posted(publish_at="2099-01-01T00:00:00Z")
+    assert await alts(published, draft, scheduled) == ["", "Red", "Red"]
+    await ada.call("PATCH", f"/v1/media/{medium}", json={"alt": "Blue"}, headers={"Idempotency-Key": "blue"})
+    assert await alts(published, draft, scheduled) == ["", "Blue", "Blue"]
+
+
+async def test_an_album_upload_is_described_by_an_edit_of_its_post(node):
+    ada = await node.sign_up("ada")
+    album = await new_album(ada)
+    medium = (await send(ada, album, 1, alt="Red"))["id"]
+    await node.settled()
+    await ada.call("PATCH", f"/v1/media/{medium}", json={"alt": "Green"})
+    [shown] = (await ada.call("GET", f"{album}/photos"))["photos"]
+    assert shown["alt"] == "Red"
+    await ada.call("PATCH", f"/v1/posts/{shown['post_id']}", json={"alts": {medium: "Blue"}})
+    await node.settled()
+    assert (await ada.call("GET", f"{album}/photos"))["photos"][0]["alt"] == "Blue"
 
 
 async def test_the_focal_point_of_a_photo(node):
