@@ -37,7 +37,7 @@ class Inspected(msgspec.Struct, frozen=True, tag="inspected", tag_field="of"):
     facts: VideoFacts
     poster: Processed
     listed: ListResult = NOT_CHECKED  # on the lists of forbidden pictures
-    loses_sound: bool = False  # it has sound, but none that can be decoded
+    loses_sound: bool = False  # it has sound, but hardly any that can be decoded
 
     def files(self) -> Sequence[WrittenFile]:
         return self.poster.variants

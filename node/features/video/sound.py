@@ -30,7 +30,13 @@ SAMPLES_PER_S: Final = 48_000
 PACKET_SAMPLES: Final = 1024  # of AAC
 TRACKS_MAX: Final = 16  # that are mixed; studio recorders write so many
 CONVERTED_SAMPLES_MIN: Final = 128  # at once; an AVI file with many channels has a packet for each sample
-TRIED_PACKETS_MAX: Final = 50  # of a track, about a second: a recording may begin with damaged ones
+# A track is damaged if a smaller share of its packets can be decoded. A recording may begin with many damaged
+# ones, and only its beginning is read.
+DECODED_SHARE_MIN: Final = 0.1
+# Decoded packets after which a track is no longer tried: about a second whenever a file is opened, and ten
+# seconds once, for an upload.
+CHOICE_PACKETS: Final = 50
+UPLOAD_PACKETS: Final = 500
 TRIED_BYTES_MAX: Final = 32 << 20  # at the beginning of a file, in which these packets are looked for
 # A track that is so far behind the others is silent meanwhile. They would wait for it in memory.
 LAG_SAMPLES_MAX: Final = 30 * SAMPLES_PER_S
@@ -72,39 +78,37 @@ def decoded(packet: "Packet[Any]") -> list[AudioFrame]:
 
 
 def damaged_tracks(container: InputContainer) -> set[int]:
-    """Read the beginning of a file. Returns the indexes of the tracks of which nothing can be decoded
+    """Read the beginning of a file. Returns the indexes of the tracks of which hardly anything can be decoded
     there."""
+    return {index for index, is_usable in _try_tracks(container, CHOICE_PACKETS).items() if not is_usable}
+
+
+def has_only_unusable_sound(container: InputContainer) -> bool:
+    """Read the beginning of a file. Returns whether it has sound, and hardly any of it can be decoded."""
+    if not known_tracks(container):
+        return bool(container.streams.audio)
+    usable = _try_tracks(container, UPLOAD_PACKETS)
+    return bool(usable) and not any(usable.values())
+
+
+def _try_tracks(container: InputContainer, enough_packets: int) -> dict[int, bool]:
+    """Return whether each track that has packets at the beginning of a file is usable, by its index."""
     undecided = {track.index for track in known_tracks(container)}
-    failures, read_bytes = Counter[int](), 0
+    tried, intact, read_bytes = Counter[int](), Counter[int](), 0
     with suppress(av.error.FFmpegError):  # the file was cut off
         for packet in container.demux():
             index = packet.stream.index
             if index in undecided and not packet.is_discard:
-                failures[index] = 0 if decoded(packet) else failures[index] + 1
-                if failures[index] in (0, TRIED_PACKETS_MAX):
+                has_sound = bool(decoded(packet))
+                if has_sound or packet.size:  # an empty packet ends each track
+                    tried[index] += 1
+                    intact[index] += has_sound
+                if intact[index] >= max(enough_packets, DECODED_SHARE_MIN * tried[index]):
                     undecided.remove(index)
             read_bytes += packet.size
             if not undecided or read_bytes > TRIED_BYTES_MAX:
                 break
-    return {index for index, count in failures.items() if count}
-
-
-def has_only_unusable_sound(container: InputContainer) -> bool:
-    """Read the beginning of a file. Returns whether it has sound, and none of it can be decoded."""
-    known = {track.index for track in known_tracks(container)}
-    if not known:
-        return bool(container.streams.audio)
-    has_failed, read_bytes = False, 0
-    with suppress(av.error.FFmpegError):  # the file was cut off
-        for packet in container.demux():
-            if packet.stream.index in known and not packet.is_discard:
-                if decoded(packet):
-                    return False
-                has_failed = has_failed or packet.size > 0
-            read_bytes += packet.size
-            if read_bytes > TRIED_BYTES_MAX:
-                break
-    return has_failed
+    return {index: intact[index] >= DECODED_SHARE_MIN * count for index, count in tried.items()}
 
 
 def heard_tracks(container: InputContainer, damaged: Collection[int]) -> list[AudioStream]:

@@ -176,9 +176,14 @@ def garbage(packet):
     return b"\x5a" * packet.size
 
 
+def garbage_after_start(packet):
+    return bytes(packet) if packet.pts <= 1024 else garbage(packet)
+
+
+@pytest.mark.parametrize("change", [garbage, garbage_after_start])
 @pytest.mark.parametrize("name", ["a.mp4", "a.mkv", "a.mts"])
-def test_a_track_that_cannot_be_decoded_gives_way(tmp_path, name):
-    path = recording(tmp_path / name, tone("stereo", 0), tone("stereo"), codec="aac", change=garbage)
+def test_a_track_that_cannot_be_decoded_gives_way(tmp_path, name, change):
+    path = recording(tmp_path / name, tone("stereo", 0), tone("stereo"), codec="aac", change=change)
     assert levels(sound_of(path)) == gains(0, 1)
 
 
@@ -198,7 +203,13 @@ def test_lost_sound_is_noticed_before_a_video_is_published(tmp_path, name):
     def damaged_start(packet):
         return garbage(packet) if packet.pts < 80_000 else bytes(packet)
 
+    def damaged_here_and_there(packet):
+        return garbage(packet) if packet.pts // 1024 % 10 == 5 else bytes(packet)
+
     assert loses_sound(tone("stereo"), change=garbage)
+    assert loses_sound(tone("stereo", seconds=2), change=garbage_after_start)
+    assert not loses_sound(tone("stereo"), change=damaged_here_and_there)
+    assert not loses_sound(tone("stereo", seconds=0.02), change=None)
     assert not loses_sound(tone("stereo"), tone("stereo"), change=garbage)
     assert not loses_sound(tone("stereo", seconds=2), change=damaged_start)
 
