@@ -53,6 +53,7 @@ routes = MastodonRoutes()
 
 class ScheduledChange(StatusChange, frozen=True):
     scheduled_at: str = ""
+    in_reply_to_id: str = ""
 
 
 class Deletion(msgspec.Struct, frozen=True):
@@ -413,6 +414,8 @@ def scheduled(node: Node, request: Request, post_id: int) -> Response:
 @routes.add("PUT", SCHEDULED, "Change a scheduled status or its time", scope=WRITE, publishes=True)
 async def reschedule(caller: Caller, request: Request, parameters: ScheduledChange, post_id: int) -> Response:
     _scheduled(caller.node, request, post_id)
+    if parameters.in_reply_to_id:
+        raise not_offered("A scheduled status cannot become a reply. Delete it and write the reply instead.")
     at_ms = posting.time_given(parameters.scheduled_at) if parameters.scheduled_at else None
     if parameters == ScheduledChange(scheduled_at=parameters.scheduled_at):
         await actions.edit_post(caller, post_id, choices=Choices(publish_at_ms=at_ms))

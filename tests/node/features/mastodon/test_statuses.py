@@ -162,7 +162,10 @@ async def test_changes_of_a_scheduled_status_are_kept_or_refused(node):
     [shown] = changed["media_attachments"]
     assert (shown["description"], shown["meta"]["focus"]["x"]) == ("Blue", 1)
     assert (changed["params"]["text"], changed["scheduled_at"][:7]) == ("New", "2099-02")
-    assert (await ada.ask("PUT", path, json={"visibility": "private"})).status_code == 422
+    for refused in ({"visibility": "private"}, {"in_reply_to_id": "5", "status": "Reply"}):
+        assert (await ada.ask("PUT", path, json=refused)).status_code == 422
+    kept = await ada.call("PUT", path, json={"in_reply_to_id": None, "scheduled_at": "2099-03-01T00:00:00Z"})
+    assert kept["params"]["text"] == "New"
 
 
 async def test_a_description_reaches_a_draft_and_is_refused_for_a_published_photo(node):
