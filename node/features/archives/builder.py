@@ -319,7 +319,7 @@ class _Building:
     # --- originals -------------------------------------------------------------------------------------
     async def _originals(self, files: Sequence[SizedFile]) -> AsyncIterator[bytes]:
         """Yield the headers of these files. The table gets their places."""
-        new = [file for file in files if file.path not in self._paths]
+        new = {file.path: file for file in files if file.path not in self._paths}.values()
         self._paths.update(file.path for file in new)
         unknown = {file.blob: file for file in new if file.blob not in self._checksums}
         limiter = trio.CapacityLimiter(READS_PARALLEL_MAX)

@@ -163,3 +163,12 @@ async def test_a_persons_data_without_the_names_of_others_who_reported_them(node
     problem(await ada.ask("GET", f"/v1/archives/{archive['id']}/file"), 404, "not_found")
     log = (await node.admin.get("/v1/admin/log", params={"stream": "admin"})).json()["entries"]
     assert {"request_for_person", "download_for_person"} <= {entry["event"] for entry in log}
+
+
+async def test_a_photo_in_two_posts_is_one_file(node):
+    ada = await node.sign_up("ada")
+    medium = (await ada.post_photo(picture(1)))["media"][0]["id"]
+    await ada.call("POST", "/v1/posts", json={"media_ids": [medium]})
+    await node.settled()
+    names = (await opened(ada.ask, await made(ada.ask, "/v1/archives"))).namelist()
+    assert len([name for name in names if name.startswith("media/")]) == 1
