@@ -53,7 +53,7 @@ def find_delimiter(lines: Sequence[str], is_known: IsKnown) -> str:
 
 
 class _Fit(NamedTuple):
-    """What speaks for a delimiter, with the strongest reason first."""
+    """The evidence for a delimiter, with the strongest reason first."""
 
     known_cells: int
     minus_long_rows: int  # with more cells than the headings

@@ -180,16 +180,24 @@ def check_signature(rng, signed):
     signatures.matches(request, pem_of(rsa_key()))
 
 
+def check_seed(seed, signed):
+    """Return the result of `check_document`, and the CPU time of both checks."""
+    rng, began = random.Random(seed), time.thread_time()
+    accepted = check_document(rng)
+    check_signature(rng, signed)
+    return accepted, time.thread_time() - began
+
+
 def run(seeds):
     """Return the number of accepted documents. Raises at the first failure."""
     signed = signatures.sign(f"{ACTOR}#key", rsa_key(), INBOX, b"{}", time.time())
     signed, accepted = {name.lower(): value for name, value in signed.items()}, 0
     for seed in seeds:
-        rng, began = random.Random(seed), time.thread_time()
         try:
-            accepted += check_document(rng)
-            check_signature(rng, signed)
-            assert time.thread_time() - began < SLOW_S, "too slow"
+            count, spent_s = check_seed(seed, signed)
+            accepted += count
+            # A garbage collection or a first import counts as CPU time too, but does not repeat.
+            assert spent_s < SLOW_S or check_seed(seed, signed)[1] < SLOW_S, "too slow"
         except Exception as error:
             error.add_note(f"seed {seed}")
             raise

@@ -25,7 +25,7 @@ EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 
 class Sortable(NamedTuple):
-    """What decides the position of a photo. Times are microseconds since 1970."""
+    """The values that decide the position of a photo. Times are microseconds since 1970."""
 
     name: SortKey = ()
     clock_us: int | None = None  # what the camera's clock showed
