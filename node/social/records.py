@@ -172,7 +172,7 @@ class PostMedia(_Record, frozen=True):
 
 
 class ExactTime(_More, frozen=True):
-    """What a file says about the time of a photo besides its clock. It only sorts photos: the zone would
+    """The parts of a file's time of capture besides its clock. It only sorts photos: the zone would
     reveal a part of the place."""
 
     zone_minutes: int | None = None  # ahead of UTC

@@ -37,7 +37,7 @@ class Edit(Body, frozen=True):
 
 
 class Description(msgspec.Struct, frozen=True):
-    """What the file says in XMP, IPTC or EXIF; empty for what it does not."""
+    """The texts in the file's XMP, IPTC or EXIF; empty where it has none."""
 
     title: str
     caption: str

@@ -242,3 +242,15 @@ async def test_hidden_posts_neither_prevent_nor_displace_corrections(node):
     await until(lambda: captions_found(eve, "last"))
     assert await captions_found(eve, "numbat") == {*public, "numbet"}
     assert await captions_found(eve, "numbaq ") == {*public}
+
+
+@pytest.mark.slow
+async def test_a_hidden_place_does_not_prevent_a_correction(node):
+    ada, eve = await node.sign_up("ada"), await node.sign_up("eve")
+    await ada.call("POST", f"/api/v1/accounts/{eve.id}/block")
+    await ada.post_photo(location="Numbat", caption="hidden")
+    await eve.post_photo(location="Numbet", caption="visible")
+    await until(lambda: captions_found(ada, "hidden"))
+    await until(lambda: captions_found(eve, "visible"))
+    page = await eve.call("GET", "/v1/search", params={"q": "numbat", "kind": "places"})
+    assert [place["name"] for place in page["places"]] == ["Numbet"]
