@@ -27,6 +27,7 @@ from node.blobs.worker_files import FETCHES_MAX, PhotoFiles
 from node.engine_start import open_engine
 from node.features.installation import App, install_all
 from node.features.kafka.brokers import withdraw
+from node.features.neighbours import neighbours
 from node.features.sign_up.invitations import first_admin_url
 from node.http.idempotency import IdempotencyKeys
 from node.images.worker_pool import PoolSettings, open_pools
@@ -335,6 +336,7 @@ def _install_core(app: App) -> None:
     engine.on_rows(node.hot.changed)
     database.holdings.row_listeners.add(node.hot.changed)
     database.holdings.reset_listeners.append(lambda _: node.hot.clear())
+    database.row_cache.holder.history.neighbours = neighbours
     app.starts.append(database.row_cache.run)
     reachability = Reachability(
         directory.node_id, directory.boots, engine, lambda: node.disk_space.disk.free_bytes

@@ -10,10 +10,12 @@ from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from cluster.peers.row_messages import Found, Notice, Rows, Wanted
+from storage.keys import after
 
 ROW_BYTES: Final = 200  # of memory, besides key and value
 VALUE_BYTES_MAX: Final = 16 << 10  # larger rows, such as batches of topics, are seldom read twice
 APPLICATION_KINDS: Final = 0x20  # the first one
+LIST_BYTES: Final = 12  # of a key in a family: its partition, family, owner and kind
 
 
 def is_noticed(key: bytes) -> bool:
@@ -52,6 +54,17 @@ class Copy:
 
     def clear(self) -> None:
         self.rows, self._pieces, self._starts, self.bytes = {}, [], [], 0
+
+    def find(self, key: bytes) -> tuple[bytes | None, int] | None:
+        """Return a row as `rows` has it, also from a piece; None if it is not known."""
+        known = self.rows.get(key)
+        if known is not None or not (at := bisect_right(self._starts, key)):
+            return known
+        _, stop, rows, since = self._pieces[at - 1]
+        if key >= stop:
+            return None
+        at = bisect_left(rows, (key,))
+        return rows[at][1] if at < len(rows) and rows[at][0] == key else None, since
 
     def piece_at(self, bound: bytes, *, reverse: bool = False) -> Piece | None:
         """Return the piece with the keys from `bound` on, or with those just before it."""
@@ -93,15 +106,22 @@ class Copy:
         self.bytes += ROW_BYTES + len(key) + len(value or b"")
 
     def _forget(self, key: bytes) -> bool:
-        """Drop the row and the piece around it. Returns whether the row was there."""
+        """Drop the row, and its list from the piece around it. Returns whether the row was there."""
         if (piece := self.piece_at(key)) is not None:
             at = bisect_left(self._starts, piece.start)
             del self._pieces[at], self._starts[at]
             self.bytes -= _bytes_of(piece)
+            self._keep_other_lists(piece, key[:LIST_BYTES])
         known = self.rows.pop(key, None)
         if known is not None:
             self.bytes -= ROW_BYTES + len(key) + len(known[0] or b"")
         return known is not None
+
+    def _keep_other_lists(self, piece: Piece, prefix: bytes) -> None:
+        """Keep what a piece with several lists of one owner has before and after one of them."""
+        if len(piece.start) == len(piece.stop) == LIST_BYTES:
+            for start, stop in ((piece.start, prefix), (after(prefix), piece.stop)):
+                self._fill(Piece(start, stop, piece.between(start, stop), piece.since))
 
     def _fill(self, piece: Piece) -> None:
         """Add the parts of a piece that lie between the known ones."""
@@ -112,7 +132,8 @@ class Copy:
                 continue
             at = bisect_right(self._starts, start)
             stop = min([piece.stop, *self._starts[at : at + 1]])
-            part = Piece(start, stop, piece.between(start, stop), piece.since)
+            is_whole = start == piece.start and stop == piece.stop
+            part = piece if is_whole else Piece(start, stop, piece.between(start, stop), piece.since)
             self._pieces.insert(at, part)
             self._starts.insert(at, start)
             self.bytes += _bytes_of(part)
@@ -136,6 +157,13 @@ class Copies(dict[int, Copy]):
     def bytes(self) -> int:
         return sum([copy.bytes for copy in self.values()])
 
+    def advance(self, notice: Notice) -> None:
+        """Like `Copy.advance`, which can split pieces, and so needs memory."""
+        copy = self[notice.partition]
+        self._bytes_bound -= copy.bytes
+        copy.advance(notice)
+        self._resized(copy)
+
     def add(self, wanted: Wanted, found: Found) -> None:
         """Cache an answer, unless a notice has overtaken it."""
         copy = self.get(wanted.partition)
@@ -143,6 +171,9 @@ class Copies(dict[int, Copy]):
             return
         self._bytes_bound -= copy.bytes
         copy.add(wanted, found, is_shared=True)
+        self._resized(copy)
+
+    def _resized(self, copy: Copy) -> None:
         self._bytes_bound += copy.bytes
         if self._bytes_bound > self._bytes_max:
             self._bytes_bound = self.bytes

@@ -29,6 +29,7 @@ FETCH_TIMEOUT_S: Final = 3.0  # for all of them
 PATIENCE: Final = 4
 RETRY_DELAY_S: Final = 0.05
 KEYS_MAX: Final = 4000  # of a partition in one request, and a tenth as many ranges
+EXPECTED_MAX: Final = 16  # keys of a partition that wait for a confirmation
 
 
 class NoHolder(Unavailable):
@@ -47,6 +48,8 @@ class Fetcher:
         self._me = me
         self._holdings = holdings
         self._sources: dict[int, bytes] = {}  # the nodes that have announced the indexes of the copies
+        self._advanced_at: dict[int, float] = {}
+        self._expected: defaultdict[int, dict[bytes, None]] = defaultdict(dict)  # keys, by partition
         self._next_offsets = holdings.stream_ends
         self._current_at: dict[int, float] = {}
         self._behind: dict[int, int] = {}  # copies that have missed a notice, with its index
@@ -123,8 +126,8 @@ class Fetcher:
             elif new := [record for record in notice.records if record[0] >= self._next_offsets[partition]]:
                 records += [StreamRecord(partition, *record) for record in new]
                 self._next_offsets[partition] = new[-1][0] + 1
-            copy.advance(notice)
-            self._sources[partition] = source
+            self.copies.advance(notice)
+            self._sources[partition], self._advanced_at[partition] = source, trio.current_time()
             keys += notice.written
             keys += [key for key, _ in notice.carried]
         self.resets += len(missed)
@@ -143,6 +146,11 @@ class Fetcher:
         source, partition, sequence = message
         await self.fetch([Wanted(partition, self.index(partition), receives=(source, sequence))])
 
+    def expect(self, partition: int, keys: Iterable[bytes]) -> None:
+        """Have the next confirmation of the partition bring those of these rows that its copy lacks."""
+        if (copy := self.copies.get(partition)) is not None and len(self._expected[partition]) < EXPECTED_MAX:
+            self._expected[partition].update((key, None) for key in keys if copy.find(key) is None)
+
     async def confirm(self, partitions: Collection[int], timeout_s: float) -> None:
         """A cancellation can be late, because other readers share the request."""
         attempt, first = 0, min(partitions)
@@ -155,17 +163,29 @@ class Fetcher:
         await self.fetch(self._newest(partitions), attempt=attempt)
 
     def _newest(self, partitions: Iterable[int]) -> list[Wanted]:
-        return [Wanted(partition, self.index(partition), confirms=True) for partition in partitions]
+        expected = {partition: list(self._expected.pop(partition, ())) for partition in partitions}
+        return [
+            Wanted(partition, self.index(partition), keys, confirms=True, with_neighbours=True)
+            for partition, keys in expected.items()
+        ]
 
     async def _confirm_at(self, node: bytes, partitions: tuple[int, ...], timeout_s: float) -> list[int]:
         return [found.index for found in await self._ask(node, self._newest(partitions), timeout_s)]
 
     # --- fetching --------------------------------------------------------------------------------------
     async def fetch(
-        self, wanted: Sequence[Wanted], *, is_patient: bool = False, attempt: int = 0
+        self,
+        wanted: Sequence[Wanted],
+        *,
+        is_patient: bool = False,
+        attempt: int = 0,
+        asked: list[bytes] | None = None,
     ) -> list[tuple[Wanted, Found]]:
         """Return an answer for each partition, with one request to each node. `attempt`: how many holders
-        have failed already. Raises NoHolder."""
+        have failed already. Raises NoHolder.
+
+        `asked` is for readers that accept a later moment, and has the nodes of their earlier rounds. They ask
+        as few nodes as they can, because a request costs more than a hundred rows."""
         pending = {
             one.partition: replace(one, keys=one.keys[:KEYS_MAX], ranges=one.ranges[: KEYS_MAX // 10])
             for one in wanted
@@ -184,10 +204,14 @@ class Fetcher:
 
         patience = PATIENCE if is_patient else 1
         with trio.move_on_after(patience * FETCH_TIMEOUT_S):
+            first = {} if asked is None else self._among_few(pending, asked)
             while pending:
                 groups: defaultdict[bytes, list[Wanted]] = defaultdict(list)
                 turn = 0
                 for partition, one in pending.items():
+                    if node := first.pop(partition, None):
+                        groups[node].append(one)
+                        continue
                     if not (nodes := self._candidates(partition)):
                         raise NoHolder(partition)
                     groups[nodes[attempts[partition] % len(nodes)]].append(one)
@@ -204,6 +228,19 @@ class Fetcher:
         if pending:
             raise NoHolder(min(pending))
         return answers
+
+    def _among_few(self, partitions: Iterable[int], asked: list[bytes]) -> dict[int, bytes]:
+        """Return a holder for each partition that has one, and add new ones to `asked`. The partition that
+        has changed last chooses first, because its other holders may lag."""
+        chosen: dict[int, bytes] = {}
+        for partition in sorted(partitions, key=lambda number: -self._advanced_at.get(number, 0.0)):
+            holders = self._holdings.holders.get(partition, ())
+            if node := next((node for node in asked if node in holders), None):
+                chosen[partition] = node
+            elif nodes := self._candidates(partition):
+                chosen[partition] = nodes[0]
+                asked.append(nodes[0])
+        return chosen
 
     def _candidates(self, partition: int) -> list[bytes]:
         """Return the reachable holders. Only the source of a copy is sure to have a view at its index."""

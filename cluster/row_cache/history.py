@@ -2,18 +2,22 @@
 
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Mapping
-from itertools import islice
+from itertools import chain, islice
 from typing import Final, NamedTuple
 
 from cluster.partition.change_stream import StreamRecord
 from cluster.partition.keys import HEADS, HEADS_PARTITION, Head, HeadKey
-from cluster.peers.row_messages import Found, Notice, Rows, Wanted
+from cluster.peers.row_messages import Found, Notice, Range, Rows, Wanted
 from cluster.row_cache.copies import VALUE_BYTES_MAX, is_noticed
 from storage.rows import Reader
 
 KEPT_BYTES_MAX: Final = 16 << 20  # of all partitions: some seconds of the fastest writes
 ITEM_BYTES: Final = 100  # of a key or record in memory, besides its own bytes
 NOTICE_BYTES_MAX: Final = 1 << 20  # in memory; a node that lacks more empties its copy
+NEIGHBOURS_MAX: Final = 100  # ranges in the answer for one partition, besides the wanted ones
+
+# Gets the key and value of a wanted row. Returns ranges in its partition that readers usually want next.
+Neighbours = Callable[[bytes, bytes], Iterable[Range]]
 
 
 class _Commit(NamedTuple):
@@ -32,6 +36,7 @@ class History:
     """`carries` selects the small rows that many pages read, whose new values are sent with notices."""
 
     def __init__(self, carries: Callable[[bytes], bool] = lambda _key: False) -> None:
+        self.neighbours: Neighbours = lambda _key, _value: ()
         self._carries = carries
         self._indexes: dict[int, int] = {}
         self._commits: defaultdict[int, deque[_Commit]] = defaultdict(deque)
@@ -95,7 +100,7 @@ class History:
                 values.append(value := rows.get(key))
                 bytes_max -= 8 + len(value or b"")
         pieces = []
-        for start, stop, reverse, rows_max in wanted.ranges:
+        for start, stop, reverse, rows_max in chain(wanted.ranges, self._next_to(wanted, values)):
             if bytes_max <= 0:
                 break
             found: Rows = []
@@ -109,6 +114,15 @@ class History:
             bytes_max -= len(start) + len(stop)
         notice = None if index == wanted.index else self.notice(rows, wanted.partition, wanted.index)
         return Found(index, notice, values, pieces)
+
+    def _next_to(self, wanted: Wanted, values: list[bytes | None]) -> Iterable[Range]:
+        if not wanted.with_neighbours:
+            return ()
+        rows = ((key, value) for key, value in zip(wanted.keys, values, strict=False) if value is not None)
+        ranges = dict.fromkeys(chain.from_iterable(self.neighbours(key, value) for key, value in rows))
+        # This moment and its notices are those of one partition.
+        partition = wanted.partition.to_bytes(2, "big")
+        return islice((near for near in ranges if near[0].startswith(partition)), NEIGHBOURS_MAX)
 
 
 def bytes_of(notice: Notice | None) -> int:

@@ -57,7 +57,7 @@ class Holder:
         self._engine = engine = router.engine
         self._holdings = engine.holdings
         self._partitions = [number for number in engine.partitions if number != META_PARTITION]
-        self._history = History(carries)
+        self.history = History(carries)
         self._views: deque[_View] = deque()
         self._is_view_old = True
         self._announced: dict[int, int] = {}  # the index of the last notice
@@ -76,16 +76,16 @@ class Holder:
             self._engine.on_report(self._take_report)
             moved = frozenset(self._partitions)
         for partition in moved:
-            self._history.begin(partition, self._engine.committed_index(partition))
+            self.history.begin(partition, self._engine.committed_index(partition))
 
     def _take_report(self, report: ApplyReport) -> None:
         if report.indexes:
-            self._history.committed(report.indexes, chain.from_iterable(report.written), report.changes)
+            self.history.committed(report.indexes, chain.from_iterable(report.written), report.changes)
             self._changed.update(report.indexes)
             self._is_view_old = True
             self._woken.set()
         if report.installed is not None:
-            self._history.begin(report.installed, self._engine.committed_index(report.installed))
+            self.history.begin(report.installed, self._engine.committed_index(report.installed))
             self._is_view_old = True
 
     def _newest_view(self) -> _View:
@@ -127,7 +127,7 @@ class Holder:
                 answers.append(Found(0))
             elif bytes_left > 0:
                 answers.append(
-                    found := self._history.answer(view.rows.shard_of(wanted.partition), wanted, bytes_left)
+                    found := self.history.answer(view.rows.shard_of(wanted.partition), wanted, bytes_left)
                 )
                 rows = chain.from_iterable(chain.from_iterable(piece[2] for piece in found.pieces))
                 bytes_left -= sum(map(len, chain(filter(None, found.values), rows))) + bytes_of(found.notice)
@@ -195,7 +195,7 @@ class Holder:
                 index = since or 0
             elif index != since:
                 notices.append(
-                    self._history.notice(
+                    self.history.notice(
                         view.rows.shard_of(partition), partition, index if since is None else since
                     )
                 )

@@ -169,7 +169,7 @@ class SimulatedCache:
     def _advance(self, source: bytes, notice: Notice) -> None:
         copy = self._copies.get(notice.partition)
         if copy is not None and notice.index > copy.index:
-            copy.advance(notice)
+            self._copies.advance(notice)
             self._sources[notice.partition] = source
             self._node.invariants.cached(self._node, notice.partition, copy)
 

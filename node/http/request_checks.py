@@ -101,6 +101,8 @@ class RequestChecks:
         if own and is_write and isinstance(node, Node) and not node.database.is_single_node:
             await node.database.router.confirm_for_write(own[0], keys)
             own = ()
+        elif claims is not None and isinstance(node, Node) and node.database.holdings.absent:
+            node.database.row_cache.fetcher.expect(own[0], session_keys(claims.user_id, claims.session_id))
         is_current = await consistency.catch_up(node, request, own)
         if claims is not None:
             request.signed = auth.find_session(node, claims, is_current=is_current)

@@ -1,0 +1,82 @@
+"""Names the small rows that a holder sends with a session, an account or a post, because pages read them
+next; pure.
+
+Most of these ranges are empty. Knowing that saves other nodes a round of fetches, also for later readers: an
+account without blocks blocks nobody. A missing entry costs only time.
+"""
+
+from typing import Final
+
+from cluster.peers.row_messages import Range
+from node.features.discovery.followed_tag_commands import FollowedTagKey
+from node.features.discovery.reader_commands import ReadingKey
+from node.features.feeds.page_builder import LIKES_SCANNED_MAX
+from node.features.feeds.repost_commands import RepostsKey
+from node.features.posts.comment_mark_rows import CommentLikeGivenKey
+from node.features.saved.rows import SavedKey
+from node.social import keys
+from node.social.conversation_rows import MembershipKey, MessagingKey
+from node.social.mentions import PostMentionsKey
+from node.social.records import NAMES, POSTS
+from storage.ids import partition_of
+from storage.keys import Key, after
+from storage.records import RecordDamaged
+
+ROWS_MAX: Final = 16  # of a range
+_OWNER: Final = slice(3, 11)  # of a key: the id of its user or post
+_KIND: Final = 11  # the position of the kind in a key of a family
+
+
+def neighbours(key: bytes, value: bytes) -> list[Range]:
+    """Return the ranges that are sent with this row."""
+    owner = int.from_bytes(key[_OWNER], "big")
+    try:
+        match key[2]:
+            case keys.USER_ROWS if key[_KIND] == keys.SessionKey.KIND:
+                return _of_reader(owner)
+            case keys.USER_ROWS if key[_KIND] == keys.UserKey.KIND:
+                return _of_account(owner)
+            case keys.NameKey.KIND:
+                return _of_account(NAMES.codec.decode(key, value).user)
+            case keys.PostKey.KIND:
+                return [*_of_post(owner), *_of_account(POSTS.codec.decode(key, value).author)]
+    except RecordDamaged:
+        return []  # the reader finds the damage, too
+    return []
+
+
+def _of_reader(user: int) -> list[Range]:
+    return [
+        _kinds(user, keys.FollowRequestListKey),
+        _kinds(user, keys.FollowingPackKey),
+        _kinds(user, keys.MuteKey),
+        _newest(user, keys.LikeGivenKey, LIKES_SCANNED_MAX + 1),
+        _kinds(user, FollowedTagKey, ReadingKey),
+        _kinds(user, MembershipKey, MessagingKey),
+        _newest(user, SavedKey),
+        (CommentLikeGivenKey.prefix(user), after(RepostsKey.prefix(user)), True, ROWS_MAX),  # with the pins
+    ]
+
+
+def _of_account(user: int) -> list[Range]:
+    return [_kinds(user, keys.UserKey, keys.CountsKey), _kinds(user, keys.BlockKey, keys.CloseFriendKey)]
+
+
+def _of_post(post: int) -> list[Range]:
+    """The oldest comments, and all that is stored about the post and its comments, apart from likes."""
+    first, origin = PostMentionsKey.prefix(post), keys.RemoteObjectKey(partition_of(post), post).encode()
+    return [
+        (keys.CommentKey.prefix(post), after(keys.CommentKey.prefix(post)), True, ROWS_MAX),
+        (first, first[:_KIND] + b"\xff", False, ROWS_MAX),
+        (origin, origin + b"\0", False, ROWS_MAX),
+    ]
+
+
+def _kinds(owner: int, first: type[Key], last: type[Key] | None = None) -> Range:
+    """Return the owner's rows of one kind, or of all from `first` to `last`."""
+    return first.prefix(owner), after((last or first).prefix(owner)), False, ROWS_MAX
+
+
+def _newest(user: int, kind: type[Key], rows_max: int = ROWS_MAX) -> Range:
+    """For lists that are ordered by the ids of posts."""
+    return kind.prefix(user), after(kind.prefix(user)), True, rows_max
