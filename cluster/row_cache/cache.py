@@ -5,8 +5,8 @@
 
 The first form needs no change of the code, because the task runs in a greenlet, but takes one round trip for
 each miss. The second is for functions without effects, such as most handlers of pages: a missing row passes
-for absent, so one run learns of many, and its result is thrown away. Both can also wait for other
-answers of nodes, with `awaited`.
+for absent, so one run learns of many, and its result is thrown away. Such a run ends before it renders a page
+or begins to walk through all partitions. Both forms can also wait for other answers of nodes, with `awaited`.
 """
 
 from collections.abc import Awaitable, Callable, Hashable
@@ -38,6 +38,9 @@ else:
 T = TypeVar("T")
 WAITING_MAX: Final = 250  # tasks inside of a read; each keeps one or two of LMDB's slots for readers
 RUNS_MAX: Final = 200  # of a function; pages need up to six, and walks through many rows one per step
+# In so many rounds, a function asks as few nodes as it can. These may answer for later moments, so a long
+# function would lose too much of what it has fetched.
+FEW_NODES_ROUNDS: Final = 8
 
 
 class RowCacheStatistics(msgspec.Struct, frozen=True):
@@ -67,7 +70,7 @@ class RowCache:
         self._results: dict[Hashable, Any] = {}  # that this function has got from `awaited`
         self._awaited: dict[Hashable, Callable[[], Awaitable[Any]]] = {}  # what it has missed there
         self._open: list[PartialSnapshot] = []  # of the task that runs now
-        self._rounds = self._waiting = 0
+        self._rounds = self._waiting = self._attempts = 0
         self._is_needed = trio.Event()
         holdings.on_change(self._holdings_changed)
         self._holdings_changed(frozenset())
@@ -121,7 +124,7 @@ class RowCache:
         if snapshot in self._open:
             self._open.remove(snapshot)
         if not self._open and self._guessing is None:
-            exactness.is_exact = True
+            exactness.is_current = True
 
     def _wait(self, reading: Reading) -> bool:
         if not greenback.has_portal():
@@ -136,12 +139,12 @@ class RowCache:
         if self._waiting >= WAITING_MAX:
             raise Overloaded(f"{self._waiting} reads are waiting for other nodes")
         self._waiting += 1
-        own, self._open, exactness.is_exact = self._open, [], True
+        own, self._open, exactness.is_current = self._open, [], True
         try:
             return greenback.await_(wait())
         finally:
             self._waiting -= 1
-            self._open, exactness.is_exact = own, not own  # the held rows, too, may have changed meanwhile
+            self._open, exactness.is_current = own, not own  # the held rows, too, may have changed meanwhile
 
     def awaited(self, key: Hashable, fetch: Callable[[], Awaitable[T]], guess: T) -> T:
         """Return the result of `fetch` to a plain function, while rows are distributed.
@@ -160,10 +163,13 @@ class RowCache:
         """Return the result of the first run of `function` that has missed no row. Raises NoHolder."""
         reading = Reading(self.fetcher.copies, _guess)
         results: dict[Hashable, Any] = {}
-        for _ in range(RUNS_MAX):
+        self._attempts = attempt = self._attempts + 1
+        asked: list[bytes] = []
+        for run in range(RUNS_MAX):
             awaited: dict[Hashable, Callable[[], Awaitable[Any]]] = {}
             self._results, self._awaited = results, awaited
-            self._guessing, exactness.is_exact = reading, reading.is_current
+            self._guessing, exactness.overtaken, exactness.attempt = reading, reading.overtaken(), attempt
+            exactness.is_current = True
             try:
                 result = function()
                 if not exactness.is_guess:
@@ -172,18 +178,20 @@ class RowCache:
                 if not exactness.is_guess:
                     raise
             finally:
-                self._guessing, exactness.is_exact, exactness.is_guess = None, True, False
+                self._guessing, exactness.is_current, exactness.overtaken = None, True, frozenset()
+                exactness.guesses = exactness.attempt = 0
             reading.begin_again()
-            await self._fetch(reading)
+            await self._fetch(reading, asked if run < FEW_NODES_ROUNDS else None)
             for key, fetch in awaited.items():
                 results[key] = await fetch()
         return function()  # waits for each further miss
 
-    async def _fetch(self, reading: Reading) -> None:
+    async def _fetch(self, reading: Reading, asked: list[bytes] | None = None) -> None:
         self._rounds += 1
         has_written = (footprint := FOOTPRINT.get()) is not None and footprint.has_written
+        missing = reading.wanted(with_neighbours=footprint is not None and not footprint.is_write)
         with parked():
-            answers = await self.fetcher.fetch(reading.wanted(), is_patient=has_written)
+            answers = await self.fetcher.fetch(missing, is_patient=has_written, asked=asked)
         for wanted, found in answers:
             reading.add(wanted, found)
 
@@ -196,5 +204,5 @@ class RowCache:
 
 
 def _guess(_reading: Reading | None = None) -> bool:
-    exactness.is_exact, exactness.is_guess = False, True
+    exactness.guesses += 1
     return False

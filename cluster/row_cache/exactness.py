@@ -6,11 +6,34 @@ runs another task.
 """
 
 
+class Guessed(Exception):
+    """Ends a run of `RowCache.whole` that has missed rows. The function runs again when they are here."""
+
+
 class Exactness:
-    # Whether results may be cached, and cached results be used. Not after a guess, and not for rows that a
-    # notice may have overtaken, whose changes the caches have already processed.
-    is_exact = True
-    is_guess = False  # a row that is not here has passed for absent
+    # Whether the caches know of exactly those changes that the rows show, apart from `overtaken`.
+    is_current = True
+    # The first two bytes of the keys of partitions whose rows are older than the caches.
+    overtaken: frozenset[bytes] = frozenset()
+    # How often rows that are not here have passed for absent in this run. A step that leaves the number
+    # unchanged has seen only true rows.
+    guesses = 0
+    attempt = 0  # the same for all runs of one `RowCache.whole`, and 0 outside of them
+
+    @property
+    def is_guess(self) -> bool:
+        """Whether the result of this run is thrown away."""
+        return self.guesses > 0
+
+    @property
+    def is_exact(self) -> bool:
+        """Whether everything that this run has computed may be cached."""
+        return self.is_current and not self.overtaken and not self.guesses
+
+    def stop_if_guessed(self, before: int = 0) -> None:
+        """End the run if it has made more guesses than `before`."""
+        if self.guesses > before:
+            raise Guessed
 
 
 exactness = Exactness()

@@ -27,22 +27,25 @@ class Reading:
     def __init__(self, copies: Mapping[int, Copy], on_miss: Callable[["Reading"], bool]) -> None:
         self._copies = copies
         self._on_miss = on_miss
+        self.is_guess = False  # rows have passed for absent in this run
         self._own: dict[int, Copy] = {}  # at the pinned indexes
         self._used: set[int] = set()  # partitions of which this run has read something
         self._keys: defaultdict[int, dict[bytes, None]] = defaultdict(dict)
         self._ranges: defaultdict[int, dict[Range, None]] = defaultdict(dict)
 
-    @property
-    def is_current(self) -> bool:
-        """Whether no notice has come for a pinned partition."""
+    def overtaken(self) -> frozenset[bytes]:
+        """Return the pinned partitions for which a notice has come, as their keys begin."""
         copies = self._copies
-        return all(
-            number in copies and copies[number].index == own.index for number, own in self._own.items()
+        return frozenset(
+            number.to_bytes(2, "big")
+            for number, own in self._own.items()
+            if number not in copies or copies[number].index != own.index
         )
 
     def begin_again(self) -> None:
         """Note that all results so far were thrown away."""
         self._used.clear()
+        self.is_guess = False
 
     # --- reading ---------------------------------------------------------------------------------------
     def get_many(self, keys: Iterable[tuple[int, bytes]], values: dict[bytes, bytes]) -> None:
@@ -58,7 +61,7 @@ class Reading:
                     self._used.add(partition)
                     if known[0] is not None:
                         values[key] = known[0]
-            if not missing or not self._on_miss(self):
+            if not missing or not self._has_fetched():
                 return
             keys = missing
 
@@ -68,7 +71,7 @@ class Reading:
             piece = self._piece(partition, stop if reverse else start, reverse)
             if piece is None:
                 self._ranges[partition][start, stop, reverse, rows_max] = None
-                if not self._on_miss(self):
+                if not self._has_fetched():
                     return
                 continue
             self._used.add(partition)
@@ -78,6 +81,10 @@ class Reading:
             count += len(rows)
             rows_max = max(LATER_ROWS, count)  # doubles, so a long scan takes few rounds
 
+    def _has_fetched(self) -> bool:
+        self.is_guess = not self._on_miss(self)
+        return not self.is_guess
+
     def _pinned(self, partition: int) -> Copy:
         own = self._own.get(partition)
         if own is None:
@@ -86,11 +93,11 @@ class Reading:
         return own
 
     def _row(self, partition: int, key: bytes) -> tuple[bytes | None, int] | None:
-        own = self._pinned(partition)
+        own = self._own.get(partition) or self._pinned(partition)
         shared = self._copies.get(partition)
-        if shared is not None and (known := shared.rows.get(key)) and known[1] <= own.index <= shared.index:
+        if shared is not None and (known := shared.find(key)) and known[1] <= own.index <= shared.index:
             return known
-        return own.rows.get(key)
+        return own.find(key) if own.bytes else None
 
     def _piece(self, partition: int, bound: bytes, reverse: bool) -> Piece | None:
         own, shared = self._pinned(partition), self._copies.get(partition)
@@ -100,7 +107,7 @@ class Reading:
         return own.piece_at(bound, reverse=reverse)
 
     # --- fetching --------------------------------------------------------------------------------------
-    def wanted(self) -> list[Wanted]:
+    def wanted(self, *, with_neighbours: bool = False) -> list[Wanted]:
         """Return what was lacking since the last call."""
         wanted = [
             Wanted(
@@ -108,6 +115,7 @@ class Reading:
                 self._own[partition].index,
                 list(self._keys[partition]),
                 list(self._ranges[partition]),
+                with_neighbours=with_neighbours,
             )
             for partition in sorted({*self._keys, *self._ranges})
         ]

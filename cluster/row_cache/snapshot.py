@@ -1,20 +1,24 @@
 """Snapshots for nodes that hold only some partitions, or have lost contact with some."""
 
 from collections.abc import Callable, Iterable, Iterator
+from typing import Final
 
 import trio
 
+from cluster.partition.keys import META_PARTITION
 from cluster.replication.holdings import partition_of_key
 from cluster.routing.footprint import Footprint
-from cluster.row_cache.exactness import exactness
+from cluster.row_cache.exactness import Guessed, exactness
 from cluster.row_cache.reading import Reading
 from storage.shard import Snapshot
+
+TABLE_BYTES: Final = 3  # of a key: its partition and kind
 
 
 class PartialSnapshot(Snapshot):
     """Reads the `absent` partitions through `reading`, and the others from `held`."""
 
-    __slots__ = ("_absent", "_held", "_on_close", "reading")
+    __slots__ = ("_absent", "_held", "_on_close", "_walks", "reading")
 
     def __init__(
         self,
@@ -27,6 +31,7 @@ class PartialSnapshot(Snapshot):
         self._held = held
         self._absent = absent
         self._on_close = on_close
+        self._walks = False  # it has scanned a whole table of a partition
 
     def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
         self._held.__exit__(kind, error, trace)
@@ -59,6 +64,10 @@ class PartialSnapshot(Snapshot):
 
     def scan(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         partition = partition_of_key(start)
+        is_table = min(len(start), len(stop)) <= TABLE_BYTES and 0 < partition < META_PARTITION
+        if is_table and not self._walks and self.reading.is_guess:
+            raise Guessed  # it is dear, and likely the fallback for a list that only seems empty
+        self._walks |= is_table
         if partition in self._absent:
             return self.reading.scan(partition, start, stop, reverse)
         return self._held.scan(start, stop, reverse=reverse)
@@ -67,18 +76,18 @@ class PartialSnapshot(Snapshot):
 class WatchedSnapshot(Snapshot):
     """Notes the partitions that are read. Caches are not used meanwhile, because they would hide reads."""
 
-    __slots__ = ("_note", "_rows", "_was_exact")
+    __slots__ = ("_note", "_rows", "_was_current")
 
     def __init__(self, rows: Snapshot, footprint: Footprint) -> None:
         self._rows = rows
         self._note = footprint.note_read
-        self._was_exact = trio.lowlevel.in_trio_run() and exactness.is_exact  # threads use no caches
-        if self._was_exact:
-            exactness.is_exact = False
+        self._was_current = trio.lowlevel.in_trio_run() and exactness.is_current  # threads use no caches
+        if self._was_current:
+            exactness.is_current = False
 
     def __exit__(self, kind: object, error: BaseException | None, trace: object) -> None:
-        if self._was_exact:
-            exactness.is_exact = not exactness.is_guess
+        if self._was_current:
+            exactness.is_current = True
         self._rows.__exit__(kind, error, trace)
 
     def close(self) -> None:

@@ -6,6 +6,7 @@ only if none of its keys was written since, so it equals what the computation wo
 access checks among the reads stay exact.
 
 A computation must depend on nothing but its rows, its name and its stamp, and nobody may change its result.
+So it is also kept in a run that has guessed rows of other nodes, unless it has missed some itself.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Iterator
@@ -74,15 +75,22 @@ class DerivedValues:
         """Return `compute(rows)`. `name` identifies the computation with its arguments. A value with another
         `stamp` is replaced; it is for arguments that never return, such as times. `size` gives the bytes of a
         result that is not small."""
-        if not (self._half and exactness.is_exact):
+        if not (self._half and exactness.is_current):
             return compute(rows)
         value = self._young.get(name)
         if value is None and (value := self._old.pop(name, None)) is not None:
             self._keep(name, value)
+        if value is not None and exactness.overtaken and _is_overtaken(value.keys):
+            return compute(rows)
         if value is None or value.stamp != stamp or (value.checked != self._commit and self._is_old(value)):
-            recorder = Recorder(rows)
+            recorder, guesses = Recorder(rows), exactness.guesses
             result = compute(recorder)
-            if recorder.is_unbounded or not exactness.is_exact:
+            is_exact = exactness.is_current and exactness.guesses == guesses
+            if (
+                recorder.is_unbounded
+                or not is_exact
+                or (exactness.overtaken and _is_overtaken(recorder.keys))
+            ):
                 return result
             held = VALUE_BYTES + KEY_BYTES * len(recorder.keys) + (size(result) if size else 0)
             value = _Value(result, stamp, recorder.keys, self._commit, held)
@@ -91,6 +99,19 @@ class DerivedValues:
             rows.keys += value.keys
         known: T = value.result
         return known
+
+    def stage(
+        self,
+        rows: Reader,
+        name: Hashable,
+        compute: Callable[[Reader], T],
+        size: Callable[[T], int] | None = None,
+    ) -> T:
+        """Like `get`, but only for the further runs of a request that fetches rows of other nodes. So
+        `compute` may also depend on the time, or on the search index."""
+        if not exactness.attempt:
+            return compute(rows)
+        return self.get(rows, name, compute, exactness.attempt, size)
 
     def _is_old(self, value: _Value) -> bool:
         checked = value.checked
@@ -107,6 +128,10 @@ class DerivedValues:
         self._young_bytes += value.size - (replaced.size if replaced else 0)
         if self._young_bytes > self._half:
             self._old, self._young, self._young_bytes = self._young, {}, 0
+
+
+def _is_overtaken(keys: list[bytes]) -> bool:
+    return not exactness.overtaken.isdisjoint([key[:2] for key in keys])
 
 
 class Recorder:

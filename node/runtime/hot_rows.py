@@ -71,7 +71,7 @@ class HotRows:
         self._young_bytes = self._old_bytes = 0
 
     def get_many(self, rows: Reader, keys: Iterable[bytes]) -> dict[bytes, bytes]:
-        if not (self._half and exactness.is_exact):
+        if not (self._half and exactness.is_current) or exactness.overtaken:
             return rows.get_many(keys)
         young = self._young
         values: dict[bytes, bytes] = {}
@@ -102,7 +102,7 @@ class HotRows:
         if elsewhere:
             read = rows.get_many(elsewhere)
             values.update(read)
-            for key, value in read.items() if exactness.is_exact else ():
+            for key, value in read.items() if exactness.is_current else ():
                 self._keep(key, value)
 
     def _keep(self, key: bytes, value: bytes) -> None:

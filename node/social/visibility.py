@@ -211,15 +211,31 @@ def _hides_from_web(author: User | None, *, is_unlisted: bool) -> bool:
 def find_post(rows: Reader, post_id: int, viewer: int) -> Post | None:
     """Return the post, or None if it is absent or hidden from the viewer."""
     post = POSTS.get(rows, PostKey(post_id))
-    if post is None or is_gone(post) or not (post.published or post.author == viewer):
+    if post is None or not account_access(rows, post.author, viewer).posts:
         return None
-    if not post.published and is_held_upload(rows, post_id, post):
-        return None
-    if story_of(post) is not None:  # `find_story` finds it
-        return None
-    if not account_access(rows, post.author, viewer).posts or is_for_members(rows, post_id, post, viewer):
-        return None
-    return post if is_addressed(rows, post, viewer) else None
+    return post if _is_open(rows, post_id, post, viewer) else None
+
+
+def find_posts(rows: Reader, post_ids: Iterable[int], viewer: int) -> dict[int, Post]:
+    """Return those of the posts that `find_post` finds, in the given order. Reads each row once."""
+    keys = [PostKey(post_id) for post_id in post_ids]
+    stored = POSTS.get_many(rows, keys)
+    authors = {post.author for post in stored.values()}
+    access = {author: account_access(rows, author, viewer).posts for author in sorted(authors)}
+    return {
+        key.post: post
+        for key in keys
+        if (post := stored.get(key)) and access[post.author] and _is_open(rows, key.post, post, viewer)
+    }
+
+
+def _is_open(rows: Reader, post_id: int, post: Post, viewer: int) -> bool:
+    """Return whether the post is for the viewer, who may see the posts of the account."""
+    if is_gone(post) or story_of(post) is not None:  # `find_story` finds a story
+        return False
+    if not post.published and (post.author != viewer or is_held_upload(rows, post_id, post)):
+        return False
+    return not is_for_members(rows, post_id, post, viewer) and is_addressed(rows, post, viewer)
 
 
 # --- comments ------------------------------------------------------------------------------------------

@@ -6,7 +6,7 @@ define them again for each page.
 """
 
 import re
-from collections.abc import Iterable, Mapping, MutableMapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
 from functools import cache, partial
 from pathlib import Path
 from typing import Any, Final
@@ -15,6 +15,7 @@ import msgspec
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
 from markupsafe import Markup
 
+from cluster.row_cache.exactness import exactness
 from node.runtime.byte_cache import ByteCache
 from node.social.audiences import BY_NAME
 from node.web import dates
@@ -41,6 +42,7 @@ MODULES: Final = (
 )  # fmt: skip
 
 Frame = Sequence[str | bytes | Piece]  # the text of a page, and the names of the pieces within it
+_NOTHING: Final = Piece(b"")
 # The `accept` of inputs for photos. Older Safari ignores `image/*`, and converts every photo of an unlisted
 # type to the first listed one.
 PHOTO_ACCEPT: Final = (
@@ -109,7 +111,7 @@ class Pages:
         template: str,
         words: Words,
         values: dict[str, Any],
-        pieces: Mapping[str, Sequence[bytes | Piece]],
+        pieces: Mapping[str, Iterable[bytes | Piece]],
         *,
         keeps_frame: bool = False,
     ) -> list[bytes | Piece]:
@@ -131,6 +133,17 @@ class Pages:
         for part in frame:
             parts += named[part] if isinstance(part, str) else (part,)
         return parts
+
+    def piece(self, place: bytes, render: Callable[[], str]) -> Piece:
+        """Return the HTML that is cached under `place`, which must contain all that `render` depends on. A
+        run that has guessed rows of other nodes gets an empty piece."""
+        kept = self.kept.find(place)
+        if kept is None:
+            if exactness.is_guess:
+                return _NOTHING
+            kept = Piece(render().encode())
+            self.kept.keep(place, kept, ENTRY_BYTES + len(place) + 2 * len(kept.plain))
+        return kept
 
     def _frame(self, template: str, words: Words, values: dict[str, Any], names: Iterable[str]) -> Frame:
         marks = {name: _placeholder(name) for name in names}

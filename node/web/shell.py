@@ -4,12 +4,13 @@ Pages are HTML with a content security policy that allows only files of this sit
 `home/pages.py`, the forms in `device_pages.py` and `sign_in/pages.py`, templates and texts in `node/web/`.
 """
 
-from collections.abc import Callable, Iterable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping
 from contextlib import nullcontext
 from types import MappingProxyType
 from typing import Any, Final
 from urllib.parse import parse_qsl, quote, urlsplit
 
+from cluster.row_cache.exactness import exactness
 from node.http.bodies import VISITOR_BYTES_MAX, read_whole
 from node.http.conditions import SAFE
 from node.http.cookies import Cookies
@@ -107,12 +108,14 @@ class Web:
         status: int = 200,
         *,
         rows: Reader | None = None,
-        pieces: Mapping[str, Sequence[bytes | Piece]] = MappingProxyType({}),
+        pieces: Mapping[str, Iterable[bytes | Piece]] = MappingProxyType({}),
         keeps_frame: bool = False,
         **values: Any,
     ) -> Response:
         """Render a page. Its header has the links of the signed-in user, unless `me` is None. `rows` is used
-        instead of opening another snapshot. `keeps_frame` is for signed-in users (`Pages.page`)."""
+        instead of opening another snapshot. `keeps_frame` is for signed-in users (`Pages.page`).
+
+        A run that has guessed rows of other nodes ends here, after it has asked for those of the header."""
         site = values.setdefault("site", self.node.site.view())
         if request.signed is not None and values.get("me", request) is not None:
             with self.node.database.read() if rows is None else nullcontext(rows) as snapshot:
@@ -121,6 +124,7 @@ class Web:
             request.by_cookie and request.path == "/" and status == 200 and self._is_suspended(request, rows)
         ):
             return self.problem(request, Problem("suspended"))  # instead of the front page for visitors
+        exactness.stop_if_guessed()
         theme = request.cookies.get(THEME)
         values = {
             "me": None,

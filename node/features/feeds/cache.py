@@ -167,7 +167,7 @@ class FeedCache:
         reserved = bytes_max // CHANGES_SHARE
         self._entry_bytes_max = bytes_max - reserved
         self._recent = RecentChanges(min(CHANGES_MAX, reserved // CHANGE_BYTES))
-        self._missed: OrderedDict[int, None] = OrderedDict()
+        self._missed: OrderedDict[int, int] = OrderedDict()  # readers, with `exactness.attempt`
         self._offsets: dict[int, int] = {}  # by partition: of the last change
         self._last: dict[int, tuple[int, int, int]] = {}  # by shard: the last change, and when it arrived
         self._hits = self._misses = self._fills = self._refused = 0
@@ -197,7 +197,7 @@ class FeedCache:
         """Drop the entry, since the reader's follows changed or too many posts are new, and allow a new fill
         at once."""
         self.drop(entry.viewer.id)
-        self._missed[entry.viewer.id] = None
+        self._missed[entry.viewer.id] = 0
 
     # --- filling ---------------------------------------------------------------------------------------
     def miss(self, reader: int) -> bool:
@@ -206,9 +206,10 @@ class FeedCache:
         self._misses += 1
         if not self._bytes_max:
             return False
-        if self._missed.pop(reader, 0) is None:
+        earlier = self._missed.pop(reader, None)
+        if earlier is not None and not 0 < earlier == exactness.attempt:  # that would be the same request
             return True
-        self._missed[reader] = None
+        self._missed[reader] = exactness.attempt
         if len(self._missed) > MISSES_KEPT_MAX:
             self._missed.popitem(last=False)
         return False
@@ -216,7 +217,7 @@ class FeedCache:
     def fill(self, rows: Reader, entry: Entry, now_ms: int) -> None:
         """Store an entry merged from `rows`, unless they are behind the changes that arrived."""
         if not exactness.is_exact:
-            self._missed[entry.viewer.id] = None  # the next run may fill it
+            self._missed[entry.viewer.id] = 0  # the next run may fill it
             return
         if entry.size > self._bytes_max // ENTRY_SHARE or self._behind(rows, now_ms):
             self._refused += 1

@@ -155,11 +155,11 @@ class Timelines:
         """`key` and `value` are the row of the author's head. Raises RecordDamaged."""
         tail = self._tails.get(author) or self._tails.find(author)
         if tail is None or tail[0] != value:
-            head = TIMELINE_HEADS.codec.decode(key, value)
+            head, guesses = TIMELINE_HEADS.codec.decode(key, value), exactness.guesses
             newest = value[_PUBLISHED].translate(_COMPLEMENT) + value[_POST] + author
             places = [newest, *scan(rows, author, newest, min(head.posts, TAIL_PLACES) - 1)]
             tail = Tail(value, tuple(places), len(places) >= head.posts)
-            if not exactness.is_guess:
+            if exactness.guesses == guesses:
                 self._tails.keep(author, tail, _TAIL_BYTES + _HELD_PLACE_BYTES * len(places))
         return tail
 

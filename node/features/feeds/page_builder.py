@@ -19,6 +19,7 @@ from typing import Final
 
 import msgspec
 
+from cluster.row_cache.exactness import exactness
 from node.features.feeds.merge import Places, published_of
 from node.features.posts.views import Author, PagePost, Rendered, Renderer
 from node.runtime.derived_values import DerivedValues
@@ -72,6 +73,7 @@ def fill(
     """Build a page, with `page` if it is given. Raises RecordDamaged."""
     page = page or PageBuilder(rows, viewer, renderer, now_ms)
     count = places_read = 0
+    guesses = exactness.guesses
     batch = places.take(limit + 1)  # one extra place shows whether there are more
     while True:
         fitting = batch[: limit - count]
@@ -79,7 +81,8 @@ def fill(
         count = len(page.posts)
         places_read += len(fitting)
         rest = batch[len(fitting) :]
-        if not rest or count == limit or places_read >= PLACES_READ_MAX:
+        # Posts whose rows are being fetched leave no gaps to fill.
+        if not rest or count == limit or places_read >= PLACES_READ_MAX or exactness.guesses > guesses:
             following = published_of(fitting[-1]) if rest else None
             return Page(renderer.page(rows, page.posts), count, following)
         batch = rest + places.take(limit + 1 - count - len(rest))
@@ -110,7 +113,11 @@ class PageBuilder:
         viewer, renderer = self._viewer, self._renderer
         derived, self._derived = self._derived, _NOT_KEPT
         name, stamp = ("admitted", viewer.id, len(batch)), (b"".join(batch), viewer.hides)
+        guesses = exactness.guesses
         posts = derived.get(self._rows, name, partial(self._admit, batch), stamp, _size_of)
+        if exactness.guesses > guesses:  # nearly all will be admitted, so they are fetched in the same round
+            authors = renderer.authors
+            self._rows.get_many([authors[place[16:]].post_prefix + place[8:16] for place in batch])
         values, known = self._rows.get_many([post[1] for post in posts]), renderer.posts
         for post, key, author, is_liked in posts:
             value = values.get(key)

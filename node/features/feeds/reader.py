@@ -18,6 +18,7 @@ from typing import NamedTuple, Protocol
 import msgspec
 
 from cluster.partition.change_stream import StreamRecord
+from cluster.row_cache.exactness import exactness
 from node.features.album_access.reads import find_open_post, row_for
 from node.features.feeds.cache import PLACES_KEPT, CachedPlaces, CacheStatistics, Entry, FeedCache
 from node.features.feeds.merge import Merge, Places, Timelines, authors_in, pack_keys, place_after
@@ -32,7 +33,7 @@ from node.runtime.hot_rows import HotRows, HotStatistics
 from node.social.keys import CountsKey, PostKey
 from node.social.media import signed_until
 from node.social.records import COUNTS, POSTS
-from node.social.visibility import find_post, is_gone, muted
+from node.social.visibility import find_posts, is_gone, muted
 from storage.rows import Reader
 
 _EMPTY = Page(b"[]", 0, None)
@@ -106,14 +107,25 @@ class Feeds:
         self.hot.clear()
 
     def page(self, rows: Reader, viewer: int, published: int | None, limit: int, now_ms: int) -> Page:
-        """Return up to `limit` posts that come after the cursor `published`. Raises RecordDamaged."""
+        """Return up to `limit` posts that come after the cursor `published`. Raises RecordDamaged.
+
+        A run in which it seems empty only because rows are being fetched ends here."""
+        guesses = exactness.guesses
+        page = self._page(rows, viewer, published, limit, now_ms)
+        if not page.count:
+            exactness.stop_if_guessed(guesses)
+        return page
+
+    def _page(self, rows: Reader, viewer: int, published: int | None, limit: int, now_ms: int) -> Page:
         self._pages += 1
         limit = max(1, min(limit, LIMIT_MAX))
         derived, rows = self.hot.values_for(rows), self.hot.over(rows)
         start = place_after(published)
         entry = self._cache.get(viewer)
         if entry is not None:
+            guesses = exactness.guesses
             values = rows.get_many(entry.keys)
+            exactness.stop_if_guessed(guesses)
             counts = values.pop(entry.keys[0], None)
             if counts is not None and values == entry.packs and self._cache.hit(entry):
                 self._cached += 1
@@ -127,7 +139,8 @@ class Feeds:
                 places = CachedPlaces(rows, self._timelines, entry, start)
                 return self._fill(rows, places, entry.viewer, entry.authors, start, limit, now_ms)
             self._cache.stale(entry)
-        return self._merged(rows, viewer, start, limit, now_ms)
+        merged = partial(self._merged, viewer, start, limit, now_ms)
+        return derived.stage(rows, ("merged", viewer, start, limit), merged, _size_of)
 
     def _first_page(
         self, derived: DerivedValues, entry: Entry, limit: int, now_ms: int, rows: Reader
@@ -146,7 +159,7 @@ class Feeds:
         page = fill(hot, reels, followed.viewer, max(1, min(limit, LIMIT_MAX)), self.renderer, now_ms)
         return page if page.next is not None else msgspec.structs.replace(page, next=reels.next)
 
-    def _merged(self, rows: Reader, viewer: int, start: bytes, limit: int, now_ms: int) -> Page:
+    def _merged(self, viewer: int, start: bytes, limit: int, now_ms: int, rows: Reader) -> Page:
         followed = self.followed(rows, viewer)
         if followed is None:
             return _EMPTY
@@ -248,8 +261,9 @@ class Feeds:
     def render(self, rows: Reader, viewer: int, posts: Sequence[int], now_ms: int) -> list[bytes]:
         """Return the posts that exist, as JSON, in the given order, whatever their status: for grids and post
         pages, whose callers have checked the viewer's access. `viewer` is 0 without a session."""
-        stored = POSTS.get_many(rows, [PostKey(post) for post in posts])
-        raw = rows.get_many([key.encode() for key in stored])
+        keys = {PostKey(post).encode(): PostKey(post) for post in posts}
+        raw = rows.get_many(keys)
+        stored = {keys[key]: POSTS.codec.decode(key, value) for key, value in raw.items()}
         who = {post.author.to_bytes(8, "big") for post in stored.values()}
         authors = {author: self.renderer.authors[author] for author in who}
         users = rows.get_many([author.user_key for author in authors.values()])
@@ -278,8 +292,11 @@ class Feeds:
     ) -> list[bytes]:
         """Like `render`, but without posts that are unpublished or hidden from the viewer: for ids from an
         index or a list of somebody's choice. `suggested`: without posts of muted people and uploads, too."""
-        find = find_post if suggested else find_open_post
-        published = {post: row for post in posts if (row := find(rows, post, viewer)) and row.published}
+        found = find_posts(rows, posts, viewer)
+        for post in () if suggested else posts:
+            if post not in found and (in_album := find_open_post(rows, post, viewer)):
+                found[post] = in_album
+        published = {post: row for post, row in found.items() if row.published}
         hidden = muted(rows, viewer, {row.author for row in published.values()}) if suggested else set()
         shown = [post for post in posts if post in published and published[post].author not in hidden]
         return self.render(rows, viewer, shown, now_ms)

@@ -15,7 +15,7 @@ from node.features.posts.photo_details import fact_lines
 from node.features.posts.views import decode_post
 from node.web.i18n import Words
 from node.web.packing import Piece
-from node.web.rendering import ENTRY_BYTES, Pages
+from node.web.rendering import Pages
 
 # The width of photos on the page; `style.css` must agree.
 COLUMN_SIZES: Final = "(min-width: 60rem) 48rem, (min-width: 40rem) 37.5rem, 100vw"
@@ -23,7 +23,7 @@ COLUMN_SIZES: Final = "(min-width: 60rem) 48rem, (min-width: 40rem) 37.5rem, 100
 
 class PostHtml:
     def __init__(self, pages: Pages) -> None:
-        self._kept, self._environment = pages.kept, pages.environment
+        self._piece, self._environment = pages.piece, pages.environment
         self._environment.filters.update(
             srcset=pictures.srcset, sources=pictures.sources, placeholder=pictures.placeholder,
             is_tall=pictures.is_tall, tile_sizes=pictures.tile_sizes, fact_lines=fact_lines,
@@ -40,8 +40,8 @@ class PostHtml:
         """Return a post (its JSON) as HTML. The photo of the `first` post is loaded with priority; a `whole`
         post is on its own page."""
         place = b"%d%d%b\0%b" % (first, whole, words.language.encode(), raw)
-        return self._kept.find(place) or self._keep(
-            place, self._macros.post(decode_post(raw), first, COLUMN_SIZES, whole, words)
+        return self._piece(
+            place, lambda: self._macros.post(decode_post(raw), first, COLUMN_SIZES, whole, words)
         )
 
     def tiles(self, raws: Iterable[bytes], words: Words) -> bytes:
@@ -50,19 +50,12 @@ class PostHtml:
 
     def _tile(self, raw: bytes, words: Words) -> Piece:
         place = b"tile%b\0%b" % (words.language.encode(), raw)
-        return self._kept.find(place) or self._keep(place, self._macros.tile(decode_post(raw), words))
+        return self._piece(place, lambda: self._macros.tile(decode_post(raw), words))
 
     def preload(self, raw: bytes) -> Piece:
         """Return the link that makes browsers load the first photo of a feed early."""
         place = b"preload\0" + raw
-        return self._kept.find(place) or self._keep(
-            place, self._macros.early(decode_post(raw).media[0], COLUMN_SIZES)
-        )
-
-    def _keep(self, place: bytes, html: str) -> Piece:
-        piece = Piece(html.encode())
-        self._kept.keep(place, piece, ENTRY_BYTES + len(place) + 2 * len(piece.plain))
-        return piece
+        return self._piece(place, lambda: self._macros.early(decode_post(raw).media[0], COLUMN_SIZES))
 
     def posts(self, raws: Iterable[bytes], words: Words) -> list[Piece]:
         return [self.post(raw, words, first=number == 0) for number, raw in enumerate(raws)]
