@@ -1,6 +1,6 @@
 """Compares this version with that of another checkout. The parts are in `bench/versions`."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Final
 
 from msgspec.structs import replace
@@ -8,10 +8,10 @@ from msgspec.structs import replace
 from bench.cases.writes import scaling
 from bench.registry import AGAINST_PARTS, Run
 from bench.results import Row
-from bench.versions import clusters, commands, requests, starts
+from bench.versions import clusters, commands, requests, starts, visits
 from bench.versions.pair import Pair, open_pair
 
-OTHER_PARTS: Final[dict[str, Callable[[Pair], list[Row]]]] = {
+OTHER_PARTS: Final[dict[str, Callable[[Pair], Iterable[Row]]]] = {
     "mixed": requests.mixed,
     "create-posts": commands.create_posts,
     "start": starts.start,
@@ -20,6 +20,7 @@ OTHER_PARTS: Final[dict[str, Callable[[Pair], list[Row]]]] = {
     "six-nodes": clusters.six_nodes,
     "import": commands.feeds_during_import,
     "write-scaling": lambda pair: scaling.measure(pair.run),
+    "first-visits": visits.first_visits,
 }
 
 

@@ -57,7 +57,7 @@ DATA: Final = "data"
 AGAINST: Final = Benchmark("against", "bench.against", 10_800, needs_data=False)  # not in `BENCHMARKS`
 AGAINST_PARTS: Final = (
     "feed", "home", "profile", "profile-json", "variant", "feed-with-likes", "like", "comment", "mixed",
-    "create-posts", "start", "idle", "three-nodes", "six-nodes", "import", "write-scaling",
+    "create-posts", "start", "idle", "three-nodes", "six-nodes", "import", "write-scaling", "first-visits",
 )  # fmt: skip
 
 # In this order, because benchmarks that add to the data must come after those that only read it.
@@ -93,6 +93,7 @@ BENCHMARKS: Final = (
     Benchmark("edge-media", "bench.cases.edge_media", 480, needs_data=False),
     Benchmark("many-nodes", "bench.cases.many_nodes", 1800, needs_data=False),
     Benchmark("distributed-rows", "bench.cases.distributed_rows", 1500, needs_data=False),
+    Benchmark("first-visits", "bench.cases.visits.first_visits", 5400, needs_data=False),
     Benchmark("write-scaling", "bench.cases.writes.scaling", 3600, needs_data=False),
     Benchmark("replication", "bench.cases.replication", 1200, needs_data=False),
     Benchmark("topics", "bench.cases.topics", 600, needs_data=False),

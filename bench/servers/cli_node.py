@@ -108,26 +108,26 @@ def cluster(
         yield nodes
 
 
-def wait_until_healthy(node: CliNode) -> None:
+def wait_until_healthy(node: CliNode, timeout_s: float = HEALTHY_TIMEOUT_S) -> None:
     """Return when all replicas of the node's cluster are up to date."""
-    deadline = time.monotonic() + HEALTHY_TIMEOUT_S
+    deadline = time.monotonic() + timeout_s
     while not (status := node.command("cluster", "status"))["healthy"]:
         if time.monotonic() > deadline:
-            raise RuntimeError(f"the cluster is not healthy after {HEALTHY_TIMEOUT_S:.0f} s: {status}")
+            raise RuntimeError(f"the cluster is not healthy after {timeout_s:.0f} s: {status}")
         time.sleep(STATUS_INTERVAL_S)
 
 
-def distribute_rows(node: CliNode) -> None:
+def distribute_rows(node: CliNode, timeout_s: float = HEALTHY_TIMEOUT_S) -> None:
     """Distribute the rows over all nodes of the cluster, and return when they have moved."""
-    wait_until_healthy(node)
+    wait_until_healthy(node, timeout_s)
     node.command("cluster", "layout", "rows", "distributed")
     node.command("cluster", "layout", "apply", str(node.command("cluster", "layout", "plan")["version"]))
-    deadline = time.monotonic() + 3 * HEALTHY_TIMEOUT_S
+    deadline = time.monotonic() + 3 * timeout_s
     while (progress := node.command("cluster", "rebalance"))["rows_left"] or progress["votes_left"]:
         if time.monotonic() > deadline:
             raise RuntimeError(f"the rows have not moved: {progress}")
         time.sleep(STATUS_INTERVAL_S)
-    wait_until_healthy(node)
+    wait_until_healthy(node, timeout_s)
 
 
 def metrics(nodes: Sequence[CliNode]) -> Counter[str]:

@@ -14,12 +14,17 @@ PIECES_MAX: Final = 256  # on the line in one direction; then the sender waits
 
 
 @contextlib.contextmanager
-def long_line(port: int, one_way_s: float) -> Iterator[int]:
-    """Yield a port whose connections are passed on to `port`."""
+def long_line(port: int, one_way_s: float, own_port: int = 0) -> Iterator[int]:
+    """Yield a port whose connections are passed on to `port`: `own_port`, or any free one. Raises OSError if
+    it is in use."""
     started: Future[tuple[int, trio.lowlevel.TrioToken, trio.CancelScope]] = Future()
 
     async def serve() -> None:
-        listeners = await trio.open_tcp_listeners(0, host="127.0.0.1")
+        try:
+            listeners = await trio.open_tcp_listeners(own_port, host="127.0.0.1")
+        except OSError as error:
+            started.set_exception(error)
+            return
         with trio.CancelScope() as scope:
             own = listeners[0].socket.getsockname()[1]
             started.set_result((own, trio.lowlevel.current_trio_token(), scope))

@@ -1,0 +1,1 @@
+"""First visits: pages that each member opens once."""

@@ -1,0 +1,76 @@
+"""Measures thirteen pages for members who come for the first time: on one node, on six nodes with distributed
+rows, and with ten times the data."""
+
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Final
+
+from msgspec.structs import replace
+
+from bench.cases.visits.turns import Cost, Costs, Plan, measure_sites
+from bench.clients.visitors import HOME, PAGES
+from bench.content import kept_data
+from bench.content.bench_data import FULL, TINY, Scale
+from bench.measure import percentile
+from bench.registry import Run
+from bench.results import Row, at_most, with_unit
+from bench.servers.cli_node import ROOT
+from bench.servers.kept_site import KeptSite
+
+SCALE: Final = Scale(2000)
+NODES: Final = 6
+TINY_NODES: Final = 4  # the fewest of which one lacks a partition
+GROWTH_GOAL: Final = at_most(1.5)
+
+
+def folder_of(run: Run) -> Path:
+    return run.folder / ("first-visits-tiny" if run.tiny else "first-visits")
+
+
+def kept_site(folder: Path, scale: Scale, node_count: int = 1) -> KeptSite:
+    """Return a site of this version, after generating its data if `folder` lacks them."""
+    data = kept_data.generate(folder / f"{scale.users}-users", scale)
+    return KeptSite(ROOT, folder / f"{data.name}-on-{node_count}", data, node_count)
+
+
+def measure(run: Run) -> Iterator[Row]:
+    folder, plan, scale = folder_of(run), Plan.of(run), TINY if run.tiny else SCALE
+    for node_count in (1, TINY_NODES if run.tiny else NODES):
+        [costs] = measure_sites([kept_site(folder, scale, node_count)], plan)
+        yield from cost_rows(run, node_count, costs, plan.crowd_clients)
+    scales = run.size((SCALE, FULL), quick=(Scale(200), SCALE), tiny=(replace(TINY, users=30), TINY))
+    small, large = measure_sites([kept_site(folder, each) for each in scales], plan, only_first=True)
+    for page in PAGES:
+        before, after = small[page, "first"], large[page, "first"]
+        what = f"ten times the data, {page.name}: relative CPU time of a first visit"
+        details = f"{_ms(after.cpu_ms)} with {scales[1].users:,} users, {_ms(before.cpu_ms)} with a tenth"
+        yield Row(run.benchmark, what, "×", after.relative_to(before), GROWTH_GOAL, details)
+
+
+def cost_rows(run: Run, node_count: int, costs: Costs, crowd_clients: int) -> Iterator[Row]:
+    site = site_name(node_count)
+    for page in PAGES:
+        first, repeated = costs[page, "first"], costs[page, "repeated"]
+        what = f"{site}, {page.name}: CPU time of a first visit"
+        yield Row(run.benchmark, what, "ms", first.cpu_ms, details=describe(first, node_count))
+        yield Row(run.benchmark, "… repeated", "ms", repeated.cpu_ms, details=describe(repeated, node_count))
+    crowd = costs[HOME, "crowd"]
+    what = f"{site}, {crowd_clients} clients at once: CPU time of a first visit of the home page"
+    yield Row(run.benchmark, what, "ms", crowd.cpu_ms, details=describe(crowd, node_count))
+    yield Row(run.benchmark, "… rate", "/s", crowd.rate)
+
+
+def site_name(node_count: int) -> str:
+    return "1 node" if node_count == 1 else f"{node_count} nodes"
+
+
+def describe(cost: Cost, node_count: int) -> str:
+    """Return the latencies, with the maximum where they are too few for a p99, and a cluster's rounds."""
+    latencies = cost.latencies_ms
+    tail = f"{'p99' if len(latencies) > 100 else 'at most'} {_ms(percentile(latencies, 99))}"
+    rounds = f"; {cost.rounds:.1f} rounds of fetches" if node_count > 1 else ""
+    return f"latency {_ms(percentile(latencies, 50))}, {tail}{rounds}"
+
+
+def _ms(value: float) -> str:
+    return with_unit(value, "ms")

@@ -1,0 +1,137 @@
+"""A single node, or a cluster with distributed rows, that is formed once and started again by later runs.
+
+    with KeptSite(ROOT, folder / "6-nodes", folder / "2000-users", 6).running() as nodes: ...
+
+Each node serves HTTP/2 with TLS in one process, and its peers reach it over a long line. The nodes remember
+each other's addresses, so their ports are kept too.
+"""
+
+import contextlib
+import random
+import shutil
+import time
+from collections.abc import Iterator, Sequence
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from bench.comparison import settle
+from bench.measure import with_children
+from bench.servers import cli_node
+from bench.servers.certificate import tls_flags, write_certificate
+from bench.servers.cli_node import STATUS_INTERVAL_S, CliNode
+from bench.servers.long_line import long_line
+
+ROUND_TRIP_S: Final = 0.002
+FLAGS: Final = ("http.processes=1", "media.workers=1")
+# Each site gets a block of two ports per node, below the ports that Linux gives to outgoing connections.
+FIRST_PORTS: Final = range(20_000, 32_000, 128)
+TEAM_NODES: Final = 3  # a cluster grows by this many, so that new nodes copy only their share of the rows
+READY_TIMEOUT_S: Final = 900.0  # for the search index of 200,000 posts, or for moving 18,000 blobs
+
+
+class Formed(msgspec.Struct, frozen=True):
+    data_ns: int  # when its data set was generated
+    first_port: int
+
+
+class KeptSite(msgspec.Struct, frozen=True):
+    tree: Path  # of the version that runs; a later run may name another one that can open the data
+    folder: Path
+    data: Path  # the folder of a data set of `bench.content.kept_data`
+    node_count: int = 1
+
+    @contextlib.contextmanager
+    def running(self, flags: Sequence[str] = (), script: Path | None = None) -> Iterator[list[CliNode]]:
+        """Yield the nodes when they are ready to be measured. `flags`: further settings. `script` runs in
+        place of the first node's command, such as a profiler."""
+        first_port = self.form()
+        with contextlib.ExitStack() as stack:
+            nodes = []
+            for number in range(self.node_count):
+                port = first_port + 2 * number
+                if self.node_count > 1:
+                    stack.enter_context(long_line(port + 1, ROUND_TRIP_S / 2, own_port=port))
+                own_flags = [f"cluster.advertise=127.0.0.1:{port}", *flags]
+                node = self._node(number, port + 1, own_flags, script=None if number else script)
+                nodes.append(stack.enter_context(node))
+            wait_until_ready(nodes)
+            yield nodes
+
+    def form(self) -> int:
+        """Create the nodes' directories, unless they exist for this data set. Returns the first port."""
+        path, data_ns = self.folder / "formed.json", (self.data / "manifest").stat().st_mtime_ns
+        if path.exists() and (formed := _read(path)).data_ns == data_ns:
+            return formed.first_port
+        shutil.rmtree(self.folder, ignore_errors=True)
+        shutil.copytree(self.data / "node", self.folder / "0")
+        used = {_read(other).first_port for other in self.folder.parent.glob(f"*/{path.name}")}
+        first_port = random.choice([port for port in FIRST_PORTS if port not in used])
+        if self.node_count > 1:
+            self._form_cluster(first_port)
+        path.write_bytes(msgspec.json.encode(Formed(data_ns, first_port)))
+        return first_port
+
+    def _form_cluster(self, first_port: int) -> None:
+        """The nodes listen on the ports of their lines, so that rows and blobs move without the delay."""
+        with contextlib.ExitStack() as stack:
+            nodes = [stack.enter_context(self._node(0, first_port))]
+            wait_until_ready(nodes)
+            nodes[0].command("cluster", "init")
+            # All at once, because writes can time out while a new node copies the rows.
+            tokens = [nodes[0].command("cluster", "invite")["token"] for _ in range(1, self.node_count)]
+            for number, token in enumerate(tokens, start=1):
+                join = "--join", token
+                nodes.append(stack.enter_context(self._node(number, first_port + 2 * number, words=join)))
+                if (self.node_count - len(nodes)) % TEAM_NODES == 0 and len(nodes) >= TEAM_NODES:
+                    cli_node.distribute_rows(nodes[0], READY_TIMEOUT_S)
+            while nodes[0].command("cluster", "rebalance")["blobs_left"]:
+                time.sleep(STATUS_INTERVAL_S)
+            wait_until_ready(nodes)
+
+    def _node(
+        self,
+        number: int,
+        peer_port: int,
+        flags: Sequence[str] = (),
+        words: Sequence[str] = (),
+        script: Path | None = None,
+    ) -> contextlib.AbstractContextManager[CliNode]:
+        certificates = self.folder / f"{number}-tls"  # of its own, because nodes reload a changed file
+        certificates.mkdir(exist_ok=True)
+        flags = [*FLAGS, *tls_flags(write_certificate(certificates)), *flags]
+        words = ["--cluster", f"127.0.0.1:{peer_port}", *words]
+        return cli_node.running(self.tree, self.folder / str(number), None, flags, words, script)
+
+
+def wait_until_ready(nodes: Sequence[CliNode]) -> None:
+    """Return when all replicas are up to date, the search indexes are complete, and the checks of the start
+    have ended."""
+    if len(nodes) > 1:
+        cli_node.wait_until_healthy(nodes[0], READY_TIMEOUT_S)
+    deadline = time.monotonic() + READY_TIMEOUT_S
+    for node in nodes:
+        while not _has_index(node) or is_checking(node):
+            if time.monotonic() > deadline:
+                raise RuntimeError(f"{node.data} still builds its search index, or checks its shards")
+            time.sleep(STATUS_INTERVAL_S)
+        settle(node.pid)
+
+
+def is_checking(node: CliNode) -> bool:
+    """Return whether a child process of the node checks a shard."""
+    for pid in with_children(node.pid)[1:]:
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # it may just have ended
+            if b"/shards/" in Path(f"/proc/{pid}/cmdline").read_bytes():
+                return True
+    return False
+
+
+def _has_index(node: CliNode) -> bool:
+    metrics = cli_node.metrics([node])
+    return metrics["heliograph_search_built_ratio"] == 1 and metrics["heliograph_search_behind_seconds"] < 1
+
+
+def _read(path: Path) -> Formed:
+    return msgspec.json.decode(path.read_bytes(), type=Formed)
