@@ -12,6 +12,7 @@ from typing import Final
 
 import msgspec
 
+from cluster.row_cache.exactness import exactness
 from node.social import visibility
 from node.social.api_keys import API_KEYS, APP, ApiKeyKey
 from node.social.audiences import AUDIENCES, CLOSE, ME
@@ -223,7 +224,7 @@ def user_views(
 ) -> list[UserView]:
     """Users who are visible to the viewer, in the given order; five or six bulk reads. `lists`: without
     limited accounts, unless the viewer follows them."""
-    users = list(users)
+    users, guesses = list(users), exactness.guesses
     by_key = USERS.get_many(rows, [UserKey(user) for user in users])  # any order: shard by shard
     accounts = {key.user: account for key, account in by_key.items()}
     shown = listed(rows, accounts, viewer) if lists else accounts.keys()
@@ -235,7 +236,8 @@ def user_views(
     my_friends: set[int] = set()
     if viewer != NOBODY:
         blocked = {key.user for key in BLOCKS.get_many(rows, [BlockKey(user, viewer) for user in alive])}
-    seen = [user for user in alive if user not in blocked]
+    # While accounts are being fetched, the same round gets the other rows of all.
+    seen = [user for user in alive if user not in blocked] if exactness.guesses == guesses else users
     numbers = COUNTS.get_many(rows, [CountsKey(user) for user in seen])
     heads = TIMELINE_HEADS.get_many(rows, [TimelineHeadKey(user) for user in seen])
     if viewer != NOBODY:
@@ -271,6 +273,7 @@ def user_views(
             user in my_friends,
         )
         for user in seen
+        if user in accounts
     ]
 
 

@@ -2,7 +2,9 @@
 
 from node.features.accounts import api, directory_api, indexing_pages, username_api, username_pages
 from node.features.accounts.commands import SweepNames, has_rested_names
+from node.features.accounts.directory import DirectoryHead
 from node.features.installation import App, ReadApp
+from node.social.keys import DirectoryKey
 
 
 def install_reads(app: ReadApp) -> None:
@@ -10,5 +12,11 @@ def install_reads(app: ReadApp) -> None:
 
 
 def install(app: App) -> None:
+    node, head = app.node, DirectoryHead(app.node.partitions)
+    app.add(head)
+    node.engine.on_rows(head.clear, DirectoryKey.KIND)
+    node.engine.on_installed(head.clear)
+    node.database.holdings.row_listeners.add(head.clear, (DirectoryKey.KIND,))
+    node.database.holdings.reset_listeners.append(head.clear)
     app.expire(has_rested_names, SweepNames())
     app.serve(indexing_pages.routes, username_api.routes, username_pages.routes)

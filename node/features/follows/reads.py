@@ -6,13 +6,14 @@ appears exactly once, while newer entries are added above. Users who are hidden 
 """
 
 import heapq
-from collections.abc import Callable, Iterator
-from itertools import islice
+from collections.abc import Callable, Iterator, Sequence
+from itertools import chain, islice
 from typing import Any, Final, NamedTuple
 from unicodedata import combining, normalize
 
 import msgspec
 
+from cluster.row_cache.exactness import exactness
 from node.features.follows.close_friend_commands import close_friends as chosen_friends
 from node.features.follows.mute_commands import mutes as muted_users
 from node.social.keys import (
@@ -40,8 +41,10 @@ from storage.keys import Key
 from storage.rows import Reader, Table
 
 LIMIT_MAX: Final = 100  # users in a page
+SPARE: Final = 2  # users that are read with those of a page, in case some are hidden
 ENTRIES_READ_MAX: Final = 1000  # entries read for one page; then it ends short, with a cursor
 SEARCHED_MAX: Final = 300  # … if names are compared, too
+HEAD_MAX: Final = 128  # newest accounts of the directory that a node keeps at hand
 REQUESTS_CHECKED_MAX: Final = 5  # accounts that are read to count requests, for each page of the web app
 NEWEST: Final = (1 << 63) - 1  # a place before all entries
 
@@ -149,10 +152,14 @@ def directory(
     limit: int,
     avatar_url: AvatarUrl,
     search: Search | None = None,
+    head: Sequence[int] = (),
 ) -> PeoplePage:
     """Public accounts of all `partitions`, newest first, without muted ones; with a search only the matching
-    ones."""
-    entries = _directory(rows, partitions, after)
+    ones. `head` is the result of `directory_head`, if the caller has it."""
+    known = [user for user in head if after is None or user < after]
+    further = _directory(rows, partitions, known[-1] if known else after)
+    is_whole = 0 < len(head) < HEAD_MAX
+    entries = chain((_Entry(user, user) for user in known), () if is_whole else further)
     if search is None:
         return _page(rows, entries, viewer, limit, avatar_url, with_muted=False)
     first = user_views(rows, [search.exact], viewer, avatar_url) if search.exact and after is None else []
@@ -160,6 +167,11 @@ def directory(
         return PeoplePage(tuple(first), NEWEST)
     page = _page(rows, entries, viewer, limit - len(first), avatar_url, search.finds, with_muted=False)
     return PeoplePage((*first, *page.users), page.after)
+
+
+def directory_head(rows: Reader, partitions: int) -> list[int]:
+    """Return the first HEAD_MAX accounts of the directory, which takes a scan of each partition."""
+    return [entry.user for entry in islice(_directory(rows, partitions, None), HEAD_MAX)]
 
 
 def latest_authors(rows: Reader, partitions: int, count: int) -> list[int]:
@@ -209,9 +221,9 @@ def _page(
 ) -> PeoplePage:
     """Look users up a page at a time, until the page is full or the list ends."""
     limit = max(1, min(limit, LIMIT_MAX))
-    size, read_max = (limit, ENTRIES_READ_MAX) if finds is None else (LIMIT_MAX, SEARCHED_MAX)
+    size, read_max = (limit + 1 + SPARE, ENTRIES_READ_MAX) if finds is None else (LIMIT_MAX, SEARCHED_MAX)
     users: list[UserView] = []
-    entries_read, last = 0, 0
+    entries_read, last, guesses = 0, 0, exactness.guesses
     while entries_read < read_max:
         batch = list(islice(entries, size))
         user_ids = [entry.user for entry in batch]
@@ -225,7 +237,7 @@ def _page(
             last = entry.place
             if (view := views.get(str(entry.user))) is not None:
                 users.append(view)
-        if len(batch) < size:
+        if len(batch) < size or exactness.guesses > guesses:  # missing rows pass for hidden users
             return PeoplePage(tuple(users), None)
         entries_read += len(batch)
     return PeoplePage(tuple(users), last)
