@@ -3,6 +3,7 @@
 from typing import Final
 
 from node.features.community.lists import list_name, newest_page
+from node.features.discovery.search_views import authors_shown
 from node.features.discovery.tag_posts import Place
 from node.features.posts.html import PostHtml
 from node.features.posts.views import decode_post
@@ -13,6 +14,7 @@ from node.http.routes import Routes
 from node.runtime.node import Node
 from node.web.lists import list_of
 from node.web.shell import Web
+from storage.rows import Reader
 
 FEED_LIMIT: Final = 10
 
@@ -23,11 +25,15 @@ routes = Routes(WEB)
 async def site_feed_page(node: Node, web: Web, request: Request, viewer: int, html: PostHtml) -> Response:
     cursors, after = list_of(node, request, list_name(None), Place)
     posts, last = await newest_page(node, viewer, None, after, FEED_LIMIT)
-    pieces = {"posts": html.posts(posts, web.words(request))}
-    return web.page(
-        request, "community.html", pieces=pieces, empty=not posts, cursor=cursors.next(last),
-        indexable=web.is_indexable(request, (decode_post(raw).user for raw in posts)),
-    )  # fmt: skip
+
+    def page(rows: Reader) -> Response:
+        return web.page(
+            request, "community.html", rows=rows, pieces={"posts": html.posts(posts, web.words(request))},
+            empty=not posts, cursor=cursors.next(last),
+            indexable=web.is_indexable(request, authors_shown(posts), rows),
+        )  # fmt: skip
+
+    return await node.database.with_rows(page)
 
 
 @routes.add("GET", "/places/<name>", "The photos of a place", sign_in="optional")
@@ -36,8 +42,12 @@ async def place_page(
 ) -> Response:
     cursors, after = list_of(node, request, list_name(name), Place)
     posts, last = await newest_page(node, viewer, name, after, PAGE_LIMIT)
-    return web.page(
-        request, "place.html", pieces={"tiles": [html.tiles(posts, web.words(request))]}, empty=not posts,
-        name=name, heading=decode_post(posts[0]).location if posts else name, cursor=cursors.next(last),
-        indexable=web.is_indexable(request, (decode_post(raw).user for raw in posts)),
-    )  # fmt: skip
+
+    def page(rows: Reader) -> Response:
+        return web.page(
+            request, "place.html", rows=rows, pieces={"tiles": [html.tiles(posts, web.words(request))]},
+            empty=not posts, name=name, heading=decode_post(posts[0]).location if posts else name,
+            cursor=cursors.next(last), indexable=web.is_indexable(request, authors_shown(posts), rows),
+        )  # fmt: skip
+
+    return await node.database.with_rows(page)

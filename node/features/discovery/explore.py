@@ -2,18 +2,19 @@
 
 The candidates are posts that people liked whom the viewer follows, posts with followed hashtags, popular ones
 and new ones. So somebody who follows nobody yet sees popular and new photos. Each author appears once before
-anybody appears twice.
+anybody appears twice. What the viewer has seen SEEN_MAX times does not come again.
 
-Access follows `node/social/visibility.py`. What the viewer has seen SEEN_MAX times does not come again.
+Ranking needs only the viewer's `Circle` and the `Candidates` that all viewers share. Access follows
+`node/social/visibility.py`, and is checked for the posts and people of one page.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
-from itertools import islice
+from collections.abc import Iterable, Iterator, Mapping, Sequence, Sized
+from functools import partial
+from itertools import chain, islice
 from math import log2
 from typing import Final, NamedTuple
 
-from cluster.partition.commands import Refused
 from cluster.row_cache.exactness import exactness
 from node.features.discovery import followed_tag_commands, reader_commands
 from node.features.discovery.closeness import authors_of, closest
@@ -21,24 +22,39 @@ from node.features.discovery.reader_commands import mark, times_shown
 from node.features.discovery.reputation import DAY_MS
 from node.features.discovery.trending import Trending, unsuggested_hashtags
 from node.features.follows import following_index
-from node.features.posts.reads import grid_page, visible_users
-from node.social.keys import FollowingKey, UserKey
-from node.social.records import FOLLOWING, FOLLOWING_PACKS, LIKE_LIST, LIKES_GIVEN, USERS
-from node.social.visibility import NOBODY, find_post, listed, muted, remote_among
+from node.features.posts.reads import visible_users
+from node.runtime.derived_values import DerivedValues
+from node.social import grids, people
+from node.social.keys import BlockKey, FollowingKey, PostKey, UserKey
+from node.social.records import (
+    BLOCKS,
+    FOLLOWING,
+    FOLLOWING_PACKS,
+    LIKE_LIST,
+    LIKES_GIVEN,
+    MUTES,
+    POSTS,
+    USERS,
+    Post,
+)
+from node.social.visibility import NOBODY, find_posts, hidden_between, is_remote, remote_among
 from storage.rows import Reader
 
 POSTS_MAX: Final = 96  # four pages; a cursor has 1 KB for them
+POSTS_SPARE: Final = 3  # that are checked with those of a page, in case some are hidden
 PEOPLE_MAX: Final = 12
 PHOTOS_MAX: Final = 3  # of a person …
-PHOTOS_READ: Final = 9  # … among the newest ones
-EACH_AUTHOR_MAX: Final = 2
+PHOTOS_READ: Final = 9  # … among the newest posts
 SEEN_MAX: Final = 3
 FRIENDS_READ: Final = 60  # people whom the viewer follows, the closest ones first, whose likes …
 LIKES_READ: Final = 15  # … of the newest posts are read
 LIKERS_READ: Final = 200  # the newest likes of a post, in which friends are counted
 CANDIDATES_MAX: Final = 400  # posts and people that are compared
+AUTHORS_READ: Final = 160  # the best candidates, which usually have POSTS_MAX different authors
 NEW_MS: Final = 30 * DAY_MS  # how long an account is new here
 POPULAR_HALF: Final = 5.0
+_POINTS_FOR_FRIENDS: Final = [log2(1 + count) for count in range(FRIENDS_READ + 1)]  # who follow a person
+_ENTRY_BYTES: Final = 120  # of a like or a photo in a cached value
 
 FRIENDS: Final = "friends"  # of the viewer like the post, or follow the person
 HASHTAG: Final = "hashtag"
@@ -60,114 +76,210 @@ class Suggestion(NamedTuple):
     posts: list[int]
 
 
+class Candidates(NamedTuple):
+    """The popular and new posts and their authors, which are the same for all viewers."""
+
+    points: dict[int, float]  # by post
+    authors: dict[int, int]  # by post
+    periods: dict[int, str]  # by post: the shortest one in which it is popular
+    popular_people: dict[int, tuple[str, float]]  # the period, and the gain of their best post in it
+    newest_people: list[int]  # the authors of the newest posts
+
+
+class RankedPeople(NamedTuple):
+    users: list[int]  # the best first
+    friends: Counter[int]  # how many of the viewer's friends follow each
+
+
+class Friend(NamedTuple):
+    """What an account contributes to the suggestions for its followers."""
+
+    is_active: bool
+    likes: list[tuple[int, int]]  # posts, and when the account liked them
+    pack: bytes  # the first one of the authors that it follows
+
+
 class Circle(NamedTuple):
     """The people and hashtags that a viewer follows."""
 
     viewer: int
     followed: frozenset[int]
-    friends: Sequence[int]  # the closest of the followed people
-    hashtags: frozenset[str]
+    friends: Mapping[int, Friend]  # the closest of the followed people, without hidden and muted ones
+    muted: frozenset[int]
+    has_requests: bool  # to follow somebody
+    hashtags: Sequence[str]
     seen: Mapping[bytes, int]  # how often it was shown, by mark
 
+    def excludes(self, user: int) -> bool:
+        return user == self.viewer or user in self.followed or user in self.muted
 
-def circle_of(rows: Reader, viewer: int, now_ms: int) -> Circle:
+
+def candidates_of(trending: Trending) -> Candidates:
+    points: dict[int, float] = defaultdict(float)
+    authors = dict(trending.newest)
+    popular: dict[int, tuple[str, float]] = {}
+    for for_post, for_author, period in ((2.0, 3.0, "week"), (1.5, 2.0, "month"), (1.0, 1.0, "year")):
+        for trend in trending.posts[period]:  # the most popular first
+            share = trend.popularity / (trend.popularity + POPULAR_HALF)
+            points[trend.post] += 0.5 + for_post * share
+            authors[trend.post] = trend.author
+            popular.setdefault(trend.author, (period, for_author * share))
+    for place, (post, _) in enumerate(trending.newest):
+        points[post] += 1 - place / len(trending.newest)
+    periods = {
+        trend.post: period for period, trends in reversed([*trending.posts.items()]) for trend in trends
+    }
+    newest = list(dict.fromkeys(author for _, author in trending.newest))
+    return Candidates(dict(points), authors, periods, popular, newest)
+
+
+# --- the viewer ----------------------------------------------------------------------------------------
+def circle_of(rows: Reader, shared: DerivedValues, viewer: int, now_ms: int) -> Circle:
     if viewer == NOBODY:
-        return Circle(viewer, frozenset(), (), frozenset(), {})
+        return Circle(viewer, frozenset(), {}, frozenset(), False, (), {})
     followed = following_index.read(rows, viewer)
     known = frozenset(followed)
-    close = [closeness.author for closeness in closest(rows, viewer, now_ms) if closeness.author in known]
-    friends = list(dict.fromkeys((*close, *followed)))[:FRIENDS_READ]
-    seen = visible_users(rows, viewer, set(friends))  # without muted people
-    friends = [friend for friend in friends if friend in seen]
-    hashtags = frozenset(followed_tag_commands.read(rows, viewer))
-    return Circle(viewer, known, friends, hashtags, times_shown(reader_commands.read(rows, viewer)))
+    muted = frozenset(key.other for key, _ in MUTES.scan(rows, viewer))
+    has_requests = people.counts(rows, viewer).requested > 0
+    hashtags = followed_tag_commands.read(rows, viewer)
+    seen = times_shown(reader_commands.read(rows, viewer))
+    if len(followed) > FRIENDS_READ:
+        close = [closeness.author for closeness in closest(rows, viewer, now_ms) if closeness.author in known]
+        followed = [] if exactness.is_guess else list(dict.fromkeys((*close, *followed)))[:FRIENDS_READ]
+    friends = _friends(rows, shared, viewer, [user for user in followed if user not in muted])
+    return Circle(viewer, known, friends, muted, has_requests, hashtags, seen)
+
+
+def _friends(rows: Reader, shared: DerivedValues, viewer: int, users: Sequence[int]) -> dict[int, Friend]:
+    friends = {
+        user: shared.get(rows, ("friend", user), partial(_friend, user), size=_size_of_friend)
+        for user in users
+    }
+    blocked = {key.user for key in BLOCKS.get_many(rows, [BlockKey(user, viewer) for user in users])}
+    return {user: friend for user, friend in friends.items() if friend.is_active and user not in blocked}
+
+
+def _friend(user: int, rows: Reader) -> Friend:
+    account = USERS.get(rows, UserKey(user))
+    likes = islice(LIKES_GIVEN.scan(rows, user, reverse=True), LIKES_READ)
+    return Friend(
+        is_active=account is not None and account.state == "active",
+        likes=[(key.post, like.since_ms) for key, like in likes],
+        pack=b"".join(pack for _, pack in islice(FOLLOWING_PACKS.scan(rows, user), 1)),
+    )
+
+
+def _size_of_friend(friend: Friend) -> int:
+    return _ENTRY_BYTES * len(friend.likes) + len(friend.pack)
+
+
+def _requested(rows: Reader, circle: Circle, users: Iterable[int]) -> set[int]:
+    """Return those of the users whom the viewer has asked to follow."""
+    if not circle.has_requests:
+        return set()
+    edges = FOLLOWING.get_many(rows, [FollowingKey(circle.viewer, user) for user in users])
+    return {key.author for key, edge in edges.items() if not edge.granted}
 
 
 # --- posts ---------------------------------------------------------------------------------------------
-def choose_posts(
-    rows: Reader, circle: Circle, trending: Trending, tagged: Iterable[int], now_ms: int
-) -> list[int]:
-    """Posts for the viewer, the best first. `tagged` are posts with followed hashtags."""
-    points: dict[int, float] = defaultdict(float)
-    for post, count in _liked_by_friends(rows, circle.friends, now_ms).items():
-        points[post] += 2 + log2(count)
+def rank_posts(circle: Circle, candidates: Candidates, tagged: Iterable[int], now_ms: int) -> list[int]:
+    """Return posts for the viewer, the best first, visible or not. `tagged` are posts with followed
+    hashtags."""
+    points, since_ms = dict(candidates.points), now_ms - NEW_MS
+    liked = [post for friend in circle.friends.values() for post, at_ms in friend.likes if at_ms > since_ms]
+    for post, count in Counter(liked).items():
+        points[post] = points.get(post, 0.0) + (2 + log2(count))
     for post in tagged:
-        points[post] += 2
-    for factor, period in ((2.0, "week"), (1.5, "month"), (1.0, "year")):
-        for trend in trending.posts[period]:
-            gain = factor * trend.popularity / (trend.popularity + POPULAR_HALF)
-            points[trend.post] += 0.5 + gain
-    for place, (post, _) in enumerate(trending.newest):
-        points[post] += 1 - place / len(trending.newest)
+        points[post] = points.get(post, 0.0) + 2
     seen = circle.seen
     for post in list(points) if seen else ():
         if times := seen.get(mark(post), 0):
             points[post] /= 1 + 2 * times
             if times >= SEEN_MAX:
                 del points[post]
-    candidates = sorted(points, key=lambda post: (-points[post], -post))[:CANDIDATES_MAX]
-    authors = authors_of(rows, set(candidates))
-    hidden = _not_suggested(rows, circle, set(authors.values()))
-    return list(islice(_visible(rows, circle.viewer, _varied(candidates, authors, hidden)), POSTS_MAX))
+    return sorted(sorted(points, reverse=True), key=points.__getitem__, reverse=True)[:CANDIDATES_MAX]
 
 
-def _liked_by_friends(rows: Reader, friends: Iterable[int], now_ms: int) -> Counter[int]:
-    """Return how many of these people like each post, of the newest ones that they like."""
-    return Counter(
-        key.post
-        for friend in friends
-        for key, like in islice(LIKES_GIVEN.scan(rows, friend, reverse=True), LIKES_READ)
-        if like.since_ms > now_ms - NEW_MS
-    )
+def varied(rows: Reader, circle: Circle, candidates: Candidates, ranked: Sequence[int]) -> Iterator[int]:
+    """Yield first one post of each author whom the circle does not exclude, then a second one."""
+    seconds: dict[int, int] = {}  # by author
+    firsts: set[int] = set()
+    for batch in ranked[:AUTHORS_READ], ranked[AUTHORS_READ:]:
+        authors = authors_of(rows, {post for post in batch if post not in candidates.authors})
+        for post in batch:
+            author = authors.get(post) or candidates.authors.get(post)
+            if author is None or circle.excludes(author):
+                continue
+            if author in firsts:
+                seconds.setdefault(author, post)
+            else:
+                firsts.add(author)
+                yield post
+        if exactness.is_guess:
+            break
+    yield from seconds.values()
 
 
-def _not_suggested(rows: Reader, circle: Circle, users: set[int]) -> set[int]:
-    """Return those whom the viewer follows already, or asked to, or muted; the viewer, and remote
-    accounts."""
-    if circle.viewer == NOBODY:
-        return set()
-    viewer = circle.viewer
-    requested = FOLLOWING.get_many(rows, [FollowingKey(viewer, user) for user in users - circle.followed])
-    unwanted = muted(rows, viewer, users) | remote_among(rows, users)
-    return {viewer, *circle.followed, *unwanted, *(key.author for key in requested)}
+def choose_posts(
+    rows: Reader, circle: Circle, ordered: Iterable[int], limit: int
+) -> tuple[dict[int, Post], list[int]]:
+    """Return the first `limit` of these posts that may be suggested, and the ids for further pages. Only the
+    first of those ids has been checked."""
+    further = iter(ordered)
+    waiting = chain(list(islice(further, POSTS_MAX + POSTS_SPARE)), further)  # reads their authors at once
+    limit, unwanted = min(limit, POSTS_MAX), unsuggested_hashtags(rows)
+    chosen: dict[int, Post] = {}
+    size = limit + 1 + POSTS_SPARE
+    while len(chosen) <= limit and (batch := list(islice(waiting, size))):
+        posts = find_posts(rows, batch, circle.viewer)
+        authors = {post.author for post in posts.values()}
+        hidden = circle.muted | _requested(rows, circle, authors) | remote_among(rows, authors)
+        if exactness.is_guess:  # the caller goes on with all of them, so that one round fetches their rows
+            return {key.post: post for key, post in POSTS.get_many(rows, map(PostKey, batch)).items()}, []
+        for post_id in batch:
+            post = posts.get(post_id)
+            if post and post.published and post.author not in hidden and unwanted.isdisjoint(post.hashtags):
+                chosen[post_id] = post
+        size *= 2
+    rest = islice(chain(list(chosen)[limit:], waiting), POSTS_MAX - limit)
+    return dict(islice(chosen.items(), limit)), list(rest)
 
 
-def _varied(candidates: Sequence[int], authors: Mapping[int, int], hidden: set[int]) -> Iterator[int]:
-    """First one post of each author, then further ones."""
-    rounds: list[list[int]] = [[] for _ in range(EACH_AUTHOR_MAX)]
-    count: Counter[int] = Counter()
-    for post in candidates:
-        author = authors.get(post)
-        if author is not None and author not in hidden and count[author] < EACH_AUTHOR_MAX:
-            rounds[count[author]].append(post)
-            count[author] += 1
-    for posts in rounds:
-        yield from posts
+def reasons_of(
+    rows: Reader,
+    shared: DerivedValues,
+    circle: Circle,
+    candidates: Candidates,
+    posts: Mapping[int, Post],
+    now_ms: int,
+) -> dict[int, Reason]:
+    """Return the reasons for which Explore shows visible posts."""
+    likers = {
+        post: circle.followed & shared.get(rows, ("likers", post), partial(_likers, post), size=_size_of)
+        for post in (posts if circle.followed else ())
+    }
+    unchecked = {user for users in likers.values() for user in users if user not in circle.friends}
+    hidden = unchecked - visible_users(rows, circle.viewer, unchecked)
 
-
-def _visible(rows: Reader, viewer: int, posts: Iterable[int]) -> Iterator[int]:
-    unwanted = unsuggested_hashtags(rows)
-    for post_id in posts:
-        post = find_post(rows, post_id, viewer)
-        if post is not None and post.published and unwanted.isdisjoint(post.hashtags):
-            yield post_id
-
-
-def reason_of(rows: Reader, circle: Circle, trending: Trending, post_id: int, now_ms: int) -> Reason:
-    """Return the reason for which Explore shows a visible post."""
-    if circle.followed:
-        likers = islice(LIKE_LIST.scan(rows, post_id), LIKERS_READ)
-        friends = {end.user for _, end in likers if end.user in circle.followed}
-        if friends and (count := len(visible_users(rows, circle.viewer, friends))):
-            return Reason(FRIENDS, friends=count)
-    post = find_post(rows, post_id, circle.viewer)
-    for hashtag in post.hashtags if post else ():
-        if hashtag in circle.hashtags:
-            return Reason(HASHTAG, hashtag=hashtag)
-    for period, trends in trending.posts.items():
-        if any(trend.post == post_id for trend in trends):
+    def reason(post_id: int, post: Post) -> Reason:
+        if friends := likers.get(post_id, frozenset()) - hidden:
+            return Reason(FRIENDS, friends=len(friends))
+        for hashtag in post.hashtags:
+            if hashtag in circle.hashtags:
+                return Reason(HASHTAG, hashtag=hashtag)
+        if period := candidates.periods.get(post_id):
             return Reason(POPULAR, period=period)
-    return _of_author(rows, post.author if post else NOBODY, now_ms)
+        return _of_author(rows, post.author, now_ms)
+
+    return {post_id: reason(post_id, post) for post_id, post in posts.items()}
+
+
+def _likers(post: int, rows: Reader) -> frozenset[int]:
+    return frozenset(end.user for _, end in islice(LIKE_LIST.scan(rows, post), LIKERS_READ))
+
+
+def _size_of(entries: Sized) -> int:
+    return _ENTRY_BYTES * len(entries)
 
 
 def _of_author(rows: Reader, author: int, now_ms: int) -> Reason:
@@ -176,55 +288,64 @@ def _of_author(rows: Reader, author: int, now_ms: int) -> Reason:
 
 
 # --- people --------------------------------------------------------------------------------------------
-def suggest_people(
-    rows: Reader, circle: Circle, trending: Trending, newest: Sequence[int], now_ms: int
+def rank_people(circle: Circle, candidates: Candidates) -> RankedPeople:
+    """Return people for the viewer, visible or not."""
+    friends = Counter(following_index.unpack(b"".join(friend.pack for friend in circle.friends.values())))
+    newest = candidates.newest_people
+    points = {author: 1 - place / len(newest) for place, author in enumerate(newest)}
+    points.update(zip(friends, map(_POINTS_FOR_FRIENDS.__getitem__, friends.values()), strict=True))
+    for author, (_, gain) in candidates.popular_people.items():
+        points[author] = friends.get(author, 0) + 0.5 + gain
+    ranked: Iterable[int] = sorted(sorted(points), key=points.__getitem__, reverse=True)
+    # Somebody who follows nobody yet needs suggestions, even if they are the same again.
+    if circle.followed and circle.seen:
+        ranked = (user for user in ranked if circle.seen.get(mark(user), 0) < SEEN_MAX)
+    return RankedPeople(list(islice(ranked, CANDIDATES_MAX)), friends)
+
+
+def choose_people(
+    rows: Reader,
+    shared: DerivedValues,
+    circle: Circle,
+    candidates: Candidates,
+    ranked: RankedPeople,
+    now_ms: int,
 ) -> list[Suggestion]:
-    """People with some of their photos, the best first. `newest`: authors of the newest posts."""
-    friends: Counter[int] = Counter(
-        author
-        for friend in circle.friends
-        for _, pack in islice(FOLLOWING_PACKS.scan(rows, friend), 1)
-        for author in following_index.unpack(pack)
-    )
-    popular: dict[int, str] = {}
-    points: dict[int, float] = {author: log2(1 + count) for author, count in friends.items()}
-    for factor, period in ((3.0, "week"), (2.0, "month"), (1.0, "year")):
-        for trend in trending.posts[period]:
-            if popular.setdefault(trend.author, period) == period:
-                gain = factor * trend.popularity / (trend.popularity + POPULAR_HALF)
-                points[trend.author] = max(points.get(trend.author, 0.0), friends[trend.author] + 0.5 + gain)
-    for place, author in enumerate(newest):
-        points.setdefault(author, 1 - place / len(newest))
-    seen = circle.seen
-    if circle.followed:  # somebody who follows nobody yet needs suggestions, even if they are the same again
-        points = {user: score for user, score in points.items() if seen.get(mark(user), 0) < SEEN_MAX}
-    ranked = sorted(points, key=lambda user: (-points[user], user))[:CANDIDATES_MAX]
-    accounts = {key.user: account for key, account in USERS.get_many(rows, map(UserKey, ranked)).items()}
-    shown = listed(rows, accounts, circle.viewer) - _not_suggested(rows, circle, set(ranked))
-    suggestions, unwanted = [], unsuggested_hashtags(rows)
-    guessed = 0
-    for user in filter(shown.__contains__, ranked):
-        guessed += exactness.is_guess
-        if guessed > 2 * PEOPLE_MAX:  # this run only finds out which rows to fetch
+    """Return the first of the ranked people who may be suggested, with photos that everybody may see."""
+    unwanted = unsuggested_hashtags(rows)
+    chosen: list[Suggestion] = []
+    guessed: list[Suggestion] = []  # the caller goes on with them, so that one round fetches their rows
+    for user in ranked.users:
+        if circle.excludes(user):
+            continue
+        if hidden_between(rows, user, circle.viewer) or _requested(rows, circle, [user]):
+            continue
+        guesses = exactness.guesses
+        public = shared.get(rows, ("photos", user), partial(_photos, user), size=_size_of)
+        photos = [post for post, hashtags in public if unwanted.isdisjoint(hashtags)][:PHOTOS_MAX]
+        if not photos and exactness.guesses == guesses:
+            continue
+        if friends := ranked.friends[user]:
+            reason = Reason(FRIENDS, friends=friends)
+        elif user in candidates.popular_people:
+            reason = Reason(POPULAR, period=candidates.popular_people[user][0])
+        else:
+            reason = _of_author(rows, user, now_ms)
+        (chosen if photos else guessed).append(Suggestion(user, reason, photos))
+        if len(chosen) == PEOPLE_MAX or len(chosen) + len(guessed) == 2 * PEOPLE_MAX:
             break
-        if photos := _photos(rows, circle.viewer, user, unwanted):
-            if friends[user]:
-                reason = Reason(FRIENDS, friends=friends[user])
-            elif user in popular:
-                reason = Reason(POPULAR, period=popular[user])
-            else:
-                reason = _of_author(rows, user, now_ms)
-            suggestions.append(Suggestion(user, reason, photos))
-            if len(suggestions) == PEOPLE_MAX:
-                break
-    return suggestions
+    return chosen + guessed
 
 
-def _photos(rows: Reader, viewer: int, user: int, unwanted: set[str]) -> list[int]:
-    """Return the newest photos of somebody that may be suggested, if the viewer may see them."""
-    try:
-        grid = grid_page(rows, user, viewer, None, PHOTOS_READ)
-    except Refused:  # blocked or private
+def _photos(user: int, rows: Reader) -> list[tuple[int, tuple[str, ...]]]:
+    """Return the newest posts of a local account that are public and not sensitive, with their hashtags."""
+    account = USERS.get(rows, UserKey(user))
+    if account is not None and is_remote(account):
         return []
-    shown = (seen for seen in grid.posts if not (seen.post.more and seen.post.more.sensitive))
-    return [seen.id for seen in shown if unwanted.isdisjoint(seen.post.hashtags)][:PHOTOS_MAX]
+    newest = [post for _, post in islice(grids.profile_places(rows, user, grids.TOP, own=False), PHOTOS_READ)]
+    posts = find_posts(rows, newest, NOBODY)
+    return [
+        (post_id, post.hashtags)
+        for post_id in newest
+        if (post := posts.get(post_id)) and not (post.more and post.more.sensitive)
+    ]

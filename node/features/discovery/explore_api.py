@@ -4,6 +4,7 @@ from typing import Literal
 
 import msgspec
 
+from cluster.row_cache.exactness import exactness
 from node.features.discovery import actions, reader_commands
 from node.features.discovery.explore_views import (
     EXPLORE_LIMIT,
@@ -11,11 +12,13 @@ from node.features.discovery.explore_views import (
     FoundPerson,
     FoundPost,
     HashtagTrendView,
+    PostPages,
     explain,
-    find_posts,
+    suggested_people,
+    suggested_posts,
+    users_by_id,
     view_hashtags,
-    view_people,
-    view_posts,
+    view_reason,
 )
 from node.features.discovery.explorer import Explorer
 from node.features.discovery.feed_orders import NEWEST, RANKED, Order
@@ -62,8 +65,23 @@ class FeedOrder(Body, frozen=True):
     answers={200: FoundPosts}, sign_in="optional", problems=("invalid_cursor",),
 )  # fmt: skip
 async def explore(node: Node, viewer: int, query: PageQuery) -> Response:
-    posts, cursor = await find_posts(node, viewer, query.cursor, query.limit or EXPLORE_LIMIT)
-    return render(FoundPosts(tuple(posts), cursor))
+    explorer = node.get(Explorer)
+    pages = PostPages(node, await explorer.circle(viewer), await explorer.candidates())
+    await pages.open(query.cursor)
+
+    def page(rows: Reader) -> Response:
+        posts, cursor = pages.read(rows, query.limit or EXPLORE_LIMIT)
+        users = users_by_id(node, rows, viewer, {photo.post.author for photo in posts})
+        exactness.stop_if_guessed()
+        explorer.note_shown(viewer, [photo.id for photo in posts])
+        entries = [
+            {"post": msgspec.Raw(raw), "user": users[post.author], "reason": view_reason(reason)}
+            for _, post, raw, reason in posts
+            if post.author in users
+        ]
+        return render({"posts": entries, "next_cursor": cursor})
+
+    return await node.database.with_rows(page)
 
 
 @routes.add(
@@ -71,10 +89,22 @@ async def explore(node: Node, viewer: int, query: PageQuery) -> Response:
     answers={200: FoundPeople}, sign_in="optional",
 )  # fmt: skip
 async def explore_people(node: Node, viewer: int) -> Response:
-    suggestions = await node.get(Explorer).people(viewer)
-    node.get(Explorer).note_shown(viewer, [suggestion.user for suggestion in suggestions])
-    people = await node.database.with_rows(lambda rows: view_people(node, rows, viewer, suggestions))
-    return render(FoundPeople(tuple(people)))
+    explorer = node.get(Explorer)
+    choose = explorer.people_chooser(await explorer.circle(viewer), await explorer.candidates())
+
+    def page(rows: Reader) -> Response:
+        people = suggested_people(node, rows, viewer, choose(rows))
+        users = users_by_id(node, rows, viewer, [person.user for person in people])
+        exactness.stop_if_guessed()
+        explorer.note_shown(viewer, users)
+        entries = [
+            {"user": users[user], "posts": [*map(msgspec.Raw, posts)], "reason": view_reason(reason)}
+            for user, posts, reason in people
+            if user in users
+        ]
+        return render({"people": entries})
+
+    return await node.database.with_rows(page)
 
 
 @routes.add(
@@ -87,11 +117,13 @@ async def trends(node: Node, viewer: int, query: TrendsQuery) -> Response:
     trending = await node.get(Explorer).trends.current()
     post_ids = [trend.post for trend in trending.posts[query.period]]
     page = post_ids[start : start + limit]
-    posts = await node.database.with_rows(lambda rows: view_posts(node, rows, viewer, page))
+    posts = await node.database.with_rows(lambda rows: suggested_posts(node, rows, viewer, page))
     with node.database.read() as rows:
         hashtags = view_hashtags(rows, trending.hashtags[query.period])
     following = start + limit if start + limit < len(post_ids) else None
-    return render(Trends(tuple(posts), hashtags, cursors.next(following)))
+    return render(
+        {"posts": [*map(msgspec.Raw, posts)], "hashtags": hashtags, "next_cursor": cursors.next(following)}
+    )
 
 
 # --- the ranked feed -----------------------------------------------------------------------------------

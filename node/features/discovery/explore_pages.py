@@ -4,11 +4,13 @@ from typing import Final
 
 from cluster.clock import now_ms
 from node.features.discovery import actions
-from node.features.discovery.explore_views import explain, view_hashtags, view_posts
+from node.features.discovery.explore_views import explain, suggested_posts, view_hashtags
 from node.features.discovery.explorer import Explorer
 from node.features.discovery.feed_orders import RANKED
 from node.features.discovery.popularity import PERIODS
+from node.features.discovery.search_views import authors_shown
 from node.features.feeds.reader import Feeds
+from node.features.posts.html import PostHtml
 from node.features.posts.views import decode_post
 from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response
@@ -26,18 +28,19 @@ routes = Routes(WEB)
 
 
 @routes.add("GET", "/explore/trends", "Photos and hashtags that many people like", sign_in="optional")
-async def trends_page(node: Node, web: Web, request: Request, viewer: int) -> Response:
+async def trends_page(node: Node, web: Web, html: PostHtml, request: Request, viewer: int) -> Response:
     period = request.query.get("period", "")
     period = period if period in PERIODS else "week"
     trending = await node.get(Explorer).trends.current()
 
     def page(rows: Reader) -> Response:
         post_ids = [trend.post for trend in trending.posts[period][:TRENDS]]
-        tiles = view_posts(node, rows, viewer, post_ids)
+        posts = suggested_posts(node, rows, viewer, post_ids)
         hashtags = view_hashtags(rows, trending.hashtags[period])
         return web.page(
-            request, "trends.html", rows=rows, tiles=tiles, hashtags=hashtags, period=period,
-            periods=tuple(PERIODS), indexable=web.is_indexable(request, (post.user for post in tiles), rows),
+            request, "trends.html", rows=rows, pieces={"tiles": [html.tiles(posts, web.words(request))]},
+            empty=not posts, hashtags=hashtags, period=period, periods=tuple(PERIODS),
+            indexable=web.is_indexable(request, authors_shown(posts), rows),
         )  # fmt: skip
 
     return await node.database.with_rows(page)

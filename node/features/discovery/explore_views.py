@@ -2,29 +2,42 @@
 them."""
 
 from collections.abc import Iterable, Sequence
-from typing import Final, Literal
+from struct import Struct
+from typing import Final, Literal, NamedTuple
 
 import msgspec
 
 from cluster.clock import now_ms
-from node.features.discovery.explore import Reason, Suggestion, reason_of
+from node.features.discovery.explore import (
+    POSTS_MAX,
+    Candidates,
+    Circle,
+    Reason,
+    Suggestion,
+    choose_posts,
+    reasons_of,
+    varied,
+)
 from node.features.discovery.explorer import Explorer
 from node.features.discovery.ranked_feed import RankedFeed, is_own_new
+from node.features.discovery.search_views import summary_of
 from node.features.discovery.trending import HashtagTrend, unsuggested_hashtags
 from node.features.feeds.reader import Feeds
 from node.features.feeds.tag_rule_commands import all_rules
-from node.features.posts.views import PostView
+from node.features.posts.views import PostView, decode_post
 from node.http.pagination import ListCursors
 from node.http.problems import Body
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import people
-from node.social.people import UserView, rfc3339
+from node.social.people import NOBODY, UserView, rfc3339
+from node.social.records import Post
 from node.social.visibility import require_visible_post
 from storage.rows import Reader
 
 EXPLORE_LIMIT: Final = 24  # posts of a page, if the request does not say otherwise
 LIST: Final = "explore"
+_ID: Final = Struct(">Q")  # of a post in a cursor
 
 
 class ReasonView(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -67,46 +80,87 @@ class FeedReasons(Body, frozen=True):
     own_and_new: bool = False  # the reader's own posts come first for an hour
 
 
-async def find_posts(
-    node: Node, viewer: int, cursor: str | None, limit: int
-) -> tuple[list[FoundPost], str | None]:
-    """Return a page of Explore. The cursor has the posts that follow, so nothing appears twice. Raises
-    Problem invalid_cursor."""
-    cursors = ListCursors(node.cursors, LIST, viewer)
-    rest = cursors.position(cursor, bytes)
-    if rest is None:
-        ids = await node.get(Explorer).posts(viewer)
-    else:
-        ids = [int.from_bytes(rest[at : at + 8], "big") for at in range(0, len(rest), 8)]
-    page, following = ids[:limit], b"".join(post.to_bytes(8, "big") for post in ids[limit:])
-    node.get(Explorer).note_shown(viewer, page)
-    posts = await node.database.with_rows(lambda rows: view_found(node, rows, viewer, page))
-    return posts, cursors.next(following or None)
+class SuggestedPost(NamedTuple):
+    id: int
+    post: Post
+    json: bytes
+    reason: Reason
 
 
-def view_found(node: Node, rows: Reader, viewer: int, ids: Sequence[int]) -> list[FoundPost]:
-    """Return those of the posts that the viewer may see, with their authors and reasons."""
-    posts = view_posts(node, rows, viewer, ids)
-    authors = {post.user.id: int(post.user.id) for post in posts}
-    users = {user.id: user for user in people.user_views(rows, authors.values(), viewer, node.avatar_url)}
-    circle, trending = node.get(Explorer).circle(rows, viewer), node.get(Explorer).trends.trending
+class SuggestedPerson(NamedTuple):
+    user: int
+    posts: list[bytes]  # as JSON
+    reason: Reason
+
+
+class PostPages:
+    """The photos of Explore for one request. The cursor has the posts that follow, so nothing appears
+    twice."""
+
+    def __init__(self, node: Node, circle: Circle, candidates: Candidates) -> None:
+        self._node = node
+        self._circle = circle
+        self._candidates = candidates
+        self._cursors = ListCursors(node.cursors, LIST, circle.viewer)
+        self._post_ids: list[int] = []
+        self.is_first = True
+
+    async def open(self, cursor: str | None) -> None:
+        """Raises Problem invalid_cursor."""
+        rest = self._cursors.position(cursor, bytes)
+        self.is_first = rest is None
+        if rest is None:
+            self._post_ids = await self._node.get(Explorer).ranked_posts(self._circle, self._candidates)
+        else:
+            self._post_ids = [post for (post,) in _ID.iter_unpack(rest) if post]
+
+    def read(self, rows: Reader, limit: int) -> tuple[list[SuggestedPost], str | None]:
+        """Return the posts of the page, and the next cursor."""
+        node, circle, candidates, viewer = self._node, self._circle, self._candidates, self._circle.viewer
+        ordered = varied(rows, circle, candidates, self._post_ids) if self.is_first else self._post_ids
+        posts, rest = choose_posts(rows, circle, ordered, limit)
+        reasons = reasons_of(rows, node.hot.values_for(rows), circle, candidates, posts, now_ms())
+        bodies = _bodies(node, rows, viewer, list(posts))  # all of them, except in a run that has guessed
+        suggested = [
+            SuggestedPost(post_id, post, bodies.get(post_id, b""), reasons[post_id])
+            for post_id, post in posts.items()
+        ]
+        # All cursors have the same length, which would otherwise reveal that hidden posts exist.
+        position = b"".join(map(_ID.pack, rest)).ljust(_ID.size * (POSTS_MAX - limit), b"\0")
+        return suggested, self._cursors.next(position if rest else None)
+
+
+def users_by_id(node: Node, rows: Reader, viewer: int, users: Iterable[int]) -> dict[int, UserView]:
+    return {int(user.id): user for user in people.user_views(rows, users, viewer, node.avatar_url)}
+
+
+def _bodies(node: Node, rows: Reader, viewer: int, posts: Sequence[int]) -> dict[int, bytes]:
+    return {int(summary_of(raw).id): raw for raw in node.get(Feeds).render(rows, viewer, posts, now_ms())}
+
+
+def suggested_people(
+    node: Node, rows: Reader, viewer: int, suggestions: Sequence[Suggestion], *, with_likes: bool = True
+) -> list[SuggestedPerson]:
+    """Render suggestions that were chosen from the same `rows`. Without likes, their public photos are the
+    same for all viewers."""
+    post_ids = [post for suggestion in suggestions for post in suggestion.posts]
+    bodies = _bodies(node, rows, viewer if with_likes else NOBODY, post_ids)
     return [
-        FoundPost(
-            post,
-            users[post.user.id],
-            view_reason(reason_of(rows, circle, trending, int(post.id), now_ms())),
-        )
-        for post in posts
-        if post.user.id in users
+        SuggestedPerson(user, [bodies[post] for post in posts if post in bodies], reason)
+        for user, reason, posts in suggestions
     ]
 
 
+def suggested_posts(node: Node, rows: Reader, viewer: int, ids: Sequence[int]) -> list[bytes]:
+    """Return those of the posts that may be suggested to the viewer, as JSON. Moderators may have decided
+    about a hashtag since the posts were chosen."""
+    unwanted = unsuggested_hashtags(rows)
+    posts = node.get(Feeds).visible(rows, viewer, ids, now_ms(), suggested=True)
+    return [raw for raw in posts if not unwanted or unwanted.isdisjoint(summary_of(raw).hashtags)]
+
+
 def view_posts(node: Node, rows: Reader, viewer: int, ids: Sequence[int]) -> list[PostView]:
-    """Return those of the posts that may be suggested to the viewer. Moderators may have decided about a
-    hashtag since the posts were chosen."""
-    decode, unwanted = msgspec.json.Decoder(PostView).decode, unsuggested_hashtags(rows)
-    posts = map(decode, node.get(Feeds).visible(rows, viewer, ids, now_ms(), suggested=True))
-    return [post for post in posts if unwanted.isdisjoint(post.hashtags)]
+    return [*map(decode_post, suggested_posts(node, rows, viewer, ids))]
 
 
 def view_hashtags(rows: Reader, trends: Iterable[HashtagTrend]) -> tuple[HashtagTrendView, ...]:
@@ -119,16 +173,15 @@ def view_reason(reason: Reason) -> ReasonView:
     return ReasonView(**reason._asdict())
 
 
-def view_people(node: Node, rows: Reader, viewer: int, suggested: Iterable[Suggestion]) -> list[FoundPerson]:
-    suggestions = {str(suggestion.user): suggestion for suggestion in suggested}
-    users = people.user_views(rows, map(int, suggestions), viewer, node.avatar_url)
+def view_people(
+    node: Node, rows: Reader, viewer: int, suggestions: Sequence[Suggestion]
+) -> list[FoundPerson]:
+    """The same as `suggested_people`, for templates."""
+    users = users_by_id(node, rows, viewer, [suggestion.user for suggestion in suggestions])
     return [
-        FoundPerson(
-            user,
-            tuple(view_posts(node, rows, viewer, suggestions[user.id].posts)),
-            view_reason(suggestions[user.id].reason),
-        )
-        for user in users
+        FoundPerson(users[user], tuple(map(decode_post, posts)), view_reason(reason))
+        for user, posts, reason in suggested_people(node, rows, viewer, suggestions)
+        if user in users
     ]
 
 

@@ -1,8 +1,7 @@
 """Chooses what Explore shows on this node, and notes what it has shown.
 
-Choosing reads some thousand rows, so it happens in a thread, unless other nodes hold some of them. What was
-shown is collected for a few seconds and then stored with the user's rows, where every node finds it. If that
-fails, something appears once more.
+The candidates are computed once for each state of the trends. What was shown is collected for a few seconds
+and then stored with the user's rows, where every node finds it. If that fails, something appears once more.
 """
 
 import sqlite3
@@ -10,21 +9,32 @@ from collections.abc import Callable, Iterable, Sequence
 from functools import partial
 from heapq import nlargest
 from itertools import chain
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
 
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from cluster.replication.waiters import Postponed
-from node.features.discovery import followed_tag_commands, reader_commands
-from node.features.discovery.explore import Circle, Suggestion, choose_posts, circle_of, suggest_people
+from node.features.discovery import reader_commands
+from node.features.discovery.explore import (
+    Candidates,
+    Circle,
+    Suggestion,
+    candidates_of,
+    choose_people,
+    circle_of,
+    rank_people,
+    rank_posts,
+)
 from node.features.discovery.index import NotReady
 from node.features.discovery.reader_commands import NoteShown
 from node.features.discovery.scope import ALL, Scope
 from node.features.discovery.site_index import SiteIndex, index_query
 from node.features.discovery.trend_watch import TrendWatch
+from node.features.discovery.trending import NOTHING, Trending
 from node.runtime.database import Database
+from node.runtime.hot_rows import HotRows
 from node.runtime.logs import get_logger
 from node.social.people import NOBODY
 from storage.ids import partition_of
@@ -34,55 +44,53 @@ STORE_INTERVAL_S: Final = 5.0
 READERS_MAX: Final = 10_000  # whose marks wait to be stored; those of others are lost
 TAGGED_MAX: Final = 200  # newest posts with followed hashtags
 
-T = TypeVar("T")
 log = get_logger("discovery")
 
 
 class Explorer:
-    def __init__(self, index: SiteIndex, database: Database, trends: TrendWatch) -> None:
+    def __init__(self, index: SiteIndex, database: Database, hot: HotRows, trends: TrendWatch) -> None:
         self.trends = trends
         self._index = index
         self._database = database
+        self._hot = hot
+        self._candidates = NOTHING, candidates_of(NOTHING)
         self._shown: dict[int, dict[int, None]] = {}  # by reader: posts and people
         self._has_shown = trio.Event()
 
-    async def posts(self, viewer: int) -> list[int]:
-        """Posts for the viewer, the best first."""
-        trending = await self.trends.recent()
-        with self._database.read() as rows:
-            hashtags = followed_tag_commands.read(rows, viewer)
-        tagged = await self._tagged(hashtags)
-        return await self._choose(
-            viewer, lambda rows, circle: choose_posts(rows, circle, trending, tagged, now_ms())
+    async def circle(self, viewer: int) -> Circle:
+        return await self._database.with_rows(
+            lambda rows: circle_of(rows, self._hot.values_for(rows), viewer, now_ms())
         )
+
+    async def candidates(self) -> Candidates:
+        return self._candidates_of(await self.trends.recent())
+
+    def _candidates_of(self, trending: Trending) -> Candidates:
+        if self._candidates[0] is not trending:
+            self._candidates = trending, candidates_of(trending)
+        return self._candidates[1]
+
+    async def ranked_posts(self, circle: Circle, candidates: Candidates) -> list[int]:
+        """Posts for the viewer, the best first, visible or not."""
+        return rank_posts(circle, candidates, await self._tagged(circle.hashtags), now_ms())
 
     async def people(self, viewer: int) -> list[Suggestion]:
         """People for the viewer, the best first."""
-        trending = await self.trends.recent()
-        newest = list(dict.fromkeys(author for _, author in trending.newest))
-        return await self._choose(
-            viewer, lambda rows, circle: suggest_people(rows, circle, trending, newest, now_ms())
-        )
+        choose = self.people_chooser(await self.circle(viewer), await self.candidates())
+        return await self._database.with_rows(choose)
+
+    def people_chooser(self, circle: Circle, candidates: Candidates) -> Callable[[Reader], list[Suggestion]]:
+        """Rank people once, and return the function that checks the best ones in each run of a read."""
+        ranked, values_for = rank_people(circle, candidates), self._hot.values_for
+        return lambda rows: choose_people(rows, values_for(rows), circle, candidates, ranked, now_ms())
 
     def suggest(self, rows: Reader, viewer: int, newest: Sequence[int]) -> list[Suggestion]:
         """People for somebody who follows nobody, which needs few rows. `newest`: authors of the newest
         posts, as the index may lack them."""
-        trending = self.trends.trending
-        authors = list(dict.fromkeys((*newest, *(author for _, author in trending.newest))))
-        return suggest_people(rows, self.circle(rows, viewer), trending, authors, now_ms())
-
-    def circle(self, rows: Reader, viewer: int) -> Circle:
-        return circle_of(rows, viewer, now_ms())
-
-    async def _choose(self, viewer: int, choose: Callable[[Reader, Circle], T]) -> T:
-        if self._database.holdings.absent:  # threads cannot wait for rows
-            return await self._database.with_rows(lambda rows: choose(rows, self.circle(rows, viewer)))
-
-        def run() -> T:
-            with self._database.router.read() as rows:
-                return choose(rows, self.circle(rows, viewer))
-
-        return await trio.to_thread.run_sync(run)
+        candidates = self._candidates_of(self.trends.trending)
+        candidates = candidates._replace(newest_people=[*dict.fromkeys((*newest, *candidates.newest_people))])
+        circle = circle_of(rows, self._hot.values_for(rows), viewer, now_ms())
+        return self.people_chooser(circle, candidates)(rows)
 
     async def _tagged(self, hashtags: Sequence[str]) -> list[int]:
         """Return the newest posts with these hashtags."""

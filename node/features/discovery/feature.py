@@ -22,7 +22,7 @@ def install(app: App) -> None:
     parts = index_parts(partial(reputations_for_thread, node.database))
     index = DiscoveryIndex(folder, ShardSource(app.shards, engine.holdings), node.partitions, parts)
     site_index = SiteIndex(node, index)
-    explorer = Explorer(site_index, node.database, TrendWatch(site_index, node.database))
+    explorer = Explorer(site_index, node.database, node.hot, TrendWatch(site_index, node.database))
     app.add(index, site_index, explorer, explorer.trends)
     app.peers.append(site_index)
     node.get(Feeds).with_tags(partial(tag_places, site_index))

@@ -154,6 +154,8 @@ class DiscoveryIndex:
         self._connections: list[tuple[Path, sqlite3.Connection]] = []
         self._reading = trio.CapacityLimiter(READS_MAX)
         self._failure = ""
+        self._steps = 0
+        self.version: int | None = None  # differs after each step of the thread, and is None during it
         self._rebuilds = 0
         self._statistics = IndexStatistics(0, 0, partitions)
         self._bytes = 0
@@ -302,7 +304,9 @@ class DiscoveryIndex:
                 for partition in self._partitions:
                     self._changed.setdefault(partition, looked)
             try:
+                self.version = None
                 is_busy = self._step()
+                self.version = self._steps = self._steps + 1
                 self._failure = ""
             except Exception as error:  # the node works without the index; `heliograph doctor` reports it
                 if not (isinstance(error, NotHeld) and self._is_leaving(error.partition)):

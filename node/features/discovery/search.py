@@ -17,6 +17,7 @@ from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
 from blake3 import blake3
+from msgspec.structs import astuple, replace
 
 from node.features.discovery.scope import ALL, Scope
 from node.features.discovery.text import (
@@ -50,7 +51,7 @@ Searches = list[tuple[Term, ...]]  # alternatives
 Candidate = tuple[int, int, int, str, str]  # id, popularity, owner, name, and the words of a name
 
 
-class Rank(NamedTuple):
+class Rank(msgspec.Struct, array_like=True, frozen=True, order=True, gc=False):
     """The place of a result: lower ones come first. It is also the cursor after it."""
 
     is_corrected: int
@@ -60,7 +61,7 @@ class Rank(NamedTuple):
     id: int  # negative: newer ones come first; of a hashtag or place, a hash of its name
 
 
-class Match(NamedTuple):
+class Match(msgspec.Struct, frozen=True, gc=False):
     rank: Rank
     name: str = ""  # of a hashtag
     posts: int = 0  # with this hashtag or place, which everybody may see
@@ -158,7 +159,9 @@ def ranked(
         is_longer = is_name and not any(has_all(own_words, alternative) for alternative in complete)
         rank = Rank(is_corrected, int(owner not in follows), int(is_longer), -popularity, -number)
         matches[number] = Match(rank, name, popularity if name else 0)
-    return sorted(matches.values())[: PLACES_MAX if kind == "places" else None]
+    return sorted(matches.values(), key=lambda hit: astuple(hit.rank))[
+        : PLACES_MAX if kind == "places" else None
+    ]
 
 
 def with_corrections(term: Term, similar: Mapping[str, int]) -> Term:
@@ -196,7 +199,7 @@ class IndexSearch:
             candidates += self.popular(kind, searches)
         matches = ranked(kind, searches, candidates, self._follows, is_corrected)
         if kind == "places":
-            return [hit._replace(examples=self.examples(hit.name)) for hit in matches]
+            return [replace(hit, examples=self.examples(hit.name)) for hit in matches]
         return matches
 
     def newest(self, kind: Kind, searches: Searches) -> list[Candidate]:

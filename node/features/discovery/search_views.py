@@ -3,7 +3,7 @@
 The index finds ids (`search.py`). Who may see them is decided here, from the present rows.
 """
 
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
 from typing import Any, Final, TypeVar
 
@@ -14,7 +14,7 @@ from cluster.row_cache.exactness import exactness
 from node.features.album_access.rows import ALBUMS, may_see
 from node.features.albums.views import AlbumView, view_albums
 from node.features.discovery.index import NotReady
-from node.features.discovery.search import Kind, Match, Rank, add_new, enough
+from node.features.discovery.search import EXAMPLES_MAX, Kind, Match, Rank, add_new, enough
 from node.features.discovery.site_index import SiteIndex
 from node.features.discovery.site_search import SiteSearch
 from node.features.discovery.text import has_all, terms, words
@@ -34,7 +34,7 @@ from node.social.album_uses import AlbumKey
 from node.social.feature_levels import Level
 from node.social.hashtags import hashtags
 from node.social.keys import CommentPostKey
-from node.social.people import NOBODY, UserView
+from node.social.people import NOBODY, ShortUser, UserView
 from node.social.records import COMMENT_POSTS, Comment
 from storage.rows import Reader
 
@@ -79,6 +79,7 @@ class _Visible:
         self._node = node
         self._rows = rows
         self._viewer = viewer
+        self._viewed: dict[tuple[Kind, Rank], Any] = {}  # None: hidden
         # Anybody who knows a username can look it up, even that of a private account.
         self._linked = resolved.post
         self._named = resolved.user or node.find_user(rows, text.strip().removeprefix("@")) or 0
@@ -102,17 +103,21 @@ class _Visible:
             if exact:  # on the first page, and on no other one
                 first = [Match(Rank(-1, 0, 0, 0, -exact))] if after is None else []
                 candidates = [*first, *(match for match in candidates if match.id != exact)]
-            shown, last = take(candidates, after, limit, self._view(kind))
+            shown, last = take(candidates, after, limit, partial(self._view, kind))
             setattr(results, kind, shown)
             if len(limits) == 1:
                 results.after = last
         return results
 
     def has_few(self, kind: Kind, matches: Sequence[Match]) -> bool:
-        shown, _ = take(matches, None, enough(kind), self._view(kind))
-        return len(shown) < enough(kind)
+        """Return whether too few of the matches without corrections are visible, although the index has
+        enough."""
+        exact = [match for match in matches if not match.rank.is_corrected]
+        least = enough(kind)
+        return len(exact) >= least and len(take(exact, None, least, partial(self._view, kind))[0]) < least
 
-    def _view(self, kind: Kind) -> Callable[[Sequence[Match]], Mapping[int, Any]]:
+    def _view(self, kind: Kind, matches: Sequence[Match]) -> Mapping[int, Any]:
+        """Return the visible matches by their ids. Each is checked and rendered once."""
         views: dict[Kind, Callable[[Sequence[Match]], Mapping[int, Any]]] = {
             "people": self._people,
             "tags": self._tags,
@@ -121,7 +126,11 @@ class _Visible:
             "posts": self._posts,
             "comments": self._comments,
         }
-        return views[kind]
+        viewed = self._viewed
+        if new := [match for match in matches if (kind, match.rank) not in viewed]:
+            visible = views[kind](new)
+            viewed.update({(kind, match.rank): visible.get(match.id) for match in new})
+        return {match.id: view for match in matches if (view := viewed[kind, match.rank]) is not None}
 
     def _people(self, matches: Sequence[Match]) -> Mapping[int, UserView]:
         user_ids, avatar_url = [match.id for match in matches], self._node.avatar_url
@@ -149,13 +158,19 @@ class _Visible:
 
     def _places(self, matches: Sequence[Match]) -> Mapping[int, PlaceView]:
         """Places as the author of the newest post wrote them that the viewer may see."""
-        places = {}
-        for match in matches:
-            for example in match.examples:
-                post = visibility.find_post(self._rows, example, self._viewer)
-                if post and not visibility.muted(self._rows, self._viewer, [post.author]):
-                    places[match.id] = PlaceView(post.location, match.posts)
-                    break
+        rows, viewer = self._rows, self._viewer
+        places: dict[int, PlaceView] = {}
+        for number in range(EXAMPLES_MAX):
+            examples = {
+                match.examples[number]: match
+                for match in matches
+                if match.id not in places and number < len(match.examples)
+            }
+            posts = visibility.find_posts(rows, list(examples), viewer)
+            muted = visibility.muted(rows, viewer, {post.author for post in posts.values()})
+            for post_id, post in posts.items():
+                if post.author not in muted:
+                    places[examples[post_id].id] = PlaceView(post.location, examples[post_id].posts)
         return places
 
     def _albums(self, matches: Sequence[Match]) -> Mapping[int, AlbumView]:
@@ -179,7 +194,7 @@ class _Visible:
         return {
             post: raw
             for post, raw in visible.items()
-            if not banned.get(post) or banned[post].isdisjoint(_decode(raw).hashtags)
+            if not banned.get(post) or banned[post].isdisjoint(summary_of(raw).hashtags)
         }
 
     def _banned_for(self, match: Match) -> set[str]:
@@ -188,13 +203,16 @@ class _Visible:
 
     def _comments(self, matches: Sequence[Match]) -> Mapping[int, CommentView]:
         rows, viewer = self._rows, self._viewer
+        places = COMMENT_POSTS.get_many(rows, [CommentPostKey(match.id) for match in matches])
+        posts = visibility.find_posts(rows, [of.post for of in places.values()], viewer)
         comments: list[tuple[int, int, Comment]] = []
         for match in matches:
-            of = COMMENT_POSTS.get(rows, CommentPostKey(match.id))
-            comment = visibility.addressed_comment(rows, of.post, match.id, viewer) if of else None
-            if not (of and comment and visibility.find_post(rows, of.post, viewer)):
+            if (of := places.get(CommentPostKey(match.id))) is None:
                 continue
-            if comment.author != viewer and is_unlisted(rows, of.post, match.id):
+            # Both are read before any decision, so that one round fetches their rows.
+            comment = visibility.addressed_comment(rows, of.post, match.id, viewer)
+            unlisted = is_unlisted(rows, of.post, match.id)
+            if comment is None or (unlisted and comment.author != viewer):
                 continue
             if (banned := self._banned_for(match)) and not banned.isdisjoint(hashtags(comment.text)):
                 continue
@@ -206,15 +224,25 @@ class _Visible:
                 rows, comment_view(number, post, comment, users[comment.author]), self._node.find_user
             )
             for number, post, comment in comments
-            if comment.author in users
+            if post in posts and comment.author in users
         }
 
 
-class _Shown(msgspec.Struct, frozen=True):
-    """The fields of a `PostView` that are needed here."""
+class PostSummary(msgspec.Struct, frozen=True):
+    """The fields of a `PostView` by which lists select posts. Decoding the others would take most of the
+    time."""
 
     id: str
+    user: ShortUser
     hashtags: tuple[str, ...]
+
+
+summary_of: Final = msgspec.json.Decoder(PostSummary).decode
+
+
+def authors_shown(posts: Iterable[bytes]) -> Iterator[ShortUser]:
+    """Yield the authors of posts, which are given as JSON."""
+    return (summary_of(raw).user for raw in posts)
 
 
 def list_name(kind: Kind | None, text: str) -> str:
@@ -239,17 +267,15 @@ async def find(
     has_albums = node.get(SiteIndex).is_local or node.database.level >= Level.VERSION_1_1
     matches = await from_index(search.run([kind for kind in limits if has_albums or kind != "albums"], text))
 
-    def visible(rows: Reader) -> _Visible:
-        return _Visible(node, rows, viewer, text, suggests, resolved)
+    def read(rows: Reader) -> tuple[Found, list[Kind]]:
+        visible = _Visible(node, rows, viewer, text, suggests, resolved)
+        results = visible.results(matches, limits, after)
+        return results, [kind for kind in _OVERCOUNTED if visible.has_few(kind, matches.get(kind, ()))]
 
-    def has_few(kind: Kind, exact: Sequence[Match], rows: Reader) -> bool:
-        return visible(rows).has_few(kind, exact)
-
-    for kind in _OVERCOUNTED:
-        exact = [match for match in matches.get(kind, ()) if not match.rank.is_corrected]
-        if len(exact) >= enough(kind) and await node.database.with_rows(partial(has_few, kind, exact)):
-            add_new(matches[kind], await from_index(search.corrected_matches(kind, text)))
-    return await node.database.with_rows(lambda rows: visible(rows).results(matches, limits, after))
+    results, few = await node.database.with_rows(read)
+    for kind in few:
+        add_new(matches[kind], await from_index(search.corrected_matches(kind, text)))
+    return (await node.database.with_rows(read))[0] if few else results
 
 
 async def resolve(caller: Caller, text: str) -> Resolved:
@@ -264,9 +290,6 @@ async def followed_by(node: Node, viewer: int) -> set[int]:
     return {viewer, *await node.database.with_rows(lambda rows: following_index.read(rows, viewer))}
 
 
-_decode: Final = msgspec.json.Decoder(_Shown).decode
-
-
 def visible_posts(node: Node, rows: Reader, viewer: int, posts: Iterable[int]) -> dict[int, bytes]:
     """Return those of the posts that the viewer may see, as JSON, without those of muted people. Pictures
     with a sensitive hashtag are covered."""
@@ -274,7 +297,7 @@ def visible_posts(node: Node, rows: Reader, viewer: int, posts: Iterable[int]) -
     sensitive = {tag for tag, rule in rules if rule == tag_rule_commands.SENSITIVE}
     visible = {}
     for raw in node.get(Feeds).visible(rows, viewer, list(posts), now_ms(), suggested=True):
-        post = _decode(raw)
+        post = summary_of(raw)
         visible[int(post.id)] = raw if sensitive.isdisjoint(post.hashtags) else covered(raw)
     return visible
 
@@ -287,7 +310,7 @@ def take(
 ) -> tuple[list[T], Rank | None]:
     """Return up to `limit` visible results after a cursor, and the cursor for the next page. Hidden ones are
     replaced by the next, so nobody can see how many there are."""
-    left = [match for match in matches if after is None or match.rank > after]
+    left = matches if after is None else [match for match in matches if match.rank > after]
     results: list[T] = []
     last: Rank | None = None
     for start in range(0, len(left), limit + 1):

@@ -10,7 +10,7 @@ completely, so the answers together lack nothing. A node that has indexed all of
 """
 
 import inspect
-from collections.abc import Callable, Iterable
+from collections.abc import Awaitable, Callable, Hashable, Iterable
 from functools import cache, partial
 from typing import Any, Final, TypeVar, get_type_hints
 
@@ -34,6 +34,8 @@ SLOW_TIMEOUT_S: Final = 60.0  # the same for queries that read many rows
 TURNS: Final = 3  # through all holders; the timeout doubles with each
 RETRY_DELAY_S: Final = 0.1  # between two turns
 AVOIDED_S: Final = 5.0  # so long a node that did not answer is asked last
+SHARED_S: Final = 1.0  # so long a result from the indexes of other nodes is used again
+SHARED_MAX: Final = 1000  # results, each of a few KB at most
 
 T = TypeVar("T")
 F = TypeVar("F", bound=Callable[..., Any])
@@ -63,6 +65,7 @@ class SiteIndex:
         self._me = node.engine.me
         self._links: Links | None = None
         self._avoided_until: dict[bytes, float] = {}
+        self._shared: dict[Hashable, tuple[Hashable, Any]] = {}  # by name: `_state`, and the result
 
     def attach(self, links: Links) -> None:
         self._links = links
@@ -92,6 +95,25 @@ class SiteIndex:
             return [self.local.read_now(query)]
         key = _NAMES[query.func], msgspec.msgpack.encode(query.keywords)
         return self._node.database.row_cache.awaited(key, partial(self.gather, query), [])
+
+    async def shared(self, name: Hashable, compute: Callable[[], Awaitable[T]]) -> T:
+        """Return the result of queries that are the same for all viewers, which nobody may change. It is kept
+        until the local index changes, or for up to SHARED_S if other nodes answer."""
+        state, known = self._state(), self._shared.get(name)
+        if known is not None and known[0] == state:
+            note_read_of_all()
+            result: T = known[1]
+            return result
+        result = await compute()
+        if state is not None:
+            if len(self._shared) >= SHARED_MAX:
+                self._shared.clear()
+            self._shared[name] = state, result
+        return result
+
+    def _state(self) -> Hashable:
+        """Return a value that never comes again after a change; None while the local index is written."""
+        return self.local.version if self.is_local else ("time", trio.current_time() // SHARED_S)
 
     async def _run(self, query: "partial[Any]", scope: Scope) -> Any:
         if inspect.iscoroutinefunction(query.func):

@@ -13,6 +13,8 @@ from functools import partial
 from heapq import nlargest
 from itertools import chain
 
+from msgspec.structs import replace
+
 from node.features.discovery import search, tag_posts
 from node.features.discovery.scope import ALL, Scope
 from node.features.discovery.search import NAMED, Candidate, IndexSearch, Kind, Match, Searches
@@ -63,7 +65,7 @@ class SiteSearch:
         if places := matches.get("places"):
             examples = await self._index.gather(partial(_examples, places=[hit.name for hit in places]))
             matches["places"] = [
-                hit._replace(examples=tuple(nlargest(search.EXAMPLES_MAX, chain(*posts))))
+                replace(hit, examples=tuple(nlargest(search.EXAMPLES_MAX, chain(*posts))))
                 for hit, *posts in zip(places, *examples, strict=True)
             ]
         return matches

@@ -119,6 +119,10 @@ def _tag_posts(
 
 async def related_tags(index: SiteIndex, tag: str) -> list[tuple[str, int]]:
     """Hashtags that are often in the same public posts, with their numbers of posts."""
+    return await index.shared(("related", tag), partial(_find_related, index, tag))
+
+
+async def _find_related(index: SiteIndex, tag: str) -> list[tuple[str, int]]:
     newest = nlargest(RELATED_POSTS, chain(*await index.gather(partial(_tags_of_newest, tag=tag))))
     shared = Counter(name for _, names in newest for name in names if name != tag)
     if not shared:
@@ -146,6 +150,10 @@ def _tags_of_newest(tables: sqlite3.Connection, tag: str, scope: Scope = ALL) ->
 
 async def popular_tags(index: SiteIndex, limit: int) -> list[tuple[str, int]]:
     """Return the hashtags with the most public posts, among those that are popular on some node."""
+    return await index.shared(("popular", limit), partial(_find_popular, index, limit))
+
+
+async def _find_popular(index: SiteIndex, limit: int) -> list[tuple[str, int]]:
     if index.is_local:
         return await index.local.read(partial(_popular_tags, limit=limit))
     proposed = await index.gather(partial(_popular_tags, limit=POPULAR_SPARE * limit))

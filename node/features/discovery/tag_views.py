@@ -47,12 +47,14 @@ async def tag_details(node: Node, viewer: int, tag: str) -> TagDetails:
     index = node.get(SiteIndex)
     count = (await from_index(tag_posts.count_posts(index, "tags", [tag])))[tag]
     related = await from_index(tag_posts.related_tags(index, tag))
-    with node.database.read() as rows:
+
+    def details(rows: Reader) -> TagDetails:
         rules = tag_rule_commands.all_rules(rows)
         follows = viewer != NOBODY and followed_tag_commands.follows(rows, viewer, tag)
-    return TagDetails(
-        tag, count, rules.get(tag) == tag_rule_commands.SENSITIVE, follows, shown_tags(related, rules)
-    )
+        is_sensitive = rules.get(tag) == tag_rule_commands.SENSITIVE
+        return TagDetails(tag, count, is_sensitive, follows, shown_tags(related, rules))
+
+    return await node.database.with_rows(details)
 
 
 def shown_tags(counts: Collection[tuple[str, int]], rules: dict[str, str]) -> tuple[TagView, ...]:
@@ -79,7 +81,8 @@ async def indexed_page(
         batch_size = limit + 1 - len(shown) + SPARE
         places = await from_index(find(node.get(SiteIndex), after=after, follows=follows, limit=batch_size))
         posts = [place.post for place in places]
-        visible = await node.database.with_rows(partial(visible_posts, node, viewer=viewer, posts=posts))
+        needed = limit + 1 - len(shown)
+        visible = await node.database.with_rows(partial(_first_visible, node, viewer, posts, needed))
         for place in places:
             if place.post in visible:
                 if len(shown) == limit:
@@ -92,6 +95,12 @@ async def indexed_page(
         places_read += len(places)
         if places_read >= READ_MAX:
             return shown, after
+
+
+def _first_visible(node: Node, viewer: int, posts: list[int], needed: int, rows: Reader) -> dict[int, bytes]:
+    """Like `visible_posts`, but reads the spare posts only if some of the needed ones are hidden."""
+    visible = visible_posts(node, rows, viewer, posts[:needed])
+    return visible if len(visible) == needed else visible | visible_posts(node, rows, viewer, posts[needed:])
 
 
 def require_tag(node: Node, name: str) -> str:

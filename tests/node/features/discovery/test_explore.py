@@ -7,8 +7,8 @@ import pytest
 
 from node.features.accounts import commands as accounts
 from node.features.blocks import commands as blocks
+from node.features.discovery import explore
 from node.features.discovery import reader_commands as reading
-from node.features.discovery.explore import choose_posts, circle_of, reason_of, suggest_people
 from node.features.discovery.followed_tag_commands import FollowTag
 from node.features.discovery.popular_posts import Reputations
 from node.features.discovery.reader_commands import MARKS_MAX, ChooseFeedOrder, NoteShown, marks, times_shown
@@ -18,10 +18,13 @@ from node.features.follows import mute_commands as mutes
 from node.features.follows.commands import Follow
 from node.features.moderation.account_group_commands import NoteSignUp
 from node.features.posts.like_commands import Like
+from node.runtime.derived_values import DerivedValues
 from node.social.keys import SITE_PARTITION
 from node.social.visibility import NOBODY
 from tests.node.social.media_fixture import MediaNetwork
 from tests.node.social.social_fixture import DAY_MS, refused
+
+NOT_KEPT = DerivedValues(0)
 
 
 class Explorer:
@@ -45,11 +48,21 @@ class Explorer:
         return msgspec.structs.replace(NOTHING, posts=trends, newest=newest)
 
     def circle(self, viewer=None):
-        return circle_of(self.network.rows, self.viewer if viewer is None else viewer, self.network.now)
+        return explore.circle_of(
+            self.network.rows, NOT_KEPT, self.viewer if viewer is None else viewer, self.network.now
+        )
 
-    def choose(self, viewer=None, tagged=()):
-        rows, now = self.network.rows, self.network.now
-        return choose_posts(rows, self.circle(viewer), self.trending, tagged, now)
+    def page(self, viewer=None, limit=explore.POSTS_MAX):
+        rows, circle, candidates = (
+            self.network.rows,
+            self.circle(viewer),
+            explore.candidates_of(self.trending),
+        )
+        ranked = explore.rank_posts(circle, candidates, (), self.network.now)
+        return explore.choose_posts(rows, circle, explore.varied(rows, circle, candidates, ranked), limit)
+
+    def choose(self, viewer=None):
+        return list(self.page(viewer)[0])
 
     def authors(self, viewer=None):
         by_id = {user: name for name, user in self.people.items()}
@@ -57,12 +70,15 @@ class Explorer:
 
     def reason(self, post):
         rows, now = self.network.rows, self.network.now
-        return reason_of(rows, self.circle(), self.trending, post, now)
+        candidates, posts = explore.candidates_of(self.trending), {post: self.network.row(post)}
+        return explore.reasons_of(rows, NOT_KEPT, self.circle(), candidates, posts, now)[post]
 
     def suggested(self):
-        rows, trending = self.network.rows, self.trending
-        newest = [author for _, author in trending.newest]
-        found = suggest_people(rows, self.circle(), trending, newest, self.network.now)
+        circle, candidates = self.circle(), explore.candidates_of(self.trending)
+        ranked = explore.rank_people(circle, candidates)
+        found = explore.choose_people(
+            self.network.rows, NOT_KEPT, circle, candidates, ranked, self.network.now
+        )
         by_id = {user: name for name, user in self.people.items()}
         return {by_id[one.user]: one for one in found}
 
@@ -121,6 +137,30 @@ def test_posts_with_hashtags_that_moderators_banned_are_not_suggested(explorer):
     explorer.network.run_in(SITE_PARTITION, SetTagRule(0, "dusk", "banned"))
     assert not explorer.choose()
     assert not explorer.suggested(), "people come with their photos"
+
+
+def test_hidden_candidates_leave_no_gaps_and_no_empty_page():
+    explorer = Explorer(MediaNetwork(), "bob cat dan eve fay gus hal ida")
+    names = explorer.authors()
+    for name in names[:7]:
+        explorer.run(blocks.BlockUser(explorer.people[name], explorer.viewer), explorer.people[name])
+    first, second = explorer.choose()
+    page, rest = explorer.page(limit=1)
+    assert list(page) == [first] and rest[0] == second
+    page, rest = explore.choose_posts(explorer.network.rows, explorer.circle(), rest, 1)
+    assert (list(page), rest) == ([second], [])
+
+
+def test_only_the_closest_friends_choose_but_all_are_a_reason(explorer, monkeypatch):
+    monkeypatch.setattr(explore, "FRIENDS_READ", 1)
+    liked = explorer.posts["eve"][0]
+    for name in "bob", "cat", "dan":
+        explorer.run(Follow(explorer.people[name], explorer.viewer), explorer.people[name])
+        explorer.run(Like(explorer.people[name], liked), liked)
+    explorer.run(Like(explorer.viewer, explorer.posts["cat"][0]), explorer.posts["cat"][0])
+    explorer.run(mutes.MuteUser(explorer.viewer, explorer.people["dan"]), explorer.viewer)
+    assert list(explorer.circle().friends) == [explorer.people["cat"]]
+    assert explorer.reason(liked) == ("friends", 2, "", "")
 
 
 def test_muted_friends_are_no_reason(explorer):
