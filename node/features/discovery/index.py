@@ -39,6 +39,7 @@ from cluster.replication.holdings import HeldSnapshot, Holdings, NotHeld
 from cluster.routing.footprint import note_read_of_all
 from node.features.discovery.index_file import RECORDS_MAX, IndexFile, IndexStatistics, Unusable
 from node.features.discovery.index_part import Feature
+from node.features.discovery.read_connection import ReadConnection
 from node.runtime.logs import get_logger
 from node.social.album_uses import AlbumKey
 from node.social.changes import Liked, Unliked, decode
@@ -249,7 +250,9 @@ class DiscoveryIndex:
                 held.close()
         try:
             if connection is None:
-                connection = sqlite3.connect(path, isolation_level=None, check_same_thread=False)
+                connection = sqlite3.connect(
+                    path, isolation_level=None, check_same_thread=False, factory=ReadConnection
+                )
                 connection.execute(f"PRAGMA cache_size = -{READ_CACHE_KIB}")
                 connection.execute("PRAGMA query_only = ON")
             result = query(connection)

@@ -12,13 +12,16 @@ as needed.
 
 import sqlite3
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from functools import partial
 from itertools import groupby
+from operator import itemgetter
 from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
 from blake3 import blake3
 from msgspec.structs import astuple, replace
 
+from node.features.discovery.read_connection import ReadConnection
 from node.features.discovery.scope import ALL, Scope
 from node.features.discovery.text import (
     Term,
@@ -81,16 +84,22 @@ class _Table(NamedTuple):
     more: str = "''"  # the name of a match
     is_name: bool = False  # its words are a name, so whole words come first
     join: str = ""
+    # For kinds with many matches, `shown` as a value: whom the reader must follow, or 0. Their matches are
+    # read once for all readers.
+    guard: str = ""
 
 
 _FOLLOWED: Final = "IN (SELECT value FROM json_each(:follows))"
 _TABLES: Final[dict[Kind, _Table]] = {
     "people": _Table("o.followers", "o.id", f"(o.closed % 2 = 0 OR o.id {_FOLLOWED})", is_name=True),
-    "posts": _Table("o.likes", "o.author", f"(o.public OR o.author {_FOLLOWED})"),
+    "posts": _Table(
+        "o.likes", "o.author", f"(o.public OR o.author {_FOLLOWED})", guard="iif(o.public, 0, o.author)"
+    ),
     "tags": _Table("o.posts", "0", "o.posts > 0", "o.name", is_name=True),
     "places": _Table("o.posts", "0", "o.posts > 0", "o.name", is_name=True),
     "comments": _Table(
-        "0", "o.author", f"(p.public OR p.author {_FOLLOWED})", join="JOIN search_posts AS p ON p.id = o.post"
+        "0", "o.author", f"(p.public OR p.author {_FOLLOWED})", guard="iif(p.public, 0, p.author)",
+        join="JOIN search_posts AS p ON p.id = o.post",
     ),
     "albums": _Table(
         "o.photos", "o.owner",
@@ -151,12 +160,20 @@ def ranked(
     is_corrected: int,
 ) -> list[Match]:
     """Return each candidate once, the best first."""
-    is_name = _TABLES[kind].is_name
+    if not _TABLES[kind].is_name:  # there are thousands of these, and sorting by single numbers is faster
+        unique = {candidate[0]: candidate for candidate in candidates}
+        best = sorted(map(unique.__getitem__, sorted(unique, reverse=True)), key=itemgetter(1), reverse=True)
+        return [
+            Match(Rank(is_corrected, is_strange, 0, -popularity, -number))
+            for is_strange in (0, 1)
+            for number, popularity, owner, _, _ in best
+            if (owner in follows) != is_strange
+        ]
     complete = [tuple(map(whole, alternative)) for alternative in searches]
     matches = {}
     for own_id, popularity, owner, name, own_words in candidates:
         number = int.from_bytes(blake3(name.encode()).digest(length=7), "big") if name else own_id
-        is_longer = is_name and not any(has_all(own_words, alternative) for alternative in complete)
+        is_longer = not any(has_all(own_words, alternative) for alternative in complete)
         rank = Rank(is_corrected, int(owner not in follows), int(is_longer), -popularity, -number)
         matches[number] = Match(rank, name, popularity if name else 0)
     return sorted(matches.values(), key=lambda hit: astuple(hit.rank))[
@@ -187,6 +204,7 @@ class IndexSearch:
 
     def __init__(self, tables: sqlite3.Connection, follows: Collection[int], scope: Scope = ALL) -> None:
         self._scope = scope
+        self._tables = tables
         self._run = tables.execute
         self._follows = follows
         self._splits: dict[str, list[str]] = {}  # by form
@@ -204,31 +222,54 @@ class IndexSearch:
 
     def newest(self, kind: Kind, searches: Searches) -> list[Candidate]:
         table = _TABLES[kind]
-        newest = f"""
-            SELECT {self._columns(kind)} FROM search_{kind}_words AS w
-            CROSS JOIN search_{kind} AS o ON o.id = w.rowid {table.join}
-            WHERE w.words MATCH :match AND {self._within(kind, "w.rowid")} AND {table.shown}
-            ORDER BY w.rowid DESC LIMIT {CANDIDATES_MAX}
+        source = f"""
+            FROM search_{kind}_words AS w CROSS JOIN search_{kind} AS o ON o.id = w.rowid {table.join}
+            WHERE w.words MATCH :match AND {self._within(kind, "w.rowid")}
         """
+        order = "ORDER BY w.rowid DESC LIMIT :limit"
         # Names are few, so their matches are merged quickly.
         asked = searches if table.is_name else [tuple(map(self._split, searches[0]))]
-        return self._all(newest, {**self._values, "match": " OR ".join(map(match, asked))})
+        values: dict[str, Any] = {"match": " OR ".join(map(match, asked)), "limit": CANDIDATES_MAX}
+        candidates: list[Candidate] = []
+        if table.guard:
+            guarded = self._shared(f"SELECT {self._guarded(kind)} {source} {order}", values)
+            candidates = self._shown(guarded)
+            if len(guarded) < CANDIDATES_MAX or len(candidates) == CANDIDATES_MAX:
+                return candidates
+            # Older matches take the places of those that the reader does not see.
+            source += " AND w.rowid < :oldest"
+            values.update(oldest=min(hit[0] for _, hit in guarded), limit=CANDIDATES_MAX - len(candidates))
+        own = f"SELECT {self._columns(kind)} AS found {source} AND {table.shown} {order}"
+        return candidates + self._all(own, {**self._values, **values})
 
     def _columns(self, kind: Kind) -> str:
-        """Return the column `found` with a Candidate."""
+        """Return the expression for a Candidate."""
         table = _TABLES[kind]
         popularity = self._scope.posts(kind, "o") if kind in NAMED else table.popularity
         words = "w.words" if table.is_name else "''"
-        return f"json_array(o.id, {popularity}, {table.owner}, {table.more}, {words}) AS found"
+        return f"json_array(o.id, {popularity}, {table.owner}, {table.more}, {words})"
+
+    def _guarded(self, kind: Kind) -> str:
+        """Return the column `found` with a guard and its Candidate."""
+        return f"json_array({_TABLES[kind].guard}, {self._columns(kind)}) AS found"
+
+    def _shown(self, guarded: Iterable[tuple[int, Candidate]]) -> list[Candidate]:
+        return [candidate for guard, candidate in guarded if not guard or guard in self._follows]
 
     def _within(self, kind: Kind, column: str) -> str:
         return "true" if kind in NAMED else self._scope.has(column)
 
-    def _all(self, query: str, values: Mapping[str, Any]) -> list[Any]:
+    def _shared(self, query: str, values: Mapping[str, Any], row: Any = tuple[int, Candidate]) -> list[Any]:
+        """Like `_all`, for a query that is the same for all readers."""
+        read = partial(self._all, query, values, row)
+        tables = self._tables
+        return tables.kept((query, *values.values()), read) if isinstance(tables, ReadConnection) else read()
+
+    def _all(self, query: str, values: Mapping[str, Any], row: Any = tuple[Any, ...]) -> list[Any]:
         """Return the rows of a query whose column `found` is a JSON array, in any order. They are fetched as
         one text, because after each row this thread would have to wait for Python's lock."""
         (joined,) = self._run(f"SELECT group_concat(found) FROM ({query})", values).fetchone()
-        return msgspec.json.decode(f"[{joined or ''}]", type=list[tuple[Any, ...]])
+        return msgspec.json.decode(f"[{joined or ''}]", type=list[row])
 
     def _split(self, term: Term) -> Term:
         """Return a term that finds the same, with common words apart from the beginning that they share."""
@@ -260,7 +301,9 @@ class IndexSearch:
     def most_popular(self, kind: Kind) -> list[tuple[int, int]]:
         """Return the popularity and the id of the objects among which `popular` searches."""
         pair = f"json_array({_TABLES[kind].popularity}, o.id)"
-        return self._all(f"SELECT {pair} AS found FROM {self._most_popular(kind)} AS o", {})
+        return self._shared(
+            f"SELECT {pair} AS found FROM {self._most_popular(kind)} AS o", {}, tuple[int, int]
+        )
 
     def _most_popular(self, kind: Kind) -> str:
         return f"""(
@@ -270,9 +313,9 @@ class IndexSearch:
 
     def popular(self, kind: Kind, searches: Searches) -> list[Candidate]:
         """Matches among the most popular objects, and among people whom the reader follows."""
-        table, what = _TABLES[kind], self._columns(kind)
+        table = _TABLES[kind]
         alternatives = searches if table.is_name else searches[:1]
-        values = dict(self._values)
+        values: dict[str, str] = {}
 
         def occurs(pattern: str) -> str:
             values[name := f"p{len(values)}"] = pattern
@@ -289,11 +332,15 @@ class IndexSearch:
             sources.append(f"(SELECT * FROM search_people WHERE id {_FOLLOWED} AND {self._scope.has('id')})")
         candidates = []
         for source in sources:
-            query = f"""
-                SELECT {what} FROM {source} AS o CROSS JOIN search_{kind}_words AS w ON w.rowid = o.id
-                WHERE {table.shown} AND ({" OR ".join(conditions)})
+            matching = f"""
+                FROM {source} AS o CROSS JOIN search_{kind}_words AS w ON w.rowid = o.id
+                WHERE ({" OR ".join(conditions)})
             """
-            candidates += self._all(query, values)
+            if table.guard:
+                candidates += self._shown(self._shared(f"SELECT {self._guarded(kind)} {matching}", values))
+            else:
+                own = f"SELECT {self._columns(kind)} AS found {matching} AND {table.shown}"
+                candidates += self._all(own, {**self._values, **values})
         return candidates
 
     # --- typing errors ---------------------------------------------------------------------------------

@@ -4,8 +4,9 @@ import re
 
 import pytest
 
+from node.features.discovery import read_connection, search
 from node.features.discovery.trend_watch import TrendWatch
-from tests.node.features.discovery.test_search import until
+from tests.node.features.discovery.test_search import captions, until
 from tests.node.node_fixture import picture
 from tests.node.web.visitors import Visitor
 
@@ -133,3 +134,27 @@ async def test_popular_and_related_hashtags_follow_the_index(site):
     assert await shown() == (["pier"], ["dusk", "pier"])
     await site.eve.call("PATCH", f"/v1/posts/{site.photo}", json={"caption": "#dusk #boat"})
     await until(is_renewed)
+
+
+async def test_readers_share_the_matches_of_a_common_word(node, monkeypatch):
+    for module, name, value in (
+        (search, "CANDIDATES_MAX", 2),
+        (search, "POPULAR_MAX", 0),
+        (read_connection, "KEPT_ROWS_MIN", 1),
+    ):
+        monkeypatch.setattr(module, name, value)
+    ada, bob, eve = [await node.sign_up(name) for name in ("ada", "bob", "eve")]
+    await bob.follow(eve)
+
+    async def post(number, **choices):
+        await eve.post_photo(picture((number, 0, 0)), caption=f"harbour {number}", **choices)
+        await until(lambda: captions(eve, f"harbour {number}"))
+
+    for number in range(10, 13):
+        await post(number)
+    await post(13, audience="followers")
+    for _ in range(2):
+        assert await captions(bob, "harbour") == ["harbour 13", "harbour 12"]
+        assert await captions(ada, "harbour") == ["harbour 12", "harbour 11"]
+    await post(14)
+    assert await captions(ada, "harbour") == ["harbour 14", "harbour 12"]
