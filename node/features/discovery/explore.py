@@ -25,7 +25,7 @@ from node.features.follows import following_index
 from node.features.posts.reads import visible_users
 from node.runtime.derived_values import DerivedValues
 from node.social import grids, people
-from node.social.keys import BlockKey, FollowingKey, PostKey, UserKey
+from node.social.keys import BlockKey, FollowingKey, LikeGivenKey, PostKey, UserKey
 from node.social.records import (
     BLOCKS,
     FOLLOWING,
@@ -38,6 +38,7 @@ from node.social.records import (
     Post,
 )
 from node.social.visibility import NOBODY, find_posts, hidden_between, is_remote, remote_among
+from storage.keys import after
 from storage.rows import Reader
 
 POSTS_MAX: Final = 96  # four pages; a cursor has 1 KB for them
@@ -161,10 +162,12 @@ def _friends(rows: Reader, shared: DerivedValues, viewer: int, users: Sequence[i
 
 def _friend(user: int, rows: Reader) -> Friend:
     account = USERS.get(rows, UserKey(user))
-    likes = islice(LIKES_GIVEN.scan(rows, user, reverse=True), LIKES_READ)
+    # Decoding whole keys would take half of the time.
+    prefix, decode = LikeGivenKey.prefix(user), LIKES_GIVEN.codec.decode
+    likes = islice(rows.scan(prefix, after(prefix), reverse=True), LIKES_READ)
     return Friend(
         is_active=account is not None and account.state == "active",
-        likes=[(key.post, like.since_ms) for key, like in likes],
+        likes=[(int.from_bytes(key[-8:], "big"), decode(key, like).since_ms) for key, like in likes],
         pack=b"".join(pack for _, pack in islice(FOLLOWING_PACKS.scan(rows, user), 1)),
     )
 
