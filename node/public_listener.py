@@ -18,7 +18,7 @@ from node.web.shell import Web
 def make_api(node: Node, other_routes: Sequence[Routes] = ()) -> ListenerRoutes:
     """Return the application of the public listener, with `other_routes` routes."""
     http, web, installed = node.settings.http, node.get(Web), node.get(App).routes
-    check = RequestChecks(node, web.cookies).check
+    check = RequestChecks(node, web.cookies, web.read_header).check
     listener = ListenerRoutes(http, node.metrics.observe, make_fallback(web, check))
     for routes in (*installed, *other_routes):
         answer_problem = partial(routes.on_problem or forwarded.answer_problem, node)

@@ -4,7 +4,7 @@ The footprint belongs to the task's context, so all tasks and threads that the r
 command is noted. Reads are noted only while `is_watched`, because that makes them slower.
 """
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import Final
@@ -22,6 +22,8 @@ class Footprint(msgspec.Struct):
     has_written: bool = False  # a command has taken effect, or may have
     is_watched: bool = False
     partitions: set[int] | None = None  # that were read; None if they are not known, and may be all
+    # Reads that the response needs whatever its handler finds. They share the handler's rounds of fetches.
+    side_reads: Callable[[], object] | None = None
     turn: Turn = msgspec.field(default_factory=Turn)
 
     def watch(self) -> None:

@@ -9,7 +9,8 @@ for absent, so one run learns of many, and its result is thrown away. Such a run
 or begins to walk through all partitions. Both forms can also wait for other answers of nodes, with `awaited`.
 """
 
-from collections.abc import Awaitable, Callable, Hashable
+from collections.abc import Awaitable, Callable, Hashable, Iterator
+from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any, Final, TypeVar
 
 import msgspec
@@ -171,12 +172,11 @@ class RowCache:
             self._guessing, exactness.overtaken, exactness.attempt = reading, reading.overtaken(), attempt
             exactness.is_current = True
             try:
-                result = function()
+                with _unless_guessed():
+                    result = function()
                 if not exactness.is_guess:
                     return result
-            except Exception:
-                if not exactness.is_guess:
-                    raise
+                _run_side_reads()
             finally:
                 self._guessing, exactness.is_current, exactness.overtaken = None, True, frozenset()
                 exactness.guesses = exactness.attempt = 0
@@ -201,6 +201,25 @@ class RowCache:
             len(fetcher.copies), fetcher.copies.bytes, self._rounds, fetcher.requests, holder.served,
             holder.notice_bytes, fetcher.resets, fetcher.copies.evicted,
         )  # fmt: skip
+
+
+@contextmanager
+def _unless_guessed() -> Iterator[None]:
+    """Ignore the errors of a run that has guessed."""
+    try:
+        yield
+    except Exception:
+        if not exactness.is_guess:
+            raise
+
+
+def _run_side_reads() -> None:
+    footprint, guesses = FOOTPRINT.get(), exactness.guesses
+    if footprint is not None and footprint.side_reads is not None:
+        with _unless_guessed():
+            footprint.side_reads()
+        if exactness.guesses == guesses:
+            footprint.side_reads = None
 
 
 def _guess(_reading: Reading | None = None) -> bool:

@@ -28,7 +28,7 @@ FETCH_TIMEOUT_S: Final = 3.0  # for all of them
 # next holder may not have the moment of the rows that were already read.
 PATIENCE: Final = 4
 RETRY_DELAY_S: Final = 0.05
-KEYS_MAX: Final = 4000  # of a partition in one request, and a tenth as many ranges
+KEYS_MAX: Final = 4000  # of a partition in one request, and an eighth as many ranges
 EXPECTED_MAX: Final = 16  # keys of a partition that wait for a confirmation
 
 
@@ -187,7 +187,7 @@ class Fetcher:
         `asked` is for readers that accept a later moment, and has the nodes of their earlier rounds. They ask
         as few nodes as they can, because a request costs more than a hundred rows."""
         pending = {
-            one.partition: replace(one, keys=one.keys[:KEYS_MAX], ranges=one.ranges[: KEYS_MAX // 10])
+            one.partition: replace(one, keys=one.keys[:KEYS_MAX], ranges=one.ranges[: KEYS_MAX // 8])
             for one in wanted
         }
         answers: list[tuple[Wanted, Found]] = []

@@ -14,7 +14,7 @@ from storage.rows import Reader
 KEPT_BYTES_MAX: Final = 16 << 20  # of all partitions: some seconds of the fastest writes
 ITEM_BYTES: Final = 100  # of a key or record in memory, besides its own bytes
 NOTICE_BYTES_MAX: Final = 1 << 20  # in memory; a node that lacks more empties its copy
-NEIGHBOURS_MAX: Final = 100  # ranges in the answer for one partition, besides the wanted ones
+NEIGHBOURS_MAX: Final = 1000  # ranges in the answer for one partition, besides the wanted ones
 
 # Gets the key and value of a wanted row. Returns ranges in its partition that readers usually want next.
 Neighbours = Callable[[bytes, bytes], Iterable[Range]]

@@ -11,8 +11,9 @@ from typing import Final
 
 from cluster.peers.row_messages import Found, Range, Wanted
 from cluster.row_cache.copies import Copy, Piece
+from cluster.row_cache.read_ahead import read_ahead
 
-FIRST_ROWS: Final = 32  # of a range: enough for a page
+FIRST_ROWS: Final = 40  # of a range: enough for a page, and for a few hidden entries
 LATER_ROWS: Final = 512  # if a scan goes on after them
 
 
@@ -66,10 +67,12 @@ class Reading:
             keys = missing
 
     def scan(self, partition: int, start: bytes, stop: bytes, reverse: bool) -> Iterator[tuple[bytes, bytes]]:
-        rows_max, count = FIRST_ROWS, 0
+        count = 0
         while start < stop:
             piece = self._piece(partition, stop if reverse else start, reverse)
             if piece is None:
+                # A scan that goes on and on doubles its rows, and so takes few rounds.
+                rows_max = max(LATER_ROWS, count) if count else read_ahead.rows or FIRST_ROWS
                 self._ranges[partition][start, stop, reverse, rows_max] = None
                 if not self._has_fetched():
                     return
@@ -79,7 +82,6 @@ class Reading:
             yield from reversed(rows) if reverse else rows
             start, stop = (start, piece.start) if reverse else (piece.stop, stop)
             count += len(rows)
-            rows_max = max(LATER_ROWS, count)  # doubles, so a long scan takes few rounds
 
     def _has_fetched(self) -> bool:
         self.is_guess = not self._on_miss(self)

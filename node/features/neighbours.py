@@ -1,5 +1,5 @@
-"""Names the small rows that a holder sends with a session, an account or a post, because pages read them
-next; pure.
+"""Names the small rows that a holder sends with a session, an account, a post, an album or a
+conversation, because pages read them next; pure.
 
 Most of these ranges are empty. Knowing that saves other nodes a round of fetches, also for later readers: an
 account without blocks blocks nobody. A missing entry costs only time.
@@ -8,22 +8,24 @@ account without blocks blocks nobody. A missing entry costs only time.
 from typing import Final
 
 from cluster.peers.row_messages import Range
+from node.features.album_access.rows import AlbumOrderKey, UserAlbumKey
 from node.features.discovery.followed_tag_commands import FollowedTagKey
 from node.features.discovery.reader_commands import ReadingKey
 from node.features.feeds.page_builder import LIKES_SCANNED_MAX
 from node.features.feeds.repost_commands import RepostsKey
 from node.features.posts.comment_mark_rows import CommentLikeGivenKey
 from node.features.saved.rows import SavedKey
-from node.social import keys
-from node.social.conversation_rows import MembershipKey, MessagingKey
-from node.social.mentions import PostMentionsKey
+from node.social import album_uses, keys
+from node.social import conversation_rows as talks
+from node.social.mentions import PostMentionsKey, ReplyKey
 from node.social.records import NAMES, POSTS
 from storage.ids import partition_of
 from storage.keys import Key, after
 from storage.records import RecordDamaged
 
 ROWS_MAX: Final = 16  # of a range
-_OWNER: Final = slice(3, 11)  # of a key: the id of its user or post
+MESSAGES_MAX: Final = 3  # the newest ones, of which lists show one
+_OWNER: Final = slice(3, 11)  # of a key: the id of the object
 _KIND: Final = 11  # the position of the kind in a key of a family
 
 
@@ -37,7 +39,12 @@ def neighbours(key: bytes, value: bytes) -> list[Range]:
             case keys.USER_ROWS if key[_KIND] == keys.UserKey.KIND:
                 return _of_account(owner)
             case keys.NameKey.KIND:
-                return _of_account(NAMES.codec.decode(key, value).user)
+                user = NAMES.codec.decode(key, value).user
+                return [*_of_account(user), _kinds(user, UserAlbumKey)]
+            case album_uses.ALBUM_ROWS if key[_KIND] == album_uses.AlbumKey.KIND:
+                return [_kinds(owner, AlbumOrderKey)]
+            case talks.CONVERSATION_ROWS if key[_KIND] == talks.ConversationKey.KIND:
+                return _of_conversation(owner)
             case keys.PostKey.KIND:
                 return [*_of_post(owner), *_of_account(POSTS.codec.decode(key, value).author)]
     except RecordDamaged:
@@ -50,10 +57,10 @@ def _of_reader(user: int) -> list[Range]:
         _kinds(user, keys.FollowRequestListKey),
         _kinds(user, keys.FollowingPackKey),
         _kinds(user, keys.MuteKey),
-        _newest(user, keys.LikeGivenKey, LIKES_SCANNED_MAX + 1),
+        _last(user, keys.LikeGivenKey, LIKES_SCANNED_MAX + 1),
         _kinds(user, FollowedTagKey, ReadingKey),
-        _kinds(user, MembershipKey, MessagingKey),
-        _newest(user, SavedKey),
+        _kinds(user, talks.MembershipKey, talks.MessagingKey, talks.MEMBERSHIPS_MAX),  # the header reads all
+        _last(user, SavedKey),
         (CommentLikeGivenKey.prefix(user), after(RepostsKey.prefix(user)), True, ROWS_MAX),  # with the pins
     ]
 
@@ -64,19 +71,27 @@ def _of_account(user: int) -> list[Range]:
 
 def _of_post(post: int) -> list[Range]:
     """The oldest comments, and all that is stored about the post and its comments, apart from likes."""
-    first, origin = PostMentionsKey.prefix(post), keys.RemoteObjectKey(partition_of(post), post).encode()
+    rest, origin = after(ReplyKey.prefix(post)), keys.RemoteObjectKey(partition_of(post), post).encode()
     return [
-        (keys.CommentKey.prefix(post), after(keys.CommentKey.prefix(post)), True, ROWS_MAX),
-        (first, first[:_KIND] + b"\xff", False, ROWS_MAX),
+        _last(post, keys.CommentKey),
+        _kinds(post, PostMentionsKey, ReplyKey),
+        (rest, rest[:_KIND] + b"\xff", False, ROWS_MAX),
         (origin, origin + b"\0", False, ROWS_MAX),
     ]
 
 
-def _kinds(owner: int, first: type[Key], last: type[Key] | None = None) -> Range:
+def _of_conversation(conversation: int) -> list[Range]:
+    return [
+        _kinds(conversation, talks.MessageKey, rows_max=MESSAGES_MAX),
+        _kinds(conversation, talks.HiddenMessageKey, talks.CoveredMessageKey),
+    ]
+
+
+def _kinds(owner: int, first: type[Key], last: type[Key] | None = None, rows_max: int = ROWS_MAX) -> Range:
     """Return the owner's rows of one kind, or of all from `first` to `last`."""
-    return first.prefix(owner), after((last or first).prefix(owner)), False, ROWS_MAX
+    return first.prefix(owner), after((last or first).prefix(owner)), False, rows_max
 
 
-def _newest(user: int, kind: type[Key], rows_max: int = ROWS_MAX) -> Range:
-    """For lists that are ordered by the ids of posts."""
-    return kind.prefix(user), after(kind.prefix(user)), True, rows_max
+def _last(owner: int, kind: type[Key], rows_max: int = ROWS_MAX) -> Range:
+    """Return the end of one of the owner's lists."""
+    return kind.prefix(owner), after(kind.prefix(owner)), True, rows_max

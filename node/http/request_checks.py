@@ -3,7 +3,8 @@
 They run before each handler and follow from the route's description, so no handler can forget them.
 """
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from typing import Final
 
 from cluster.clock import now_s
@@ -29,7 +30,11 @@ COUNTED_BY_HANDLERS: Final = ("sign_up", "sign_in")  # limits that depend on the
 
 
 class RequestChecks:
-    def __init__(self, node: ReadNode, cookies: Cookies) -> None:
+    def __init__(
+        self, node: ReadNode, cookies: Cookies, read_header: Callable[[Request], object] | None = None
+    ) -> None:
+        """`read_header` reads the rows that all pages of a signed-in user show."""
+        self._read_header = read_header
         self._node = node
         self._cookies = cookies
         self._keys = node.keys if isinstance(node, Node) else None
@@ -50,6 +55,8 @@ class RequestChecks:
             consistency.remember_write(self._node, request)
         elif route.tag == WEB and route.sign_in != "ignored":
             await consistency.catch_up_with_scripts(self._node, request)
+            if self._read_header is not None and request.signed is not None:
+                request.footprint.side_reads = partial(self._read_header, request)
         if route.admins_only or route.moderators_only:
             self._check_admin(route, request)
         if route.publishes:

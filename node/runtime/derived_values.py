@@ -83,9 +83,14 @@ class DerivedValues:
         if value is not None and exactness.overtaken and _is_overtaken(value.keys):
             return compute(rows)
         if value is None or value.stamp != stamp or (value.checked != self._commit and self._is_old(value)):
-            recorder, guesses = Recorder(rows), exactness.guesses
-            result = compute(recorder)
-            is_exact = exactness.is_current and exactness.guesses == guesses
+            recorder = Recorder(rows)
+            # A computation may cut its work short after a guess, so it must only learn of its own.
+            earlier, exactness.guesses = exactness.guesses, 0
+            try:
+                result = compute(recorder)
+                is_exact = exactness.is_current and not exactness.guesses
+            finally:
+                exactness.guesses += earlier
             if (
                 recorder.is_unbounded
                 or not is_exact

@@ -164,6 +164,11 @@ class Web:
         with self.node.database.read() if rows is None else nullcontext(rows) as snapshot:
             return bool(users) and all(allows_indexing(snapshot, user) for user in users)
 
+    def read_header(self, request: Request) -> None:
+        """Read the rows that the header shows to a signed-in user, so that missing ones are fetched."""
+        with self.node.database.read() as rows:
+            self._reader(request, rows)
+
     def _reader(self, request: Request, rows: Reader) -> dict[str, Any]:
         """Return the values for the pages of signed-in users: their name, a CSRF token, and the counts."""
         viewer, moderates = request.viewer, is_moderator(request.signed)

@@ -7,6 +7,7 @@ import trio
 
 from cluster.beat import Beat
 from cluster.peers.messages import FetchRows, Notices
+from cluster.routing.footprint import FOOTPRINT
 from cluster.row_cache.holder import Holder
 from node.social.keys import SITE_PARTITION
 from storage.ids import partition_of
@@ -88,3 +89,26 @@ async def test_a_confirmation_leaves_a_silent_holder_when_another_one_leads(
             term = database.holdings.leader_status(home).term + 1
             fetcher.receive(successor, Notices([(home, term, index)], []))
         assert fetcher.index(home) > index
+
+
+@pytest.mark.parametrize("is_older", [False, True], ids=["new holders", "older holders"])
+async def test_the_confirmation_brings_the_session_and_its_neighbours(
+    tmp_path, monkeypatch, started_nodes, is_older
+):
+    """Older holders ignore the wish for neighbours, so readers need more rounds."""
+    monkeypatch.setattr("cluster.row_cache.fetcher.STALE_S", 30.0)
+    async with node_without_ada(tmp_path, started_nodes) as (ada, member, database):
+        cache, home = database.row_cache, partition_of(int(ada.id))
+        for node in started_nodes if is_older else ():
+            node.database.row_cache.holder.history.neighbours = lambda _key, _value: ()
+        await member.until(lambda: cache.fetcher.is_current(home))
+        rounds, fetch = [], cache._fetch
+
+        async def count_rounds_of_requests(*arguments):
+            rounds.extend([1] if FOOTPRINT.get() else [])
+            await fetch(*arguments)
+
+        monkeypatch.setattr(cache, "_fetch", count_rounds_of_requests)
+        ada.node = member.node
+        assert (await ada.call("GET", "/v1/conversations"))["conversations"] == []
+        assert len(rounds) == is_older

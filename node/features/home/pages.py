@@ -38,7 +38,7 @@ from node.features.posts.html import PostHtml
 from node.features.posts.pictures import heights, widths
 from node.features.posts.reads import GridCursor
 from node.features.posts.switch_rows import switches_for
-from node.features.posts.threads import threads_page
+from node.features.posts.threads import expect_threads, threads_page
 from node.features.posts.videos import OF_AUTHOR, album_text
 from node.features.posts.viewing import signed_urls, view_albums_of, view_post
 from node.features.posts.views import PostView, Renderer, decode_post
@@ -79,6 +79,8 @@ routes = Routes(WEB)
 def home(node: ReadNode, web: Web, request: Request, rows: Reader, newest_authors: NewestAuthors) -> Response:
     if request.signed is None:
         return welcome(node, web, request, rows, newest_authors)
+    # A run ends at a feed that only seems empty, so the other parts ask for their rows first.
+    top, stories = read_feed_top(node, rows, request.viewer), find_author_views(node, rows, request.viewer)
     home = read_home(node, rows, request, FEED_LIMIT)
     raws = with_first_comments(node, rows, request.viewer, home.page.posts)
     is_empty = home.is_first and not home.page.count
@@ -90,10 +92,10 @@ def home(node: ReadNode, web: Web, request: Request, rows: Reader, newest_author
         request, "feed.html", rows=rows, keeps_frame=not is_empty,
         pieces={"posts": posts, "preload": [html.preload(raw) for raw in raws[:1]]},
         cursor=home.cursor, empty=is_empty,
-        top=read_feed_top(node, rows, request.viewer) if home.is_first else None,
+        top=top if home.is_first else None,
         ranked=home.is_ranked, has_order=home.is_first and (home.is_ranked or home.page.count > 1),
         found_people=people_to_follow(node, rows, request.viewer, newest) if is_empty else [],
-        stories=find_author_views(node, rows, request.viewer) if home.is_first else (),
+        stories=stories if home.is_first else (),
     )  # fmt: skip
 
 
@@ -105,6 +107,7 @@ def post_page(
     if _is_server(node, request):
         return web.redirect(f"/ap/posts/{post_id}").add("Vary", "Accept")
     t = web.words(request)
+    expect_threads(rows, post_id)
     # Only the author has one.
     removal = removal_commands.removal_of(rows, viewer, post_id) or decision_commands.removal_of(
         rows, viewer, post_id

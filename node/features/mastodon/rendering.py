@@ -14,6 +14,7 @@ import msgspec
 from msgspec import Raw
 
 from cluster.clock import now_ms
+from cluster.row_cache.exactness import exactness
 from node.features.accounts import mention_reads
 from node.features.album_access.reaction_rows import album_of_comment
 from node.features.feeds import tag_rule_commands
@@ -234,6 +235,8 @@ class Rendering(AccountRendering):
 
     def comment(self, post_id: int, comment_id: int) -> Raw | None:
         comment = self.visible_comment(post_id, comment_id)
+        if comment is None and exactness.is_guess:  # it may be visible, so its other rows come with these
+            comment = COMMENTS.get(self.rows, CommentKey(post_id, comment_id))
         return None if comment is None else Raw(_encode(self.comment_status(post_id, comment_id, comment)))
 
     def comment_status(self, post_id: int, comment_id: int, comment: Comment) -> Status:

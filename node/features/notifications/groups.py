@@ -8,11 +8,12 @@ the entries on the page.
 
 import heapq
 from collections.abc import Iterator
+from itertools import islice
 from typing import Final, NamedTuple
 
+from cluster.row_cache.exactness import exactness
 from node.features.notifications.reads import (
     OF_OTHERS,
-    EventList,
     Notification,
     event_lists,
     is_shown,
@@ -38,6 +39,14 @@ class Entry(NamedTuple):
     is_unread: bool
 
 
+class _Candidate(NamedTuple):
+    """An entry before its events are checked."""
+
+    place: int
+    checked: list[Notification]  # its newest events
+    events: int  # their number, with the others
+
+
 class EntryPage(NamedTuple):
     entries: tuple[Entry, ...]
     after: int | None  # the place of the last entry; None at the end
@@ -45,7 +54,7 @@ class EntryPage(NamedTuple):
 
 def entries_page(rows: Reader, user: int, after: int | None, limit: int) -> EntryPage:
     page: list[Entry] = []
-    for entry in entries(rows, user, ID_MAX if after is None else after):
+    for entry in entries(rows, user, ID_MAX if after is None else after, likely=limit + 1):
         if len(page) == limit:
             return EntryPage(tuple(page), page[-1].newest.place)
         page.append(entry)
@@ -55,7 +64,7 @@ def entries_page(rows: Reader, user: int, after: int | None, limit: int) -> Entr
 def count_unread(rows: Reader, user: int) -> int:
     """Return the number of unread entries, at most UNREAD_MAX."""
     state, count = read_state(rows, user), 0
-    for entry in entries(rows, user, ID_MAX, beyond=state.up_to):
+    for entry in entries(rows, user, ID_MAX, beyond=state.up_to, likely=UNREAD_MAX):
         count += entry.is_unread
         if count == UNREAD_MAX:
             break
@@ -66,70 +75,65 @@ def read_state(rows: Reader, user: int) -> ReadState:
     return READ_STATES.get(rows, ReadStateKey(user)) or ReadState()
 
 
-def entries(rows: Reader, user: int, before: int, beyond: int = 0) -> Iterator[Entry]:
-    """Return the entries before one place and newer than another, newest first."""
-    return without_repeated(_entries(rows, user, before, beyond), lambda entry: entry.newest)
-
-
-def _entries(rows: Reader, user: int, before: int, beyond: int) -> Iterator[Entry]:
+def entries(rows: Reader, user: int, before: int, beyond: int = 0, *, likely: int = 8) -> Iterator[Entry]:
+    """Return the entries before one place and newer than another, newest first. `likely`: how many the caller
+    will take; the accounts of so many are checked at once."""
     state = read_state(rows, user)
     read_of = dict(state.by_person)
-    # The rows of a heap: the negative place, the number of the list, and the entry, once it is known.
+    candidates = (
+        candidate
+        for candidate in islice(_candidates(rows, user, before, beyond), ENTRIES_READ_MAX)
+        if any(event.user != user or event.kind not in OF_OTHERS for event in candidate.checked)
+    )
+    for newest, others in without_repeated(_shown(rows, user, candidates, likely), lambda entry: entry[0]):
+        read = state.up_to if others else max(state.up_to, read_of.get(newest.user, 0))
+        if newest.place < before:  # otherwise it was on an earlier page
+            yield Entry(newest, others, newest.place > read)
+
+
+def _candidates(rows: Reader, user: int, before: int, beyond: int) -> Iterator[_Candidate]:
+    """Merge all lists with a heap, whose rows are the negative place, the list's number and the value."""
     lists = event_lists(rows, user)
-    heads: list[tuple[int, int, Entry | None]] = []
-    for number, listed in enumerate(lists):
-        if (head := listed.next(rows, before)) and head[0] > beyond:
-            heads.append((-head[0], number, None))
+    heads = [
+        (-head[0], number, head[1])
+        for number, source in enumerate(lists)
+        if (head := source.next(rows, before)) and head[0] > beyond
+    ]
     heapq.heapify(heads)
-    entries_read = 0
-    while heads and entries_read < ENTRIES_READ_MAX:
-        negative, number, entry = heapq.heappop(heads)
+    while heads:
+        negative, number, value = heapq.heappop(heads)
         source, place = lists[number], -negative
-        if entry is None:
-            entries_read += 1
-            entry, rest = _read_entry(rows, user, source, place)
-            if entry is not None and entry.newest.place < place:  # the newest event is hidden from the user
-                heapq.heappush(heads, (-entry.newest.place, number, entry))
-                continue
-            if entry is not None and entry.newest.place >= before:
-                entry = None  # it was on an earlier page
-        else:
-            rest = _start_of(source, place)
-        if (head := source.next(rows, rest)) and head[0] > beyond:
-            heapq.heappush(heads, (-head[0], number, None))
-        if entry is not None:
-            newest = entry.newest
-            read = state.up_to if entry.others else max(state.up_to, read_of.get(newest.user, 0))
-            yield entry._replace(is_unread=newest.place > read)
+        start, events = place, [(place, value)]
+        if source.kind in GROUPED:
+            day_ms = time_of(place) // DAY_MS * DAY_MS
+            start = first_id(day_ms)
+            events = source.between(rows, start, first_id(day_ms + DAY_MS), COUNTED_MAX + 1)
+        yield _Candidate(place, [source.decode(*event) for event in events[:CHECKED_MAX]], len(events))
+        if (head := source.next(rows, start)) and head[0] > beyond:
+            heapq.heappush(heads, (-head[0], number, head[1]))
 
 
-def _start_of(source: EventList, place: int) -> int:
-    """Return the place before which the next entry of the list begins."""
-    if source.kind not in GROUPED:
-        return place
-    return first_id(time_of(place) // DAY_MS * DAY_MS)
+def _shown(
+    rows: Reader, user: int, candidates: Iterator[_Candidate], likely: int
+) -> Iterator[tuple[Notification, int]]:
+    """Yield the newest event that the user may see of each candidate, and the number of its other people."""
+    # An entry whose newest event is hidden waits here for its older place.
+    waiting: list[tuple[int, Notification, int]] = []
+    guesses = exactness.guesses
+    while batch := list(islice(candidates, likely)):
+        actors = {event.user for candidate in batch for event in candidate.checked if event.kind in OF_OTHERS}
+        known = visible_users(rows, user, actors - {user, NOBODY})
+        for place, checked, count in batch:
+            seen = [event for event in checked if event.kind not in OF_OTHERS or event.user in known]
+            if seen and (newest := is_shown(rows, user, seen[0])):
+                heapq.heappush(waiting, (-newest.place, newest, count - len(checked) + len(seen) - 1))
+            while waiting and -waiting[0][0] >= place:
+                yield heapq.heappop(waiting)[1:]
+        if exactness.guesses > guesses:  # missing rows pass for hidden users
+            break
+    yield from (entry[1:] for entry in sorted(waiting))
 
 
 def first_id(time_ms: int) -> int:
     """Return the smallest id of this time."""
     return compose(max(0, time_ms - EPOCH_MS), 0, 0)
-
-
-def _read_entry(rows: Reader, user: int, source: EventList, place: int) -> tuple[Entry | None, int]:
-    """Return the entry that contains this event, or None if the user may see no part of it, and the place
-    before which the next one begins."""
-    start = _start_of(source, place)
-    if source.kind not in GROUPED:
-        notification = source.read(rows, place)
-        is_known = notification.kind not in OF_OTHERS or visible_users(
-            rows, user, {notification.user} - {user}
-        )
-        shown = is_shown(rows, user, notification) if is_known else None
-        return (Entry(shown, 0, False) if shown else None), start
-    places = source.places(rows, start, first_id((time_of(place) // DAY_MS + 1) * DAY_MS), COUNTED_MAX + 1)
-    checked = [source.read(rows, position) for position in places[:CHECKED_MAX]]
-    known = visible_users(rows, user, {notification.user for notification in checked} - {user, NOBODY})
-    seen = [notification for notification in checked if notification.user in known]
-    if not seen:
-        return None, start
-    return Entry(seen[0], len(places) - len(checked) + len(seen) - 1, False), start

@@ -9,9 +9,9 @@ and the uploads to albums that were noticed last.
 
 import heapq
 from collections.abc import Callable, Iterable, Iterator
-from itertools import islice
 from typing import Any, Final, Literal, NamedTuple, TypeVar, cast, get_args
 
+from cluster.row_cache.read_ahead import first_rows
 from node.features.album_access.reaction_rows import noticed_uploads
 from node.features.album_access.reads import find_open_post, open_comment
 from node.features.album_access.rows import ALBUMS, may_see
@@ -118,17 +118,12 @@ class EventList(NamedTuple):
             return ID_MAX - int.from_bytes(raw[-8:], "big"), value
         return None
 
-    def places(self, rows: Reader, first: int, beyond: int, limit: int) -> list[int]:
-        """Return the places from `first` on and below `beyond`, newest first."""
+    def between(self, rows: Reader, first: int, beyond: int, limit: int) -> list[tuple[int, bytes]]:
+        """Return the places from `first` on and below `beyond` with their values, newest first."""
         key = self.table.key
         start, stop = key(self.owner, beyond).encode() + b"\x00", key(self.owner, first).encode() + b"\x00"
-        return [ID_MAX - int.from_bytes(raw[-8:], "big") for raw, _ in islice(rows.scan(start, stop), limit)]
-
-    def read(self, rows: Reader, place: int) -> Notification:
-        """Return the event at a place of the list."""
-        value = rows.get(self.table.key(self.owner, place).encode())
-        assert value is not None
-        return self.decode(place, value)
+        events = first_rows(rows.scan(start, stop), limit)
+        return [(ID_MAX - int.from_bytes(raw[-8:], "big"), value) for raw, value in events]
 
     def decode(self, place: int, value: bytes) -> Notification:
         row = self.table.codec.decode(self.table.key(self.owner, place).encode(), value)
@@ -229,7 +224,7 @@ def is_shown(rows: Reader, user: int, notification: Notification) -> Notificatio
 
 
 def event_lists(rows: Reader, user: int) -> list[EventList]:
-    posts = [entry.post for _, entry in islice(TIMELINES.scan(rows, user), POSTS_MAX)]
+    posts = [entry.post for _, entry in first_rows(TIMELINES.scan(rows, user), POSTS_MAX)]
     lists = [EventList("follow", FOLLOWER_LIST, user), *_own_rows(user)]
     for post in (*posts, *noticed_uploads(rows, user)):
         lists += (EventList("like", LIKE_LIST, post), EventList("comment", COMMENTS, post))

@@ -10,6 +10,8 @@ from typing import Final, NamedTuple, TypeVar
 
 import msgspec
 
+from cluster.row_cache.exactness import exactness
+from cluster.row_cache.read_ahead import first_rows
 from node.features.accounts.mention_reads import FindUser, in_comment, no_user
 from node.features.album_access.reads import closed_comments, require_open_post
 from node.features.posts import draft_commands
@@ -136,7 +138,7 @@ def grid_page(rows: Reader, author: int, viewer: int, after: GridCursor | None, 
     places = grids.profile_places(rows, author, _place(after), own=viewer == author)
     shown = audiences(rows, author, viewer)
     seen_posts: list[SeenPost] = []
-    last = grids.TOP
+    last, guesses = grids.TOP, exactness.guesses
     for _ in range(0, ENTRIES_READ_MAX, limit):
         batch = list(islice(places, limit + 1))  # one extra place shows whether there are more
         posts = {seen.id: seen for seen in load_posts(rows, [post for _, post in batch], viewer)}
@@ -147,7 +149,7 @@ def grid_page(rows: Reader, author: int, viewer: int, after: GridCursor | None, 
             seen = posts.get(post)
             if seen and audience_of(seen.post) in shown and not is_for_members(rows, post, seen.post, viewer):
                 seen_posts.append(seen)
-        if len(batch) <= limit:
+        if len(batch) <= limit or exactness.guesses > guesses:  # missing posts leave no gaps to fill
             return GridPage(tuple(seen_posts), None)
     return GridPage(tuple(seen_posts), GridCursor(_TOP, last.id, last.at_ms))
 
@@ -224,7 +226,7 @@ def comment_batches(
 ) -> Iterator[list[CommentEntry]]:
     """Yield the `comment_entries` of a post, newest first."""
     scan = COMMENTS.scan(rows, post_id, beyond=None if after is None else CommentKey(post_id, after))
-    while batch := list(islice(scan, max(1, size))):
+    while batch := first_rows(scan, max(1, size)):
         yield comment_entries(rows, post_id, viewer, batch)
 
 
@@ -308,9 +310,9 @@ def visible_entries(
     muted, and authors see what everybody wrote, because they may have to delete it."""
     limit = max(1, min(limit, LIMIT_MAX))
     page: list[tuple[int, int, T]] = []
-    entries_read, last = 0, 0
+    entries_read, last, guesses = 0, 0, exactness.guesses
     while entries_read < ENTRIES_READ_MAX:
-        batch = list(islice(entries, limit))
+        batch = list(islice(entries, limit + 1))  # one extra entry shows whether there are more
         others = {user for _, user, _ in batch} - {but, NOBODY}
         known = {*visible_users(rows, viewer, others, author), NOBODY}
         for entry in batch:
@@ -319,7 +321,7 @@ def visible_entries(
             last = entry[0]
             if entry[1] in known:
                 page.append(entry)
-        if len(batch) < limit:
+        if len(batch) <= limit or exactness.guesses > guesses:  # missing rows pass for hidden users
             return page, None
         entries_read += len(batch)
     return page, last

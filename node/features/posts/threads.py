@@ -9,6 +9,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from cluster.row_cache.exactness import exactness
+from cluster.row_cache.read_ahead import first_rows
 from node.features.accounts.mention_reads import FindUser, no_user
 from node.features.album_access.reads import open_comment, require_open_post
 from node.features.posts.reads import (
@@ -26,10 +28,13 @@ from node.features.posts.reads import (
     with_marks,
 )
 from node.features.posts.reply_photos import FileUrl
+from node.social.audiences import COMMENT_AUDIENCES
 from node.social.keys import CommentKey
-from node.social.mentions import REPLIES, ReplyKey, first_comments
+from node.social.mark_rows import COMMENT_MARKS
+from node.social.mentions import COMMENT_LINKS, REPLIES, ReplyKey, first_comments
 from node.social.people import AvatarUrl, short_users
 from node.social.records import COMMENTS
+from storage.keys import after as after_prefix
 from storage.rows import Reader
 
 REPLIES_SHOWN: Final = 10  # below each comment of a page; others are on a page of their own
@@ -44,6 +49,14 @@ class Thread(msgspec.Struct, frozen=True):
 class ThreadPage(NamedTuple):
     threads: tuple[Thread, ...]
     after: int | None  # id of the last comment passed; None at the end
+
+
+def expect_threads(rows: Reader, post_id: int) -> None:
+    """Ask other nodes for the newest comments in the same round as for their post."""
+    if exactness.attempt:
+        for table in (COMMENTS, COMMENT_MARKS, COMMENT_LINKS, REPLIES, COMMENT_AUDIENCES):
+            prefix = table.key.prefix(post_id)
+            first_rows(rows.scan(prefix, after_prefix(prefix), reverse=table is not COMMENTS), LIMIT_MAX)
 
 
 def threads_page(

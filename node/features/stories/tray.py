@@ -59,8 +59,8 @@ def find_authors(
 def find_author(rows: Reader, author: int, viewer: int, now_ms: int) -> StoryAuthor | None:
     """Return None if the viewer sees no running story of the author."""
     for story_id in reversed(stories_of(rows, author)):
+        is_seen = author == viewer or view_of(rows, story_id, viewer) is not None  # fetched with the story
         post = find_story(rows, story_id, viewer, now_ms)
         if post is not None and post.published:
-            is_seen = author == viewer or view_of(rows, story_id, viewer) is not None
             return StoryAuthor(author, is_seen, post.published)
     return None

@@ -5,9 +5,12 @@ import random
 import pytest
 
 from cluster.partition.keys import HEADS, HEADS_PARTITION, Head, HeadKey
+from cluster.peers.row_messages import Found, Notice, Wanted
 from cluster.row_cache.copies import Copies, Copy
+from cluster.row_cache.exactness import Guessed
 from cluster.row_cache.history import History
 from cluster.row_cache.reading import Reading
+from cluster.row_cache.snapshot import PartialSnapshot
 from storage.memory_rows import MemoryRows
 from storage.rows import Overlay
 
@@ -47,7 +50,7 @@ class World:
 
     def advance(self, notice, is_lost=False):
         if notice and not is_lost and notice.index > self.copies[1].index:
-            self.copies[1].advance(notice)
+            self.copies.advance(notice)
 
     def reading(self):
         def fetch(reading):
@@ -91,3 +94,40 @@ def test_every_read_shows_the_moment_of_its_first_one(seed):
         assert copy.bytes <= CACHE_BYTES
         assert all(world.moments[copy.index].get(key) == value for key, (value, _) in copy.rows.items())
     assert 0 < world.fetches < 2 * reads
+
+
+def test_a_change_of_one_list_leaves_the_other_lists_of_its_piece_known():
+    owner = bytes((0, 1, 0x40)) + bytes(8)
+    first, second, third = (owner + bytes((kind, 7)) for kind in (1, 2, 3))
+    copy = Copy(5)
+    piece = owner + b"\x01", owner + b"\x04", [(first, b"a"), (second, b"b")]
+    copy.add(Wanted(1, 5), Found(5, pieces=[piece]), is_shared=True)
+    assert [copy.find(key) for key in (first, second, third)] == [(b"a", 5), (b"b", 5), (None, 5)]
+    assert copy.find(owner) is copy.find(owner + b"\x04") is None
+    copy.advance(Notice(1, 5, 6, 0, written=[owner + bytes((2, 8))]))
+    assert [copy.find(key) for key in (first, second, third)] == [(b"a", 5), None, (None, 5)]
+
+
+def test_neighbours_come_only_on_request_and_from_the_same_partition():
+    world = World(0)
+    key = next(key for key in KEYS[60:] if world.rows.get(key))
+    near, elsewhere = (KEYS[60], KEYS[70], False, 99), (b"\0\2\x40", b"\0\2\x41", False, 99)
+    world.history.neighbours = lambda _key, _value: [elsewhere, near]
+    plain, with_neighbours = (
+        world.history.answer(world.moments[1], Wanted(1, 1, [key], with_neighbours=wish), 9999).pieces
+        for wish in (False, True)
+    )
+    assert (plain, with_neighbours) == ([], [(*near[:2], list(world.moments[1].scan(*near[:2])))])
+
+
+def test_a_run_that_has_guessed_begins_no_walk_through_the_partitions():
+    def snapshot():
+        return PartialSnapshot(None, frozenset((1, 2)), Reading({}, lambda _: False), lambda _: None)
+
+    walking, guessing = snapshot(), snapshot()
+    tables = [(bytes((0, partition, 0x21)), bytes((0, partition, 0x22))) for partition in (1, 2)]
+    assert [row for table in tables for row in walking.scan(*table)] == []
+    assert len(walking.reading.wanted()) == 2
+    assert guessing.get(KEYS[-1]) is None
+    with pytest.raises(Guessed):
+        guessing.scan(*tables[0])

@@ -4,6 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from cluster.row_cache.exactness import exactness
 from node.runtime import derived_values
 from node.runtime.derived_values import PREFIX_BYTES, VALUE_BYTES, DerivedValues
 from storage.keys import after
@@ -70,3 +71,48 @@ def test_memory_is_limited():
     for name in (*range(20), 0):
         values.get(rows, name, calls.append, size=lambda _: 10_000)
     assert len(calls) == 21
+
+
+class Counted:
+    """A computation that reads one row, counts its calls, and can miss a row of another node."""
+
+    def __init__(self, key, *, misses=False):
+        self.key, self.misses, self.calls = key, misses, 0
+
+    def __call__(self, rows):
+        self.calls += 1
+        exactness.guesses += self.misses
+        return rows.get(self.key), exactness.is_guess
+
+
+def test_a_run_that_has_guessed_keeps_only_values_that_have_missed_nothing(monkeypatch):
+    monkeypatch.setattr(exactness, "guesses", 1)
+    rows, values = MemoryRows(), DerivedValues(12 * VALUE_BYTES)
+    complete, incomplete = Counted(KEYS[0]), Counted(KEYS[0], misses=True)
+    for _ in range(2):
+        assert values.get(rows, "complete", complete) == (None, False)
+        values.get(rows, "outer", lambda rows: values.get(rows, "incomplete", incomplete))
+    assert (complete.calls, incomplete.calls, exactness.guesses) == (1, 2, 3)
+
+
+def test_values_of_partitions_that_a_notice_has_overtaken_are_neither_used_nor_kept(monkeypatch):
+    rows, values = MemoryRows(), DerivedValues(12 * VALUE_BYTES)
+    known, new, other = Counted(KEYS[0]), Counted(KEYS[1]), Counted(KEYS[-1])
+    values.get(rows, known, known)
+    with monkeypatch.context() as patch:
+        patch.setattr(exactness, "overtaken", frozenset([KEYS[0][:2]]))
+        for computed in (known, new, other):
+            values.get(rows, computed, computed)
+    for computed in (known, new, other):
+        values.get(rows, computed, computed)
+    assert (known.calls, new.calls, other.calls) == (2, 2, 1)
+
+
+def test_a_stage_is_kept_only_for_the_runs_of_one_request(monkeypatch):
+    rows, values, computed = MemoryRows(), DerivedValues(12 * VALUE_BYTES), Counted(KEYS[0])
+    for attempt, calls in ((0, 1), (0, 2), (1, 3), (1, 3), (2, 4)):
+        monkeypatch.setattr(exactness, "attempt", attempt)
+        values.stage(rows, "stage", computed)
+        assert computed.calls == calls
+    write(rows, values, {KEYS[0]: b"new"})
+    assert values.stage(rows, "stage", computed) == (b"new", False)

@@ -1,0 +1,23 @@
+"""Lets a reader say how much of a list it needs, so that one fetch brings all of that, and no more; pure."""
+
+from collections.abc import Iterable
+from itertools import islice
+from typing import TypeVar
+
+T = TypeVar("T")
+
+
+class ReadAhead:
+    rows = 0  # that scans are expected to read now; 0 if unknown. A wrong number costs only time.
+
+
+read_ahead = ReadAhead()
+
+
+def first_rows(entries: Iterable[T], count: int) -> list[T]:
+    """Return the first entries of an iterator that scans rows."""
+    read_ahead.rows = count
+    try:
+        return list(islice(entries, count))
+    finally:
+        read_ahead.rows = 0
