@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import msgspec
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
-from markupsafe import Markup
+from markupsafe import Markup, escape
 
 from cluster.row_cache.exactness import exactness
 from node.runtime.byte_cache import ByteCache
@@ -28,6 +28,7 @@ _NODE: Final = Path(__file__).parents[1]
 FOLDERS: Final = (_NODE / "web" / "templates", *sorted(_NODE.glob("*/*/templates")))
 KEPT_BYTES_MAX: Final = 32 << 20  # of cached posts: about 5,000
 FRAMES_BYTES_MAX: Final = 8 << 20  # about 1,000
+HEADERS_BYTES_MAX: Final = 4 << 20  # about 700
 ENTRY_BYTES: Final = 250  # of a cached post, besides its plain and its compressed text
 HUES: Final = 6  # colours of avatars without a picture
 REQUESTS_COUNTED_MAX: Final = 99  # follow requests; more are shown as "99+"
@@ -42,6 +43,7 @@ MODULES: Final = (
 )  # fmt: skip
 
 Frame = Sequence[str | bytes | Piece]  # the text of a page, and the names of the pieces within it
+_OWN_NAME: Final = "\0"  # in place of the reader's username; no text or quoted path contains it
 _NOTHING: Final = Piece(b"")
 # The `accept` of inputs for photos. Older Safari ignores `image/*`, and converts every photo of an unlisted
 # type to the first listed one.
@@ -84,6 +86,7 @@ class Pages:
         self.catalogue = catalogue
         self.kept: ByteCache[Piece] = ByteCache(KEPT_BYTES_MAX)
         self._frames: ByteCache[Frame] = ByteCache(FRAMES_BYTES_MAX)
+        self._headers: ByteCache[list[Piece]] = ByteCache(HEADERS_BYTES_MAX)
         environment = _Environment(
             loader=FileSystemLoader(FOLDERS), autoescape=True, undefined=StrictUndefined, trim_blocks=True,
             lstrip_blocks=True, auto_reload=False,
@@ -120,7 +123,7 @@ class Pages:
         named = {
             "links": (self._head_links(words, values["site"].logo),),
             "sprite": (self._sprite,),
-            "places": (self._places(words, values),),
+            "places": self._places(words, values),
             **pieces,
         }
         if keeps_frame:
@@ -172,26 +175,28 @@ class Pages:
             kept = self._links[words.language, logo] = Piece(text.encode())
         return kept
 
-    def _places(self, words: Words, values: dict[str, Any]) -> Piece:
-        """Return the header with the navigation, cached because it rarely changes."""
+    def _places(self, words: Words, values: dict[str, Any]) -> Sequence[bytes | Piece]:
+        """Return the header with the navigation. Members share it, apart from the link to their profile."""
         me, path, site = values["me"], values["path"], values["site"]
         asking, cases, bare = values.get("asking", 0), values.get("cases", 0), values.get("bare", False)
         unread, admin, moderates = values.get("unread", 0), values["admin"], values["moderates"]
         is_closed, is_public = site.sign_up == "closed", site.readers == "everyone"
-        name = me.username if me else ""
-        shown = (words("name"), name, path, unread, asking, cases, bare, site.logo, is_closed, is_public)
+        if me and path.lower() == f"/@{me.username.lower()}":
+            path = f"/@{_OWN_NAME}"
+        elif me and (path.startswith("/@") or path.count("/") > 1):
+            path = ""  # the header marks only pages at the top level
+        shown = (words("name"), bool(me), path, unread, asking, cases, bare, site.logo, is_closed, is_public)
         place = msgspec.msgpack.encode(("places", words.language, shown, admin, moderates))
-        kept = self.kept.find(place)
+        kept = self._headers.find(place)
         if kept is None:
-            template = self.environment.get_template("places.html")
-            kept = Piece(
-                template.render(
-                    me=me, path=path, unread=unread, asking=asking, cases=cases, bare=bare, logo=site.logo,
-                    is_closed=is_closed, is_public=is_public, admin=admin, moderates=moderates, t=words,
-                ).encode()
+            text = self.environment.get_template("places.html").render(
+                own_name=_OWN_NAME if me else "", path=path, unread=unread, asking=asking, cases=cases,
+                bare=bare, logo=site.logo, is_closed=is_closed, is_public=is_public, admin=admin,
+                moderates=moderates, t=words,
             )  # fmt: skip
-            self.kept.keep(place, kept, ENTRY_BYTES + len(place) + 2 * len(kept.plain))
-        return kept
+            kept = [Piece(part.encode()) for part in text.split(_OWN_NAME)]
+            self._headers.keep(place, kept, ENTRY_BYTES + len(place) + 2 * len(text))
+        return (kept[0], escape(me.username).encode(), kept[1]) if me else kept
 
 
 @cache

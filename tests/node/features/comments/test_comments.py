@@ -156,3 +156,36 @@ async def test_edits_and_new_usernames_are_checked_for_forbidden_words_and_edits
     assert (await ada.call("GET", comments))["comments"] == []
     renamed = await ada.ask("PUT", "/v1/users/me/username", json={"username": "bad"})
     assert renamed.json()["code"] == "text_not_allowed"
+
+
+@pytest.mark.slow
+async def test_readers_share_first_comments_unless_something_sets_them_apart(node):
+    ada, ben, cem, dee = [await node.sign_up(name) for name in ("ada", "ben", "cem", "dee")]
+    post = (await ada.post_photo())["id"]
+    path = f"/v1/posts/{post}/comments"
+    for reader in (cem, dee):
+        await reader.follow(ada)
+    first = (await ben.call("POST", path, json={"text": "One"}))["id"]
+    for text in ("Two", "Three"):
+        await ada.call("POST", path, json={"text": text})
+
+    async def shown():
+        """Return the comments of Cem and of Dee; a liked one has a star."""
+        await node.settled()
+        feeds = [await reader.call("GET", "/v1/feed?comments=true") for reader in (cem, dee)]
+        comments = [feed["posts"][0]["first_comments"] for feed in feeds]
+        return [" ".join(one["text"] + "*" * one.get("liked_by_me", 0) for one in own) for own in comments]
+
+    await cem.call("POST", f"/v1/comments/{first}/like")
+    assert await shown() == ["One* Two", "One Two"]
+    await dee.call("POST", f"/v1/users/{ben.id}/mute")
+    assert await shown() == ["One* Two", "Two Three"]
+    await dee.call("DELETE", f"/v1/users/{ben.id}/mute")
+    await dee.follow(ben)
+    await cem.call("POST", "/v1/reports", json={"kind": "user", "id": ben.id, "category": "spam"})
+    await node.settled()
+    [case] = (await node.admin.get("/v1/admin/cases")).json()["cases"]
+    await node.admin.post(
+        f"/v1/admin/cases/{case['id']}/decide", json={"actions": ["limit"], "reason": "spam"}
+    )
+    assert await shown() == ["Two Three", "One Two"]
