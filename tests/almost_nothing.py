@@ -21,6 +21,7 @@ from node.runtime.database import Database
 
 IS_ON = bool(os.environ.get("ALMOST_NOTHING"))
 HOLDER = b"the other node.."
+ALL_ROWS = "x-test-holds-all-rows"  # a request with this header is answered from the shards
 in_request = ContextVar("in_request", default=False)
 
 
@@ -54,7 +55,8 @@ async def _deliver_notices(of):
                 await cache.fetcher.reached(partition, index)
 
 
-def install():
+def install(patch=setattr):
+    """`patch` is `monkeypatch.setattr` for a single test."""
     initialise, check, visible = Database.__init__, RequestChecks.check, Router.visible
 
     def initialise_with_little(self, router, shard_count, cache_bytes=0):
@@ -81,10 +83,10 @@ def install():
             greenback.await_(_deliver_notices(self))
         return read(self)
 
-    read, Database.read = Database.read, read_current
+    read = Database.read
 
     async def check_in_request(self, route, request):
-        in_request.set(True)
+        in_request.set(request.header(ALL_ROWS) is None)
         await _deliver_notices(self._node.database)
         await check(self, route, request)
 
@@ -92,10 +94,9 @@ def install():
         await visible(self, *partitions)
         await _deliver_notices(getattr(self, "database", None))
 
-    Database.__init__, RequestChecks.check, Router.visible = (
-        initialise_with_little,
-        check_in_request,
-        visible_in_copies,
-    )
-    Database.version = lambda self, partition: self.router.engine.committed_index(partition)
-    Router.readable = lambda self, *partitions: False
+    patch(Database, "__init__", initialise_with_little)
+    patch(Database, "read", read_current)
+    patch(Database, "version", lambda self, partition: self.router.engine.committed_index(partition))
+    patch(RequestChecks, "check", check_in_request)
+    patch(Router, "visible", visible_in_copies)
+    patch(Router, "readable", lambda self, *partitions: False)

@@ -1,0 +1,153 @@
+"""The main pages need few rounds of fetches on a node that holds only partition 0, however long their lists
+are. A feature adds its main pages to BUDGETS, and their content to `Club.grow`."""
+
+import itertools
+import re
+
+import pytest
+from jinja2.runtime import Macro
+
+from cluster.row_cache.exactness import exactness
+from node.features.discovery import explorer
+from node.features.feeds.merge import Timelines
+from node.features.feeds.reader import Feeds
+from node.web.rendering import Pages
+from tests import almost_nothing
+from tests.node.features.discovery.test_search import until
+from tests.node.features.stories.test_api import post_story
+from tests.node.node_fixture import running
+
+pytestmark = pytest.mark.slow
+
+# People. The shortest lists save rounds, because the same few people are in all of them.
+SIZES = (3, 33, 66)  # the others fill one page, and more than two
+# With empty caches. In a cluster, the first round is also the confirmation of the session.
+BUDGETS = {
+    "/v1/feed": 5,
+    "/": 5,
+    "/api/v1/timelines/home": 5,
+    "/p/{post}": 5,
+    "/@ada": 5,
+    "/@ada/followers": 5,
+    "/notifications": 5,
+    "/explore": 5,
+    "/explore?q=bridge": 5,
+    "/tags/river": 5,
+    "/community": 5,
+    "/people": 5,
+    "/messages": 5,
+    "/albums/{album}": 5,
+    "/messages/{conversation}": 5,
+    "/api/v1/notifications": 5,
+}
+CAPTION = "A bridge at dusk #river"
+
+
+class Club:
+    """Ada, who reads the pages, and people who each add something to all of them."""
+
+    def __init__(self, node, services):
+        self._node, self._services, self._numbers = node, services, itertools.count()
+        self.size = 0
+
+    async def found(self):
+        self.ada = ada = await self._sign_up("ada")
+        self._photo = (post := await ada.post_photo(caption=CAPTION))["media"][0]["id"]
+        album = await ada.call("POST", "/v1/albums", json={"title": "Walk", "open": True})
+        friend = await self._sign_up("friend")
+        await ada.follow(friend), await friend.follow(ada)
+        group = await ada.call("POST", "/v1/conversations", json={"user_ids": [friend.id], "name": "Board"})
+        self.names = {"post": post["id"], "album": album["id"], "conversation": group["id"], "ada": ada.name}
+
+    async def grow(self, size):
+        ada, names = self.ada, self.names
+        for number in range(self.size, size):
+            user = await self._sign_up("user")
+            post = (await user.post_photo(caption=CAPTION))["id"]
+            await user.call(
+                "POST", "/v1/posts", json=self._again(await user.call("GET", f"/v1/posts/{post}"))
+            )
+            own = await ada.call("POST", "/v1/posts", json={"caption": CAPTION, "media_ids": [self._photo]})
+            await user.follow(ada)
+            await user.call("POST", f"/v1/albums/{names['album']}/photos", json={"post_ids": [post]})
+            for liked in (own["id"], names["post"], post):
+                await user.call("POST", f"/v1/posts/{liked}/like")
+                comment = await user.call("POST", f"/v1/posts/{liked}/comments", json={"text": "Lovely"})
+                reply = {"text": f"Thanks, @{user.name}", "reply_to": comment["id"]}
+                await ada.call("POST", f"/v1/posts/{liked}/comments", json=reply)
+            if number % 3 != 2:  # Explore suggests the others
+                await ada.follow(user)
+                await user.call("POST", f"/v1/users/{ada.id}/messages", json={"text": "Hello"})
+                await post_story(user)
+            await ada.call("POST", f"/v1/conversations/{names['conversation']}/messages", json={"text": "Hi"})
+        self.size = size
+        await self._node.settled()
+        await until(self._is_indexed)
+        await self._services.get(explorer.Explorer).trends.refresh()
+
+    def _again(self, post):
+        return {"caption": CAPTION, "media_ids": [post["media"][0]["id"]]}
+
+    async def _sign_up(self, name):
+        """Partition 0 is left out, because its rows would save rounds by chance."""
+        names = (f"{name}{number}" for number in self._numbers)
+        return await self._node.sign_up(next(filter(self._services.partition_of_name, names)))
+
+    async def _is_indexed(self):
+        found = await self.ada.call("GET", "/v1/search?kind=tags&q=river")
+        return [tag["post_count"] for tag in found["tags"]] == [1 + 3 * self.size]
+
+    async def visit(self, page, **headers):
+        """Return a page without its random parts, and its rounds, as on a node that has cached nothing."""
+        cache, feeds = self._services.database.row_cache, self._services.get(Feeds)
+        for copy in cache.fetcher.copies.values():
+            copy.clear()
+        feeds.clear_cache()
+        feeds._timelines = Timelines()
+        if page.startswith(("/v1/", "/api/")):
+            headers["Authorization"] = f"Bearer {self.ada.access_token}"
+        else:
+            headers["Cookie"] = f"heliograph-session={self.ada.access_token}~"
+        path, rounds = page.replace("@ada", "@{ada}").format(**self.names), cache.statistics().rounds
+        answer = await self._node.http.get(path, headers=headers)
+        assert answer.status_code == 200, f"{page}: {answer.text}"
+        text = re.sub(r'(csrf" (content|value)="|cursor(=|":)"?)[^"]*', "", answer.text)
+        return text, cache.statistics().rounds - rounds
+
+
+@pytest.fixture
+def rendered_guesses(monkeypatch):
+    """The templates and macros that were rendered in runs that had guessed."""
+    rendered = []
+
+    def watch(kind, name):
+        method = getattr(kind, name)
+
+        def watched(*arguments, **named):
+            if exactness.is_guess:
+                rendered.append(arguments[:2])
+            return method(*arguments, **named)
+
+        monkeypatch.setattr(kind, name, watched)
+
+    watch(Macro, "_invoke"), watch(Pages, "page")
+    return rendered
+
+
+async def test_rounds_do_not_grow_with_lists(tmp_path, monkeypatch, started_nodes, rendered_guesses):
+    if not almost_nothing.IS_ON:
+        almost_nothing.install(monkeypatch.setattr)
+    monkeypatch.setattr(explorer, "STORE_INTERVAL_S", 3600)  # Explore changes once it has noted a visit
+    rounds = {page: [] for page in BUDGETS}
+    async with running(tmp_path / "node") as node:
+        club = Club(node, started_nodes[0])
+        await club.found()
+        for size in SIZES:
+            await club.grow(size)
+            for page in BUDGETS:
+                text, count = await club.visit(page)
+                assert (text, 0) == await club.visit(page, **{almost_nothing.ALL_ROWS: "1"}), page
+                rounds[page].append(count)
+    assert not rendered_guesses
+    assert not {page: counts for page, counts in rounds.items() if max(counts) > BUDGETS[page]}
+    assert not {page: counts for page, counts in rounds.items() if not 0 < counts[-1] <= max(counts[:-1])}
