@@ -25,7 +25,7 @@ from node.features.follows import following_index
 from node.features.posts.reads import visible_users
 from node.runtime.derived_values import DerivedValues
 from node.social import grids, people
-from node.social.keys import BlockKey, FollowingKey, LikeGivenKey, PostKey, UserKey
+from node.social.keys import BlockKey, FollowingKey, FollowingPackKey, LikeGivenKey, PostKey, UserKey
 from node.social.records import (
     BLOCKS,
     FOLLOWING,
@@ -168,7 +168,7 @@ def _friend(user: int, rows: Reader) -> Friend:
     return Friend(
         is_active=account is not None and account.state == "active",
         likes=[(int.from_bytes(key[-8:], "big"), decode(key, like).since_ms) for key, like in likes],
-        pack=b"".join(pack for _, pack in islice(FOLLOWING_PACKS.scan(rows, user), 1)),
+        pack=FOLLOWING_PACKS.get(rows, FollowingPackKey(user, 0)) or b"",
     )
 
 
