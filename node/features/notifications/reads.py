@@ -125,6 +125,12 @@ class EventList(NamedTuple):
         events = first_rows(rows.scan(start, stop), limit)
         return [(ID_MAX - int.from_bytes(raw[-8:], "big"), value) for raw, value in events]
 
+    def read(self, rows: Reader, place: int) -> Notification:
+        """Return the event at a place of the list."""
+        value = rows.get(self.table.key(self.owner, place).encode())
+        assert value is not None
+        return self.decode(place, value)
+
     def decode(self, place: int, value: bytes) -> Notification:
         row = self.table.codec.decode(self.table.key(self.owner, place).encode(), value)
         if isinstance(row, Comment):
