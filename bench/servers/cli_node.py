@@ -25,6 +25,7 @@ STOP_TIMEOUT_S: Final = 60.0  # a node finishes requests and commits before it e
 HEALTHY_TIMEOUT_S: Final = 120.0  # until all replicas of a new cluster are up to date
 POLL_INTERVAL_S: Final = 0.01
 STATUS_INTERVAL_S: Final = 0.5  # the status of a cluster costs all nodes a report
+STATUS_POLLS: Final = HEALTHY_TIMEOUT_S / STATUS_INTERVAL_S  # within any timeout; each starts a process
 OUTPUT_SHOWN: Final = 2000  # characters of a failed node's output
 FLAGS: Final = (
     *(f"limits.{name}_count=1000000000" for name in ("reads", "writes", "uploads", "sign_in", "sign_up")),
@@ -46,6 +47,10 @@ class CliNode(msgspec.Struct, frozen=True):
         command = [*program(self.tree), *words, "--data", str(self.data), "--json"]
         done = subprocess.run(command, cwd=self.tree, env=environment(self.tree), stdout=subprocess.PIPE)
         return msgspec.json.decode(done.stdout)
+
+    def set_cluster_setting(self, name: str, value: int) -> None:
+        words = ["cluster", "settings", "set", name, str(value), "--data", str(self.data)]
+        subprocess.run([*program(self.tree), *words], cwd=self.tree, env=environment(self.tree), check=True)
 
 
 @contextlib.contextmanager
@@ -114,7 +119,7 @@ def wait_until_healthy(node: CliNode, timeout_s: float = HEALTHY_TIMEOUT_S) -> N
     while not (status := node.command("cluster", "status"))["healthy"]:
         if time.monotonic() > deadline:
             raise RuntimeError(f"the cluster is not healthy after {timeout_s:.0f} s: {status}")
-        time.sleep(STATUS_INTERVAL_S)
+        time.sleep(timeout_s / STATUS_POLLS)
 
 
 def distribute_rows(node: CliNode, timeout_s: float = HEALTHY_TIMEOUT_S) -> None:
@@ -126,7 +131,7 @@ def distribute_rows(node: CliNode, timeout_s: float = HEALTHY_TIMEOUT_S) -> None
     while (progress := node.command("cluster", "rebalance"))["rows_left"] or progress["votes_left"]:
         if time.monotonic() > deadline:
             raise RuntimeError(f"the rows have not moved: {progress}")
-        time.sleep(STATUS_INTERVAL_S)
+        time.sleep(timeout_s / STATUS_POLLS)
     wait_until_healthy(node, timeout_s)
 
 

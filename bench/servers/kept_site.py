@@ -11,6 +11,7 @@ import random
 import shutil
 import time
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import Final
 
@@ -28,6 +29,7 @@ FLAGS: Final = ("http.processes=1", "media.workers=1")
 # Each site gets a block of two ports per node, below the ports that Linux gives to outgoing connections.
 FIRST_PORTS: Final = range(20_000, 32_000, 128)
 TEAM_NODES: Final = 3  # a cluster grows by this many, so that new nodes copy only their share of the rows
+REPLACE_AFTER_S: Final = 86_400  # so that a node that starts late keeps its partitions
 READY_TIMEOUT_S: Final = 900.0  # for the search index of 200,000 posts, or for moving 18,000 blobs
 
 
@@ -47,15 +49,18 @@ class KeptSite(msgspec.Struct, frozen=True):
         """Yield the nodes when they are ready to be measured. `flags`: further settings. `script` runs in
         place of the first node's command, such as a profiler."""
         first_port = self.form()
-        with contextlib.ExitStack() as stack:
-            nodes = []
-            for number in range(self.node_count):
-                port = first_port + 2 * number
-                if self.node_count > 1:
-                    stack.enter_context(long_line(port + 1, ROUND_TRIP_S / 2, own_port=port))
-                own_flags = [f"cluster.advertise=127.0.0.1:{port}", *flags]
-                node = self._node(number, port + 1, own_flags, script=None if number else script)
-                nodes.append(stack.enter_context(node))
+        ports = range(first_port, first_port + 2 * self.node_count, 2)
+        with contextlib.ExitStack() as lines, _node_stacks(self.node_count) as stacks:
+
+            def start(number: int) -> CliNode:
+                own_flags = [f"cluster.advertise=127.0.0.1:{ports[number]}", *flags]
+                node = self._node(number, ports[number] + 1, own_flags, script=None if number else script)
+                return stacks[number].enter_context(node)
+
+            for port in ports if self.node_count > 1 else ():
+                lines.enter_context(long_line(port + 1, ROUND_TRIP_S / 2, own_port=port))
+            with ThreadPoolExecutor(self.node_count) as pool:
+                nodes = list(pool.map(start, range(self.node_count)))
             wait_until_ready(nodes)
             yield nodes
 
@@ -75,19 +80,19 @@ class KeptSite(msgspec.Struct, frozen=True):
 
     def _form_cluster(self, first_port: int) -> None:
         """The nodes listen on the ports of their lines, so that rows and blobs move without the delay."""
-        with contextlib.ExitStack() as stack:
-            nodes = [stack.enter_context(self._node(0, first_port))]
+        with _node_stacks(self.node_count) as stacks:
+            nodes = [stacks[0].enter_context(self._node(0, first_port))]
             wait_until_ready(nodes)
             nodes[0].command("cluster", "init")
+            nodes[0].set_cluster_setting("replace_after", REPLACE_AFTER_S)
             # All at once, because writes can time out while a new node copies the rows.
             tokens = [nodes[0].command("cluster", "invite")["token"] for _ in range(1, self.node_count)]
             for number, token in enumerate(tokens, start=1):
                 join = "--join", token
-                nodes.append(stack.enter_context(self._node(number, first_port + 2 * number, words=join)))
+                node = self._node(number, first_port + 2 * number, words=join)
+                nodes.append(stacks[number].enter_context(node))
                 if (self.node_count - len(nodes)) % TEAM_NODES == 0 and len(nodes) >= TEAM_NODES:
                     cli_node.distribute_rows(nodes[0], READY_TIMEOUT_S)
-            while nodes[0].command("cluster", "rebalance")["blobs_left"]:
-                time.sleep(STATUS_INTERVAL_S)
             wait_until_ready(nodes)
 
     def _node(
@@ -103,6 +108,18 @@ class KeptSite(msgspec.Struct, frozen=True):
         flags = [*FLAGS, *tls_flags(write_certificate(certificates)), *flags]
         words = ["--cluster", f"127.0.0.1:{peer_port}", *words]
         return cli_node.running(self.tree, self.folder / str(number), None, flags, words, script)
+
+
+@contextlib.contextmanager
+def _node_stacks(count: int) -> Iterator[list[contextlib.ExitStack]]:
+    """Yield a stack for each node, and stop all nodes at once. In turn, they would hand their leaderships to
+    each other, and the last ones would wait for a majority."""
+    stacks = [contextlib.ExitStack() for _ in range(count)]
+    try:
+        yield stacks
+    finally:
+        with ThreadPoolExecutor(count) as pool:
+            list(pool.map(contextlib.ExitStack.close, stacks))
 
 
 def wait_until_ready(nodes: Sequence[CliNode]) -> None:
