@@ -15,9 +15,9 @@ from msgspec import UnsetType
 from node.social.hashtags import Hashtag, find_hashtags
 from node.social.text_links import Address, Mention, find_links
 
-_MENTION: Final = Markup('<a class="mention" href="{}/@{}">{}</a>')
-_HASHTAG: Final = Markup('<a class="mention" href="{}/tags/{}">{}</a>')
-_ADDRESS: Final = Markup('<a class="mention" href="{}" dir="ltr" rel="{}">{}</a>')
+_MENTION: Final = Markup('<a class="mention" href="%s/@%s">%s</a>')
+_HASHTAG: Final = Markup('<a class="mention" href="%s/tags/%s">%s</a>')
+_ADDRESS: Final = Markup('<a class="mention" href="%s" dir="ltr" rel="%s">%s</a>')
 REL: Final = "nofollow ugc noopener noreferrer"
 
 
@@ -43,11 +43,11 @@ def linked(
     for link in links_of(text, hashtags, unlinked or ()):
         parts.append(Markup.escape(text[end : link.start]))
         if isinstance(link, Hashtag):
-            parts.append(_HASHTAG.format(root, quote(link.name, safe=""), text[link.start : link.end]))
+            parts.append(_HASHTAG % (root, quote(link.name, safe=""), text[link.start : link.end]))
         elif isinstance(link, Mention):
-            parts.append(_MENTION.format(root, link.name, text[link.start : link.end]))
+            parts.append(_MENTION % (root, link.name, text[link.start : link.end]))
         else:
-            parts.append(_ADDRESS.format(link.href, REL, link.shown))
+            parts.append(_ADDRESS % (link.href, REL, link.shown))
         end = link.end
     parts.append(Markup.escape(text[end:]))
     return Markup("").join(parts)

@@ -25,7 +25,7 @@ class PostHtml:
     def __init__(self, pages: Pages) -> None:
         self._piece, self._environment = pages.piece, pages.environment
         self._environment.filters.update(
-            srcset=pictures.srcset, sources=pictures.sources, placeholder=pictures.placeholder,
+            srcset=pictures.srcset, sources=pictures.sources, blur=pictures.blur,
             is_tall=pictures.is_tall, tile_sizes=pictures.tile_sizes, fact_lines=fact_lines,
             ratio=pictures.ratio,
             length_text=videos.length_text, album_text=videos.album_text, video_json=videos.video_json,

@@ -11,6 +11,7 @@ from functools import lru_cache
 from typing import Final, Protocol
 
 from blurhash import decode as blur_of
+from markupsafe import Markup
 from msgspec import structs
 
 from node.features.posts.views import MediaView
@@ -19,7 +20,7 @@ from node.social.photo_sizes import LARGER, THUMBNAIL
 
 SQUARES_LONG: Final = 4  # along the longer edge, as many as our BlurHashes have components
 SQUARES_SHORT: Final = 3
-PLACEHOLDERS_KEPT: Final = 8192  # about 500 bytes each; decoding one takes 0.1 ms
+PLACEHOLDERS_KEPT: Final = 8192  # about 1 KB each; decoding one takes 0.1 ms
 TALLEST: Final = 1.25  # height / width of the tallest photo in the feed; taller ones are cropped
 # Photos in rows; `pages.css` must agree. A photo beyond these ratios gets margins.
 RATIO_PERCENT_MIN: Final = 40
@@ -102,7 +103,22 @@ def is_tall(medium: MediaView) -> bool:
     return medium.height > TALLEST * medium.width
 
 
+def blur(medium: MediaView) -> Markup:
+    """Return the placeholder of a medium as SVG; nothing if it has none."""
+    return _blur(medium.placeholder, medium.width >= medium.height)
+
+
 @lru_cache(PLACEHOLDERS_KEPT)
+def _blur(blurhash: str | None, wide: bool) -> Markup:
+    squares = "".join(
+        f'<rect x="{x}" y="{y}" width="1.1" height="1.1" fill="{colour}"/>'
+        for x, y, colour in placeholder(blurhash, wide)
+    )
+    box = f"{SQUARES_LONG} {SQUARES_SHORT}" if wide else f"{SQUARES_SHORT} {SQUARES_LONG}"
+    start = f'<svg class="blur" viewBox="0 0 {box}" preserveAspectRatio="none" aria-hidden="true">'
+    return Markup(f"{start}{squares}</svg>" if squares else "")
+
+
 def placeholder(blurhash: str | None, wide: bool) -> tuple[tuple[int, int, str], ...]:
     """Squares (x, y, colour), row by row; none if the BlurHash is absent or malformed."""
     columns, rows = (SQUARES_LONG, SQUARES_SHORT) if wide else (SQUARES_SHORT, SQUARES_LONG)
