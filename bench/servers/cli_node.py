@@ -61,14 +61,15 @@ def running(
     flags: Sequence[str] = (),
     words: Sequence[str] = (),
     script: Path | None = None,
+    prelude: str = "",
 ) -> Iterator[CliNode]:
     """Run a node of the version in `tree`. `core`: pin it to this core. `words`: further arguments.
-    `script` runs in place of the command."""
+    `script` runs in place of the command, or the statements in `prelude` before it."""
     known = "".join(path.read_text() for path in (tree / "node").rglob("settings.py"))
     own = ("moderation.flood_accounts=0",) if "flood_accounts" in known else ()  # older versions lack it
     settings = [word for flag in (*FLAGS, *own, *flags) for word in ("--set", flag)]
     addresses = [word for name in ("http", "admin", "cluster") for word in (f"--{name}", "127.0.0.1:0")]
-    start = [python_of(tree), str(script)] if script else program(tree)
+    start = [python_of(tree), str(script)] if script else program(tree, prelude)
     command = [*start, "node", "run", "--data", str(data), *addresses, *settings, *words]
     log = data.with_name(data.name + ".log")
     began = time.monotonic()
@@ -156,9 +157,9 @@ def python_of(tree: Path) -> str:
     return str(own) if own.exists() else sys.executable
 
 
-def program(tree: Path) -> list[str]:
+def program(tree: Path, prelude: str = "") -> list[str]:
     """Return the words that run the tree's `heliograph`."""
-    return [python_of(tree), "-c", PROGRAM]
+    return [python_of(tree), "-c", prelude + PROGRAM]
 
 
 def environment(tree: Path) -> dict[str, str]:

@@ -31,6 +31,13 @@ FIRST_PORTS: Final = range(20_000, 32_000, 128)
 TEAM_NODES: Final = 3  # a cluster grows by this many, so that new nodes copy only their share of the rows
 REPLACE_AFTER_S: Final = 86_400  # so that a node that starts late keeps its partitions
 READY_TIMEOUT_S: Final = 900.0  # for the search index of 200,000 posts, or for moving 18,000 blobs
+# The daily scrub of blobs would begin a minute after the start, and the next check of shards after half a
+# minute. They are a small part of a node's life, but would cost more than the pages that are measured then.
+POSTPONE_CHECKS: Final = """
+from cluster.blob_replication import scrub
+from node.operations.maintenance import shard_watch
+scrub.START_DELAY_S = shard_watch.PAUSE_S = 86_400.0
+"""
 
 
 class Formed(msgspec.Struct, frozen=True):
@@ -45,16 +52,16 @@ class KeptSite(msgspec.Struct, frozen=True):
     node_count: int = 1
 
     @contextlib.contextmanager
-    def running(self, flags: Sequence[str] = (), script: Path | None = None) -> Iterator[list[CliNode]]:
-        """Yield the nodes when they are ready to be measured. `flags`: further settings. `script` runs in
-        place of the first node's command, such as a profiler."""
+    def running(self, flags: Sequence[str] = (), prelude: str = "") -> Iterator[list[CliNode]]:
+        """Yield the nodes when they are ready to be measured. `flags`: further settings. `prelude`: lines
+        of Python that the first node runs before it starts, such as those of a profiler."""
         first_port = self.form()
         ports = range(first_port, first_port + 2 * self.node_count, 2)
         with contextlib.ExitStack() as lines, _node_stacks(self.node_count) as stacks:
 
             def start(number: int) -> CliNode:
                 own_flags = [f"cluster.advertise=127.0.0.1:{ports[number]}", *flags]
-                node = self._node(number, ports[number] + 1, own_flags, script=None if number else script)
+                node = self._node(number, ports[number] + 1, own_flags, prelude="" if number else prelude)
                 return stacks[number].enter_context(node)
 
             for port in ports if self.node_count > 1 else ():
@@ -101,13 +108,14 @@ class KeptSite(msgspec.Struct, frozen=True):
         peer_port: int,
         flags: Sequence[str] = (),
         words: Sequence[str] = (),
-        script: Path | None = None,
+        prelude: str = "",
     ) -> contextlib.AbstractContextManager[CliNode]:
         certificates = self.folder / f"{number}-tls"  # of its own, because nodes reload a changed file
         certificates.mkdir(exist_ok=True)
         flags = [*FLAGS, *tls_flags(write_certificate(certificates)), *flags]
         words = ["--cluster", f"127.0.0.1:{peer_port}", *words]
-        return cli_node.running(self.tree, self.folder / str(number), None, flags, words, script)
+        prelude = f"{POSTPONE_CHECKS}{prelude}\n"
+        return cli_node.running(self.tree, self.folder / str(number), None, flags, words, prelude=prelude)
 
 
 @contextlib.contextmanager
@@ -129,14 +137,14 @@ def wait_until_ready(nodes: Sequence[CliNode]) -> None:
         cli_node.wait_until_healthy(nodes[0], READY_TIMEOUT_S)
     deadline = time.monotonic() + READY_TIMEOUT_S
     for node in nodes:
-        while not _has_index(node) or is_checking(node):
+        while not _has_index(node) or _is_checking(node):
             if time.monotonic() > deadline:
                 raise RuntimeError(f"{node.data} still builds its search index, or checks its shards")
             time.sleep(STATUS_INTERVAL_S)
         settle(node.pid)
 
 
-def is_checking(node: CliNode) -> bool:
+def _is_checking(node: CliNode) -> bool:
     """Return whether a child process of the node checks a shard."""
     for pid in with_children(node.pid)[1:]:
         with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # it may just have ended

@@ -13,7 +13,7 @@ from bench.measure import CpuMeter
 from bench.registry import Run
 from bench.servers import cli_node
 from bench.servers.cli_node import CliNode
-from bench.servers.kept_site import KeptSite, is_checking
+from bench.servers.kept_site import KeptSite
 
 ROUNDS_METRIC: Final = "heliograph_row_cache_rounds_total"
 IDLE_LAPS: Final = 5  # the latest ones, whose median is a site's idle load
@@ -46,7 +46,7 @@ class Turn(NamedTuple):
 
 
 class Cost(NamedTuple):
-    """The turns of a page at a site. Medians leave out turns with a garbage collection or a shard check."""
+    """The turns of a page at a site. Medians leave out turns with rare work, such as a garbage collection."""
 
     turns: list[Turn]
 
@@ -178,22 +178,14 @@ def _alternate(
         for own_browsers, own_visits in zip(browsers, visits, strict=True):
             own_browsers.send(own_visits[:warm])
         for number in range(turns):
-            _wait_for_checks(sites)
             for site, own_browsers, own_visits, own_costs in zip(sites, browsers, visits, costs, strict=True):
                 cost = own_costs.setdefault((own_visits[0].page, kind), Cost([]))
                 cost.turns.append(site.turn(own_browsers, own_visits[warm + number :: turns]))
 
 
 def _measure_idle(sites: Sequence[MeteredSite], plan: Plan) -> None:
-    _wait_for_checks(sites)
     for site in sites:
         site.lap()
     time.sleep(plan.idle_s)
     for site in sites:
         site.end_idle_lap()
-
-
-def _wait_for_checks(sites: Sequence[MeteredSite]) -> None:
-    """Pause while a node checks its shards, which it does for a fiftieth of its time."""
-    while any(is_checking(node) for site in sites for node in site.nodes):
-        time.sleep(cli_node.STATUS_INTERVAL_S)
