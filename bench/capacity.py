@@ -10,7 +10,8 @@ from typing import Final
 
 from bench.results import PUBLISHED, Report
 
-CLUSTERS: Final = (3, 6, 12)  # the measured numbers of nodes
+CLUSTERS: Final = (3, 6, 12)  # the numbers of nodes with which writes are measured
+PAGE_NODES: Final = 6  # … and first visits
 # Assumed for a person and a day, as docs/operators/guide.md says.
 WRITES, PAGES, PICTURES, PHOTOS = 15, 28, 100, 0.2
 PICTURE_BYTES, PHOTO_BYTES, ROWS_BYTES = 190e3, 4e6, 3800
@@ -34,12 +35,9 @@ def _like_ms(report: Report, nodes: int) -> float:
     return report.value("write-scaling", f"{nodes} {'nodes' if nodes > 1 else 'node'}: CPU time of a like")
 
 
-def _json_page_ms(report: Report, nodes: int) -> float:
-    return report.value("distributed-rows", f"{nodes} nodes: CPU time of all nodes for a feed page")
-
-
-def _web_page_ms(report: Report) -> float:
-    return report.value("feed-page", "compressed HTML", "CPU time")
+def _page_ms(report: Report, nodes: int) -> float:
+    site = f"{nodes} {'nodes' if nodes > 1 else 'node'}"
+    return report.value("first-visits", f"{site}, home page: CPU time of a first visit")
 
 
 def _at_peak(per_day: float) -> float:
@@ -51,7 +49,7 @@ def _busy_cores(report: Report, people: int) -> float:
     """Return the load of a single node with its photo workers."""
     person_ms = (
         WRITES * _like_ms(report, 1)
-        + PAGES * _web_page_ms(report)
+        + PAGES * _page_ms(report, 1)
         + PICTURES * report.value("serve-media", "a variant", "CPU time")
         + PHOTOS * report.value("photograph", "CPU time")
     )
@@ -59,8 +57,8 @@ def _busy_cores(report: Report, people: int) -> float:
 
 
 def _people_per_node(report: Report) -> float:
-    """Return how many people a node serves at the costs of the largest measured cluster."""
-    page_ms = _json_page_ms(report, CLUSTERS[-1]) + _web_page_ms(report)
+    """Return how many people a node serves at the costs of the largest measured clusters."""
+    page_ms = _page_ms(report, PAGE_NODES)
     return USABLE / _at_peak((WRITES * _like_ms(report, CLUSTERS[-1]) + PAGES * page_ms) / 1000)
 
 
@@ -93,10 +91,12 @@ def _table(counts: tuple[int, ...], rows: Mapping[str, Iterable[str]]) -> str:
 
 
 def _machines(report: Report) -> str:
+    nodes = _nodes(report, 1_000_000)
+    clusters = "a [cluster](capacity.md) of" if nodes <= NODES_MAX else "[separate sites](capacity.md) with"
     choices = {
         100: "1 core, 2 GB of memory",
         10_000: "2 cores, 4 GB, an SSD",
-        1_000_000: f"a [cluster](capacity.md) of {_nodes(report, 1_000_000)} nodes or more",
+        1_000_000: f"{clusters} {nodes} nodes or more",
     }
     rows = {
         "pages a second at the peak": (_rounded(_at_peak(people * PAGES)) for people in choices),
@@ -110,7 +110,7 @@ def _clusters(report: Report) -> str:
     counts = tuple(millions * 1_000_000 for millions in (1, 10, 50, 500))
     rows = {
         "nodes, at least": (f"{_nodes(report, people):,}" for people in counts),
-        "clusters": (str(ceil(_nodes(report, people) / NODES_MAX)) for people in counts),
+        "clusters": (f"{ceil(_nodes(report, people) / NODES_MAX):,}" for people in counts),
     }
     millions = NODES_MAX * _people_per_node(report) / 1e6
     limit = f"The {NODES_MAX} nodes of one cluster serve at most {millions:.1f} million people."

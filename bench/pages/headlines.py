@@ -41,9 +41,15 @@ TEN: Final = (
     KILLED,
 )  # fmt: skip
 OF_README: Final = (
-    Headline("feed pages as JSON over HTTP/2 with TLS, on one core", ("feed-http", "pages per second")),
+    Headline("CPU time of a member's first visit of the home page", ("first-visits", "1 node, home page")),
+    Headline("… on six nodes with distributed rows, in total", ("first-visits", "6 nodes, home page")),
+    Headline(
+        "CPU time of the home page, repeated by 256 readers", ("feed-page", "compressed HTML", "CPU time")
+    ),
+    Headline(
+        "repeated feed pages as JSON over HTTP/2 with TLS, on one core", ("feed-http", "pages per second")
+    ),
     FEED._replace(what=f"… relative to {FEED.compared_with}"),
-    Headline("CPU time of a feed page in the web app", ("feed-page", "compressed HTML", "CPU time")),
     PHOTO,
     START,
     MEMORY,
