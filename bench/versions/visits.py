@@ -4,13 +4,13 @@ import hashlib
 from collections.abc import Iterator
 from typing import Final
 
+from bench.cases.visits import kept_data
 from bench.cases.visits.first_visits import NODES, describe, folder_of, site_name
+from bench.cases.visits.kept_site import KeptSite
 from bench.cases.visits.turns import Costs, Kind, Plan, measure_sites
-from bench.clients.visitors import EXPLORE, FEED, HOME, NOTIFICATIONS, SEARCH, TIMELINE, Page
-from bench.content import kept_data
+from bench.cases.visits.visitors import EXPLORE, FEED, HOME, NOTIFICATIONS, SEARCH, TIMELINE, Page
 from bench.registry import Run
 from bench.results import Row, at_most, with_unit
-from bench.servers.kept_site import KeptSite
 from bench.versions.pair import OTHER, Pair
 
 # The CPU time of a first visit relative to commit 37b35c35, on one node and on six. All others have 1.

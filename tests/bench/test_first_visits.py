@@ -5,10 +5,10 @@ import socket
 
 import pytest
 
+from bench.cases.visits import visitors
 from bench.cases.visits.first_visits import describe
 from bench.cases.visits.turns import Cost, Turn
-from bench.clients import visitors
-from bench.clients.visitors import FEED, HOME, PAGES, Visit, Visitors
+from bench.cases.visits.visitors import FEED, HOME, PAGES, Visit, Visitors
 from bench.content.bench_data import Manifest, Member, Post
 from bench.registry import Run
 from bench.servers.cli_node import CliNode

@@ -7,15 +7,15 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from bench.cases.visits import kept_data
+from bench.cases.visits.kept_site import KeptSite
 from bench.cases.visits.turns import Cost, Costs, Plan, measure_sites
-from bench.clients.visitors import HOME, PAGES
-from bench.content import kept_data
+from bench.cases.visits.visitors import HOME, PAGES
 from bench.content.bench_data import FULL, TINY, Scale
 from bench.measure import percentile
 from bench.registry import Run
 from bench.results import Row, at_most, with_unit
 from bench.servers.cli_node import ROOT
-from bench.servers.kept_site import KeptSite
 
 SCALE: Final = Scale(2000)
 NODES: Final = 6

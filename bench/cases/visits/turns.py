@@ -7,13 +7,13 @@ from collections.abc import Sequence
 from contextlib import ExitStack, closing
 from typing import Final, Literal, NamedTuple
 
-from bench.clients.visitors import HOME, PAGES, Browsers, Page, Visit, Visitors
-from bench.content.kept_data import manifest_of
+from bench.cases.visits.kept_data import manifest_of
+from bench.cases.visits.kept_site import KeptSite
+from bench.cases.visits.visitors import HOME, PAGES, Browsers, Page, Visit, Visitors
 from bench.measure import CpuMeter
 from bench.registry import Run
 from bench.servers import cli_node
 from bench.servers.cli_node import CliNode
-from bench.servers.kept_site import KeptSite
 
 ROUNDS_METRIC: Final = "heliograph_row_cache_rounds_total"
 IDLE_LAPS: Final = 5  # the latest ones, whose median is a site's idle load

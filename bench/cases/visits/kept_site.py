@@ -48,7 +48,7 @@ class Formed(msgspec.Struct, frozen=True):
 class KeptSite(msgspec.Struct, frozen=True):
     tree: Path  # of the version that runs; a later run may name another one that can open the data
     folder: Path
-    data: Path  # the folder of a data set of `bench.content.kept_data`
+    data: Path  # the folder of a data set of `bench.cases.visits.kept_data`
     node_count: int = 1
 
     @contextlib.contextmanager
