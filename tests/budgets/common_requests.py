@@ -15,8 +15,10 @@ import httpx
 import trio
 
 from cluster.replication import raft_thread
+from node.runtime import cluster_secret
+from node.runtime.settings import Storage
 from tests.budgets.counter import Counter, Counts
-from tests.node.node_fixture import running
+from tests.node.node_fixture import PARTITIONS, make_directory, running
 from tests.node.server.test_server import make_certificate
 
 BUDGETS = Path(__file__).with_name("requests.json")
@@ -29,6 +31,14 @@ SILENCE_TRIES = 10
 # On a busy machine, every write takes longer than Raft's usual tick, whose calls would be counted with it.
 TICK_S = 1.0
 WITH_TLS = {"HTTP/2": ("feed as JSON", "home page", "variant"), "HTTP/1.1": ("feed as JSON",)}
+# Each of these requests comes from a new member.
+FIRST_VISITS = {
+    "first visit of the feed as JSON": "/v1/feed",
+    "first visit of the home page": "/",
+    "first visit of the notifications": "/notifications",
+    "first visit of Explore": "/explore",
+    "first search": "/explore?q=bridge",
+}
 
 
 class Requests:
@@ -60,15 +70,33 @@ class Requests:
             for liked in posts
         )
         self._next["comment"] = itertools.repeat(("POST", f"{post}/comments", api, {"text": "What a view"}))
-        self.names = list(self._next)
+        self.names = [*self._next, *FIRST_VISITS]
+        self._author, self._readers, self._newcomers = author, readers, itertools.count()
+
+    async def _prepare(self, name):
+        """Sign up the member of a first visit, who follows or is followed if the page needs that."""
+        if (path := FIRST_VISITS.get(name)) is None:
+            return
+        node = self._author.node
+        member = await node.sign_up(f"new{next(self._newcomers)}")
+        if path in ("/v1/feed", "/"):
+            await member.follow(self._author)
+        for follower in self._readers[:3] if path == "/notifications" else ():
+            await follower.follow(member)
+        await node.settled()
+        browser = {"Cookie": f"heliograph-session={member.access_token}~", "Accept-Encoding": "gzip"}
+        api = {"Authorization": f"Bearer {member.access_token}"}
+        self._next[name] = iter([("GET", path, api if path.startswith("/v1/") else browser, None)])
 
     async def warm_up(self, name):
         for _ in range(WARM_UPS):
+            await self._prepare(name)
             await self._send(name)
         await self._count_until_silent(name, self._counter.take())
 
     async def count(self, name):
         """Return the counts of one request. Those of a write include what follows its response."""
+        await self._prepare(name)
         with self._counter.here():
             self._counter.take()
             await self._send(name)
@@ -105,6 +133,9 @@ async def measure_each(folder, measure):
     cert, key = folder / "cert.pem", folder / "key.pem"
     make_certificate(cert, key)
     trusting = ssl.create_default_context(cafile=cert)
+    # The secret decides the users' partitions, and so the reads that prove the absence of their rows.
+    make_directory(folder / "node", Storage().shards, PARTITIONS)
+    (folder / "node" / "keys" / cluster_secret.SECRET).write_bytes(bytes(range(32)))
     with Counter() as counter, patch.object(raft_thread, "TICK_S", TICK_S):
         async with running(folder / "node") as node:
             content = await create_content(node)
@@ -124,6 +155,8 @@ async def create_content(node):
     posts = [await author.post_photo(caption="A bridge at dusk #river")]
     album = {"caption": "The same bridge #river", "media_ids": [posts[0]["media"][0]["id"]]}
     posts += [await author.call("POST", "/v1/posts", json=album) for _ in range(POSTS - 1)]
+    for post in posts[-5:]:
+        await readers[1].call("POST", f"/v1/posts/{post['id']}/comments", json={"text": "What a view"})
     await node.settled()
     assert len((await readers[0].call("GET", f"/v1/feed?limit={POSTS}"))["posts"]) == POSTS
     return author, readers, posts

@@ -173,15 +173,28 @@ def check_room(rows: Reader, user: int, by: int, *, is_group: bool) -> None:
     raise Refused("conflict", f"user {user} is in {TOO_MANY} to get another one")
 
 
-def count_unread(rows: Reader, user: int, now: int, at_most: int, *, requests: bool = False) -> int:
+def with_new_messages(user: int, rows: Reader) -> list[Listed]:
+    """Return the conversations that have messages after the last one that the user has read."""
+    return [entry for entry in conversations_of(rows, user) if unread(entry.conversation, entry.me)]
+
+
+def count_unread(
+    rows: Reader,
+    user: int,
+    now: int,
+    at_most: int,
+    *,
+    requests: bool = False,
+    among: list[Listed] | None = None,
+) -> int:
     """Return the number of conversations with unread messages, without muted conversations and people, and
-    unless `requests`, without requests; counting stops at `at_most`."""
+    unless `requests`, without requests; counting stops at `at_most`. `among` is the result of
+    `with_new_messages`, if the caller has it."""
     left_out = (DECLINED,) if requests else (REQUESTED, DECLINED)
     listed = (
         entry
-        for entry in conversations_of(rows, user)
-        if unread(entry.conversation, entry.me)
-        and entry.me.request_state not in left_out
+        for entry in (with_new_messages(user, rows) if among is None else among)
+        if entry.me.request_state not in left_out
         and entry.me.muted_until_ms <= now
         and next(unread_messages(rows, user, entry), None)
     )
