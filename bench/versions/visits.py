@@ -38,7 +38,7 @@ def first_visits(pair: Pair) -> Iterator[Row]:
             KeptSite(tree, folder / f"{name}-{version}-on-{node_count}", data, node_count)
             for version, tree in zip(("other", "this"), pair.trees, strict=True)
         ]
-        yield from ratio_rows(run, node_count, *measure_sites(sites, Plan.of(run)))
+        yield from ratio_rows(run, node_count, *measure_sites(sites, Plan.of(run, node_count)))
 
 
 def ratio_rows(run: Run, node_count: int, other: Costs, this: Costs) -> Iterator[Row]:

@@ -18,6 +18,7 @@ from bench.results import Row, at_most, with_unit
 from bench.servers.cli_node import ROOT
 
 SCALE: Final = Scale(2000)
+TINY_SCALE: Final = replace(TINY, users=40)
 NODES: Final = 6
 TINY_NODES: Final = 4  # the fewest of which one lacks a partition
 GROWTH_GOAL: Final = at_most(1.5)
@@ -34,12 +35,13 @@ def kept_site(folder: Path, scale: Scale, node_count: int = 1) -> KeptSite:
 
 
 def measure(run: Run) -> Iterator[Row]:
-    folder, plan, scale = folder_of(run), Plan.of(run), TINY if run.tiny else SCALE
+    folder, scale = folder_of(run), TINY_SCALE if run.tiny else SCALE
     for node_count in (1, TINY_NODES if run.tiny else NODES):
+        plan = Plan.of(run, node_count)
         [costs] = measure_sites([kept_site(folder, scale, node_count)], plan)
         yield from cost_rows(run, node_count, costs, plan.crowd_clients)
-    scales = run.size((SCALE, FULL), quick=(Scale(200), SCALE), tiny=(replace(TINY, users=30), TINY))
-    small, large = measure_sites([kept_site(folder, each) for each in scales], plan, only_first=True)
+    scales = run.size((SCALE, FULL), quick=(Scale(200), SCALE), tiny=(replace(TINY, users=30), scale))
+    small, large = measure_sites([kept_site(folder, each) for each in scales], Plan.of(run), only_first=True)
     for page in PAGES:
         before, after = small[page, "first"], large[page, "first"]
         what = f"ten times the data, {page.name}: relative CPU time of a first visit"

@@ -30,10 +30,15 @@ class Plan(NamedTuple):
     turn_visits: int
     crowd_clients: int
     idle_s: float  # of one lap
+    # Idle nodes of a cluster work in bursts that repeat each second. So their turns are long, and last whole
+    # seconds; otherwise it would be chance how many bursts count.
+    has_whole_seconds: bool = False
 
     @classmethod
-    def of(cls, run: Run) -> "Plan":
+    def of(cls, run: Run, node_count: int = 1) -> "Plan":
         quick = cls(passes=1, warm_visits=12, turns=7, turn_visits=8, crowd_clients=16, idle_s=0.5)
+        if node_count > 1:
+            quick = quick._replace(turns=3, turn_visits=24, idle_s=1.0, has_whole_seconds=True)
         tiny = cls(passes=1, warm_visits=1, turns=1, turn_visits=1, crowd_clients=2, idle_s=0.02)
         return run.size(quick._replace(passes=3), quick=quick, tiny=tiny)
 
@@ -78,8 +83,8 @@ Costs = dict[tuple[Page, Kind], Cost]
 class MeteredSite:
     """Running nodes, of which the first gets all visits."""
 
-    def __init__(self, nodes: Sequence[CliNode], visitors: Visitors) -> None:
-        self.nodes, self.visitors = nodes, visitors
+    def __init__(self, nodes: Sequence[CliNode], visitors: Visitors, plan: Plan) -> None:
+        self.nodes, self.visitors, self._plan = nodes, visitors, plan
         self._meter = CpuMeter([node.pid for node in nodes])
         self._lap_began = time.perf_counter()
         self._idle_shares: list[float] = []
@@ -102,6 +107,8 @@ class MeteredSite:
         latencies_s = browsers.send(visits)
         rate = len(visits) / (time.perf_counter() - self._lap_began)
         time.sleep(TAIL_S)
+        if self._plan.has_whole_seconds:
+            time.sleep((self._lap_began - time.perf_counter()) % 1)
         cpu_s, seconds = self.lap()
         cpu_s = max(CPU_MIN_S, cpu_s - seconds * statistics.median(self._idle_shares[-IDLE_LAPS:]))
         return Turn(cpu_s / len(visits), rate, latencies_s, (self._rounds() - rounds) / len(visits))
@@ -135,7 +142,7 @@ def measure_sites(sites: Sequence[KeptSite], plan: Plan, *, only_first: bool = F
 def _start(stack: ExitStack, sites: Sequence[KeptSite], plan: Plan) -> list[MeteredSite]:
     seed = random.getrandbits(32)  # another one each time, because Explore stores what a member has seen
     metered = [
-        MeteredSite(stack.enter_context(site.running()), Visitors(manifest_of(site.data), seed))
+        MeteredSite(stack.enter_context(site.running()), Visitors(manifest_of(site.data), seed), plan)
         for site in sites
     ]
     for _ in range(IDLE_LAPS - 1):
@@ -150,8 +157,7 @@ def _measure_page(
     visits = [site.visits(page, plan.warm_visits + plan.turns * plan.turn_visits) for site in sites]
     _alternate(sites, visits, "first", costs, warm=plan.warm_visits, turns=plan.turns)
     if repeats:
-        per_turn = (plan.turn_visits + 1) // 2  # equal requests vary less
-        again = [own[-1:] * (1 + plan.turns * per_turn) for own in visits]
+        again = [own[-1:] * (1 + plan.turns * plan.turn_visits) for own in visits]
         _alternate(sites, again, "repeated", costs, warm=1, turns=plan.turns)
 
 
