@@ -165,7 +165,7 @@ class RowCache:
         reading = Reading(self.fetcher.copies, _guess)
         results: dict[Hashable, Any] = {}
         self._attempts = attempt = self._attempts + 1
-        asked: list[bytes] = []
+        contacted: list[bytes] = []
         for run in range(RUNS_MAX):
             awaited: dict[Hashable, Callable[[], Awaitable[Any]]] = {}
             self._results, self._awaited = results, awaited
@@ -181,17 +181,17 @@ class RowCache:
                 self._guessing, exactness.is_current, exactness.overtaken = None, True, frozenset()
                 exactness.guesses = exactness.attempt = 0
             reading.begin_again()
-            await self._fetch(reading, asked if run < FEW_NODES_ROUNDS else None)
+            await self._fetch(reading, contacted if run < FEW_NODES_ROUNDS else None)
             for key, fetch in awaited.items():
                 results[key] = await fetch()
         return function()  # waits for each further miss
 
-    async def _fetch(self, reading: Reading, asked: list[bytes] | None = None) -> None:
+    async def _fetch(self, reading: Reading, contacted: list[bytes] | None = None) -> None:
         self._rounds += 1
         has_written = (footprint := FOOTPRINT.get()) is not None and footprint.has_written
         missing = reading.wanted(with_neighbours=footprint is not None and not footprint.is_write)
         with parked():
-            answers = await self.fetcher.fetch(missing, is_patient=has_written, asked=asked)
+            answers = await self.fetcher.fetch(missing, is_patient=has_written, contacted=contacted)
         for wanted, found in answers:
             reading.add(wanted, found)
 

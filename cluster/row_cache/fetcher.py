@@ -179,19 +179,24 @@ class Fetcher:
         *,
         is_patient: bool = False,
         attempt: int = 0,
-        asked: list[bytes] | None = None,
+        contacted: list[bytes] | None = None,
     ) -> list[tuple[Wanted, Found]]:
         """Return an answer for each partition, with one request to each node. `attempt`: how many holders
         have failed already. Raises NoHolder.
 
-        `asked` is for readers that accept a later moment, and has the nodes of their earlier rounds. They ask
-        as few nodes as they can, because a request costs more than a hundred rows."""
+        `contacted` is for readers that accept a later moment, and has the nodes of their earlier rounds. They
+        ask as few nodes as they can, because a request costs more than a hundred rows."""
         pending = {
             one.partition: replace(one, keys=one.keys[:KEYS_MAX], ranges=one.ranges[: KEYS_MAX // 8])
             for one in wanted
         }
         answers: list[tuple[Wanted, Found]] = []
         attempts = dict.fromkeys(pending, attempt)
+        first = {} if contacted is None else self._among_few(pending, contacted)
+        # If such a node fails, the partition's source is still to be tried.
+        out_of_turn = {
+            partition for partition, node in first.items() if node != self._sources.get(partition, node)
+        }
 
         @without_portal
         async def ask(node: bytes, group: list[Wanted], timeout_s: float) -> None:
@@ -199,12 +204,15 @@ class Fetcher:
             for one, answer in zip(group, found or [Found(0)] * len(group), strict=False):
                 if answer.index:
                     answers.append((pending.pop(one.partition), answer))
-                else:
+                    continue
+                if contacted and node in contacted:
+                    contacted.remove(node)  # later rounds would wait for it again
+                if one.partition not in out_of_turn:
                     attempts[one.partition] += 1
+                out_of_turn.discard(one.partition)
 
         patience = PATIENCE if is_patient else 1
         with trio.move_on_after(patience * FETCH_TIMEOUT_S):
-            first = {} if asked is None else self._among_few(pending, asked)
             while pending:
                 groups: defaultdict[bytes, list[Wanted]] = defaultdict(list)
                 turn = 0
@@ -229,17 +237,17 @@ class Fetcher:
             raise NoHolder(min(pending))
         return answers
 
-    def _among_few(self, partitions: Iterable[int], asked: list[bytes]) -> dict[int, bytes]:
-        """Return a holder for each partition that has one, and add new ones to `asked`. The partition that
-        has changed last chooses first, because its other holders may lag."""
+    def _among_few(self, partitions: Iterable[int], contacted: list[bytes]) -> dict[int, bytes]:
+        """Return a holder for each partition that has one, and add new ones to `contacted`. The partition
+        that has changed last chooses first, because its other holders may lag."""
         chosen: dict[int, bytes] = {}
         for partition in sorted(partitions, key=lambda number: -self._advanced_at.get(number, 0.0)):
             holders = self._holdings.holders.get(partition, ())
-            if node := next((node for node in asked if node in holders), None):
+            if node := next((node for node in contacted if node in holders), None):
                 chosen[partition] = node
             elif nodes := self._candidates(partition):
                 chosen[partition] = nodes[0]
-                asked.append(nodes[0])
+                contacted.append(nodes[0])
         return chosen
 
     def _candidates(self, partition: int) -> list[bytes]:

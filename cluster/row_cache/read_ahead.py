@@ -1,4 +1,4 @@
-"""Lets a reader say how much of a list it needs, so that one fetch brings all of that, and no more; pure."""
+"""Lets a reader say how much of a list it needs, so that one fetch brings all of that; pure."""
 
 from collections.abc import Iterable
 from itertools import islice
@@ -14,9 +14,10 @@ class ReadAhead:
 read_ahead = ReadAhead()
 
 
-def first_rows(entries: Iterable[T], count: int) -> list[T]:
-    """Return the first entries of an iterator that scans rows."""
-    read_ahead.rows = count
+def first_rows(entries: Iterable[T], count: int, *, expected: int = 0) -> list[T]:
+    """Return the first entries of an iterator that scans rows. `expected`: how many rows from there on this
+    and later scans will read, if they are more."""
+    read_ahead.rows = max(count, expected)
     try:
         return list(islice(entries, count))
     finally:

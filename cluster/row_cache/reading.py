@@ -15,6 +15,7 @@ from cluster.row_cache.read_ahead import read_ahead
 
 FIRST_ROWS: Final = 40  # of a range: enough for a page, and for a few hidden entries
 LATER_ROWS: Final = 512  # if a scan goes on after them
+BULK_KEYS: Final = 300  # more are candidates for a page, whose neighbours would mostly stay unread
 
 
 class Moved(Exception):
@@ -28,7 +29,7 @@ class Reading:
     def __init__(self, copies: Mapping[int, Copy], on_miss: Callable[["Reading"], bool]) -> None:
         self._copies = copies
         self._on_miss = on_miss
-        self.is_guess = False  # rows have passed for absent in this run
+        self.has_missed = False  # rows have passed for absent in this run
         self._own: dict[int, Copy] = {}  # at the pinned indexes
         self._used: set[int] = set()  # partitions of which this run has read something
         self._keys: defaultdict[int, dict[bytes, None]] = defaultdict(dict)
@@ -46,7 +47,7 @@ class Reading:
     def begin_again(self) -> None:
         """Note that all results so far were thrown away."""
         self._used.clear()
-        self.is_guess = False
+        self.has_missed = False
 
     # --- reading ---------------------------------------------------------------------------------------
     def get_many(self, keys: Iterable[tuple[int, bytes]], values: dict[bytes, bytes]) -> None:
@@ -67,12 +68,13 @@ class Reading:
             keys = missing
 
     def scan(self, partition: int, start: bytes, stop: bytes, reverse: bool) -> Iterator[tuple[bytes, bytes]]:
-        count = 0
+        count, goes_on = 0, False
         while start < stop:
             piece = self._piece(partition, stop if reverse else start, reverse)
             if piece is None:
                 # A scan that goes on and on doubles its rows, and so takes few rounds.
-                rows_max = max(LATER_ROWS, count) if count else read_ahead.rows or FIRST_ROWS
+                rows_max = max(LATER_ROWS, count) if goes_on else FIRST_ROWS
+                rows_max = max(rows_max, read_ahead.rows)
                 self._ranges[partition][start, stop, reverse, rows_max] = None
                 if not self._has_fetched():
                     return
@@ -81,11 +83,11 @@ class Reading:
             rows = piece.between(start, stop)
             yield from reversed(rows) if reverse else rows
             start, stop = (start, piece.start) if reverse else (piece.stop, stop)
-            count += len(rows)
+            count, goes_on = count + len(rows), True
 
     def _has_fetched(self) -> bool:
-        self.is_guess = not self._on_miss(self)
-        return not self.is_guess
+        self.has_missed = not self._on_miss(self)
+        return not self.has_missed
 
     def _pinned(self, partition: int) -> Copy:
         own = self._own.get(partition)
@@ -111,6 +113,7 @@ class Reading:
     # --- fetching --------------------------------------------------------------------------------------
     def wanted(self, *, with_neighbours: bool = False) -> list[Wanted]:
         """Return what was lacking since the last call."""
+        with_neighbours &= sum(map(len, self._keys.values())) <= BULK_KEYS
         wanted = [
             Wanted(
                 partition,

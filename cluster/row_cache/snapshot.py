@@ -65,8 +65,8 @@ class PartialSnapshot(Snapshot):
     def scan(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
         partition = partition_of_key(start)
         is_table = min(len(start), len(stop)) <= TABLE_BYTES and 0 < partition < META_PARTITION
-        if is_table and not self._walks and self.reading.is_guess:
-            raise Guessed  # it is dear, and likely the fallback for a list that only seems empty
+        if is_table and not self._walks and self.reading.has_missed:
+            raise Guessed  # it is expensive, and likely the fallback for a list that only seems empty
         self._walks |= is_table
         if partition in self._absent:
             return self.reading.scan(partition, start, stop, reverse)

@@ -55,12 +55,18 @@ class RequestChecks:
             consistency.remember_write(self._node, request)
         elif route.tag == WEB and route.sign_in != "ignored":
             await consistency.catch_up_with_scripts(self._node, request)
-            if self._read_header is not None and request.signed is not None:
-                request.footprint.side_reads = partial(self._read_header, request)
+            self._share_rounds_with_header(request)
         if route.admins_only or route.moderators_only:
             self._check_admin(route, request)
         if route.publishes:
             check_accepted(self._node, request.signed)
+
+    def _share_rounds_with_header(self, request: Request) -> None:
+        """Not during an outage, because some of these routes have no header, and must not fail for it."""
+        node = self._node
+        is_partial = isinstance(node, Node) and node.database.holdings.absent
+        if is_partial and self._read_header and request.signed and node.database.is_current():
+            request.footprint.side_reads = partial(self._read_header, request)
 
     async def _identify(self, route: Route, request: Request) -> None:
         required = route.sign_in == "required" or self._is_for_members(route, request)

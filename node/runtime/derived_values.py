@@ -84,13 +84,10 @@ class DerivedValues:
             return compute(rows)
         if value is None or value.stamp != stamp or (value.checked != self._commit and self._is_old(value)):
             recorder = Recorder(rows)
-            # A computation may cut its work short after a guess, so it must only learn of its own.
-            earlier, exactness.guesses = exactness.guesses, 0
-            try:
-                result = compute(recorder)
-                is_exact = exactness.is_current and not exactness.guesses
-            finally:
-                exactness.guesses += earlier
+            result, is_complete = (
+                _by_itself(compute, recorder) if exactness.attempt else (compute(recorder), True)
+            )
+            is_exact = is_complete and exactness.is_current
             if (
                 recorder.is_unbounded
                 or not is_exact
@@ -133,6 +130,16 @@ class DerivedValues:
         self._young_bytes += value.size - (replaced.size if replaced else 0)
         if self._young_bytes > self._half:
             self._old, self._young, self._young_bytes = self._young, {}, 0
+
+
+def _by_itself(compute: Callable[[Reader], T], rows: Reader) -> tuple[T, bool]:
+    """Return the result, and whether no row was guessed for it. A computation may cut its work short after a
+    guess, so it must not learn of earlier ones."""
+    earlier, exactness.guesses = exactness.guesses, 0
+    try:
+        return compute(rows), not exactness.guesses
+    finally:
+        exactness.guesses += earlier
 
 
 def _is_overtaken(keys: list[bytes]) -> bool:

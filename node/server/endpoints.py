@@ -65,6 +65,7 @@ class Endpoint(msgspec.Struct, frozen=True):
             return self.on_problem(request, problem)
         finally:
             footprint.is_watched = False  # for tasks that the handler has left running
+            footprint.side_reads = None  # they refer to the request, which would be a cycle
             footprint.turn.end()
             FOOTPRINT.reset(token)
 

@@ -23,22 +23,22 @@ pytestmark = pytest.mark.slow
 SIZES = (3, 33, 66)  # the others fill one page, and more than two
 # With empty caches. In a cluster, the first round is also the confirmation of the session.
 BUDGETS = {
-    "/v1/feed": 5,
+    "/v1/feed": 4,
     "/": 5,
-    "/api/v1/timelines/home": 5,
+    "/api/v1/timelines/home": 4,
     "/p/{post}": 5,
     "/@ada": 5,
-    "/@ada/followers": 5,
-    "/notifications": 5,
-    "/explore": 5,
-    "/explore?q=bridge": 5,
-    "/tags/river": 5,
-    "/community": 5,
-    "/people": 5,
-    "/messages": 5,
-    "/albums/{album}": 5,
-    "/messages/{conversation}": 5,
-    "/api/v1/notifications": 5,
+    "/@ada/followers": 4,
+    "/notifications": 4,
+    "/explore": 4,
+    "/explore?q=bridge": 3,
+    "/tags/river": 3,
+    "/community": 3,
+    "/people": 3,
+    "/messages": 4,
+    "/albums/{album}": 4,
+    "/messages/{conversation}": 4,
+    "/api/v1/notifications": 4,
 }
 CAPTION = "A bridge at dusk #river"
 
@@ -48,7 +48,7 @@ class Club:
 
     def __init__(self, node, services):
         self._node, self._services, self._numbers = node, services, itertools.count()
-        self.size = 0
+        self.size, self.suggested = 0, []
 
     async def found(self):
         self.ada = ada = await self._sign_up("ada")
@@ -79,6 +79,8 @@ class Club:
                 await ada.follow(user)
                 await user.call("POST", f"/v1/users/{ada.id}/messages", json={"text": "Hello"})
                 await post_story(user)
+            else:
+                self.suggested.append(user.id)
             await ada.call("POST", f"/v1/conversations/{names['conversation']}/messages", json={"text": "Hi"})
         self.size = size
         await self._node.settled()
@@ -148,6 +150,10 @@ async def test_rounds_do_not_grow_with_lists(tmp_path, monkeypatch, started_node
                 text, count = await club.visit(page)
                 assert (text, 0) == await club.visit(page, **{almost_nothing.ALL_ROWS: "1"}), page
                 rounds[page].append(count)
+        for user_id in club.suggested[3:]:  # above 60, finding the closest ones takes two more rounds
+            await club.ada.call("POST", "/v1/follows", json={"followed_id": user_id})
+        await node.settled()
+        assert (await club.visit("/explore"))[1] <= BUDGETS["/explore"] + 2
     assert not rendered_guesses
     assert not {page: counts for page, counts in rounds.items() if max(counts) > BUDGETS[page]}
     assert not {page: counts for page, counts in rounds.items() if not 0 < counts[-1] <= max(counts[:-1])}

@@ -65,7 +65,7 @@ def with_first_comments(node: ReadNode, rows: Reader, viewer: int, array: bytes)
     checked that the viewer, who is a member, may see the posts."""
     derived = node.hot.values_for(rows)
     extended = partial(_extended, node, derived, viewer, array)
-    name = ("first comments", viewer)
+    name = ("feed with comments", viewer)
     return derived.get(rows, name, extended, array, lambda posts: len(array) + sum(map(len, posts)))
 
 

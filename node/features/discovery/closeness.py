@@ -4,11 +4,11 @@ Visits and the time that somebody looks at a photo are not recorded. The result 
 the time, so a rebuilt index has the same values.
 """
 
-from itertools import islice
 from typing import Any, Final, NamedTuple
 
 import msgspec
 
+from cluster.row_cache.read_ahead import first_rows
 from node.features.discovery.reputation import DAY_MS
 from node.social.keys import LikeGivenKey, PostKey
 from node.social.records import COMMENTS_MADE
@@ -52,12 +52,12 @@ def closest(rows: Reader, reader: int, now_ms: int) -> list[Closeness]:
     post, which its key contains, because decoding the rows would take most of the time."""
     since_ms = now_ms - PERIOD_MS
     prefix = LikeGivenKey.prefix(reader)
-    keys = islice(rows.scan(prefix, after(prefix), reverse=True), LIKES_READ_MAX)
+    keys = first_rows(rows.scan(prefix, after(prefix), reverse=True), LIKES_READ_MAX)
     liked = [int.from_bytes(key[-8:], "big") for key, _ in keys]
     likes = [(post, at_ms) for post in liked if (at_ms := time_of(post)) >= since_ms]
     comments = [
         (of.post, time_of(key.comment))
-        for key, of in islice(COMMENTS_MADE.scan(rows, reader, reverse=True), COMMENTS_READ_MAX)
+        for key, of in first_rows(COMMENTS_MADE.scan(rows, reader, reverse=True), COMMENTS_READ_MAX)
         if time_of(key.comment) >= since_ms
     ]
     authors = authors_of(rows, {post for post, _ in (*likes, *comments)})

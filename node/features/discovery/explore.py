@@ -16,6 +16,7 @@ from math import log2
 from typing import Final, NamedTuple
 
 from cluster.row_cache.exactness import exactness
+from cluster.row_cache.read_ahead import first_rows
 from node.features.discovery import followed_tag_commands, reader_commands
 from node.features.discovery.closeness import authors_of, closest
 from node.features.discovery.reader_commands import mark, times_shown
@@ -278,7 +279,7 @@ def reasons_of(
 
 
 def _likers(post: int, rows: Reader) -> frozenset[int]:
-    return frozenset(end.user for _, end in islice(LIKE_LIST.scan(rows, post), LIKERS_READ))
+    return frozenset(end.user for _, end in first_rows(LIKE_LIST.scan(rows, post), LIKERS_READ))
 
 
 def _size_of(entries: Sized) -> int:

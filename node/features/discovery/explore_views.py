@@ -30,6 +30,7 @@ from node.http.problems import Body
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import people
+from node.social.feature_levels import Level
 from node.social.people import NOBODY, UserView, rfc3339
 from node.social.records import Post
 from node.social.visibility import require_visible_post
@@ -125,8 +126,10 @@ class PostPages:
             SuggestedPost(post_id, post, bodies.get(post_id, b""), reasons[post_id])
             for post_id, post in posts.items()
         ]
-        # All cursors have the same length, which would otherwise reveal that hidden posts exist.
-        position = b"".join(map(_ID.pack, rest)).ljust(_ID.size * (POSTS_MAX - limit), b"\0")
+        position = b"".join(map(_ID.pack, rest))
+        # The length would hint at hidden posts. Older nodes would make empty pages of the padding.
+        if node.database.level >= Level.VERSION_1_2:
+            position = position.ljust(_ID.size * (POSTS_MAX - limit), b"\0")
         return suggested, self._cursors.next(position if rest else None)
 
 
@@ -176,7 +179,8 @@ def view_reason(reason: Reason) -> ReasonView:
 def view_people(
     node: Node, rows: Reader, viewer: int, suggestions: Sequence[Suggestion]
 ) -> list[FoundPerson]:
-    """The same as `suggested_people`, for templates."""
+    """Return views for templates. The suggestions must be from the same `rows`, because only making them
+    checks the access to their posts."""
     users = users_by_id(node, rows, viewer, [suggestion.user for suggestion in suggestions])
     return [
         FoundPerson(users[user], tuple(map(decode_post, posts)), view_reason(reason))

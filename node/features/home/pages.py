@@ -24,7 +24,7 @@ from node.features.feeds.reader import Feeds
 from node.features.feeds.repost_commands import has_reposted, may_repost
 from node.features.follows import reads as listings
 from node.features.guests.views import view_guest_photos
-from node.features.home.above_posts import read_feed_top, read_profile_top
+from node.features.home.above_posts import FeedTop, read_feed_top, read_profile_top
 from node.features.home.home_feed import FEED_LIMIT, explained, people_to_follow, read_home
 from node.features.media.rights_commands import may_download
 from node.features.moderation import decision_commands, removal_commands
@@ -44,7 +44,7 @@ from node.features.posts.viewing import signed_urls, view_albums_of, view_post
 from node.features.posts.views import PostView, Renderer, decode_post
 from node.features.site.welcome import NewestAuthors, welcome
 from node.features.stories.tray import find_author
-from node.features.stories.views import find_author_views, view_highlights
+from node.features.stories.views import StoryAuthorView, find_author_views, view_highlights
 from node.http.negotiation import wants_activity
 from node.http.pagination import PAGE_LIMIT, ListCursors
 from node.http.remote_opening import open_named, open_post, resolve_handle
@@ -80,8 +80,9 @@ def home(node: ReadNode, web: Web, request: Request, rows: Reader, newest_author
     if request.signed is None:
         return welcome(node, web, request, rows, newest_authors)
     # A run ends at a feed that only seems empty, so the other parts ask for their rows first.
-    top, stories = read_feed_top(node, rows, request.viewer), find_author_views(node, rows, request.viewer)
+    above = None if "cursor" in request.query else _above_posts(node, rows, request.viewer)
     home = read_home(node, rows, request, FEED_LIMIT)
+    top, stories = (above or _above_posts(node, rows, request.viewer)) if home.is_first else (None, ())
     raws = with_first_comments(node, rows, request.viewer, home.page.posts)
     is_empty = home.is_first and not home.page.count
     newest = newest_authors.read(rows) if is_empty else []
@@ -92,11 +93,15 @@ def home(node: ReadNode, web: Web, request: Request, rows: Reader, newest_author
         request, "feed.html", rows=rows, keeps_frame=not is_empty,
         pieces={"posts": posts, "preload": [html.preload(raw) for raw in raws[:1]]},
         cursor=home.cursor, empty=is_empty,
-        top=top if home.is_first else None,
+        top=top,
         ranked=home.is_ranked, has_order=home.is_first and (home.is_ranked or home.page.count > 1),
         found_people=people_to_follow(node, rows, request.viewer, newest) if is_empty else [],
-        stories=stories if home.is_first else (),
+        stories=stories,
     )  # fmt: skip
+
+
+def _above_posts(node: ReadNode, rows: Reader, viewer: int) -> tuple[FeedTop, tuple[StoryAuthorView, ...]]:
+    return read_feed_top(node, rows, viewer), find_author_views(node, rows, viewer)
 
 
 # --- posts ---------------------------------------------------------------------------------------------

@@ -29,7 +29,8 @@ GROUPED: Final = ("like", "follow")
 DAY_MS: Final = 24 * 3600 * 1000
 CHECKED_MAX: Final = 20  # people of an entry whose accounts are read
 COUNTED_MAX: Final = 1000  # people of an entry
-ENTRIES_READ_MAX: Final = 1000  # for one page; then it ends short, with a cursor
+ENTRIES_READ_MAX: Final = 1000  # for one page; older ones are left out
+DAYS_AHEAD: Final = 32  # a page may need so many entries of one list, each as large as the largest so far
 UNREAD_MAX: Final = 100  # counted
 
 
@@ -100,6 +101,7 @@ def _candidates(rows: Reader, user: int, before: int, beyond: int) -> Iterator[_
         if (head := source.next(rows, before)) and head[0] > beyond
     ]
     heapq.heapify(heads)
+    largest = 0
     while heads:
         negative, number, value = heapq.heappop(heads)
         source, place = lists[number], -negative
@@ -109,7 +111,8 @@ def _candidates(rows: Reader, user: int, before: int, beyond: int) -> Iterator[_
             start = first_id(day_ms)
             events = source.between(rows, start, first_id(day_ms + DAY_MS), COUNTED_MAX + 1)
         yield _Candidate(place, [source.decode(*event) for event in events[:CHECKED_MAX]], len(events))
-        if (head := source.next(rows, start)) and head[0] > beyond:
+        largest = max(largest, len(events))
+        if (head := source.next(rows, start, DAYS_AHEAD * largest)) and head[0] > beyond:
             heapq.heappush(heads, (-head[0], number, head[1]))
 
 

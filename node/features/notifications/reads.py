@@ -109,12 +109,14 @@ class EventList(NamedTuple):
     table: Table[Any, Any]
     owner: int  # the user, or a post
 
-    def next(self, rows: Reader, before: int) -> tuple[int, bytes] | None:
+    def next(self, rows: Reader, before: int, expected: int = 0) -> tuple[int, bytes] | None:
         """Pair (place, value) of the newest entry older than `before`. Only a few of hundreds of lists are
-        read further, so nothing is decoded here but the place, the last field of the key."""
+        read further, so nothing is decoded here but the place, the last field of the key. `expected` is
+        that of `first_rows`."""
         key = self.table.key
         start, stop = key(self.owner, before).encode() + b"\x00", key(self.owner, 0).encode()
-        for raw, value in rows.scan(start, stop):
+        scan = rows.scan(start, stop)
+        for raw, value in first_rows(scan, 1, expected=expected) if expected else scan:
             return ID_MAX - int.from_bytes(raw[-8:], "big"), value
         return None
 

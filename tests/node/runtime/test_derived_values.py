@@ -86,6 +86,7 @@ class Counted:
 
 
 def test_a_run_that_has_guessed_keeps_only_values_that_have_missed_nothing(monkeypatch):
+    monkeypatch.setattr(exactness, "attempt", 1)
     monkeypatch.setattr(exactness, "guesses", 1)
     rows, values = MemoryRows(), DerivedValues(12 * VALUE_BYTES)
     complete, incomplete = Counted(KEYS[0]), Counted(KEYS[0], misses=True)
