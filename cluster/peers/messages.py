@@ -365,6 +365,7 @@ class Notices(_PeerMessage, frozen=True, tag=1800):
 
 class FetchRows(_PeerMessage, frozen=True, tag=1801):
     wanted: list[Wanted]
+    with_neighbours: bool = False  # the answers may have further pieces, which readers usually want next
 
 
 class FoundRows(_PeerMessage, frozen=True, tag=1802):

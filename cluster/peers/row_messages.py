@@ -35,7 +35,6 @@ class Wanted(_Part, frozen=True):
     reaches: int = 0  # … for this index,
     receives: tuple[int, int] | None = None  # … for a message, by source and sequence,
     confirms: bool = False  # … or for all acknowledged writes.
-    with_neighbours: bool = False  # the answer may have further pieces, which readers usually want next
 
 
 class Found(_Part, frozen=True):

@@ -42,6 +42,7 @@ RUNS_MAX: Final = 200  # of a function; pages need up to six, and walks through 
 # In so many rounds, a function asks as few nodes as it can. These may answer for later moments, so a long
 # function would lose too much of what it has fetched.
 FEW_NODES_ROUNDS: Final = 8
+BULK_KEYS: Final = 300  # in a round; more are only candidates, whose neighbours would mostly stay unread
 
 
 class RowCacheStatistics(msgspec.Struct, frozen=True):
@@ -189,9 +190,12 @@ class RowCache:
     async def _fetch(self, reading: Reading, contacted: list[bytes] | None = None) -> None:
         self._rounds += 1
         has_written = (footprint := FOOTPRINT.get()) is not None and footprint.has_written
-        missing = reading.wanted(with_neighbours=footprint is not None and not footprint.is_write)
+        missing, is_read = reading.wanted(), footprint is not None and not footprint.is_write
+        with_neighbours = is_read and sum([len(wanted.keys) for wanted in missing]) <= BULK_KEYS
         with parked():
-            answers = await self.fetcher.fetch(missing, is_patient=has_written, contacted=contacted)
+            answers = await self.fetcher.fetch(
+                missing, is_patient=has_written, contacted=contacted, with_neighbours=with_neighbours
+            )
         for wanted, found in answers:
             reading.add(wanted, found)
 

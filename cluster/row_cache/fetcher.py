@@ -160,17 +160,18 @@ class Fetcher:
             if (await self._confirmations.ask(leader, partitions, timeout_s)).get(first):
                 return
             attempt = int(self._candidates(first)[:1] == [leader])
-        await self.fetch(self._newest(partitions), attempt=attempt)
+        await self.fetch(self._newest(partitions), attempt=attempt, with_neighbours=True)
 
     def _newest(self, partitions: Iterable[int]) -> list[Wanted]:
         expected = {partition: list(self._expected.pop(partition, ())) for partition in partitions}
         return [
-            Wanted(partition, self.index(partition), keys, confirms=True, with_neighbours=True)
+            Wanted(partition, self.index(partition), keys, confirms=True)
             for partition, keys in expected.items()
         ]
 
     async def _confirm_at(self, node: bytes, partitions: tuple[int, ...], timeout_s: float) -> list[int]:
-        return [found.index for found in await self._ask(node, self._newest(partitions), timeout_s)]
+        answers = await self._ask(node, FetchRows(self._newest(partitions), with_neighbours=True), timeout_s)
+        return [found.index for found in answers]
 
     # --- fetching --------------------------------------------------------------------------------------
     async def fetch(
@@ -180,6 +181,7 @@ class Fetcher:
         is_patient: bool = False,
         attempt: int = 0,
         contacted: list[bytes] | None = None,
+        with_neighbours: bool = False,
     ) -> list[tuple[Wanted, Found]]:
         """Return an answer for each partition, with one request to each node. `attempt`: how many holders
         have failed already. Raises NoHolder.
@@ -200,7 +202,7 @@ class Fetcher:
 
         @without_portal
         async def ask(node: bytes, group: list[Wanted], timeout_s: float) -> None:
-            found = await self._ask(node, group, timeout_s)
+            found = await self._ask(node, FetchRows(group, with_neighbours), timeout_s)
             for one, answer in zip(group, found or [Found(0)] * len(group), strict=False):
                 if answer.index:
                     answers.append((pending.pop(one.partition), answer))
@@ -259,16 +261,16 @@ class Fetcher:
             return []
         return [node for node in dict.fromkeys(nodes) if node and node != self._me and links.reachable(node)]
 
-    async def _ask(self, node: bytes, wanted: list[Wanted], timeout_s: float) -> list[Found]:
+    async def _ask(self, node: bytes, request: FetchRows, timeout_s: float) -> list[Found]:
         assert self.links is not None
         self.requests += 1
         try:
-            found: list[Found] = (await self.links.call(node, FetchRows(wanted), deadline_s=timeout_s)).found
+            found: list[Found] = (await self.links.call(node, request, deadline_s=timeout_s)).found
         except (PeerUnreachable, PeerSilent, PeerRefused) as error:
             log.debug("rows_not_fetched", peer=node.hex(), reason=str(error))
             return []
         self._advance(node, (answer.notice for answer in found if answer.notice is not None))
-        for one, answer in zip(wanted, found, strict=False):
+        for one, answer in zip(request.wanted, found, strict=False):
             if answer.index:
                 self.copies.add(one, answer)
         return found

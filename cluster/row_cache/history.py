@@ -91,7 +91,7 @@ class History:
         records = [record for commit in reversed(commits) for record in commit.records]
         return Notice(partition, first, index, head.stream_next, written, carried, records)
 
-    def answer(self, rows: Reader, wanted: Wanted, bytes_max: int) -> Found:
+    def answer(self, rows: Reader, wanted: Wanted, bytes_max: int, *, with_neighbours: bool = False) -> Found:
         """Return the wanted rows, up to the first one beyond `bytes_max`."""
         index = head_of(rows, wanted.partition).applied
         values: list[bytes | None] = []
@@ -100,7 +100,9 @@ class History:
                 values.append(value := rows.get(key))
                 bytes_max -= 8 + len(value or b"")
         pieces = []
-        for start, stop, reverse, rows_max in chain(wanted.ranges, self._next_to(wanted, values)):
+        for start, stop, reverse, rows_max in chain(
+            wanted.ranges, self._next_to(wanted, values) if with_neighbours else ()
+        ):
             if bytes_max <= 0:
                 break
             found: Rows = []
@@ -116,8 +118,6 @@ class History:
         return Found(index, notice, values, pieces)
 
     def _next_to(self, wanted: Wanted, values: list[bytes | None]) -> Iterable[Range]:
-        if not wanted.with_neighbours:
-            return ()
         rows = ((key, value) for key, value in zip(wanted.keys, values, strict=False) if value is not None)
         ranges = dict.fromkeys(chain.from_iterable(self.neighbours(key, value) for key, value in rows))
         # This moment and its notices are those of one partition.

@@ -126,9 +126,11 @@ class Holder:
             if view is None or view not in self._views:
                 answers.append(Found(0))
             elif bytes_left > 0:
-                answers.append(
-                    found := self.history.answer(view.rows.shard_of(wanted.partition), wanted, bytes_left)
+                shard = view.rows.shard_of(wanted.partition)
+                found = self.history.answer(
+                    shard, wanted, bytes_left, with_neighbours=request.with_neighbours
                 )
+                answers.append(found)
                 rows = chain.from_iterable(chain.from_iterable(piece[2] for piece in found.pieces))
                 bytes_left -= sum(map(len, chain(filter(None, found.values), rows))) + bytes_of(found.notice)
             else:

@@ -15,7 +15,6 @@ from cluster.row_cache.read_ahead import read_ahead
 
 FIRST_ROWS: Final = 40  # of a range: enough for a page, and for a few hidden entries
 LATER_ROWS: Final = 512  # if a scan goes on after them
-BULK_KEYS: Final = 300  # more are candidates for a page, whose neighbours would mostly stay unread
 
 
 class Moved(Exception):
@@ -111,16 +110,14 @@ class Reading:
         return own.piece_at(bound, reverse=reverse)
 
     # --- fetching --------------------------------------------------------------------------------------
-    def wanted(self, *, with_neighbours: bool = False) -> list[Wanted]:
+    def wanted(self) -> list[Wanted]:
         """Return what was lacking since the last call."""
-        with_neighbours &= sum(map(len, self._keys.values())) <= BULK_KEYS
         wanted = [
             Wanted(
                 partition,
                 self._own[partition].index,
                 list(self._keys[partition]),
                 list(self._ranges[partition]),
-                with_neighbours=with_neighbours,
             )
             for partition in sorted({*self._keys, *self._ranges})
         ]

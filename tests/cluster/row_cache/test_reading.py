@@ -114,7 +114,7 @@ def test_neighbours_come_only_on_request_and_from_the_same_partition():
     near, elsewhere = (KEYS[60], KEYS[70], False, 99), (b"\0\2\x40", b"\0\2\x41", False, 99)
     world.history.neighbours = lambda _key, _value: [elsewhere, near]
     plain, with_neighbours = (
-        world.history.answer(world.moments[1], Wanted(1, 1, [key], with_neighbours=wish), 9999).pieces
+        world.history.answer(world.moments[1], Wanted(1, 1, [key]), 9999, with_neighbours=wish).pieces
         for wish in (False, True)
     )
     assert (plain, with_neighbours) == ([], [(*near[:2], list(world.moments[1].scan(*near[:2])))])
