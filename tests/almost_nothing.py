@@ -21,7 +21,7 @@ from node.runtime.database import Database
 
 IS_ON = bool(os.environ.get("ALMOST_NOTHING"))
 HOLDER = b"the other node.."
-ALL_ROWS = "x-test-holds-all-rows"  # a request with this header is answered from the shards
+ALL_ROWS = "x-test-holds-all-rows"  # with "1", a request is answered from the shards
 in_request = ContextVar("in_request", default=False)
 
 
@@ -86,7 +86,7 @@ def install(patch=setattr):
     read = Database.read
 
     async def check_in_request(self, route, request):
-        in_request.set(request.header(ALL_ROWS) is None)
+        in_request.set(request.header(ALL_ROWS) != "1")
         await _deliver_notices(self._node.database)
         await check(self, route, request)
 

@@ -28,7 +28,7 @@ class Reading:
     def __init__(self, copies: Mapping[int, Copy], on_miss: Callable[["Reading"], bool]) -> None:
         self._copies = copies
         self._on_miss = on_miss
-        self.has_missed = False  # rows have passed for absent in this run
+        self.has_missed = False  # rows have passed for absent since the last `wanted`
         self._own: dict[int, Copy] = {}  # at the pinned indexes
         self._used: set[int] = set()  # partitions of which this run has read something
         self._keys: defaultdict[int, dict[bytes, None]] = defaultdict(dict)
@@ -46,7 +46,6 @@ class Reading:
     def begin_again(self) -> None:
         """Note that all results so far were thrown away."""
         self._used.clear()
-        self.has_missed = False
 
     # --- reading ---------------------------------------------------------------------------------------
     def get_many(self, keys: Iterable[tuple[int, bytes]], values: dict[bytes, bytes]) -> None:
@@ -123,6 +122,7 @@ class Reading:
         ]
         self._keys.clear()
         self._ranges.clear()
+        self.has_missed = False
         return wanted
 
     def add(self, wanted: Wanted, found: Found) -> None:

@@ -99,13 +99,14 @@ class Club:
         found = await self.ada.call("GET", "/v1/search?kind=tags&q=river")
         return [tag["post_count"] for tag in found["tags"]] == [1 + 3 * self.size]
 
-    async def visit(self, page, **headers):
+    async def visit(self, page, *, has_all_rows=False):
         """Return a page without its random parts, and its rounds, as on a node that has cached nothing."""
         cache, feeds = self._services.database.row_cache, self._services.get(Feeds)
         for copy in cache.fetcher.copies.values():
             copy.clear()
         feeds.clear_cache()
         feeds._timelines = Timelines()
+        headers = {almost_nothing.ALL_ROWS: str(int(has_all_rows))}
         if page.startswith(("/v1/", "/api/")):
             headers["Authorization"] = f"Bearer {self.ada.access_token}"
         else:
@@ -142,13 +143,14 @@ async def test_rounds_do_not_grow_with_lists(tmp_path, monkeypatch, started_node
     monkeypatch.setattr(explorer, "STORE_INTERVAL_S", 3600)  # Explore changes once it has noted a visit
     rounds = {page: [] for page in BUDGETS}
     async with running(tmp_path / "node") as node:
+        node.http.headers[almost_nothing.ALL_ROWS] = "1"  # for the writes
         club = Club(node, started_nodes[0])
         await club.found()
         for size in SIZES:
             await club.grow(size)
             for page in BUDGETS:
                 text, count = await club.visit(page)
-                assert (text, 0) == await club.visit(page, **{almost_nothing.ALL_ROWS: "1"}), page
+                assert (text, 0) == await club.visit(page, has_all_rows=True), page
                 rounds[page].append(count)
         for user_id in club.suggested[3:]:  # above 60, finding the closest ones takes two more rounds
             await club.ada.call("POST", "/v1/follows", json={"followed_id": user_id})
