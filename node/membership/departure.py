@@ -52,6 +52,8 @@ class Departure:
         if not (self.is_drained() and await catch_up()):
             return False
         await self._engine.holdings.renew_reports()
+        # An upload that counted its copy here may have got its reference since the last round.
+        await self._surplus.run_round()
         return self.is_drained()
 
     async def run(

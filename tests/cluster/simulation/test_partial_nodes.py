@@ -21,6 +21,13 @@ def test_a_seed_determines_a_history_with_partial_nodes():
     assert first.history.dropped and first.history.cached_reads
 
 
+@pytest.mark.slow
+def test_a_node_stays_for_an_upload_that_ends_while_it_drains():
+    options = msgspec.structs.replace(OPTIONS, operations_ms=3_000)
+    result = run_one(SocialApplication, options, WITH_PARTIAL_NODES, 12)
+    assert not result.detail, result.detail
+
+
 @pytest.mark.proof
 def test_partial_nodes_lose_no_command_and_mix_no_moments(tell):
     options, total = msgspec.structs.replace(OPTIONS, operations_ms=3_000), History()
