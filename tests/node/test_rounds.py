@@ -12,7 +12,7 @@ from node.features.discovery import explorer
 from node.features.feeds.merge import Timelines
 from node.features.feeds.reader import Feeds
 from node.web.rendering import Pages
-from tests import almost_nothing
+from tests import almost_nothing, late
 from tests.node.features.discovery.test_search import until
 from tests.node.features.stories.test_api import post_story
 from tests.node.node_fixture import running
@@ -138,6 +138,7 @@ def rendered_guesses(monkeypatch):
 
 
 async def test_rounds_do_not_grow_with_lists(tmp_path, monkeypatch, started_nodes, rendered_guesses):
+    late.switch(False)  # a thousand writes would each wait for it
     if not almost_nothing.IS_ON:
         almost_nothing.install(monkeypatch.setattr)
     monkeypatch.setattr(explorer, "STORE_INTERVAL_S", 3600)  # Explore changes once it has noted a visit

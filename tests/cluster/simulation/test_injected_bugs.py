@@ -25,7 +25,7 @@ FOUND_BY = {
     "AcceptsRestoredCopies": 4,
     "AcknowledgesBeforeFsync": 22,
     "AnswersReadsOfADeposedLeader": 9,
-    "CollectsBlobsWithoutRows": 17,
+    "CollectsBlobsWithoutRows": 5,
     "DeletesBeforeTheNewOwnersHaveEverything": 4,
     "DeletesObjectsThatAreNewerThanItsRows": 5,
     "DropsObjectsThatWereNotBroughtBack": 10,
