@@ -94,7 +94,7 @@ class RankedPeople(NamedTuple):
 
 
 class Friend(NamedTuple):
-    """What an account contributes to the suggestions for its followers."""
+    """The likes and follows that an account contributes to the suggestions for its followers."""
 
     is_active: bool
     likes: list[tuple[int, int]]  # posts, and when the account liked them
