@@ -122,7 +122,10 @@ class Placement:
             for node in copies.unanswered:
                 copies.failed(node, f"no response within {timeout_s:.0f} s", final=False)
             raise NotEnoughCopies(f"blob {name(digest)}…: {copies.evidence()}")
-        if self._is_full():
+        present = self._owners(self._home(digest))
+        if present.version != owners.version and present.counted != owners.counted:
+            await self.place(digest, size, index)  # a node whose copy was counted may have left the cluster
+        elif self._is_full():
             self._nursery.start_soon(self._remove_own_copy, attempt, owners)
 
     async def _remove_own_copy(self, attempt: _Attempt, owners: Owners) -> None:

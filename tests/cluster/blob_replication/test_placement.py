@@ -184,3 +184,19 @@ async def test_a_full_node_deletes_its_copy_unless_the_owners_have_changed(tmp_p
             while a.has(digest):
                 await trio.sleep(0.01)
         assert bool(a.has(digest)) is has_changed
+
+
+async def test_a_blob_is_placed_again_if_its_owners_change_meanwhile(tmp_path, monkeypatch):
+    async with cluster(tmp_path, "abcde") as (a, _, *new_owners):
+        a.follow(1, *["abc"] * PARTITIONS)
+        call = a.node.links.call
+
+        async def change_layout_before_the_answer(node, request, **options):
+            answer = await call(node, request, **options)
+            a.follow(2, *["cde"] * PARTITIONS)
+            return answer
+
+        monkeypatch.setattr(a.node.links, "call", change_layout_before_the_answer)
+        digest = a.put(DATA, index=7)
+        await a.placement.place(digest, len(DATA), 7)
+        assert len([owner for owner in new_owners if owner.has(digest)]) >= 2
