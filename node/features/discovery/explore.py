@@ -2,7 +2,7 @@
 
 The candidates are posts that people liked whom the viewer follows, posts with followed hashtags, popular ones
 and new ones. So somebody who follows nobody yet sees popular and new photos. Each author appears once before
-anybody appears twice. What the viewer has seen SEEN_MAX times does not come again.
+anybody appears twice. Posts and people are suggested to a viewer at most SEEN_MAX times.
 
 Ranking needs only the viewer's `Circle` and the `Candidates` that all viewers share. Access follows
 `node/social/visibility.py`, and is checked for the posts and people of one page.

@@ -1,7 +1,7 @@
 """Chooses what Explore shows on this node, and notes what it has shown.
 
-The candidates are computed once for each state of the trends. What was shown is collected for a few seconds
-and then stored with the user's rows, where every node finds it. If that fails, something appears once more.
+The candidates are computed once for each state of the trends. Shown ids are collected for a few seconds
+and then stored with the user's rows, where every node finds them. If that fails, they appear once more.
 """
 
 import sqlite3
