@@ -1,4 +1,4 @@
-"""Calculates the sizes in the guide and on the capacity page from the published results.
+"""Calculates the sizes in the guide, the capacity page and the plan for cells from the published results.
 
 `python -m bench.capacity` prints them, and `make figures` writes them into the docs.
 """
@@ -6,12 +6,14 @@
 from collections.abc import Iterable, Mapping
 from itertools import pairwise
 from math import ceil
-from typing import Final
+from typing import Final, Literal, get_args
 
+from bench import cells
 from bench.results import PUBLISHED, Report
 
-CLUSTERS: Final = (3, 6, 12)  # the numbers of nodes with which writes are measured
-PAGE_NODES: Final = 6  # … and first visits
+Load = Literal["likes", "mixed writes", "first home pages"]
+
+CLUSTERS: Final = (3, 6, 12)  # the numbers of nodes that are measured, besides one; more are extrapolated
 # Assumed for a person and a day, as docs/operators/guide.md says.
 WRITES, PAGES, PICTURES, PHOTOS = 15, 28, 100, 0.2
 PICTURE_BYTES, PHOTO_BYTES, ROWS_BYTES = 190e3, 4e6, 3800
@@ -31,13 +33,30 @@ def break_even(rates: dict[int, float]) -> int | None:
     return None
 
 
-def _like_ms(report: Report, nodes: int) -> float:
-    return report.value("write-scaling", f"{nodes} {'nodes' if nodes > 1 else 'node'}: CPU time of a like")
+def _measured_per_s(report: Report, load: Load, nodes: int) -> float:
+    """Return the rate of a whole cluster of a measured size, in which each node has one core."""
+    if load == "first home pages":
+        site = "6 nodes" if nodes > 1 else "1 node"
+        return nodes * 1000 / report.value("first-visits", f"{site}, home page: CPU time of a first visit")
+    alone = 1000 / report.value("write-scaling", f"1 node: CPU time of a {load.removesuffix('s')}")
+    runs = ("write-scaling", "against") if nodes > 1 else ()  # both have this ratio, and the lower one counts
+    ratios = (report.value(run, f"{nodes} nodes: {load}", "one node of this version") for run in runs)
+    return alone * min(ratios, default=1)
 
 
-def _page_ms(report: Report, nodes: int) -> float:
-    site = f"{nodes} {'nodes' if nodes > 1 else 'node'}"
-    return report.value("first-visits", f"{site}, home page: CPU time of a first visit")
+def per_s(report: Report, load: Load, nodes: int) -> float:
+    """Return the rate of a whole cluster. Beyond the largest measured one, each node keeps its rate there."""
+    measured_nodes = min(nodes, CLUSTERS[-1])
+    return _measured_per_s(report, load, measured_nodes) * nodes / measured_nodes
+
+
+def _cost_ms(report: Report, load: Load, nodes: int) -> float:
+    """Return the time of all nodes together for one request."""
+    return nodes * 1000 / per_s(report, load, nodes)
+
+
+def _photo_ms(report: Report) -> float:
+    return report.value("photograph", "CPU time")
 
 
 def _at_peak(per_day: float) -> float:
@@ -45,29 +64,36 @@ def _at_peak(per_day: float) -> float:
     return per_day * PEAK / DAY_S
 
 
+def _person_ms(report: Report, nodes: int) -> float:
+    """Return the time for a person's writes and pages of one day."""
+    return WRITES * _cost_ms(report, "likes", nodes) + PAGES * _cost_ms(report, "first home pages", nodes)
+
+
 def _busy_cores(report: Report, people: int) -> float:
     """Return the load of a single node with its photo workers."""
     person_ms = (
-        WRITES * _like_ms(report, 1)
-        + PAGES * _page_ms(report, 1)
+        _person_ms(report, 1)
         + PICTURES * report.value("serve-media", "a variant", "CPU time")
-        + PHOTOS * report.value("photograph", "CPU time")
+        + PHOTOS * _photo_ms(report)
     )
     return _at_peak(people * person_ms / 1000)
 
 
-def _people_per_node(report: Report) -> float:
-    """Return how many people a node serves at the costs of the largest measured clusters."""
-    page_ms = _page_ms(report, PAGE_NODES)
-    return USABLE / _at_peak((WRITES * _like_ms(report, CLUSTERS[-1]) + PAGES * page_ms) / 1000)
+def _people(report: Report, nodes: int) -> float:
+    return nodes * USABLE / _at_peak(_person_ms(report, nodes) / 1000)
 
 
 def _nodes(report: Report, people: int) -> int:
-    return ceil(people / _people_per_node(report))
+    """Return the nodes for so many people, at the costs of the largest measured cluster."""
+    return ceil(people * CLUSTERS[-1] / _people(report, CLUSTERS[-1]))
+
+
+def _marked(text: str, nodes: int) -> str:
+    return f"{text} (extrapolated)" if nodes > CLUSTERS[-1] else text
 
 
 def _rounded(value: float) -> str:
-    return f"{float(f'{value:.2g}'):,g}"
+    return f"{float(f'{value:.2g}'):,.12g}"
 
 
 def _with_prefix(value: float, unit: str) -> str:
@@ -75,11 +101,15 @@ def _with_prefix(value: float, unit: str) -> str:
     return f"{_rounded(value / 1000**power)} {('', 'K', 'M', 'G', 'T', 'P')[power]}{unit}"
 
 
+def _markdown(rows: Iterable[Iterable[str]]) -> str:
+    head, *body = (list(row) for row in rows)
+    return "\n".join(f"| {' | '.join(row)} |" for row in (head, ["---"] * len(head), *body))
+
+
 def _table(counts: tuple[int, ...], rows: Mapping[str, Iterable[str]]) -> str:
     """Return a table with a column for each number of people. Traffic and growth precede `rows`."""
     rows = {
         "people a day": (f"{people:,}" for people in counts),
-        "---": ("---" for _ in counts),
         "pictures sent at the peak": (
             _with_prefix(_at_peak(people * PICTURES * PICTURE_BYTES * 8), "bit/s") for people in counts
         ),
@@ -87,7 +117,7 @@ def _table(counts: tuple[int, ...], rows: Mapping[str, Iterable[str]]) -> str:
         "new rows a year": (_with_prefix(people * ROWS_BYTES * 365, "B") for people in counts),
         **rows,
     }
-    return "\n".join(f"| {what} | {' | '.join(cells)} |" for what, cells in rows.items())
+    return _markdown((what, *values) for what, values in rows.items())
 
 
 def _machines(report: Report) -> str:
@@ -96,7 +126,7 @@ def _machines(report: Report) -> str:
     choices = {
         100: "1 core, 2 GB of memory",
         10_000: "2 cores, 4 GB, an SSD",
-        1_000_000: f"{clusters} {nodes} nodes or more",
+        1_000_000: _marked(f"{clusters} {nodes} nodes or more", nodes),
     }
     rows = {
         "pages a second at the peak": (_rounded(_at_peak(people * PAGES)) for people in choices),
@@ -106,34 +136,61 @@ def _machines(report: Report) -> str:
     return _table(tuple(choices), rows)
 
 
+def _rates(report: Report) -> str:
+    loads = get_args(Load)
+    rows = [["nodes", *(f"{load} a second" for load in loads), "people a day"]]
+    for nodes in sorted({1, *CLUSTERS, cells.CELL_NODES, NODES_MAX}):
+        values = *(per_s(report, load, nodes) for load in loads), _people(report, nodes)
+        rows.append([_marked(str(nodes), nodes), *map(_rounded, values)])
+    return _markdown(rows)
+
+
 def _clusters(report: Report) -> str:
-    counts = tuple(millions * 1_000_000 for millions in (1, 10, 50, 500))
+    sizes = {people: _nodes(report, people) for people in (1_000_000, 10_000_000, 50_000_000)}
     rows = {
-        "nodes, at least": (f"{_nodes(report, people):,}" for people in counts),
-        "clusters": (f"{ceil(_nodes(report, people) / NODES_MAX):,}" for people in counts),
+        "nodes, at least": (_marked(f"{nodes:,}", nodes) for nodes in sizes.values()),
+        "separate sites": (_marked(f"{ceil(nodes / NODES_MAX):,}", nodes) for nodes in sizes.values()),
     }
-    millions = NODES_MAX * _people_per_node(report) / 1e6
-    limit = f"The {NODES_MAX} nodes of one cluster serve at most {millions:.1f} million people."
-    return f"{_table(counts, rows)}\n\n{limit}"
+    return _table(tuple(sizes), rows)
 
 
-def _more_writes(report: Report, kind: str, name: str) -> str:
-    runs = "write-scaling", "against"  # both measure these rates, and the lower one counts
-    rates = {
-        nodes: min(report.value(run, f"{nodes} nodes: {kind}", "one node of this version") for run in runs)
-        for nodes in CLUSTERS
+def _figure(figure: cells.Figure) -> tuple[str, str]:
+    what, value, unit = figure
+    if unit == "B/s":
+        return what, _with_prefix(value, unit)
+    return what, f"{value:,}" if isinstance(value, int) else f"{_rounded(value)} {unit}".rstrip()
+
+
+def _cells(report: Report) -> dict[str, str]:
+    demand = cells.Demand(*(_at_peak(cells.PEOPLE * each) for each in (WRITES, PAGES, PICTURES, PHOTOS)))
+    costs = cells.Costs(
+        like_ms=_cost_ms(report, "likes", cells.CELL_NODES),
+        page_ms=_cost_ms(report, "first home pages", cells.CELL_NODES),
+        lone_like_ms=_cost_ms(report, "likes", 1),
+        photo_ms=_photo_ms(report),
+        usable_ms=USABLE * 1000,
+    )
+    return {
+        name: _markdown([("at the peak", "extrapolated"), *map(_figure, figures)])
+        for name, figures in cells.figures(demand, costs).items()
     }
+
+
+def _more_writes(report: Report, load: Load, name: str) -> str:
+    rates = {nodes: per_s(report, load, nodes) / per_s(report, load, 1) for nodes in CLUSTERS}
     if nodes := break_even(rates):
         return f"A cluster accepts more {name} than one machine from about {nodes} nodes on."
     return f"Up to {CLUSTERS[-1]} nodes accept no more {name} than one machine."
 
 
 def passages(report: Report) -> dict[str, str]:
-    kinds = {"likes": "likes", "mixed writes": "mixed writes with photos"}
+    names: dict[Load, str] = {"likes": "likes", "mixed writes": "mixed writes with photos"}
     return {
-        "more-writes": "\n".join(_more_writes(report, kind, name) for kind, name in kinds.items()),
+        "more-writes": "\n".join(_more_writes(report, load, name) for load, name in names.items()),
         "machines": _machines(report),
+        "rates": _rates(report),
         "clusters": _clusters(report),
+        **_cells(report),
     }
 
 

@@ -13,7 +13,13 @@ from bench.pages import all_results, headlines
 from bench.results import PUBLISHED, Report
 from bench.servers.cli_node import ROOT
 
-EDITED: Final = ("README.md", "docs/benchmarks.md", "docs/operators/guide.md", "docs/operators/capacity.md")
+EDITED: Final = (
+    "README.md",
+    "docs/benchmarks.md",
+    "docs/operators/guide.md",
+    "docs/operators/capacity.md",
+    "docs/developers/cells.md",
+)
 _PLACE: Final = re.compile(r"(<!-- figures: ([a-z-]+) -->\n).*?(<!-- end -->)", re.DOTALL)
 
 
