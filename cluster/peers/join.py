@@ -7,6 +7,7 @@ It trusts only that second response (`described`), and sends the invitation's se
 connection (`join`).
 """
 
+import random
 import ssl
 from typing import Final
 
@@ -22,10 +23,14 @@ from cluster.peers.hello import ID_BYTES, Hello
 from cluster.peers.invitations import Invitation, is_authority
 from cluster.peers.links import introduction, tcp
 from cluster.peers.messages import Describe, Described, Failed, Join, Joined
+from cluster.peers.rejections import Rejections
 
 CONNECT_TIMEOUT_S: Final = 10.0  # longer than for links, which try again
 DESCRIBE_TIMEOUT_S: Final = 5.0
 JOIN_TIMEOUT_S: Final = 25.0  # a majority of the meta group must commit it
+# A node accepts two links a second from joining nodes, and each of them needs five.
+BUSY_TIMEOUT_S: Final = 180.0  # enough for 63 nodes that start at once
+BUSY_DELAYS_S: Final = (0.5, 3.0)  # at random between these, so that the waiting nodes do not return together
 
 
 class NotInvited(Exception):
@@ -49,7 +54,7 @@ async def described(invitation: Invitation, *, transport: Transport = tcp) -> tu
 async def responds(address: str) -> bool:
     """Return whether a node of any cluster runs at this address."""
     try:
-        await _request(address, certificates.joiner_context(None), b"", Describe(), DESCRIBE_TIMEOUT_S, tcp)
+        await _attempt(address, certificates.joiner_context(None), b"", Describe(), DESCRIBE_TIMEOUT_S, tcp)
     except (PeerUnreachable, PeerSilent):
         return False
     except PeerRefused:
@@ -101,6 +106,27 @@ def _check_authority(address: str, response: object, invitation: Invitation) -> 
 
 
 async def _request(
+    address: str,
+    context: ssl.SSLContext,
+    cluster: bytes,
+    request: messages.Request,
+    deadline_s: float,
+    transport: Transport,
+) -> object:
+    """Like `_attempt`, but wait while the node is busy with other joining nodes. Each request waits for
+    itself, because hardly any would get several links in a row."""
+    refusals, give_up_at = Rejections(), trio.current_time() + BUSY_TIMEOUT_S
+    while True:
+        try:
+            return await _attempt(address, context, cluster, request, deadline_s, transport)
+        except PeerRefused as refused:
+            if refused.code != hello.BUSY or trio.current_time() > give_up_at:
+                raise
+            refusals.note("waiting_to_join", refused.code, refused.detail, address)
+        await trio.sleep(random.uniform(*BUSY_DELAYS_S))
+
+
+async def _attempt(
     address: str,
     context: ssl.SSLContext,
     cluster: bytes,

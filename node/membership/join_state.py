@@ -39,7 +39,7 @@ log = get_logger("cluster")
 AUTHORITY, CHAIN, KEY = "ca.pem", "node.pem", "node.key"
 ID_BYTES: Final = 16
 ADMISSION_RETRY_DELAYS_S: Final = (0.5, 10.0)  # the first and the longest delay
-ADMISSION_TIMEOUT_S: Final = 120.0  # then the start fails, so that the operator notices
+ADMISSION_TIMEOUT_S: Final = join.BUSY_TIMEOUT_S  # then the start fails, so that the operator notices
 FINAL_REFUSALS: Final = frozenset(  # codes after which a retry would fail too
     {"invitation_unknown", "invitation_expired", "invitation_used", "revoked", "conflict", "level_too_low",
      "invalid_field"}
@@ -260,7 +260,7 @@ async def _request_admission(
 ) -> tuple[Described, Joined]:
     """Request admission until there is a response. Retries are safe, because the response is the same."""
     delay_s = ADMISSION_RETRY_DELAYS_S[0]
-    last: Exception | None = None
+    last: Exception | str = "the cluster is busy with other joining nodes"
     with trio.move_on_after(ADMISSION_TIMEOUT_S):
         while True:
             try:

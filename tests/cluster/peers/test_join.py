@@ -1,10 +1,12 @@
 """Joining: the secret is sent only to a node of the cluster in the invitation."""
 
+from itertools import cycle
+
 import msgspec
 import pytest
 import trio
 
-from cluster.peers import certificates, join
+from cluster.peers import certificates, hello, join
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.invitations import Invitation
 from cluster.peers.join import NotInvited
@@ -144,6 +146,34 @@ async def test_a_refused_join_reports_the_reason(tmp_path):
         address, described = await join.described(invitation)
         with pytest.raises(PeerRefused, match="invitation_used: by node c"):
             await join.join(invitation, address, described, REQUEST)
+
+
+async def test_many_nodes_that_join_at_once_wait_their_turn(tmp_path, monkeypatch):
+    monkeypatch.setattr(join, "BUSY_DELAYS_S", (0.0, 0.02))
+    every_third_link = cycle((False, False, True))
+    monkeypatch.setattr("cluster.peers.server.RateLimit.admits", lambda *_: next(every_third_link))
+    b = make_node(tmp_path, B)
+    admitted = serving(b, authority().certificate)
+
+    async def join_cluster():
+        invitation = invited(b.address)
+        assert await join.join(invitation, *await join.described(invitation), REQUEST) == JOINED
+
+    async with running(b), trio.open_nursery() as nursery:
+        for _ in range(4):
+            nursery.start_soon(join_cluster)
+    assert len(admitted) == 4 and b.links.rejections.counts[hello.BUSY] >= 4 * 3 * 2
+
+
+async def test_a_node_that_stays_busy_is_reported(tmp_path, monkeypatch):
+    monkeypatch.setattr(join, "BUSY_DELAYS_S", (0.0, 0.0))
+    monkeypatch.setattr(join, "BUSY_TIMEOUT_S", 0.02)
+    monkeypatch.setattr("cluster.peers.server.UNAUTHENTICATED_LINKS_MAX", 0)
+    b = make_node(tmp_path, B)
+    async with running(b):
+        with pytest.raises(PeerRefused, match="too many nodes are joining"):
+            await join.described(invited(b.address))
+        assert await join.responds(b.address)
 
 
 async def test_the_last_error_is_reported_if_no_node_responds(tmp_path):
