@@ -1,5 +1,6 @@
 """A node that cannot tell whether it has the newest rows never says for good that something is missing."""
 
+from contextlib import aclosing
 from itertools import filterfalse
 
 import pytest
@@ -118,6 +119,36 @@ async def test_a_ready_archive_is_served_by_a_node_that_lacks_the_row_of_its_pla
             lag.end_on_demand()
             answer = await at_edge.ask("GET", f"{path}/file")
             assert (answer.status_code, len(answer.content)) == (200, archive["size"]), answer.text
+
+
+@pytest.mark.slow
+async def test_streams_get_a_follower_who_is_new_to_their_node(tmp_path, monkeypatch):
+    lag = Lag(monkeypatch)
+    lag.end_on_demand()
+    async with running_cluster(tmp_path, "a") as (a,):
+        ada = await a.node.sign_up("ada")
+        signed = {"Authorization": f"Bearer {ada.access_token}"}
+        async with running(tmp_path / "e", "cluster.edge=true", token=await invited(a)) as edge:
+            await ready(edge)
+            with trio.fail_after(READY_S):
+                for name, path, event in (
+                    ("bob", "/v1/events", "follow"),
+                    ("cem", "/api/v1/streaming/user", "notification"),
+                ):
+                    async with (
+                        edge.http.stream("GET", path, headers=signed) as response,
+                        aclosing(response.aiter_lines()) as lines,
+                    ):
+                        await anext(lines)
+                        lag.partitions = set(range(PARTITIONS)) - {partition_of(int(ada.id))}
+                        follower = await a.node.sign_up(name)
+                        while partition_of(int(follower.id)) not in lag.partitions:
+                            follower = await a.node.sign_up(f"{follower.name}x")
+                        await follower.follow(ada)
+                        while await anext(lines) != f"event: {event}":
+                            pass
+                        assert follower.id in await anext(lines)
+                        lag.partitions.clear()
 
 
 @pytest.mark.slow

@@ -31,6 +31,7 @@ class View(NamedTuple):
     rows: Reader
     avatar_url: AvatarUrl
     file_url: FileUrl | None = None
+    may_lag: bool = False  # a content that lacks a row can return None, and then runs again on newer rows
 
     def person(self, user: int, viewer: int) -> ShortUser | None:
         """Return the user as lists show them to the viewer; None if they are hidden from each other."""

@@ -13,6 +13,7 @@ def install(app: App) -> None:
     events = LiveEvents(
         node.database.read, node.avatar_url, event_secret(app.secret), node.partitions,
         http.event_streams_max, holdings, node.database.is_reachable, signed_urls(node),
+        node.database.require_current,
     )  # fmt: skip
     events.add_types(*social_events.EVENT_TYPES)
     app.add(events)

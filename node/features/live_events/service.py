@@ -5,7 +5,10 @@ checks what they may see now, and writes to their streams. So the position after
 of them, and becomes the id of the event.
 
 If an event needs rows that cannot be read, the clients that may have missed it get `reload`: soon, and once
-more when the partition is back. Records that cannot be read are delivered later."""
+more when the partition is back. Records that cannot be read are delivered later.
+
+If an event may lack its content because this node lags in another partition, only its recipient waits. The
+stream then continues from that event, like one of a client that was away."""
 
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
@@ -25,6 +28,7 @@ from cluster.replication.holdings import Holdings
 from cluster.replication.waiters import Postponed
 from cluster.routing.router import Unavailable
 from node.features.follows.following_index import read as read_following
+from node.features.live_events.confirmations import Confirmations, Unconfirmed
 from node.features.live_events.event_types import EventType, FollowersOf, View
 from node.features.live_events.missed_events import TooMuch, find_missed
 from node.features.live_events.positions import EventIds, Positions
@@ -74,6 +78,10 @@ class EventStatistics(msgspec.Struct, frozen=True):
     reloads_total: int  # clients that were told to load everything again
 
 
+async def _never_lags(*_partitions: int) -> None:
+    pass
+
+
 class LiveEvents:
     """The event streams of this node."""
 
@@ -87,6 +95,7 @@ class LiveEvents:
         holdings: Holdings | None = None,
         is_reachable: Callable[[int], bool] = lambda _: True,
         file_url: FileUrl | None = None,
+        require_current: Callable[..., Awaitable[None]] = _never_lags,
     ) -> None:
         self.streams_max = streams_max
         self.listeners: list[Callable[[Any], Awaitable[None]]] = []  # get each change while streams are open
@@ -99,6 +108,7 @@ class LiveEvents:
         self._positions = Positions([1] * partitions)
         self._id: bytes | None = None  # the line with the id of the present positions, once it is needed
         self._recent = RecentEvents(partitions)
+        self._confirmations = Confirmations(require_current)
         self._number = 0  # of the last event
         self._changed_posts = ChangedPosts()
         self._records: deque[StreamRecord] = deque()
@@ -271,7 +281,7 @@ class LiveEvents:
                 view = View(rows, self._avatar_url, self._file_url)
                 for user in users[at : at + RECIPIENTS_PER_TURN]:
                     try:
-                        self._deliver(view, event, user)
+                        self._deliver(view, event, user, is_of_author=isinstance(recipients, FollowersOf))
                     except UNREADABLE as error:
                         self.leave_out((it for it in self._streams.get(user, ()) if it.GETS_EVENTS), error)
 
@@ -360,12 +370,26 @@ class LiveEvents:
             last = keys[-1]
             await trio.lowlevel.checkpoint()
 
-    def _deliver(self, view: View, event: RecentEvent, user: int) -> None:
+    def _deliver(self, view: View, event: RecentEvent, user: int, *, is_of_author: bool) -> None:
+        """`is_of_author`: the event is for all followers, and the author's partition has its content."""
         streams = [stream for stream in self._streams.get(user, ()) if self._gets(stream, event)]
         streams = [stream for stream in streams if self._check(view.rows, stream)]
-        data = _render(view, event.type, event.change, user) if streams else None
-        if data is None:
+        if not streams:
             return
+        try:
+            if is_of_author:
+                content = event.type.content(view, event.change, user)
+            else:
+                content = self._confirmations.content(view, event, user)
+        except Unconfirmed as unconfirmed:
+            for stream in streams:
+                since = self._positions_of(stream)
+                since[event.partition] = event.offset
+                self._pause(stream, since, unconfirmed.partitions)
+            return
+        if content is None:
+            return
+        data = _lines(event.type.name, content)
         for stream in streams:
             self._sent += 1
             stream.write(self._id_line(stream) + data)
@@ -386,17 +410,22 @@ class LiveEvents:
 
     def _id_line(self, stream: EventStream) -> bytes:
         if stream.ahead:
-            positions = self._positions.copy()
-            for partition, offset in list(stream.ahead.items()):
-                if offset > positions[partition]:
-                    positions[partition] = offset
-                else:
-                    del stream.ahead[partition]
+            positions = self._positions_of(stream)
             if stream.ahead:
                 return b"id: %b\n" % self._ids.seal(positions)
         if self._id is None:
             self._id = b"id: %b\n" % self._ids.seal(self._positions)
         return self._id
+
+    def _positions_of(self, stream: EventStream) -> Positions:
+        """Return how far the client of a live stream is, and forget where it is no longer ahead."""
+        positions, ahead = self._positions.copy(), stream.ahead or {}
+        for partition, offset in list(ahead.items()):
+            if offset > positions[partition]:
+                positions[partition] = offset
+            else:
+                del ahead[partition]
+        return positions
 
     # --- streams ---------------------------------------------------------------------------------------
     async def opened(self) -> None:
@@ -443,18 +472,43 @@ class LiveEvents:
         since = self._ids.open(last_id)
         if since is None:
             self._tell_to_reload(stream)
-        elif self._recent.cover(since):
-            with self._reloaded_if_unreadable(stream):
+        else:
+            self._continue(stream, since)
+
+    def _continue(self, stream: EventStream, since: Positions) -> None:
+        """Send the events after these positions, and then live ones."""
+        assert self._tasks is not None
+        if self._recent.cover(since):
+            with self._sending_missed(stream, since):
                 self._resume(stream, since)
         else:
             self._tasks.start_soon(self._search, stream, since)
 
+    def _pause(self, stream: EventStream, since: Positions, partitions: set[int]) -> None:
+        """Send nothing to the stream until this node's rows of the partitions are confirmed."""
+        assert self._tasks is not None
+        stream.begins = inf
+        self._tasks.start_soon(self._continue_when_confirmed, stream, since, partitions)
+
+    async def _continue_when_confirmed(
+        self, stream: EventStream, since: Positions, partitions: set[int]
+    ) -> None:
+        with self._sending_missed(stream, since):
+            await self._confirmations.confirm(partitions, self._positions)
+            with self._read() as rows:
+                is_signed_in = self._check(rows, stream)
+            if is_signed_in and stream.is_open and stream.begins == inf:  # a `reload` ends the pause too
+                self._continue(stream, since)
+
     @contextmanager
-    def _reloaded_if_unreadable(self, stream: EventStream) -> Iterator[None]:
-        """Surround the sending of missed events. Another attempt of the client would fail the same way."""
+    def _sending_missed(self, stream: EventStream, since: Positions) -> Iterator[None]:
+        """Surround the sending of missed events, which advances `since`. If rows cannot be read, the client
+        must reload, because another attempt would fail the same way."""
         with errors_logged(stream):
             try:
                 yield
+            except Unconfirmed as unconfirmed:
+                self._pause(stream, since, unconfirmed.partitions)
             except Unavailable as error:
                 self._tell_to_reload(stream)
                 self._outages.setdefault(error.partition, set()).add(stream)
@@ -494,16 +548,17 @@ class LiveEvents:
         self._go_live(stream)
 
     def _send_missed(self, view: View, stream: EventStream, since: Positions, event: Any) -> None:
-        """Send one event, with an id after which all later ones are still to come."""
+        """Send one event, with an id after which all later ones are still to come. Raises Unconfirmed."""
+        content = self._confirmations.content(view, event, stream.user)
         since[event.partition] = event.offset + 1
-        if data := _render(view, event.type, event.change, stream.user):
+        if content is not None:
             self._sent += 1
-            stream.write(b"id: %b\n%b" % (self._ids.seal(since), data))
+            stream.write(b"id: %b\n%b" % (self._ids.seal(since), _lines(event.type.name, content)))
 
     async def _search(self, stream: EventStream, since: Positions) -> None:
         """Send what the client has missed, from the change streams."""
         async with self._searches:
-            with self._reloaded_if_unreadable(stream):
+            with self._sending_missed(stream, since):
                 await self._send_from_streams(stream, since)
 
     async def _send_from_streams(self, stream: EventStream, since: Positions) -> None:
@@ -582,14 +637,6 @@ def errors_logged(stream: EventStream | None = None) -> Iterator[None]:
             log.error("events_failed", exc_info=error)
         if stream is not None:
             stream.end()
-
-
-def _render(view: View, kind: EventType, change: Any, user: int) -> bytes | None:
-    """Return the lines of an event without its id; None if the user may not see it any more."""
-    content = kind.content(view, change, user)
-    if content is None:
-        return None
-    return _lines(kind.name, content)
 
 
 def _lines(name: str, content: Any) -> bytes:

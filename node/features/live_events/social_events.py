@@ -6,6 +6,7 @@ import msgspec
 
 from node.features.album_access.reaction_rows import album_of_comment
 from node.features.live_events.event_types import EventType, FollowersOf, View
+from node.features.posts.comment_mark_rows import comment_marks
 from node.features.posts.reads import CommentView, comment_view
 from node.features.posts.reply_photos import comment_photos, photo_views
 from node.social import changes
@@ -119,7 +120,10 @@ def _commented(view: View, change: changes.Commented, viewer: int) -> CommentEve
     album = album_of_comment(view.rows, change.post, change.comment)
     audience = None if album else restriction_name(comment_audience(view.rows, change.post, change.comment))
     shown = comment_view(change.comment, change.post, comment, user)
-    if view.file_url and (photos := comment_photos(view.rows, change.post, change.comment, change.user)):
+    photos = comment_photos(view.rows, change.post, change.comment, change.user)
+    if view.may_lag and len(photos) < len(comment_marks(view.rows, change.post, change.comment).photos):
+        return None  # they are in the writer's partition
+    if view.file_url and photos:
         shown = msgspec.structs.replace(shown, photos=photo_views(view.file_url, viewer, photos))
     shown = msgspec.structs.replace(shown, audience=audience, album_id=str(album.id) if album else None)
     return CommentEvent(shown, post.comments)

@@ -2,8 +2,12 @@
 
 The streams are among those of `LiveEvents`, which limits them, sends their heartbeats and ends them when the
 node stops. Nothing is repeated for an app that was away: it asks for the timelines again.
+
+Notifications and conversations need rows of several partitions, in which this node may lag. If one has no
+payload, its stream waits until these partitions are confirmed, and its later events wait behind it.
 """
 
+from collections import deque
 from collections.abc import Callable, Iterable
 from functools import partial
 from typing import Any, Final, NamedTuple
@@ -12,6 +16,7 @@ import msgspec
 import trio
 
 from cluster.clock import now_ms
+from cluster.routing.footprint import own_footprint
 from node.features.feeds import tag_rule_commands
 from node.features.live_events.service import RECIPIENTS_PER_TURN, UNREADABLE, LiveEvents, errors_logged
 from node.features.mastodon.notification_reads import find_event, follow_event_id
@@ -30,6 +35,7 @@ from node.social.people import Signed, check_session
 from node.social.records import POSTS, USERS
 from storage.ids import partition_of
 from storage.rows import Reader
+from storage.shard import Snapshot
 
 USER: Final = "user"
 NOTIFICATIONS: Final = "user:notification"
@@ -38,6 +44,8 @@ PUBLIC: Final = ("public", "public:local", "public:media", "public:local:media")
 HASHTAG: Final = ("hashtag", "hashtag:local")
 SILENT: Final = ("public:remote", "public:remote:media", "list")  # the site has no such posts
 CHANNELS_MAX: Final = 50  # of one connection
+WAITING_MAX: Final = 100  # events of one connection; with more it ends, and the app loads everything again
+MAY_LAG: Final = ("notification", "conversation")  # the other events need only the partition of their change
 HEARTBEAT: Final = b":thump\n\n"
 _USER_IN_KEY: Final = slice(3, 11)  # of a user's row
 
@@ -74,7 +82,7 @@ class _Wish(msgspec.Struct, frozen=True):
 class AppStream(EventStream):
     """One connection of an app."""
 
-    __slots__ = ("channels", "connection", "is_socket", "root", "signed")
+    __slots__ = ("channels", "connection", "is_socket", "root", "signed", "waiting")
     GETS_EVENTS = False
 
     def __init__(self, signed: Signed, root: str, connection: EventStream, *, is_socket: bool) -> None:
@@ -84,6 +92,7 @@ class AppStream(EventStream):
         self.connection = connection
         self.is_socket = is_socket
         self.channels: list[Channel] = []
+        self.waiting: deque[tuple[Channel, str, Render]] | None = None  # while rows are being confirmed
 
     def write(self, data: bytes) -> None:
         """Send a heartbeat, which is all that `LiveEvents` writes."""
@@ -113,6 +122,7 @@ class AppStreams:
         self._gone: dict[int, changes.PostGone] = {}  # by partition: `Withdrawn` follows, with the status id
         self._changed_users: set[int] = set()
         self._arrived = trio.Event()
+        self._tasks: trio.Nursery | None = None
 
     # --- connections -----------------------------------------------------------------------------------
     def begin(
@@ -180,7 +190,11 @@ class AppStreams:
                 self._arrived.set()
 
     async def run(self) -> None:
-        """End streams with their tokens, until cancelled."""
+        """Run until cancelled."""
+        async with trio.open_nursery() as self._tasks:
+            await self._end_with_tokens()
+
+    async def _end_with_tokens(self) -> None:
         while True:
             await self._arrived.wait()
             self._arrived = trio.Event()
@@ -287,7 +301,8 @@ class AppStreams:
         render = partial(conversation_update, sent.conversation)
         await self._send(self._of_users(members, DIRECT), "conversation", render)
         for member in members:
-            await self._notify(member, sent.message)
+            if member != sent.sender:
+                await self._notify(member, sent.message)
 
     def _of_users(self, users: Iterable[int], *names: str) -> list[tuple[AppStream, Channel]]:
         streams = (stream for user in users for stream in self._by_user.get(user, ()))
@@ -300,12 +315,54 @@ class AppStreams:
             with self._node.database.read() as rows:
                 for stream, channel in receivers[at : at + RECIPIENTS_PER_TURN]:
                     try:
-                        rendering = Rendering(self._node, rows, stream.user, stream.root)
-                        if _check(rows, stream) and (payload := render(rendering)) is not None:
-                            stream.send(channel, event, msgspec.json.encode(payload))
+                        if stream.waiting is not None or (
+                            not self._try_to_send(rows, stream, channel, event, render) and event in MAY_LAG
+                        ):
+                            self._postpone(stream, channel, event, render)
                     except UNREADABLE as error:
                         self._live.leave_out([stream], error)
             await trio.lowlevel.checkpoint()
+
+    def _try_to_send(
+        self, rows: Snapshot, stream: AppStream, channel: Channel, event: str, render: Render
+    ) -> bool:
+        """Return False if the stream is open, but the event has no payload."""
+        if _check(rows, stream):
+            if (payload := render(Rendering(self._node, rows, stream.user, stream.root))) is None:
+                return False
+            stream.send(channel, event, msgspec.json.encode(payload))
+        return True
+
+    def _postpone(self, stream: AppStream, channel: Channel, event: str, render: Render) -> None:
+        assert self._tasks is not None
+        if stream.waiting is None:
+            stream.waiting = deque()
+            self._tasks.start_soon(self._send_waiting, stream, stream.waiting)
+        stream.waiting.append((channel, event, render))
+        if len(stream.waiting) > WAITING_MAX:
+            stream.end()
+
+    async def _send_waiting(self, stream: AppStream, waiting: deque[tuple[Channel, str, Render]]) -> None:
+        """The stream ends if no leader confirms the rows in time."""
+        with errors_logged(stream):
+            while waiting and stream.is_open:
+                await self._send_when_confirmed(stream, *waiting.popleft())
+        stream.waiting = None
+
+    async def _send_when_confirmed(
+        self, stream: AppStream, channel: Channel, event: str, render: Render
+    ) -> None:
+        database, confirmed = self._node.database, set[int]()
+        while channel in stream.channels:
+            with own_footprint() as footprint:
+                footprint.watch()
+                with database.read() as rows:
+                    if self._try_to_send(rows, stream, channel, event, render) or event not in MAY_LAG:
+                        return
+            if not (unconfirmed := (footprint.partitions or set()) - confirmed):
+                return
+            await database.require_current(*unconfirmed)
+            confirmed |= unconfirmed
 
 
 def _check(rows: Reader, stream: AppStream) -> bool:

@@ -2,6 +2,7 @@
 
 import re
 from contextlib import nullcontext
+from copy import deepcopy
 
 import msgspec
 import pytest
@@ -14,6 +15,7 @@ from node.features.live_events import social_events
 from node.features.live_events.service import LiveEvents
 from node.features.messages import events as message_events
 from node.features.notifications import events as notification_events
+from node.runtime.database import CURRENT_TIMEOUT_S, Behind
 from node.server.event_streams import EventStream
 from tests.node.social.media_fixture import MediaNetwork
 
@@ -44,22 +46,21 @@ class Client(EventStream):
 
 
 class HeldRows:
-    """The rows of a network, without the partitions that are `unreachable`."""
+    """The rows of a network, without the partitions that are `unreachable`, and with old `lagging` ones."""
 
     def __init__(self, site):
         self._site = site
 
-    def _rows(self, *keys):
-        for partition in self._site.unreachable.intersection(map(partition_of_key, keys)):
+    def _rows(self, key):
+        if (partition := partition_of_key(key)) in self._site.unreachable:
             raise NoHolder(partition)
-        return self._site.network.rows
+        return self._site.lagging.get(partition, self._site.network.rows)
 
     def get(self, key):
         return self._rows(key).get(key)
 
     def get_many(self, keys):
-        keys = list(keys)
-        return self._rows(*keys).get_many(keys)
+        return {key: value for key in keys if (value := self.get(key)) is not None}
 
     def scan(self, start, stop, *, reverse=False):
         return self._rows(start).scan(start, stop, reverse=reverse)
@@ -73,6 +74,7 @@ class Site:
         self.nursery = nursery
         self.sessions = {}
         self.unreachable = set()
+        self.lagging = {}  # partition → the rows from which nodes read it
         self.stopping = trio.Event()
 
     def sign_up(self, name):
@@ -82,6 +84,17 @@ class Site:
         self.sessions[made.user] = made.session
         return made.user
 
+    def lag(self, partition):
+        """Let nodes see no further changes of the partition's rows."""
+        self.lagging[partition] = deepcopy(self.network.rows)
+
+    async def require_current(self, *partitions):
+        with trio.move_on_after(CURRENT_TIMEOUT_S):
+            while self.lagging.keys() & set(partitions):
+                await trio.sleep(0.01)
+            return
+        raise Behind(min(partitions))
+
     async def node(self, *, lags=False):
         """Start a node. One that `lags` gets records only through `changed`."""
         node = LiveEvents(
@@ -90,7 +103,9 @@ class Site:
             bytes(32),
             PARTITIONS,
             streams_max=100,
-            is_reachable=lambda partition: partition not in self.unreachable,
+            is_reachable=lambda partition: partition not in self.unreachable | self.lagging.keys(),
+            file_url=lambda *_: "/file?",
+            require_current=self.require_current,
         )
         node.add_types(
             *social_events.EVENT_TYPES, *message_events.EVENT_TYPES, *notification_events.EVENT_TYPES

@@ -1,0 +1,104 @@
+"""Events wait for the rows of other partitions in which their node lags."""
+
+import pytest
+import trio
+
+from node.features.blocks.commands import BlockUser
+from node.features.deletion.commands import DeleteAccount
+from node.features.follows.commands import Follow
+from node.features.live_events.service import RELOAD_S
+from node.features.messages.commands import OpenConversation, SendMessage
+from node.features.posts.comment_commands import AddComment, Added
+from node.features.posts.like_commands import Like
+from node.runtime.database import CURRENT_TIMEOUT_S
+from node.social.conversation_rows import pair_id
+from node.social.mark_rows import COMMENT_MARKS, CommentMarks, CommentMarksKey
+from storage.ids import partition_of
+
+PARTITION_OF_NEW = sum(b"new") % 256
+
+
+async def catch_up(site):
+    site.lagging.clear()
+    await trio.sleep(0.1)
+
+
+@pytest.mark.parametrize("is_connected", [True, False])
+async def test_the_events_of_a_new_account_wait_for_its_row_in_order(autojump_clock, site, is_connected):
+    ann, bob, node = site.sign_up("ann"), site.sign_up("bob"), await site.node()
+    post = site.network.post(ann)
+    await trio.testing.wait_all_tasks_blocked()
+    of_ann, of_bob = await site.listen(node, ann), await site.listen(node, bob)
+    before = of_ann.last_id
+    if not is_connected:
+        of_ann.end()
+    site.lag(PARTITION_OF_NEW)
+    new = site.sign_up("new")
+    await site.run(ann, Follow(ann, new))
+    await site.run(post, Like(bob, post))
+    await site.run(post, Like(new, post))
+    await site.run(post, AddComment(new, post, "Oh"))
+    await site.run(new, OpenConversation(new, ann, 0))
+    await site.run(pair_id(new, ann), SendMessage(new, pair_id(new, ann), "Hello"))
+    await site.run(bob, Follow(bob, ann))
+    if not is_connected:
+        of_ann = await site.listen(node, ann, before)
+    assert (of_ann.names, of_ann.last_id, of_bob.names) == ([], before, ["follow"])
+    await catch_up(site)
+    await site.run(ann, Follow(ann, bob))
+    names = [name for name in of_ann.names if name != "conversation"]
+    assert names == ["follow", "like", "like", "comment", "message", "follow"]
+    assert (await site.listen(node, ann, of_ann.last_id)).names == []
+
+
+async def test_a_notification_waits_for_its_comment(autojump_clock, site):
+    ann, bob, cem = (site.sign_up(name) for name in ("ann", "bob", "cem"))
+    post, node = site.network.post(cem), await site.node()
+    of_ann = await site.listen(node, ann)
+    site.lag(partition_of(post))
+    await site.run(post, AddComment(bob, post, "Look!", mentions=(ann,)))
+    assert of_ann.names == []
+    await catch_up(site)
+    assert of_ann.names == ["notification"]
+
+
+async def test_a_comment_waits_for_its_photos(autojump_clock, site):
+    ann, bob, network = site.sign_up("ann"), site.sign_up("bob"), site.network
+    post, node = network.post(ann), await site.node()
+    of_ann = await site.listen(node, ann)
+    site.lag(partition_of(bob))
+    marks = CommentMarks(photos=(network.ready_medium(bob),))  # as for a reply from another server
+    comment = network.run(post, AddComment(bob, post, "Look!"), Added).comment
+    key = CommentMarksKey(post, comment).encode()
+    network.rows.write({key: COMMENT_MARKS.codec.encode(key, marks)})
+    await trio.testing.wait_all_tasks_blocked()
+    await catch_up(site)
+    assert [len(event["comment"]["photos"]) for _, event in of_ann.events] == [1]
+
+
+@pytest.mark.parametrize("deed", ["block", "delete"])
+async def test_what_is_hidden_meanwhile_stays_hidden(autojump_clock, site, deed):
+    ann, bob, node = site.sign_up("ann"), site.sign_up("bob"), await site.node()
+    post = site.network.post(ann)
+    await trio.testing.wait_all_tasks_blocked()
+    of_ann = await site.listen(node, ann)
+    site.lag(PARTITION_OF_NEW)
+    new = site.sign_up("new")
+    await site.run(post, Like(new, post))
+    await site.run(ann, Follow(ann, bob))
+    await site.run(new, BlockUser(new, ann) if deed == "block" else DeleteAccount(new))
+    await catch_up(site)
+    assert [(name, event["user"]["id"]) for name, event in of_ann.events] == [("follow", str(bob))]
+
+
+async def test_a_client_reloads_if_the_lag_lasts(autojump_clock, site):
+    ann, bob, node = site.sign_up("ann"), site.sign_up("bob"), await site.node()
+    of_ann = await site.listen(node, ann)
+    site.lag(PARTITION_OF_NEW)
+    await site.run(ann, Follow(ann, site.sign_up("new")))
+    await trio.sleep(CURRENT_TIMEOUT_S + 0.1)
+    await site.run(ann, Follow(ann, bob))
+    assert of_ann.names == ["reload", "follow"]
+    site.lagging.clear()
+    await trio.sleep(RELOAD_S)
+    assert of_ann.names == ["reload", "follow", "reload"]
