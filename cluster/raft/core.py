@@ -23,7 +23,7 @@ heartbeats, reads, quiet groups, output.
 """
 
 from collections.abc import Callable, Sequence
-from typing import Any, Final, NamedTuple
+from typing import Final, NamedTuple
 
 from cluster.raft.configurations import Configurations, changed
 from cluster.raft.log import Log
@@ -72,6 +72,24 @@ from cluster.raft.ready import (
 from cluster.raft.roles import NEXT, Event, Role
 from cluster.raft.turns import QUICK_PRE_VOTES, gives_way, turn_ticks, voters_in_turn
 
+# By name, because a group with a table of its own methods would be a cycle, and outlive its replica.
+HANDLERS: Final[dict[type, str]] = {
+    PreVote: "_on_pre_vote",
+    PreVoteResponse: "_on_pre_vote_response",
+    Vote: "_on_vote",
+    VoteResponse: "_on_vote_response",
+    TimeoutNow: "_on_timeout_now",
+    Append: "_on_append",
+    AppendResponse: "_on_append_response",
+    AppendRejected: "_on_append_rejected",
+    Commit: "_on_commit",
+    Release: "_on_release",
+    Install: "_on_install",
+    Heartbeat: "_on_heartbeat",
+    HeartbeatResponse: "_on_heartbeat_response",
+    Stale: "_on_stale",
+    Dropped: "_on_dropped",
+}
 FROM_LEADER: Final = (Append, Heartbeat, Install, Commit, Release)
 # A group falls quiet without a follower that was silent for this many quorum checks in a row.
 MISSED_CHECKS_MAX: Final = 2
@@ -95,7 +113,7 @@ class Raft:
         *("_votes", "_elapsed", "_timeout", "_quick_pre_votes", "_turn_ticks"),
         *("progress", "term_start", "_may_send", "has_unannounced", "_reads", "_transfer_target"),
         *("_transfer_ticks", "_quorum_ticks", "_heartbeat_ticks", "_idle_ticks"),
-        *("_output", "_reported_status", "_handlers"),
+        *("_output", "_reported_status"),
     )
 
     # --- state -------------------------------------------------------------------------------------------
@@ -140,23 +158,6 @@ class Raft:
 
         self._output = Ready()  # the next one, as far as it is known
         self._reported_status = self.leader_status
-        self._handlers: dict[type, Callable[[bytes, Any], None]] = {
-            PreVote: self._on_pre_vote,
-            PreVoteResponse: self._on_pre_vote_response,
-            Vote: self._on_vote,
-            VoteResponse: self._on_vote_response,
-            TimeoutNow: self._on_timeout_now,
-            Append: self._on_append,
-            AppendResponse: self._on_append_response,
-            AppendRejected: self._on_append_rejected,
-            Commit: self._on_commit,
-            Release: self._on_release,
-            Install: self._on_install,
-            Heartbeat: self._on_heartbeat,
-            HeartbeatResponse: self._on_heartbeat_response,
-            Stale: self._on_stale,
-            Dropped: self._on_dropped,
-        }
 
     def _reset_leader_state(self) -> None:
         """Volatile state on leaders (Figure 2 of the paper). In all other roles it stays as it is here."""
@@ -304,7 +305,7 @@ class Raft:
             self.wake()
         if kind in FROM_LEADER and (self.leader != sender or self.role is not Role.FOLLOWER):
             self._accept_leader(sender)
-        self._handlers[kind](sender, message)
+        getattr(self, HANDLERS[kind])(sender, message)
 
     def _settle_term(self, sender: bytes, message: Message) -> bool:
         """Handle a message of another term; the later term wins. Returns whether to process it further."""

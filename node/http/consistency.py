@@ -88,10 +88,10 @@ def remember_write(node: ReadNode, request: Request) -> None:
     if request.signed is None or not isinstance(node, Node) or node.database.is_single_node:
         return
     if node.database.has_edges():
-        request.last_headers = partial(_name_write, node.database, request, request.signed.user)
+        request.last_headers = partial(_name_write, node.database, request.signed.user)
 
 
-def _name_write(database: Database, request: Request, user: int) -> list[tuple[str, str]]:
+def _name_write(database: Database, user: int, request: Request) -> list[tuple[str, str]]:
     """Complete the token of a finished write, or return a browser's cookie with it. It also covers the user's
     partition as it is now, because a request may write more than its handler's token names."""
     named = request.answer_headers.get(TOKEN_HEADER)
@@ -128,7 +128,7 @@ def watch_reads(node: ReadNode, request: Request, *, has_viewer: bool) -> None:
         if request.is_behind or (has_viewer and not database.is_current(_partitions(node, request))):
             return mark_stale(request)
         request.footprint.watch()
-    request.last_headers = partial(_mark_by_reads, database, request)
+    request.last_headers = partial(_mark_by_reads, database)
 
 
 def _mark_by_reads(database: Reads, request: Request) -> list[tuple[str, str]]:

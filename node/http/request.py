@@ -87,8 +87,9 @@ class Request:
         self.counted: tuple[str, list[str]] | None = None  # a rate limit and its keys
         self.note = AuditNote()
         self.footprint = Footprint()
-        # Returns further headers, which are only known when the handler has finished.
-        self.last_headers: Callable[[], list[tuple[str, str]]] | None = None
+        # Returns further headers, which are only known when the handler has finished. It gets the request
+        # as an argument, because a reference to it would be a cycle.
+        self.last_headers: Callable[[Request], list[tuple[str, str]]] | None = None
 
     def end_turn(self) -> None:
         """Let other requests run while this one waits for something to happen."""

@@ -5,7 +5,7 @@ the socket when it needs it, so a client cannot send more than the node processe
 """
 
 from collections.abc import AsyncIterable, Callable
-from contextlib import aclosing
+from contextlib import aclosing, closing
 from typing import Any, Final, Protocol
 
 import msgspec
@@ -88,14 +88,15 @@ class Http1:
     async def serve(self) -> OtherProtocol | None:
         """Return when either side ends the connection, or the client changes the protocol."""
         keeps_open = True
-        while keeps_open:
-            head = await self._receive_head()
-            if not isinstance(head, RequestHead):
-                return head
-            keeps_open = await self._respond(head)
-            del head  # thousands of idle connections need not keep their last requests
-            if self._parser.events:
-                await trio.lowlevel.checkpoint()  # pipelined requests take turns with other connections
+        with closing(self._parser):
+            while keeps_open:
+                head = await self._receive_head()
+                if not isinstance(head, RequestHead):
+                    return head
+                keeps_open = await self._respond(head)
+                del head  # thousands of idle connections need not keep their last requests
+                if self._parser.events:
+                    await trio.lowlevel.checkpoint()  # pipelined requests take turns with other connections
         return None
 
     async def _respond(self, head: RequestHead) -> bool:

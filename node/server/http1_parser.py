@@ -79,6 +79,11 @@ class RequestParser:
         self._broken_rule = ""  # one of ours, and not llhttp's
         self._is_over = False  # no further request is expected
 
+    def close(self) -> None:
+        """Stop parsing. llhttp's callbacks refer to this object, and a busy node seldom frees old cycles."""
+        self._is_over = True
+        del self._parser
+
     def feed(self, data: bytes) -> None:
         """Parse the next bytes of the client. Errors become the event `Malformed`."""
         count, was_begun = len(self.events), self.is_begun

@@ -53,7 +53,7 @@ def finish(request: Request, response: Response) -> Response:
     if "x-content-type-options" not in present:
         add(("X-Content-Type-Options", "nosniff"))
     if request.last_headers is not None:  # first, because it may change `answer_headers`
-        headers += request.last_headers()
+        headers += request.last_headers(request)
     if request.answer_headers:
         headers += [line for line in request.answer_headers.items() if line[0].lower() not in present]
     if STALE_HEADER in request.answer_headers:  # the content may have been deleted or made private since

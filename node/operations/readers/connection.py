@@ -8,6 +8,7 @@ every request and can be killed at any time.
 import socket
 import time
 from collections.abc import Callable
+from contextlib import closing
 from typing import Final
 
 import trio
@@ -78,7 +79,7 @@ class ReaderConnection:
     async def run(self) -> bool:
         """Answer requests. Returns True if the main process must continue with the connection, and False if
         it has ended."""
-        with self._stream.scope:
+        with closing(self._parser), self._stream.scope:
             while True:
                 request = await self._next_request()
                 if request is None:
