@@ -5,7 +5,6 @@ background tasks start, the listeners open. They stop in the reverse order: the 
 while the listeners finish their requests, then the tasks stop, the shards commit, and the lock is released.
 """
 
-import gc
 import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -79,10 +78,6 @@ SWITCH_INTERVAL_S: Final = 0.001
 BLOB_CHECK_INTERVAL_S: Final = 1.0
 STALL_CHECK_INTERVAL_S: Final = 1.0
 STALLS_MAX: Final = 5  # checks at which a command finds the disk full; releasing the reserve takes two
-# A page creates hundreds of short-lived objects and no cycles. With Python's default thresholds, looking for
-# cycles takes a fourteenth of a request's time. But a search pauses all threads, and on a slow machine one
-# through 50,000 objects takes a third of an election timeout.
-GC_THRESHOLDS: Final = (10_000, 100, 100)
 CLUSTER_SECRET: Final = cluster_secret.SECRET
 
 
@@ -111,7 +106,6 @@ async def run_node(
     error that stops a shard.
     """
     sys.setswitchinterval(SWITCH_INTERVAL_S)
-    gc.set_threshold(*GC_THRESHOLDS)
     with await _open_directory(data, settings, token) as directory:
         kafka = (settings.kafka,) if settings.kafka.enabled else ()
         for listener in (settings.admin, settings.http, *kafka):

@@ -5,7 +5,6 @@ Posts are created in the partitions that this node leads, as if clients were dis
 Probes go through its router to partitions that other nodes lead.
 """
 
-import gc
 import os
 import sys
 import time
@@ -26,7 +25,7 @@ from cluster.partition.commands import FEATURE_LEVEL, Accepted, Execute
 from cluster.raft.ready import Lost, NotLeader
 from cluster.replication.engine import Overloaded
 from cluster.routing.forwarding import Unavailable
-from node.app import GC_THRESHOLDS, SWITCH_INTERVAL_S, open_node
+from node.app import SWITCH_INTERVAL_S, open_node
 from node.blobs.receiver import UploadReceiver
 from node.features.discovery.index import DiscoveryIndex
 from node.features.feeds.reader import Feeds
@@ -38,6 +37,7 @@ from node.operations.admin.cluster_admin import ClusterAdmin
 from node.operations.admin.layout_admin import LayoutAdmin
 from node.operations.admin.post_tracer import PostTracer
 from node.public_listener import make_api
+from node.runtime.cycle_collector import collect_cycles
 from node.runtime.logs import set_up
 from node.runtime.node import Node
 from node.runtime.settings import Settings
@@ -290,7 +290,6 @@ async def _run(config: NodeConfig) -> None:
     )
     set_up(form=settings.logs.format, level="error")
     sys.setswitchinterval(SWITCH_INTERVAL_S)
-    gc.set_threshold(*GC_THRESHOLDS)
     manifest = msgspec.msgpack.decode(Path(config.manifest).read_bytes(), type=Manifest)
     stop = trio.Event()
     with await _open_directory(config, settings) as directory:
@@ -302,7 +301,10 @@ async def _run(config: NodeConfig) -> None:
 
             address = await nursery.start(run)
             respond({"port": address.port, "node": directory.node_id.hex()})
-            await serve_calls(NodeCommands(services, manifest))
+            async with trio.open_nursery() as collecting:
+                collecting.start_soon(collect_cycles)
+                await serve_calls(NodeCommands(services, manifest))
+                collecting.cancel_scope.cancel()
             stop.set()
 
 

@@ -12,7 +12,8 @@ import trio
 
 from bench.content.bench_data import node_folder
 from bench.registry import Run
-from node.app import GC_THRESHOLDS, SWITCH_INTERVAL_S, open_node
+from node.app import SWITCH_INTERVAL_S, open_node
+from node.runtime.cycle_collector import GC_THRESHOLDS
 from node.runtime.logs import set_up
 from node.runtime.node import Node
 from node.runtime.settings_sources import load

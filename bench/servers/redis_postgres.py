@@ -32,9 +32,9 @@ import uvloop
 
 from bench.content.bench_data import Manifest
 from bench.servers.server_process import report_port
-from node.app import GC_THRESHOLDS
 from node.features.posts.comment_commands import COMMENT_MAX
 from node.features.posts.views import Renderer
+from node.runtime.cycle_collector import GC_THRESHOLDS
 from node.runtime.tokens import Claims, Keyring, TokenError
 from node.social.keys import PostKey, UserKey
 from node.social.people import NOBODY, ShortUser, rfc3339

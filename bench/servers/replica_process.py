@@ -26,7 +26,8 @@ from cluster.raft.ready import AddLearner, ChangeRefused, Lost, NotLeader, Promo
 from cluster.replication.engine import Engine, Overloaded
 from cluster.replication.multiraft import TICK_MS
 from cluster.routing.router import Router
-from node.app import GC_THRESHOLDS, SWITCH_INTERVAL_S
+from node.app import SWITCH_INTERVAL_S
+from node.runtime.cycle_collector import GC_THRESHOLDS
 from storage.journal import Journal
 from storage.keys import U16, U64, Key
 from storage.records import Codec

@@ -4,7 +4,6 @@
 routes. The difference between it and the feed is the cost of the feed itself.
 """
 
-import gc
 import sys
 import time
 from collections.abc import Iterator, Sequence
@@ -18,12 +17,13 @@ import trio
 
 from bench.content.bench_data import Member, node_id_of
 from bench.servers.server_process import ServerProcess, report_port, run_server, wait_for_end_of_input
-from node.app import GC_THRESHOLDS, SWITCH_INTERVAL_S, open_node
+from node.app import SWITCH_INTERVAL_S, open_node
 from node.features.imports import imported_media
 from node.http.request import JSON, Response
 from node.http.routes import Routes
 from node.operations.readers.supervisor import Readers
 from node.public_listener import make_api
+from node.runtime.cycle_collector import collect_cycles
 from node.runtime.logs import set_up
 from node.runtime.settings_sources import load
 from node.runtime.tokens import Keyring
@@ -91,7 +91,6 @@ async def _serve(config: NodeConfig) -> None:
     settings = load(flags=config.flags, environment={})
     set_up(form=settings.logs.format, level=settings.logs.level)
     sys.setswitchinterval(SWITCH_INTERVAL_S)
-    gc.set_threshold(*GC_THRESHOLDS)
     if config.leaves_imported:
         imported_media.IDLE_INTERVAL_S = inf  # type: ignore[misc]
     stop = trio.Event()
@@ -110,7 +109,10 @@ async def _serve(config: NodeConfig) -> None:
 
             address = await nursery.start(run)
             report_port(address.port)
-            await wait_for_end_of_input()
+            async with trio.open_nursery() as collecting:
+                collecting.start_soon(collect_cycles)
+                await wait_for_end_of_input()
+                collecting.cancel_scope.cancel()
             stop.set()
 
 

@@ -5,6 +5,7 @@ means a bug. Both exit with 1.
 """
 
 import errno
+import gc
 import signal
 import ssl
 import sys
@@ -32,6 +33,7 @@ from node.operations.maintenance.drop_journal import COMMAND as DROP_JOURNAL
 from node.operations.maintenance.shard_watch import ShardsDamaged
 from node.operations.maintenance.startup import StoppedEarly
 from node.runtime.cluster_secret import SecretLost
+from node.runtime.cycle_collector import GC_THRESHOLDS, collect_cycles
 from node.runtime.listeners import CannotListen
 from node.runtime.logs import get_logger, set_up
 from node.runtime.settings import Settings, SettingsError
@@ -73,6 +75,7 @@ def run_until_signal(
             settings, logs=msgspec.structs.replace(settings.logs, format="console")
         )
     set_up(form=settings.logs.format, level=settings.logs.level)
+    gc.set_threshold(*GC_THRESHOLDS)
     return trio.run(_run, data, settings, token, Restarts())
 
 
@@ -94,6 +97,8 @@ async def _run(data: Path, settings: Settings, token: str | None, restarts: Rest
             report_damage(data, reason)
         else:
             return 0
+        gc.unfreeze()  # the stopped node is garbage, with all its caches
+        gc.collect()
 
 
 def _is_damage(error: BaseException) -> bool:
@@ -127,6 +132,8 @@ async def _run_node(
             started = _Started(data, settings, serving, restarts)
             nursery.start_soon(listen)
             nursery.start_soon(ended)
+            await serving.wait()
+            await collect_cycles()
 
 
 class _Started:

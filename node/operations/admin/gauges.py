@@ -11,6 +11,7 @@ from importlib.metadata import version
 from pathlib import Path
 from typing import Final
 
+import trio
 from prometheus_client import Histogram
 from prometheus_client.core import (
     CounterMetricFamily,
@@ -45,6 +46,7 @@ from node.operations.maintenance.replica_comparison import ReplicaComparison
 from node.operations.maintenance.shard_watch import ShardWatch
 from node.operations.readers.supervisor import Readers
 from node.runtime import supervision
+from node.runtime.cycle_collector import PAUSES
 from node.runtime.node import Node
 from node.social import changes
 from node.social import media_jobs as jobs
@@ -149,6 +151,17 @@ class NodeCollector:
         yield GaugeMetricFamily("heliograph_boots", "Starts of this node", self._node.directory.boots)
         ready = float(not self._node.stopping.is_set() and self._node.database.ready)
         yield GaugeMetricFamily("heliograph_ready", "1 while the node accepts new work", ready)
+        tasks = trio.lowlevel.current_statistics().tasks_living
+        yield GaugeMetricFamily("heliograph_tasks", "Tasks of the event loop", tasks)
+        yield SummaryMetricFamily(
+            "heliograph_gc_pause_seconds",
+            "Pauses for Python's garbage collector",
+            PAUSES.count,
+            PAUSES.total_s,
+        )
+        yield GaugeMetricFamily(
+            "heliograph_gc_pause_max_seconds", "Longest of these pauses in the last minute", PAUSES.longest_s
+        )
 
     def _mails(self) -> Iterator[Metric]:
         if self._node.get(Mailer).settings.host:

@@ -4,7 +4,6 @@ descriptors.
 It has no state of its own. It ends when the main process closes the socket, so it never outlives it.
 """
 
-import gc
 import os
 import signal
 import socket
@@ -47,6 +46,7 @@ from node.operations.readers.reads import FollowedRows, MainProcess, ReaderDatab
 from node.operations.readers.shared_limit import shared_reads
 from node.operations.readers.shared_memory import SharedMemory
 from node.runtime.cursors import Cursors
+from node.runtime.cycle_collector import collect_cycles
 from node.runtime.logs import get_logger, set_up
 from node.runtime.node import ForMainProcess, ReadNode
 from node.runtime.problems import Problem
@@ -68,8 +68,6 @@ REPORT_INTERVAL_S: Final = 0.5
 REQUESTS_REPORTED_MAX: Final = 1000  # in one message
 log = get_logger("readers")
 
-GC_THRESHOLDS: Final = (50_000, 20, 100)  # see node.app; here no heartbeat waits for a search
-
 
 class Reader:
     """The process between its first message and its end."""
@@ -90,6 +88,7 @@ class Reader:
         trio.lowlevel.add_instrument(self._times)
         async with trio.open_nursery() as nursery:
             self._nursery = nursery
+            nursery.start_soon(collect_cycles)
             await self._channel.run()
             nursery.cancel_scope.cancel()
 
@@ -309,7 +308,6 @@ def main() -> None:
     # These are sent to all processes of a terminal or service.
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.SIG_IGN)
-    gc.set_threshold(*GC_THRESHOLDS)
     channel, memory = (int(word) for word in sys.argv[1:3])
     os.set_inheritable(channel, False)
     trio.run(Reader(socket.socket(fileno=channel), SharedMemory(memory)).run)

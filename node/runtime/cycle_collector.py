@@ -1,0 +1,104 @@
+"""Decides when Python's garbage collector searches for reference cycles, and measures its pauses.
+
+A search stops all threads, for up to a microsecond per object. Other nodes start elections if it lasts
+long. Nearly all of a node's objects are its engine's state and cached values, which are freed by their
+reference counts. So a busy node searches only its young objects, and often. The old ones are searched when
+it is idle, and only if memory has grown.
+
+Python's own trigger counts allocations less deallocations. While full caches replace their entries, it would
+not fire for minutes, and then find all of them young.
+"""
+
+import gc
+import sys
+import time
+from collections import deque
+from typing import Final
+
+import msgspec
+
+from node.runtime.activity import sleep_until_next
+
+# A page creates hundreds of short-lived objects and no cycles. With Python's default thresholds, looking for
+# cycles takes a fourteenth of a request's time. With these, a burst adds at most 20,000 objects to a search.
+GC_THRESHOLDS: Final = (10_000, 0, 1 << 30)
+YOUNG: Final = 1  # the older one of Python's two young generations
+YOUNG_INTERVAL_S: Final = 1.0
+WINDOW_INTERVALS: Final = 60  # over which the longest pause and the load are measured
+IDLE_SHARE: Final = 0.1  # of a core
+GROWTH: Final = 1.25  # of the allocated blocks since the last full search; less cannot hide much garbage
+POSTPONED_WINDOWS_MAX: Final = 12 * 60  # then a node that is never idle makes its full search anyway
+
+
+class Pauses(msgspec.Struct):
+    """The garbage collections of this process."""
+
+    count: int = 0
+    total_s: float = 0.0
+    _began: float = 0.0
+    _longest_s: deque[float] = msgspec.field(default_factory=lambda: deque([0.0], WINDOW_INTERVALS))
+
+    @property
+    def longest_s(self) -> float:
+        """The longest one in the last WINDOW_INTERVALS."""
+        return max(self._longest_s)
+
+    def note(self, phase: str, _details: object) -> None:
+        """A callback of the collector, which runs in any thread."""
+        if phase == "start":
+            self._began = time.perf_counter()
+            return
+        pause_s = time.perf_counter() - self._began
+        self.count += 1
+        self.total_s += pause_s
+        self._longest_s[-1] = max(self._longest_s[-1], pause_s)
+
+    def begin_interval(self) -> None:
+        self._longest_s.append(0.0)
+
+
+class FullSearches:
+    """Decides when all objects are searched. Pure."""
+
+    def __init__(self, blocks: int) -> None:
+        """`blocks`: the number of allocated ones after the last full search."""
+        self._blocks = blocks
+        self._postponed = 0
+
+    def is_due(self, blocks: int, cpu_share: float) -> bool:
+        """Call it once per window."""
+        if blocks < GROWTH * self._blocks:
+            return False
+        self._postponed += 1
+        return cpu_share < IDLE_SHARE or self._postponed > POSTPONED_WINDOWS_MAX
+
+
+PAUSES: Final = Pauses()
+
+
+async def collect_cycles() -> None:
+    """Run the garbage collector of this process until cancelled. Start it when the process is set up,
+    because the objects that exist then are never searched."""
+    thresholds = gc.get_threshold()
+    gc.set_threshold(*GC_THRESHOLDS)
+    gc.freeze()
+    gc.callbacks.append(PAUSES.note)
+    try:
+        while True:
+            await _collect_young_until_due(FullSearches(sys.getallocatedblocks()))
+            gc.collect()
+    finally:
+        gc.callbacks.remove(PAUSES.note)
+        gc.set_threshold(*thresholds)
+
+
+async def _collect_young_until_due(full_searches: FullSearches) -> None:
+    while True:
+        cpu_s = time.process_time()
+        for _ in range(WINDOW_INTERVALS):
+            await sleep_until_next(YOUNG_INTERVAL_S)
+            PAUSES.begin_interval()
+            gc.collect(YOUNG)
+        cpu_share = (time.process_time() - cpu_s) / (WINDOW_INTERVALS * YOUNG_INTERVAL_S)
+        if full_searches.is_due(sys.getallocatedblocks(), cpu_share):
+            return
