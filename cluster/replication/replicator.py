@@ -50,6 +50,9 @@ HELD_AT_ONCE_MAX: Final = 8
 # Segments that a cluster keeps although all shards have applied them. Nodes that were unreachable can catch
 # up from them without a snapshot.
 SEGMENTS_KEPT: Final = 4
+# Read from the journal for followers after one batch: 3 ms, and far longer while other threads are busy. A
+# new node may need the whole journal, and no command is proposed or committed during a read.
+READ_ENTRIES_MAX: Final = 256
 
 
 class Frame(NamedTuple):
@@ -141,6 +144,7 @@ class Replicator:
         self._held: deque[Proposal] = deque()  # commands that wait for space
         # Received snapshots by partition: the spool with their rows, and the callback for the end.
         self._spools: dict[int, tuple[Any, Callable[[], None]]] = {}
+        self._needs: dict[tuple[int, bytes], NeedEntries] = {}  # by partition and follower; not read yet
         self._batch: Batch | None = None  # the batch whose records are being written
         self._report = RaftReport()
         self._relayed: list[tuple[bytes, bytes]] = []  # frames of relays, to be sent with the next batch
@@ -376,9 +380,11 @@ class Replicator:
             ]
         for number, need in batch.needs:
             if isinstance(need, NeedEntries):
-                self._supply(number, need)
+                self._needs[number, need.node] = need
             else:
                 report.snapshots.append((number, need))
+        if self._needs:
+            self._supply_some()
         for number, install in batch.installs:
             spool, done = self._spools.pop(number)
             installed = partial(self._call_soon, partial(self._installed, number, done))
@@ -389,10 +395,29 @@ class Replicator:
         self._groups.installed(number)
         self._report.called.append(done)
 
-    def _supply(self, number: int, need: NeedEntries) -> None:
-        """Read the entries that a follower needs from the journal, because the core no longer has them in
+    def _supply_some(self) -> None:
+        """Read up to READ_ENTRIES_MAX entries. Sending them causes the next batch, which reads more.
+
+        Voters come first, because commits may wait for them. Groups are completed one after the other, from
+        the meta group down, because a new node counts as ready when it has entries of all."""
+
+        def rank(key: tuple[int, bytes]) -> tuple[bool, int]:
+            return key[1] in self._groups.configuration(key[0]).voters, key[0]
+
+        left, keys = READ_ENTRIES_MAX, list(self._needs)
+        if sum([need.last + 1 - need.first for need in self._needs.values()]) > left:
+            keys.sort(key=rank, reverse=True)
+        for number, node in keys:
+            need = self._needs.pop((number, node))
+            last = min(need.last, need.first + left - 1)
+            self._supply(number, need, last)
+            if not (left := left - (last + 1 - need.first)):
+                return
+
+    def _supply(self, number: int, need: NeedEntries, last: int) -> None:
+        """Read entries that a follower needs from the journal, because the core no longer has them in
         memory."""
-        entries = self._journal.read(number, need.first, need.last, bytes_max=need.bytes_max)
+        entries = self._journal.read(number, need.first, last, bytes_max=need.bytes_max)
         commands = [entry.command for entry in entries] if entries and entries[0].index == need.first else []
         self._groups.supply(number, need, commands)
 

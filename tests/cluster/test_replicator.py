@@ -13,10 +13,10 @@ from cluster.peers.messages import encode as encode_frame
 from cluster.raft.dropped import Position
 from cluster.raft.messages import Append, Configuration, Heartbeat, Install
 from cluster.raft.quiescence import DIFFERENCES_MAX, NodeHeartbeat
-from cluster.raft.ready import NotLeader, Start
+from cluster.raft.ready import AddLearner, NotLeader, Start
 from cluster.replication.applier import Applier, ApplySettings
 from cluster.replication.multiraft import ELECTION_TICKS, NODE_HEARTBEAT_TICKS, MultiRaft, Proposal
-from cluster.replication.replicator import FRAME_BYTES, Frame, Replicator
+from cluster.replication.replicator import FRAME_BYTES, READ_ENTRIES_MAX, Frame, Replicator
 from cluster.simulation.shard import MemoryStore
 from storage.entries import Entry, JournalFull
 from storage.memory_journal import MemoryJournal
@@ -121,18 +121,41 @@ def test_with_a_full_disk_commands_are_rejected_or_wait(single):
     assert balance(single.shard.rows, GROUP) == 2
 
 
+def test_a_new_follower_gets_the_journal_in_portions(single, monkeypatch):
+    single.turn(*[add(1, []) for _ in range(3 * READ_ENTRIES_MAX)])
+    while not single.groups.raft(GROUP).quiet:  # then its entries are only in the journal
+        single.turn(is_tick=True)
+    reads, read, synced = [0], single.journal.read, single.replicator.synced
+
+    def count(*range_, **limit):
+        entries = read(*range_, **limit)
+        reads[-1] += len(entries)
+        return entries
+
+    monkeypatch.setattr(single.journal, "read", count)
+    monkeypatch.setattr(single.replicator, "synced", lambda: (reads.append(0), synced()))
+    new = Node(B)
+    single.turn(lambda: single.groups.change(GROUP, AddLearner(B)))
+    exchange_frames({A: single, B: new})
+    assert balance(new.shard.rows, GROUP) == 3 * READ_ENTRIES_MAX
+    assert max(reads) == READ_ENTRIES_MAX
+
+
+def exchange_frames(nodes):
+    while any(node.take("frames") for node in nodes.values()):
+        for sender, node in nodes.items():
+            frames, node.reports[:] = node.take("frames"), []
+            for to, data in frames:
+                nodes[to].turn(Frame(sender, data))
+
+
 @pytest.fixture
 def pair():
     """The leader and the follower of a quiet group."""
     a, b = Node(A, A, B), Node(B, A, B)
-    nodes = {A: a, B: b}
     for _ in range(3 * ELECTION_TICKS):
         a.turn(is_tick=True)
-        while any(node.take("frames") for node in nodes.values()):
-            for sender, node in nodes.items():
-                frames, node.reports[:] = node.take("frames"), []
-                for to, data in frames:
-                    nodes[to].turn(Frame(sender, data))
+        exchange_frames({A: a, B: b})
     assert a.groups.raft(GROUP).is_leader and b.groups.raft(GROUP).quiet
     return a, b
 
