@@ -7,8 +7,8 @@ The node carries the steps out, one of each group at a time, and asks again unti
 `cluster.members.reconcile` chooses each step. This module decides which nodes are fit to lead, and when:
 
 - A node is unfit if its clock is wrong, because leaders assign the times of commands.
-- So is a node that is stopping, or has a hindrance such as a full disk. It announces that to the others;
-  otherwise they would hand its leaderships back at once.
+- So is a node that is stopping, or has a hindrance such as a full disk or a backlog of entries. It
+  announces that to the others; otherwise they would hand its leaderships back at once.
 - An operator can keep leaderships where they are for a while.
 
 `node.membership.rebalancer` carries the steps out in production, `cluster.simulation.membership` in virtual

@@ -130,6 +130,7 @@ class Engine:
             for number, shard in enumerate(shards)
         ]
         self._raft_thread: RaftThread
+        self._groups: MultiRaft  # the Raft thread owns them
         self._token: trio.lowlevel.TrioToken | None = None
         self._peers: frozenset[bytes] = frozenset()
         self._statuses = {number: LeaderStatus(Role.FOLLOWER, 0, None) for number in self.partitions}
@@ -232,6 +233,24 @@ class Engine:
         """What kind of disk space the journal or a shard is waiting for; empty if there is enough. Meanwhile
         no write makes progress in the partitions that this node leads."""
         return self._raft_thread.lack or next((t.lack for t in self._apply_threads if t.lack), "")
+
+    @property
+    def backlog_bytes(self) -> int:
+        """The size of the committed entries that wait for the apply threads."""
+        return sum(thread.backlog_bytes for thread in self._apply_threads)
+
+    @property
+    def has_backlog(self) -> bool:
+        """Whether so many entries wait for the apply threads that a new one would take long."""
+        return self._groups.has_backlog
+
+    @property
+    def hindrance(self) -> str:
+        """Why this node should not lead; empty if there is no reason. A backlog counts only after it has made
+        a transfer fail, so that load alone moves no leaderships."""
+        return self.lack or (
+            "this node is still applying its logs" if self._groups.declines_leadership else ""
+        )
 
     def save_space(self, saves: bool) -> None:
         """Set whether journal segments are released even if an unreachable node may need them. Such a node
@@ -344,6 +363,10 @@ class Engine:
             lambda groups, _: {number: groups.statistics(number) for number in numbers}
         )
         return by_group
+
+    def describe_group(self, partition: int, done: Callable[[RaftStatistics], None]) -> None:
+        """Call `done` later with the state of a group, for callers that cannot wait."""
+        self._input.ask(Question(lambda groups, _: groups.statistics(partition), done, _ignore))
 
     async def _ask(self, ask: Callable[[MultiRaft, Question], Any]) -> Any:
         """Run `ask` in the Raft thread, and return its answer or raise its error."""
@@ -496,7 +519,7 @@ class Engine:
         """Restore the Raft state of each group from shards and journal. Returns how many entries of the
         journal are not yet in the shards. Blocks; call it before `run`. Raises storage.shard.ShardDamaged."""
         starts = load_starts(self._journal, self._shards, self._apply_threads, self._members)
-        multiraft = MultiRaft(self.me, self._boot, starts, random.Random().randrange)
+        multiraft = self._groups = MultiRaft(self.me, self._boot, starts, random.Random().randrange)
         self.terms = multiraft.terms
         self._raft_thread = self._input.thread = RaftThread(
             self._journal,

@@ -28,7 +28,7 @@ from cluster.raft import dropped
 from cluster.raft import ready as raft_ready
 from cluster.raft.core import Raft
 from cluster.raft.dropped import Position
-from cluster.raft.messages import Configuration, Dropped, Install, Message
+from cluster.raft.messages import Configuration, Dropped, Install, Message, TimeoutNow
 from cluster.raft.quiescence import NodeHeartbeat, QuietGroups
 from cluster.raft.ready import (
     Change,
@@ -69,6 +69,9 @@ QUORUM_PATIENCE: Final = 4
 # If at most this many groups have a new commit index, their followers are told at once. With more, the node
 # is busy. Then they are told at the next tick, so that they apply many entries together.
 ANNOUNCED_MAX: Final = 8
+# Committed entries of all groups that wait to be applied: half a second of work. A node with more accepts no
+# leadership. Its logs look complete to the leaders, but each command would wait behind all these entries.
+BACKLOG_ENTRIES_MAX: Final = 4096
 SETTINGS: Final = RaftSettings(
     election_ticks=ELECTION_TICKS,
     heartbeat_ticks=HEARTBEAT_TICKS,
@@ -186,6 +189,7 @@ class MultiRaft:
     ) -> None:
         self.me = me
         self.terms = TermViews(me)
+        self.declines_leadership = False  # it has ignored a transfer, and still has its backlog
         self._new_core: Callable[[int, Start], Raft] = lambda n, at: raft_type(n, me, at, random, settings)
         self._rafts = {number: self._new_core(number, start) for number, start in starts.items()}
         # Replicas whose empty cores get no input, with the ends of their former logs.
@@ -227,6 +231,11 @@ class MultiRaft:
     def idle(self) -> bool:
         """Whether a tick would change nothing."""
         return not self._awake and not self._peers
+
+    @property
+    def has_backlog(self) -> bool:
+        """Whether more than BACKLOG_ENTRIES_MAX committed entries are not applied. Any thread may ask."""
+        return sum([raft.commit - raft.applied_index for raft in self._rafts.values()]) > BACKLOG_ENTRIES_MAX
 
     @property
     def empty_ticks(self) -> int:
@@ -361,6 +370,7 @@ class MultiRaft:
         sends heartbeats, but advances no election timer, quorum check or silence."""
         self._ticks += 1
         self._punctual_ticks += not is_late
+        self.declines_leadership = self.declines_leadership and self.has_backlog
         silences = {node: self._punctual_ticks - at for node, at in self._last_contact.items()}
         overdue = [node for node, ticks in silences.items() if ticks >= OVERDUE_TICKS]
         waits_for_quorum = bool(silences and self._punctual_ticks % QUORUM_PATIENCE)
@@ -444,6 +454,9 @@ class MultiRaft:
         self._note_contact(sender)
         rafts, touched = self._rafts, self._touched
         for message in self._admitted(sender, messages) if self.dropped else messages:
+            if type(message) is TimeoutNow and self.has_backlog:
+                self.declines_leadership = True  # the leader goes on, as after a lost message
+                continue
             raft = touched[message.group] = rafts[message.group]
             raft.step(sender, message)
 

@@ -107,7 +107,7 @@ class Router:
         self._indexes = ReadIndexes(engine, self._forwarding)
         self._answered: dict[int, int] = {}  # partition → the greatest index in responses of other nodes
         self._partitions = frozenset(engine.partitions)
-        self._is_ready = False  # at the last check
+        self._lacks_state = False  # at the last check
         self._check_at = 0.0
         self._stale = 0
         self._random = RandomBytes()
@@ -140,14 +140,15 @@ class Router:
 
     @property
     def ready(self) -> bool:
-        """Whether this node has the state of every partition. A joining node does not at first."""
+        """Whether this node has the state of every partition. A joining node does not at first, nor while
+        it applies the logs that it got in place of snapshots."""
         if self._links is None:
             return True
         now = trio.current_time()
         if now >= self._check_at:
             self._check_at = now + READY_CACHE_S
-            self._is_ready = self.engine.is_ready()
-        return self._is_ready
+            self._lacks_state = not self.engine.is_ready() or (self._lacks_state and self.engine.has_backlog)
+        return not self._lacks_state
 
     @property
     def transit_s(self) -> float:

@@ -74,7 +74,7 @@ class Rebalancer:
         self._pauses = Pauses()
         self._links: Any = None
         self._layout: Layout | None = None
-        self._hindrances: list[Callable[[], str]] = [lambda: engine.lack]
+        self._hindrances: list[Callable[[], str]] = [lambda: engine.hindrance]
         self._wake = trio.Event()
         self._attached = trio.Event()
         engine.on_leader_status(self._leader_changed)
