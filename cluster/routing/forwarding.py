@@ -55,6 +55,7 @@ from cluster.replication.multiraft import Unknown
 from cluster.replication.waiters import Postponed, TrackedCommand
 from cluster.routing import forwarding_state
 from cluster.routing.forwarding_state import WRITE_TIMEOUT_MS, Event, ForwardingState, State
+from cluster.routing.timeout_log import TimeoutLog
 
 log = structlog.stdlib.get_logger("heliograph.router")
 
@@ -138,6 +139,7 @@ class _PendingCommand:
         "is_command",
         "partition",
         "scope",
+        "stage",
         "started",
         "term",
     )
@@ -153,6 +155,7 @@ class _PendingCommand:
         self.scope = trio.CancelScope(deadline=self.deadline / 1000)
         self.call: trio.CancelScope | None = None
         self.term = 0  # the term of the request
+        self.stage = "finding the leader"  # for the log, if it times out
 
     def __enter__(self) -> "_PendingCommand":
         self._forwarding.pending += self.is_command
@@ -187,6 +190,7 @@ class Forwarding:
         self.unavailable = 0
         self._serving = 0  # commands of other nodes without a result
         self._engine = engine
+        self._timeouts = TimeoutLog(engine)
         self._partitions = frozenset(engine.partitions)
         self._require_space = require_space  # raises StorageFull
         self._lanes: dict[bytes, int] = {}  # leader → number of the current forwarding lane
@@ -243,6 +247,10 @@ class Forwarding:
     def leader_for(self, pending: _PendingCommand) -> LeaderStatus | None:
         """Return what `leader` does, and give the command less time for as long as that is None."""
         status = self.leader(pending.partition)
+        if status is None:
+            pending.stage = "finding the leader"
+        else:
+            pending.stage = "leading" if status.leader == self._engine.me else "waiting for the leader"
         pending.update_deadline(_now(), None if status else self._leaderless_since(pending.partition))
         return status
 
@@ -336,6 +344,7 @@ class Forwarding:
             if progress.on(event) is State.UNRESOLVED:
                 holdings, event = self._engine.holdings, Event.UNKNOWN
                 if was_held:
+                    pending.stage = "resolving a lost response"
                     event, result = await self._resolve(watch, leader, lane)
                 if event is Event.UNKNOWN and (holdings.is_distributed or not was_held):
                     if self._lanes.get(leader) == lane:
@@ -438,7 +447,10 @@ class Forwarding:
 
     def timed_out(self, pending: _PendingCommand, settled: bool) -> Unavailable:
         self.unavailable += 1
-        return Unavailable(pending.partition, _now() - pending.started, settled=settled)
+        waited_ms = _now() - pending.started
+        stage = pending.stage if pending.is_command else f"confirming earlier writes: {pending.stage}"
+        self._timeouts.note(pending.partition, stage, waited_ms)
+        return Unavailable(pending.partition, waited_ms, settled=settled)
 
     # --- one attempt ----------------------------------------------------------------------------------
     async def _propose(self, partition: int, data: bytes, term: int, grows: bool) -> tuple[Event, "Result"]:
@@ -496,10 +508,16 @@ class Forwarding:
         self.served += 1
         self._note_command()
         self._serving += 1
+        began = _now()
         try:
             event, result = await self._propose(
                 request.partition, request.command, request.term, request.grows
             )
+        except trio.Cancelled:
+            # The sender's time limit began earlier. A request also ends if its link breaks or the term ends.
+            if (waited_ms := _now() - began) >= WRITE_TIMEOUT_MS // 2:
+                self._timeouts.note(request.partition, "leading for another node", waited_ms)
+            raise
         finally:
             self._serving -= 1
         if not isinstance(result, CommandEffects):
