@@ -7,7 +7,9 @@ index after which all results are known.
 
 from collections import OrderedDict
 from collections.abc import Iterable, Mapping
-from typing import Final, NamedTuple
+from typing import Final
+
+import msgspec
 
 from cluster.partition.apply import Applied
 from cluster.partition.commands import Accepted, Outcome
@@ -17,7 +19,7 @@ RESULT_BYTES: Final = 400  # of memory for each, besides what the state machine 
 MESSAGE_BYTES: Final = 100
 
 
-class Result(NamedTuple):
+class Result(msgspec.Struct, frozen=True, gc=False):
     at: int  # index
     outcome: Outcome
     sent: tuple[tuple[int, int], ...]  # (destination, sequence) of each message

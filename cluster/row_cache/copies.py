@@ -7,9 +7,11 @@ index.
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterable
-from typing import Final, NamedTuple
+from typing import Final
 
-from cluster.peers.row_messages import Found, Notice, Rows, Wanted
+import msgspec
+
+from cluster.peers.row_messages import Found, Notice, Wanted
 from storage.keys import after
 
 ROW_BYTES: Final = 200  # of memory, besides key and value
@@ -24,15 +26,15 @@ def is_noticed(key: bytes) -> bool:
     return len(key) > 2 and key[2] >= APPLICATION_KINDS
 
 
-class Piece(NamedTuple):
-    """All rows with start <= key < stop."""
+class Piece(msgspec.Struct, frozen=True, gc=False):
+    """All rows with start <= key < stop. The garbage collector skips it and its tuples."""
 
     start: bytes
     stop: bytes
-    rows: Rows
+    rows: tuple[tuple[bytes, bytes], ...]
     since: int
 
-    def between(self, start: bytes, stop: bytes) -> Rows:
+    def between(self, start: bytes, stop: bytes) -> tuple[tuple[bytes, bytes], ...]:
         return self.rows[bisect_left(self.rows, (start,)) : bisect_left(self.rows, (stop,))]
 
 
@@ -60,11 +62,11 @@ class Copy:
         known = self.rows.get(key)
         if known is not None or not (at := bisect_right(self._starts, key)):
             return known
-        _, stop, rows, since = self._pieces[at - 1]
-        if key >= stop:
+        piece = self._pieces[at - 1]
+        if key >= piece.stop:
             return None
-        at = bisect_left(rows, (key,))
-        return rows[at][1] if at < len(rows) and rows[at][0] == key else None, since
+        at = bisect_left(rows := piece.rows, (key,))
+        return rows[at][1] if at < len(rows) and rows[at][0] == key else None, piece.since
 
     def piece_at(self, bound: bytes, *, reverse: bool = False) -> Piece | None:
         """Return the piece with the keys from `bound` on, or with those just before it."""
@@ -99,7 +101,7 @@ class Copy:
                 self._keep(key, value)
         for start, stop, rows in found.pieces:
             if not is_shared or (is_noticed(start) and all(_is_cacheable(*row) for row in rows)):
-                self._fill(Piece(start, stop, rows, self.index))
+                self._fill(Piece(start, stop, tuple(rows), self.index))
 
     def _keep(self, key: bytes, value: bytes | None) -> None:
         self.rows[key] = value, self.index

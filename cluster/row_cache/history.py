@@ -3,7 +3,9 @@
 from collections import defaultdict, deque
 from collections.abc import Callable, Iterable, Mapping
 from itertools import chain, islice
-from typing import Final, NamedTuple
+from typing import Final
+
+import msgspec
 
 from cluster.partition.change_stream import StreamRecord
 from cluster.partition.keys import HEADS, HEADS_PARTITION, Head, HeadKey
@@ -20,11 +22,11 @@ NEIGHBOURS_MAX: Final = 1000  # ranges in the answer for one partition, besides 
 Neighbours = Callable[[bytes, bytes], Iterable[Range]]
 
 
-class _Commit(NamedTuple):
+class _Commit(msgspec.Struct, frozen=True, gc=False):
     since: int
     until: int
-    keys: list[bytes]
-    records: list[tuple[int, bytes]]
+    keys: tuple[bytes, ...]
+    records: tuple[tuple[int, bytes], ...]
     size: int
 
 
@@ -61,7 +63,8 @@ class History:
             since, self._indexes[partition] = self._indexes.get(partition, index), index
             size = ITEM_BYTES * (2 + len(keys[partition]) + len(records[partition]))
             size += sum(map(len, keys[partition])) + sum([len(body) for _, body in records[partition]])
-            self._commits[partition].append(_Commit(since, index, keys[partition], records[partition], size))
+            commit = _Commit(since, index, tuple(keys[partition]), tuple(records[partition]), size)
+            self._commits[partition].append(commit)
             self._order.append((self._commits[partition], size))
             self._bytes += size
         while self._bytes > KEPT_BYTES_MAX:

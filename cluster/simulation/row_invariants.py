@@ -77,7 +77,7 @@ class RowInvariants(Invariants):
     # --- the cache -----------------------------------------------------------------------------------------
     def cached(self, node: NodeView, partition: int, copy: Copy) -> None:
         rows = [seen_row(key, value) for key, (value, _) in copy.rows.items()]
-        pieces = [(piece.start, piece.stop, piece.rows) for piece in copy.pieces()]
+        pieces = [(piece.start, piece.stop, list(piece.rows)) for piece in copy.pieces()]
         self._compare("exact copies", node, partition, copy.index, rows + pieces)
 
     def read(self, node: NodeView, partition: int, index: int, seen: Iterable[Seen]) -> None:

@@ -20,10 +20,11 @@ import msgspec
 from node.runtime.activity import sleep_until_next
 
 # A page creates hundreds of short-lived objects and no cycles. With Python's default thresholds, looking for
-# cycles takes a fourteenth of a request's time. With these, a burst adds at most 20,000 objects to a search.
-GC_THRESHOLDS: Final = (10_000, 0, 1 << 30)
+# cycles takes a fourteenth of a request's time. With these, a burst adds at most 10,000 objects to a search.
+GC_THRESHOLDS: Final = (5_000, 0, 1 << 30)
 YOUNG: Final = 1  # the older one of Python's two young generations
 YOUNG_INTERVAL_S: Final = 1.0
+BUSY_SEARCHES: Final = 4  # in an interval, of a process that is not idle
 WINDOW_INTERVALS: Final = 60  # over which the longest pause and the load are measured
 IDLE_SHARE: Final = 0.1  # of a core
 GROWTH: Final = 1.25  # of the allocated blocks since the last full search; less cannot hide much garbage
@@ -35,7 +36,7 @@ class Pauses(msgspec.Struct):
 
     count: int = 0
     total_s: float = 0.0
-    _began: float = 0.0
+    _began: float | None = None
     _longest_s: deque[float] = msgspec.field(default_factory=lambda: deque([0.0], WINDOW_INTERVALS))
 
     @property
@@ -47,11 +48,11 @@ class Pauses(msgspec.Struct):
         """A callback of the collector, which runs in any thread."""
         if phase == "start":
             self._began = time.perf_counter()
-            return
-        pause_s = time.perf_counter() - self._began
-        self.count += 1
-        self.total_s += pause_s
-        self._longest_s[-1] = max(self._longest_s[-1], pause_s)
+        elif self._began is not None:  # a search of another thread may be older than this callback
+            pause_s = time.perf_counter() - self._began
+            self.count += 1
+            self.total_s += pause_s
+            self._longest_s[-1] = max(self._longest_s[-1], pause_s)
 
     def begin_interval(self) -> None:
         self._longest_s.append(0.0)
@@ -93,12 +94,15 @@ async def collect_cycles() -> None:
 
 
 async def _collect_young_until_due(full_searches: FullSearches) -> None:
+    cpu_shares: deque[float] = deque(maxlen=WINDOW_INTERVALS)
     while True:
-        cpu_s = time.process_time()
         for _ in range(WINDOW_INTERVALS):
-            await sleep_until_next(YOUNG_INTERVAL_S)
+            searches = 1 if not cpu_shares or cpu_shares[-1] < IDLE_SHARE else BUSY_SEARCHES
+            cpu_s = time.process_time()
+            for _ in range(searches):
+                await sleep_until_next(YOUNG_INTERVAL_S / searches)
+                gc.collect(YOUNG)
+            cpu_shares.append((time.process_time() - cpu_s) / YOUNG_INTERVAL_S)
             PAUSES.begin_interval()
-            gc.collect(YOUNG)
-        cpu_share = (time.process_time() - cpu_s) / (WINDOW_INTERVALS * YOUNG_INTERVAL_S)
-        if full_searches.is_due(sys.getallocatedblocks(), cpu_share):
+        if full_searches.is_due(sys.getallocatedblocks(), sum(cpu_shares) / WINDOW_INTERVALS):
             return

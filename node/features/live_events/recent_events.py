@@ -5,7 +5,9 @@ them would take minutes. Pure."""
 
 from collections import deque
 from collections.abc import Collection
-from typing import Any, Final, NamedTuple
+from typing import Any, Final
+
+import msgspec
 
 from node.features.live_events.event_types import EventType, FollowersOf, Recipients
 from node.features.live_events.positions import Positions
@@ -13,7 +15,7 @@ from node.features.live_events.positions import Positions
 EVENTS_KEPT_MAX: Final = 20_000  # about 10 MB
 
 
-class RecentEvent(NamedTuple):
+class RecentEvent(msgspec.Struct, frozen=True, gc=False):
     number: int  # in the order in which this node delivered them
     partition: int
     offset: int

@@ -51,7 +51,7 @@ async def test_a_busy_process_searches_only_young_objects(searched, autojump_clo
     monkeypatch.setattr(cycle_collector, "GROWTH", 0)
     young = weakref.ref(Cycle())
     cached = [[] for _ in range(100_000)]
-    assert len(gc.get_objects(0)) + len(gc.get_objects(1)) <= 20_100
+    assert len(gc.get_objects(0)) + len(gc.get_objects(1)) <= 10_100
     await trio.sleep(3 * WINDOW_S)
     assert young() is None and 2 not in searched and cached
 
