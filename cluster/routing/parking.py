@@ -5,7 +5,7 @@ are in progress, the larger are all batches. But more than the node answers in P
 late, until they time out with an unknown outcome.
 """
 
-import math
+from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable
 from typing import Final
@@ -14,8 +14,9 @@ import msgspec
 import trio
 
 PARKED_MAX: Final = 256  # requests that give up their turn …
-PARKED_S: Final = 2.0  # … but not more than were answered in this time
-QUICK_S: Final = 0.25  # an answer within this time shows that the cluster as a whole has no backlog
+PARKED_S: Final = 0.8  # … but not more than were answered in this time; clients give up after a second or two
+QUICK_S: Final = 0.25  # a request that is parked for longer has met a backlog, or a partition that hangs
+SLOW_SHARE_MAX: Final = 1 / 3  # of the recent requests; more show that the cluster as a whole has a backlog
 
 
 class Parking:
@@ -23,9 +24,10 @@ class Parking:
 
     def __init__(self) -> None:
         self.count = 0
-        self.quick_at = -math.inf  # when a request was last answered within QUICK_S
         self.on_parked: Callable[[], None] = lambda: None
         self._answered_at: deque[float] = deque(maxlen=PARKED_MAX)
+        self._quick_at: deque[float] = deque(maxlen=PARKED_MAX)  # of the answers within QUICK_S
+        self._unanswered: list[float] = []  # when they were first parked, in order
 
     @property
     def turns_freed(self) -> int:
@@ -34,6 +36,18 @@ class Parking:
     @property
     def turns_kept(self) -> int:
         return max(0, self.count - len(self._answered_at))
+
+    def has_backlog(self, now: float) -> bool:
+        """Return whether too many of the recent requests are slow. That shows in their age, long before their
+        answers. Older ones do not count, because a partition that hangs collects them until they time out."""
+        slow_until, unanswered = now - QUICK_S, self._unanswered
+        slow = bisect_left(unanswered, slow_until) - bisect_left(unanswered, slow_until - PARKED_S)
+        quick = len(self._quick_at) - bisect_left(self._quick_at, now - PARKED_S)
+        return slow >= SLOW_SHARE_MAX * (slow + quick)
+
+    def begin(self, now: float) -> None:
+        """Note a request that is parked for the first time. Call `answered` at its end."""
+        self._unanswered.append(now)
 
     def enter(self, now: float) -> None:
         while self._answered_at and self._answered_at[0] < now - PARKED_S:
@@ -46,9 +60,10 @@ class Parking:
 
     def answered(self, parked_at: float, now: float) -> None:
         """Note the end of a request that was first parked at `parked_at`."""
+        del self._unanswered[bisect_left(self._unanswered, parked_at)]
         self._answered_at.append(now)
         if now - parked_at < QUICK_S:
-            self.quick_at = now
+            self._quick_at.append(now)
 
 
 class Turn(msgspec.Struct):
@@ -64,6 +79,7 @@ class Turn(msgspec.Struct):
             now = trio.current_time()
             if self.parked_at is None:
                 self.parked_at = now
+                self.parking.begin(now)
             self.parking.enter(now)
 
     def __exit__(self, *_: object) -> None:
@@ -73,8 +89,9 @@ class Turn(msgspec.Struct):
 
     def end(self) -> None:
         """Stop counting, also for tasks that the request leaves running."""
-        parking, self.parking = self.parking, None
-        if parking is not None and self.parked_at is not None:
-            parking.answered(self.parked_at, trio.current_time())
+        parking, parked_at = self.parking, self.parked_at
+        self.parking = self.parked_at = None
+        if parking is not None and parked_at is not None:
+            parking.answered(parked_at, trio.current_time())
             if self.waits:
                 parking.leave()

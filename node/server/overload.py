@@ -71,12 +71,12 @@ class Load:
         return self.running - min(reads.turns_freed + writes.turns_freed, PARKED_MAX) < RUNNING_MAX
 
     def _are_writes_stuck(self) -> bool:
-        """Return whether more writes would only wait too. While some are quick, the parked ones may just wait
+        """Return whether more writes would only wait too. While most are quick, the parked ones may just wait
         for one slow partition."""
         writes = self.parked_writes
         if writes.count < STUCK_MIN or writes.turns_kept < RUNNING_MAX:
             return False
-        return writes.count >= PARKED_MAX or self._clock() - writes.quick_at > QUICK_S
+        return writes.count >= PARKED_MAX or writes.has_backlog(self._clock())
 
     def _startable(self) -> dict[Start, float]:
         """Return the requests that an idle event loop may start. Among stuck writes, one is tried now and
@@ -98,6 +98,9 @@ class Load:
                 wait_s = max(wait_s, self._age_s(self._waiting))
             elif self._are_writes_stuck():
                 wait_s = self._age_s(self._waiting_reads)
+        if self._waiting and not is_read and self.parked_writes.count >= STUCK_MIN:
+            # The write will be parked for long too, and its client waits for both.
+            wait_s += QUICK_S * self.parked_writes.has_backlog(self._clock())
         return wait_s > WAIT_MAX_S and not is_probe(target)
 
     def _age_s(self, queue: dict[Start, float]) -> float:

@@ -3,6 +3,7 @@
 That is cheaper than a task for each: in memory while nothing happens, and in time for each event.
 """
 
+import math
 import select
 from typing import Final, Protocol
 
@@ -11,6 +12,7 @@ import trio
 READY_MAX: Final = 64  # sockets per turn of the event loop
 PAUSE_S_MIN: Final = 0.005
 PAUSE_S_MAX: Final = 0.1
+CREDIT_S_MAX: Final = 0.1  # of time in which no socket was read anyway: some turns of a busy event loop
 
 
 class Watched(Protocol):
@@ -25,7 +27,8 @@ class Watched(Protocol):
 
 class SocketWatch:
     def __init__(self) -> None:
-        self.pause_s = 0.0  # owners add to it, to let other tasks run before more sockets are read
+        self._must_pause = False
+        self._paid_until = -math.inf  # then all pauses so far have been made
         self._poll = select.epoll()
         self._watched: dict[int, Watched] = {}
 
@@ -41,6 +44,13 @@ class SocketWatch:
         if self._watched.pop(descriptor, None) is not None:
             self._poll.unregister(descriptor)
 
+    def pause(self, seconds: float) -> None:
+        """Let other tasks run before more sockets are read. The time that they got lately counts, because
+        in a busy event loop even the shortest pause lasts a whole turn."""
+        now = trio.current_time()
+        self._paid_until = min(max(self._paid_until, now - CREDIT_S_MAX) + seconds, now + PAUSE_S_MAX)
+        self._must_pause = self._paid_until - now >= PAUSE_S_MIN
+
     async def run(self) -> None:
         """Run until cancelled, then abort all."""
         watched, poll = self._watched, self._poll
@@ -53,9 +63,9 @@ class SocketWatch:
                             owner.on_ready(events)
                         except Exception as error:  # noqa: BLE001
                             owner.abort(error)
-                    if self.pause_s >= PAUSE_S_MIN:
-                        pause_s, self.pause_s = min(self.pause_s, PAUSE_S_MAX), 0.0
-                        await trio.sleep(pause_s)
+                    if self._must_pause:
+                        self._must_pause = False
+                        await trio.sleep_until(self._paid_until)
         finally:
             for owner in list(watched.values()):
                 owner.abort()

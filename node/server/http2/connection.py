@@ -8,7 +8,7 @@ task only keeps the deadlines.
 import select
 from collections.abc import Callable
 from math import inf
-from time import perf_counter
+from time import thread_time
 from typing import Final
 
 import trio
@@ -33,9 +33,11 @@ GO_AWAY_DELAY_S: Final = 1.0
 PING_DELAY_S: Final = 0.1  # after GOAWAY: those clients lose a response if they read a later frame with it
 PING_TIMEOUT_S: Final = 2.0  # some clients read nothing while they are idle
 # Even a rejection must be decrypted and parsed, and enough of them would take all time. So reading pauses for
-# this many times as long as they took, unless requests then lie unread until their clients give up.
+# this many times their CPU time, unless requests then lie unread until their clients give up.
 PAUSE_PER_REJECTING: Final = 25
 UNREAD_S_MAX: Final = 1.0
+# Several in one read show that they lay unread, although their socket was not silent. They divide the pause.
+REJECTED_TOGETHER_MAX: Final = 3
 # Some clients lose an early answer if the stream is reset while they send. So that waits for such a pause.
 UNWANTED_BODY_S: Final = 0.5
 OVERLOADED: Final = overloaded()
@@ -71,7 +73,7 @@ class Http2Connection:
         self._unwanted_at = inf  # the next check of the streams that were answered early
         self._timer = trio.CancelScope()
         self._watch, self._watched = serving.new_requests, select.EPOLLIN
-        self._has_rejected = False  # a request of the current read
+        self._rejected = 0  # requests of the current read
         self._receive_bytes = RECEIVE_BYTES
         self._is_closed = False
         self._failure: Exception | None = None
@@ -199,7 +201,7 @@ class Http2Connection:
         if events & select.EPOLLOUT:
             self._sender.write_unsent()
         if events & ~select.EPOLLOUT and not self._is_closed:
-            began = perf_counter()
+            began = thread_time() if self._serving.load.is_busy else None
             data = self._socket.read(self._receive_bytes)
             if data:
                 is_upload = len(data) >= SEND_BYTES // 2 and bool(self._requests)
@@ -207,10 +209,11 @@ class Http2Connection:
                 self._receive(data)
             if data == b"" or self._socket.has_ended:
                 self.abort()
-            elif self._has_rejected:
-                self._has_rejected = False
-                if self._socket.silence_s() < UNREAD_S_MAX:
-                    self._serving.new_requests.pause_s += PAUSE_PER_REJECTING * (perf_counter() - began)
+            elif self._rejected:
+                factor = PAUSE_PER_REJECTING / min(self._rejected, REJECTED_TOGETHER_MAX)
+                self._rejected = 0
+                if began is not None and self._socket.silence_s() < UNREAD_S_MAX:
+                    self._serving.new_requests.pause(factor * (thread_time() - began))
 
     def on_waiting(self) -> None:
         """The sender has begun or ceased to wait for the client."""
@@ -277,7 +280,8 @@ class Http2Connection:
             send_problem(
                 frames, stream, OVERLOADED if is_late else TOO_MANY, head, serving.settings.cors_origins
             )
-            self._idle_at, self._has_rejected = trio.current_time(), is_late
+            self._idle_at = trio.current_time()
+            self._rejected += is_late
         else:
             exchange = Exchange(serving, self, self._sender, stream, head)
             if len(self._requests) >= RUNNING_MAX and self._requests_of(exchange.client) >= RUNNING_MAX:

@@ -10,7 +10,7 @@ import trio.testing
 
 from cluster.routing import parking
 from cluster.routing.forwarding_state import WRITE_TIMEOUT_MS
-from cluster.routing.parking import PARKED_MAX, PARKED_S, Parking, Turn
+from cluster.routing.parking import PARKED_MAX, PARKED_S, QUICK_S, Parking, Turn
 from node.server import overload, serving
 from node.server.overload import RUNNING_MAX, STUCK_MIN, WAIT_MAX_S, Load, taking_turns
 from tests.node.cluster_fixture import running_cluster
@@ -27,11 +27,13 @@ def park_all(load, requests, now):
 
 
 @pytest.mark.parametrize(
-    ("answered", "ago_s", "freed"), [(0, 0, 0), (30, 1, 30), (1000, 1, PARKED_MAX), (1000, PARKED_S + 1, 0)]
+    ("answered", "ago_s", "freed"),
+    [(0, 0, 0), (30, 0.5, 30), (1000, 0.5, PARKED_MAX), (1000, PARKED_S + 1, 0)],
 )
 def test_as_many_give_up_their_turn_as_were_answered_lately(answered, ago_s, freed):
     load = Load()
     for _ in range(answered):
+        load.parked_writes.begin(-1)
         load.parked_writes.answered(-1, 0)
     park_all(load, 500, ago_s)
     assert load.running == RUNNING_MAX + freed
@@ -57,6 +59,24 @@ def test_reads_pass_writes_that_are_stuck():
     assert reads == list(range(RUNNING_MAX)) and load.running == STUCK_MIN + 5 + RUNNING_MAX
 
 
+@pytest.mark.parametrize(("quick", "is_rejected"), [(0, True), (100, False)])
+def test_the_age_of_parked_writes_shortens_the_queue(quick, is_rejected):
+    now = 0.0
+    load = Load(lambda: now)
+    writes = load.parked_writes
+    for _ in range(STUCK_MIN):
+        writes.begin(now)
+        writes.enter(now)
+    load.running, now = STUCK_MIN, QUICK_S + 0.1
+    load.add(partial(bool, True))
+    for _ in range(quick):
+        writes.begin(now)
+        writes.answered(now, now)
+    writes.count += quick  # so that the queue stays
+    now += WAIT_MAX_S - 0.1
+    assert load.rejects(b"/") == is_rejected and not load.rejects(b"/", is_read=True)
+
+
 async def test_a_request_counts_once_and_not_after_its_turn():
     writes = Parking()
     turn = Turn(writes)
@@ -69,14 +89,14 @@ async def test_a_request_counts_once_and_not_after_its_turn():
 
 
 async def offer(rate, seconds, execute):
-    """Offer writes to a node whose loop is idle. Returns for how long each accepted one was parked."""
+    """Offer writes to a node whose loop is idle. Returns the latency of each accepted one."""
     load, waits_s = Load(trio.current_time), []
 
     async def write():
-        started = trio.Event()
+        started, began = trio.Event(), trio.current_time()
         load.add(start := lambda: started.set() or True)
         await started.wait()
-        turn, began = Turn(load.parked_writes), trio.current_time()
+        turn = Turn(load.parked_writes)
         with turn:
             await execute()
         waits_s.append(trio.current_time() - began)
@@ -106,6 +126,21 @@ async def test_five_times_the_sustained_rate_lets_no_write_time_out(sustained, a
 
     waits_s = await offer(5 * sustained, 20, execute)
     assert len(waits_s) >= 0.9 * sustained * 20 and max(waits_s) < WRITE_TIMEOUT_MS / 2000
+
+
+@pytest.mark.parametrize("sustained", [30, 100])
+async def test_overload_is_rejected_early_although_some_writes_are_quick(sustained, autojump_clock):
+    """Every fifth write finds an idle leader."""
+    leaders, is_quick = trio.Lock(), cycle((True, False, False, False, False))
+
+    async def execute():
+        if next(is_quick):
+            return await trio.sleep(0.03)
+        async with leaders:
+            return await trio.sleep(1.25 / sustained)
+
+    waits_s = await offer(5 * sustained, 10, execute)
+    assert sum(wait_s <= 2 for wait_s in waits_s) >= 0.8 * sustained * 10
 
 
 async def test_partitions_that_hang_block_no_writes_to_others(autojump_clock):
