@@ -34,11 +34,18 @@ class Answers(NamedTuple):
 
 class ClusterLoad:
     """`write(node)` returns a request for the node with that position in `ports`. `clients`: of each node.
-    `rate`: of all requests in an open loop; 0 for a closed one. Call `close` at the end."""
+    `rate`: of all requests in an open loop; 0 for a closed one. All times are those of `clock`. Call `close`
+    at the end."""
 
     def __init__(
-        self, ports: Sequence[int], clients: int, write: Callable[[int], bytes], rate: float = 0.0
+        self,
+        ports: Sequence[int],
+        clients: int,
+        write: Callable[[int], bytes],
+        rate: float = 0.0,
+        clock: Callable[[], float] = time.monotonic,
     ) -> None:
+        self._clock = clock
         self._clients = [Client(port, "h2") for port in ports]
         self._nodes = {
             Connection(client): n for _ in range(clients) for n, client in enumerate(self._clients)
@@ -57,7 +64,7 @@ class ClusterLoad:
         """Return the answers that arrive in this time. Requests that are under way go on in the next call.
         `until_success`: if there is no success yet, go on for up to PATIENCE_S."""
         answers, offered = Answers(seconds, [], Counter()), 0
-        began = now = time.monotonic()
+        began = now = self._clock()
         while now < began + seconds + (PATIENCE_S if until_success and not answers.latencies_s else 0):
             while self._paused and self._paused[0][0] <= now:
                 self._send(self._paused.popleft()[1])
@@ -68,21 +75,21 @@ class ClusterLoad:
                 if not self._rate and exchange.status // 100 == 2:
                     self._send(connection)
                 elif not self._rate:
-                    self._paused.append((time.monotonic() + RETRY_AFTER_S, connection))
-            now = time.monotonic()
+                    self._paused.append((self._clock() + RETRY_AFTER_S, connection))
+            now = self._clock()
         return answers._replace(seconds=now - began)
 
     def close(self) -> None:
         """Wait for the last answers, so that their work does not fall into the next measurement."""
-        deadline = time.monotonic() + PATIENCE_S
-        while self._unanswered and time.monotonic() < deadline:
+        deadline = self._clock() + PATIENCE_S
+        while self._unanswered and self._clock() < deadline:
             self._receive(Answers(0.0, [], Counter()))
         for client in self._clients:
             client.close()
 
     def _send(self, connection: Connection) -> None:
         self._unanswered += 1
-        connection.send(Exchange(self._write(self._nodes[connection]), time.monotonic(), keeps_body=True))
+        connection.send(Exchange(self._write(self._nodes[connection]), self._clock(), keeps_body=True))
 
     def _receive(self, answers: Answers) -> list[tuple[Connection, Exchange]]:
         ready = select.select([client.poll for client in self._clients], [], [], WAIT_MAX_S)[0]
@@ -92,7 +99,7 @@ class ClusterLoad:
             self.successes += exchange.status // 100 == 2
             if exchange.status // 100 != 2:
                 answers.failures[_problem_code(exchange)] += 1
-            elif (latency_s := time.monotonic() - exchange.began) > PATIENCE_S:
+            elif (latency_s := self._clock() - exchange.began) > PATIENCE_S:
                 answers.failures[LATE] += 1
             else:
                 answers.latencies_s.append(latency_s)
@@ -100,4 +107,7 @@ class ClusterLoad:
 
 
 def _problem_code(exchange: Exchange) -> str:
-    return str(msgspec.json.decode(exchange.body)["code"]) if exchange.status and exchange.body else "cut off"
+    if not (exchange.status and exchange.body):
+        return "cut off"
+    is_json = exchange.body.startswith(b"{")  # or a page
+    return str(msgspec.json.decode(exchange.body)["code"]) if is_json else f"status {exchange.status}"

@@ -18,6 +18,8 @@ from typing import Any, Final
 
 import msgspec
 
+from bench.servers.slow_clock import SlowClock
+
 ROOT: Final = Path(__file__).parents[2]
 PROGRAM: Final = "from cli.main import main; main(prog_name='heliograph')"
 START_TIMEOUT_S: Final = 60.0
@@ -26,6 +28,12 @@ HEALTHY_TIMEOUT_S: Final = 120.0  # until all replicas of a new cluster are up t
 POLL_INTERVAL_S: Final = 0.01
 STATUS_INTERVAL_S: Final = 0.5  # the status of a cluster costs all nodes a report
 STATUS_POLLS: Final = HEALTHY_TIMEOUT_S / STATUS_INTERVAL_S  # within any timeout; each starts a process
+# Linux divides the cores evenly between sessions, however many threads each has. A node in its own session is
+# not killed with the benchmark, so it stops at the end of its input.
+STOP_WITH_INPUT: Final = """
+import os, threading
+threading.Thread(target=lambda: os.read(0, 1) or os.kill(os.getpid(), 15), daemon=True).start()
+"""
 OUTPUT_SHOWN: Final = 2000  # characters of a failed node's output
 FLAGS: Final = (
     *(f"limits.{name}_count=1000000000" for name in ("reads", "writes", "uploads", "sign_in", "sign_up")),
@@ -62,13 +70,17 @@ def running(
     words: Sequence[str] = (),
     script: Path | None = None,
     prelude: str = "",
+    clock: SlowClock | None = None,
 ) -> Iterator[CliNode]:
     """Run a node of the version in `tree`. `core`: pin it to this core. `words`: further arguments.
-    `script` runs in place of the command, or the statements in `prelude` before it."""
+    `script` runs in place of the command, or the statements in `prelude` before it. With a `clock`, the node
+    also gets an even share of the cores."""
     known = "".join(path.read_text() for path in (tree / "node").rglob("settings.py"))
     own = ("moderation.flood_accounts=0",) if "flood_accounts" in known else ()  # older versions lack it
     settings = [word for flag in (*FLAGS, *own, *flags) for word in ("--set", flag)]
     addresses = [word for name in ("http", "admin", "cluster") for word in (f"--{name}", "127.0.0.1:0")]
+    has_session = clock is not None and script is None
+    prelude = STOP_WITH_INPUT + prelude if has_session else prelude
     start = [python_of(tree), str(script)] if script else program(tree, prelude)
     command = [*start, "node", "run", "--data", str(data), *addresses, *settings, *words]
     log = data.with_name(data.name + ".log")
@@ -76,16 +88,17 @@ def running(
     with log.open("wb") as output:
         process = subprocess.Popen(
             command,
-            stdin=subprocess.DEVNULL,
+            stdin=subprocess.PIPE if has_session else subprocess.DEVNULL,
+            start_new_session=has_session,
             stdout=output,
             stderr=output,
             cwd=tree,
-            env=environment(tree),
+            env=environment(tree) | (clock.environment if clock else {}),
         )
     try:
         if core is not None:
             os.sched_setaffinity(process.pid, {core})
-        port = _wait_until_serving(process, log)
+        port = _wait_until_serving(process, log, START_TIMEOUT_S * (clock.factor if clock else 1))
         yield CliNode(tree, data, process.pid, port, time.monotonic() - began)
     finally:
         process.send_signal(signal.SIGTERM)
@@ -93,7 +106,7 @@ def running(
             process.wait(STOP_TIMEOUT_S)
         except subprocess.TimeoutExpired:
             process.kill()
-            process.wait()
+        process.communicate()
 
 
 @contextlib.contextmanager
@@ -170,9 +183,9 @@ def environment(tree: Path) -> dict[str, str]:
     return {**kept, "PYTHONPATH": str(tree)}
 
 
-def _wait_until_serving(process: subprocess.Popen[bytes], log: Path) -> int:
+def _wait_until_serving(process: subprocess.Popen[bytes], log: Path, timeout_s: float) -> int:
     """Return the node's port when it has logged that it serves requests."""
-    deadline = time.monotonic() + START_TIMEOUT_S
+    deadline = time.monotonic() + timeout_s
     while time.monotonic() < deadline and process.poll() is None:
         for line in log.read_bytes().splitlines():
             if b'"serving"' in line:

@@ -1,11 +1,9 @@
 """First visits of two versions, on one node and on six. The other version generates the data of both."""
 
-import hashlib
 from collections.abc import Iterator
 from typing import Final
 
-from bench.cases.visits import kept_data
-from bench.cases.visits.first_visits import NODES, describe, folder_of, site_name
+from bench.cases.visits.first_visits import NODES, data_set, describe, site_name
 from bench.cases.visits.kept_site import KeptSite
 from bench.cases.visits.turns import Costs, Kind, Plan, measure_sites
 from bench.cases.visits.visitors import EXPLORE, FEED, HOME, NOTIFICATIONS, SEARCH, TIMELINE, Page
@@ -30,12 +28,10 @@ KIND_NAMES: Final[dict[Kind, str]] = {
 
 
 def first_visits(pair: Pair) -> Iterator[Row]:
-    run, folder = pair.run, folder_of(pair.run)
-    name = "against-" + hashlib.sha256(bytes(pair.trees[0])).hexdigest()[:12]
-    data = kept_data.generate_with(pair.trees[0], folder / name, tiny=run.tiny)
+    run, data = pair.run, data_set(pair.run)
     for node_count in (1,) if run.tiny else (1, NODES):
         sites = [
-            KeptSite(tree, folder / f"{name}-{version}-on-{node_count}", data, node_count)
+            KeptSite(tree, data.with_name(f"{data.name}-{version}-on-{node_count}"), data, node_count)
             for version, tree in zip(("other", "this"), pair.trees, strict=True)
         ]
         yield from ratio_rows(run, node_count, *measure_sites(sites, Plan.of(run, node_count)))

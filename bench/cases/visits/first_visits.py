@@ -1,6 +1,7 @@
 """Measures thirteen pages for members who come for the first time: on one node, on six nodes with distributed
 rows, and with ten times the data."""
 
+import hashlib
 from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
@@ -26,6 +27,16 @@ GROWTH_GOAL: Final = at_most(1.5)
 
 def folder_of(run: Run) -> Path:
     return run.folder / ("first-visits-tiny" if run.tiny else "first-visits")
+
+
+def data_set(run: Run) -> Path:
+    """Return the data for this run, after generating them if its folder lacks them. In a comparison, the
+    other version generates them, so that both can open them."""
+    if run.against is None:
+        scale = TINY_SCALE if run.tiny else SCALE
+        return kept_data.generate(folder_of(run) / f"{scale.users}-users", scale)
+    name = "against-" + hashlib.sha256(bytes(run.against)).hexdigest()[:12]
+    return kept_data.generate_with(run.against, folder_of(run) / name, tiny=run.tiny)
 
 
 def kept_site(folder: Path, scale: Scale, node_count: int = 1) -> KeptSite:

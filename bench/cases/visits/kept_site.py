@@ -57,7 +57,7 @@ class KeptSite(msgspec.Struct, frozen=True):
         of Python that the first node runs before it starts, such as those of a profiler."""
         first_port = self.form()
         ports = range(first_port, first_port + 2 * self.node_count, 2)
-        with contextlib.ExitStack() as lines, _node_stacks(self.node_count) as stacks:
+        with contextlib.ExitStack() as lines, node_stacks(self.node_count) as stacks:
 
             def start(number: int) -> CliNode:
                 own_flags = [f"cluster.advertise=127.0.0.1:{ports[number]}", *flags]
@@ -87,7 +87,7 @@ class KeptSite(msgspec.Struct, frozen=True):
 
     def _form_cluster(self, first_port: int) -> None:
         """The nodes listen on the ports of their lines, so that rows and blobs move without the delay."""
-        with _node_stacks(self.node_count) as stacks:
+        with node_stacks(self.node_count) as stacks:
             nodes = [stacks[0].enter_context(self._node(0, first_port))]
             wait_until_ready(nodes)
             nodes[0].command("cluster", "init")
@@ -119,7 +119,7 @@ class KeptSite(msgspec.Struct, frozen=True):
 
 
 @contextlib.contextmanager
-def _node_stacks(count: int) -> Iterator[list[contextlib.ExitStack]]:
+def node_stacks(count: int) -> Iterator[list[contextlib.ExitStack]]:
     """Yield a stack for each node, and stop all nodes at once. In turn, they would hand their leaderships to
     each other, and the last ones would wait for a majority."""
     stacks = [contextlib.ExitStack() for _ in range(count)]

@@ -3,6 +3,9 @@
 import re
 from pathlib import Path
 
+from msgspec.structs import replace
+
+from bench.cases.writes.steady_state import SMALL_MACHINE
 from cluster.replication import multiraft, recent_outcomes
 from cluster.row_cache import history
 from node.features.discovery import index, index_file
@@ -46,3 +49,6 @@ def test_the_table_has_the_limits_of_the_defaults_and_of_a_small_machine(tmp_pat
     rows = re.findall(r"\| \**(\d+)\** \| \**(\d+)\** \|$", SECTION, re.MULTILINE)
     documented = [[int(figure) for figure in column] for column in zip(*rows, strict=True)]
     assert documented == [column_mib(load(config=file, environment={})) for file in (None, small)]
+    assert replace(load(flags=SMALL_MACHINE, environment={}), sources={}) == replace(
+        load(config=small, environment={}), sources={}
+    )
