@@ -283,7 +283,7 @@ class Fetching:
                 await self._from_bucket(reference, self._blobs.stage, self._blobs.place)
             fetch.error = None
         except (BlobMissing, BlobUnavailable) as error:
-            fetch.error = error
+            fetch.error = type(error)(str(error))  # its traceback would be a cycle
             await self.restore_if_archived(reference.digest, error)
         finally:
             del self._fetches[reference.digest]
@@ -469,7 +469,7 @@ class Fetching:
             fetch.error = None
         except (BlobMissing, BlobUnavailable) as error:
             self._failed += 1
-            fetch.error = error
+            fetch.error = type(error)(str(error))  # its traceback would be a cycle
         finally:
             del self._cache_fetches[reference.digest]
             fetch.done.set()

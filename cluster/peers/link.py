@@ -120,6 +120,7 @@ class Link:
                 await self.wire.refuse(self._refusal)
         finally:
             self.end(BROKEN, "closed here")
+            del self._handle_frame  # it may refer to this link, which is a cycle
             await self.wire.aclose()
         assert self.ended is not None
         return self.ended

@@ -10,9 +10,11 @@ not fire for minutes, and then find all of them young.
 """
 
 import gc
+import mmap
 import sys
 import time
 from collections import deque
+from pathlib import Path
 from typing import Final
 
 import msgspec
@@ -29,6 +31,7 @@ WINDOW_INTERVALS: Final = 60  # over which the longest pause and the load are me
 IDLE_SHARE: Final = 0.1  # of a core
 GROWTH: Final = 1.25  # of the allocated blocks since the last full search; less cannot hide much garbage
 POSTPONED_WINDOWS_MAX: Final = 12 * 60  # then a node that is never idle makes its full search anyway
+GROWTH_BYTES_MAX: Final = 384 << 20  # … or after this growth, which a machine with 1 GiB survives
 
 
 class Pauses(msgspec.Struct):
@@ -61,13 +64,16 @@ class Pauses(msgspec.Struct):
 class FullSearches:
     """Decides when all objects are searched. Pure."""
 
-    def __init__(self, blocks: int) -> None:
-        """`blocks`: the number of allocated ones after the last full search."""
-        self._blocks = blocks
+    def __init__(self, blocks: int, resident_bytes: int) -> None:
+        """The arguments describe the memory after the last full search. Python's allocated blocks shrink with
+        its garbage. The resident memory seldom does, but it includes buffers, such as those of TLS."""
+        self._blocks, self._resident_bytes = blocks, resident_bytes
         self._postponed = 0
 
-    def is_due(self, blocks: int, cpu_share: float) -> bool:
+    def is_due(self, blocks: int, resident_bytes: int, cpu_share: float) -> bool:
         """Call it once per window."""
+        if resident_bytes > self._resident_bytes + GROWTH_BYTES_MAX:
+            return True
         if blocks < GROWTH * self._blocks:
             return False
         self._postponed += 1
@@ -86,11 +92,20 @@ async def collect_cycles() -> None:
     gc.callbacks.append(PAUSES.note)
     try:
         while True:
-            await _collect_young_until_due(FullSearches(sys.getallocatedblocks()))
+            await _collect_young_until_due(FullSearches(*_memory()))
             gc.collect()
     finally:
         gc.callbacks.remove(PAUSES.note)
         gc.set_threshold(*thresholds)
+
+
+def _memory() -> tuple[int, int]:
+    """Return Python's allocated blocks, and the resident bytes without mapped files."""
+    try:
+        _, resident, shared, *_ = map(int, Path("/proc/self/statm").read_text().split())
+    except OSError:  # no descriptor is free
+        resident = shared = 0
+    return sys.getallocatedblocks(), (resident - shared) * mmap.PAGESIZE
 
 
 async def _collect_young_until_due(full_searches: FullSearches) -> None:
@@ -104,5 +119,5 @@ async def _collect_young_until_due(full_searches: FullSearches) -> None:
                 gc.collect(YOUNG)
             cpu_shares.append((time.process_time() - cpu_s) / YOUNG_INTERVAL_S)
             PAUSES.begin_interval()
-        if full_searches.is_due(sys.getallocatedblocks(), sum(cpu_shares) / WINDOW_INTERVALS):
+        if full_searches.is_due(*_memory(), sum(cpu_shares) / WINDOW_INTERVALS):
             return

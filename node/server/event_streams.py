@@ -51,8 +51,9 @@ class EventStream:
         """End the stream. `reason` is empty if the client has left, or if the stream ends as planned."""
         if self.is_open:
             self.is_open = False
-            if self.on_end is not None:
-                self.on_end(self, reason)
+            on_end, self.on_end = self.on_end, None  # its owner refers to this stream, which is a cycle
+            if on_end is not None:
+                on_end(self, reason)
             if self.on_room is not None:
                 self.on_room()
 

@@ -108,6 +108,7 @@ class HeldSocket(HeldStream):
     def _close(self, frame: events.CloseConnection, reason: str = "") -> None:
         if self.is_open and not self.is_waiting and self._frames.state in MAY_CLOSE:
             self._outlet.write(self._frames.send(frame))
+        self.on_text = lambda _: None  # the receiver refers to this socket, which is a cycle
         super().end(reason)
 
 

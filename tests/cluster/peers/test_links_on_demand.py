@@ -8,6 +8,7 @@ from cluster.peers.errors import PeerUnreachable
 from cluster.peers.messages import Index, ReadIndex
 from tests.cluster.peers.linked_nodes import A, B
 from tests.cluster.peers.linked_pair import answers, wired
+from tests.cycles import no_cycles
 
 LONG_S = 2 * UNUSED_TIMEOUT_S
 
@@ -24,6 +25,18 @@ async def test_an_unused_link_is_closed_but_not_lost(tmp_path, autojump_clock):
         assert not a.links.connected(B) and a.links.reachable(B)
         assert a.connections == [(B, True)] and a.links.unreachable_s(B) == 0
         assert len(network.cables) == 1 and b.links.statistics().accepted == 0
+
+
+async def test_a_closed_link_needs_no_garbage_collector(tmp_path, autojump_clock):
+    async with wired(tmp_path) as (_, a, _):
+        trust(a)
+        await trio.sleep(LONG_S)
+        with no_cycles():
+            a.links.send_raft(B, b"opens the link")
+            await trio.sleep(1)
+            assert a.links.connected(B)
+            await trio.sleep(LONG_S)
+        assert not a.links.connected(B)
 
 
 async def test_a_request_opens_the_link_again(tmp_path, autojump_clock):

@@ -2,7 +2,6 @@
 
 import gc
 import weakref
-from collections import Counter
 
 import httpx
 import pytest
@@ -12,6 +11,7 @@ import trio.testing
 from node.runtime import cycle_collector
 from node.runtime.cycle_collector import (
     GROWTH,
+    GROWTH_BYTES_MAX,
     IDLE_SHARE,
     PAUSES,
     POSTPONED_WINDOWS_MAX,
@@ -20,6 +20,7 @@ from node.runtime.cycle_collector import (
     FullSearches,
     collect_cycles,
 )
+from tests.cycles import no_cycles
 from tests.node.cluster_fixture import running_cluster
 
 WINDOW_S = WINDOW_INTERVALS * YOUNG_INTERVAL_S
@@ -78,10 +79,11 @@ async def test_an_idle_process_frees_old_cycles_once_memory_has_grown(searched, 
 
 
 def test_a_node_that_is_never_idle_makes_a_full_search_at_last():
-    searches, grown = FullSearches(1000), int(GROWTH * 1000)
-    assert not any(searches.is_due(grown - 1, 0.0) for _ in range(2 * POSTPONED_WINDOWS_MAX))
-    assert not any(searches.is_due(grown, IDLE_SHARE) for _ in range(POSTPONED_WINDOWS_MAX))
-    assert searches.is_due(grown, 1.0)
+    searches, grown = FullSearches(1000, 0), int(GROWTH * 1000)
+    assert not any(searches.is_due(grown - 1, 0, 0.0) for _ in range(2 * POSTPONED_WINDOWS_MAX))
+    assert not any(searches.is_due(grown, GROWTH_BYTES_MAX, IDLE_SHARE) for _ in range(POSTPONED_WINDOWS_MAX))
+    assert searches.is_due(grown, 0, 1.0)
+    assert FullSearches(1000, 0).is_due(1000, GROWTH_BYTES_MAX + 1, 1.0)
 
 
 async def test_the_longest_pause_is_that_of_the_last_minute(searched, autojump_clock, monkeypatch):
@@ -99,13 +101,13 @@ async def visit(node, ada, post):
     """Use a connection for reads, errors, writes and live events, and close it."""
     headers = {"Authorization": f"Bearer {ada.access_token}"}
     async with httpx.AsyncClient(base_url=node.url, headers=headers) as client:
-        for path in ("/", "/v1/feed", f"/p/{post}", "/explore?q=sea", "/v1/posts/1", "/nowhere"):
+        for path in ("/", "/v1/feed", f"/p/{post}", "/v1/posts/1"):
             assert (await client.get(path)).status_code in (200, 404)
-        gc.collect(0)  # Jinja and Werkzeug make cycles, which die young because reads never wait
         for path in (f"/v1/posts/{post}/like", f"/v1/posts/{post}/comments"):
             await client.post(path, json={"text": "The sea"})
-        async with client.stream("GET", "/v1/events") as events:
-            assert events.status_code == 200
+        for path in ("/v1/events", "/api/v1/streaming/user", "/v1/topics/goals/records"):
+            async with client.stream("GET", path, headers={"Accept": "text/event-stream"}) as events:
+                assert events.status_code == 200
     await ada.post_photo()
 
 
@@ -122,23 +124,15 @@ async def test_a_cluster_leaves_no_cycles_either(tmp_path):
 async def check_cycles(node):
     ada = await node.sign_up("ada")
     post = (await ada.post_photo())["id"]
+    await ada.call("POST", "/v1/topics", json={"name": "goals", "partitions": 1})
     await visit(node, ada, post)  # modules are imported, and templates compiled
-    gc.disable()
-    try:
-        gc.collect(1)
+    with no_cycles():
         await visit(node, ada, post)
         await until_streams_have_ended(node)
-        gc.set_debug(gc.DEBUG_SAVEALL)
-        gc.collect(1)
-        types = Counter(f"{type(each).__module__}.{type(each).__name__}" for each in gc.garbage)
-    finally:
-        gc.set_debug(0)
-        gc.garbage.clear()
-        gc.enable()
-    assert not [name for name in types if name.startswith(("node.", "cluster.", "storage."))]
 
 
 async def until_streams_have_ended(node):
-    while "\nheliograph_event_streams 0.0" not in (text := (await node.admin.get("/metrics")).text):
+    ended = "\nheliograph_event_streams 0.0", "\nheliograph_topic_streams 0.0"
+    while not all(map((text := (await node.admin.get("/metrics")).text).count, ended)):
         await trio.sleep(0.01)
     assert "\nheliograph_gc_pause_max_seconds " in text
