@@ -30,7 +30,9 @@ class Confirmations:
 
     def __init__(self, require_current: Callable[..., Awaitable[None]]) -> None:
         self._require_current = require_current
-        self._before: dict[int, Positions] = {}  # by partition: its rows suffice for the records before these
+        self.count = 0  # of those that have ended
+        # By partition: the number of its last confirmation, and the records before which its rows suffice.
+        self._confirmed: dict[int, tuple[int, Positions]] = {}
 
     def content(self, view: View, event: RecentEvent | MissedEvent, user: int) -> msgspec.Struct | None:
         """Return the content of an event; None if the user may not see it. Raises Unconfirmed."""
@@ -39,20 +41,23 @@ class Confirmations:
             return content
         rows = _WatchedRows(view.rows)
         content = event.type.content(view._replace(rows=rows), event.change, user)
-        if unconfirmed := {number for number in rows.partitions if not self._suffices(number, event)}:
+        if unconfirmed := {number for number in rows.partitions if not self._suffices(number, view, event)}:
             raise Unconfirmed(unconfirmed)
         return content
 
-    def _suffices(self, partition: int, event: RecentEvent | MissedEvent) -> bool:
-        before = self._before.get(partition)
-        return partition == event.partition or (before is not None and event.offset < before[event.partition])
+    def _suffices(self, partition: int, view: View, event: RecentEvent | MissedEvent) -> bool:
+        if partition == event.partition or partition not in self._confirmed:
+            return partition == event.partition
+        number, before = self._confirmed[partition]
+        return number <= view.confirmations and event.offset < before[event.partition]
 
     async def confirm(self, partitions: set[int], positions: Positions) -> None:
         """Wait until the partitions suffice for the records before `positions`, which this node has seen.
         Raises Unavailable if that takes too long."""
         before = positions.copy()
         await self._require_current(*partitions)
-        self._before.update(dict.fromkeys(partitions, before))
+        self.count += 1
+        self._confirmed.update(dict.fromkeys(partitions, (self.count, before)))
 
 
 class _WatchedRows:

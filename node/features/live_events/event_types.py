@@ -32,6 +32,7 @@ class View(NamedTuple):
     avatar_url: AvatarUrl
     file_url: FileUrl | None = None
     may_lag: bool = False  # a content that lacks a row can return None, and then runs again on newer rows
+    confirmations: int = 0  # how many had ended before `rows` were opened; later ones say nothing about them
 
     def person(self, user: int, viewer: int) -> ShortUser | None:
         """Return the user as lists show them to the viewer; None if they are hidden from each other."""

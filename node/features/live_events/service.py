@@ -277,13 +277,18 @@ class LiveEvents:
         for at in range(0, len(users), RECIPIENTS_PER_TURN):
             if at:
                 await trio.lowlevel.checkpoint()
-            with self._read() as rows:
-                view = View(rows, self._avatar_url, self._file_url)
+            with self._view() as view:
                 for user in users[at : at + RECIPIENTS_PER_TURN]:
                     try:
                         self._deliver(view, event, user, is_of_author=isinstance(recipients, FollowersOf))
                     except UNREADABLE as error:
                         self.leave_out((it for it in self._streams.get(user, ()) if it.GETS_EVENTS), error)
+
+    @contextmanager
+    def _view(self) -> Iterator[View]:
+        confirmations = self._confirmations.count
+        with self._read() as rows:
+            yield View(rows, self._avatar_url, self._file_url, confirmations=confirmations)
 
     def leave_out(self, streams: Iterable[EventStream], error: Exception) -> None:
         """Note that these streams may have missed an event because of the error. Until their `reload` they
@@ -328,8 +333,7 @@ class LiveEvents:
     async def _send_counts_of(self, post: int, author: int) -> None:
         users = await self.connected_followers(author)
         for at in range(0, len(users), RECIPIENTS_PER_TURN):
-            with self._read() as rows:
-                view = View(rows, self._avatar_url, self._file_url)
+            with self._view() as view:
                 for user in users[at : at + RECIPIENTS_PER_TURN]:
                     with errors_logged():  # the next count replaces this one
                         self._send_count(view, post, user)
@@ -530,8 +534,7 @@ class LiveEvents:
             following = frozenset(read_following(rows, stream.user))
         # Further events may come while rows are fetched from other nodes.
         while missed := self._recent.after(since, stream.user, following):
-            with self._read() as rows:
-                view = View(rows, self._avatar_url, self._file_url)
+            with self._view() as view:
                 for event in missed:
                     self._send_missed(view, stream, since, event)
         ahead = {
@@ -569,8 +572,7 @@ class LiveEvents:
             except TooMuch:
                 self._tell_to_reload(stream)
                 return
-            with self._read() as rows:
-                view = View(rows, self._avatar_url, self._file_url)
+            with self._view() as view:
                 for event in missed:
                     self._send_missed(view, stream, since, event)
             for partition, offset in enumerate(until.offsets):

@@ -1,11 +1,17 @@
 """Events wait for the rows of other partitions in which their node lags."""
 
+from types import SimpleNamespace
+
 import pytest
 import trio
 
 from node.features.blocks.commands import BlockUser
 from node.features.deletion.commands import DeleteAccount
 from node.features.follows.commands import Follow
+from node.features.live_events.confirmations import Confirmations, Unconfirmed
+from node.features.live_events.event_types import View
+from node.features.live_events.positions import Positions
+from node.features.live_events.recent_events import RecentEvent
 from node.features.live_events.service import RELOAD_S
 from node.features.messages.commands import OpenConversation, SendMessage
 from node.features.posts.comment_commands import AddComment, Added
@@ -102,3 +108,16 @@ async def test_a_client_reloads_if_the_lag_lasts(autojump_clock, site):
     site.lagging.clear()
     await trio.sleep(RELOAD_S)
     assert of_ann.names == ["reload", "follow", "reload"]
+
+
+async def test_a_confirmation_says_nothing_about_rows_that_were_opened_before():
+    async def require_current(*_partitions):
+        pass
+
+    kind = SimpleNamespace(content=lambda view, _change, _user: view.rows.get(b"\0\2 of a new account"))
+    event, confirmations = RecentEvent(1, 1, 1, kind, None), Confirmations(require_current)
+    older = View({}, lambda *_: None, confirmations=confirmations.count)
+    await confirmations.confirm({2}, Positions([2, 2, 2]))
+    with pytest.raises(Unconfirmed):
+        confirmations.content(older, event, 7)
+    assert confirmations.content(older._replace(confirmations=confirmations.count), event, 7) is None
