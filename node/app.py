@@ -106,7 +106,7 @@ async def run_node(
     error that stops a shard.
     """
     sys.setswitchinterval(SWITCH_INTERVAL_S)
-    with await _open_directory(data, settings, token) as directory:
+    with await startup.unless_stopped(_open_directory(data, settings, token), stop) as directory:
         kafka = (settings.kafka,) if settings.kafka.enabled else ()
         for listener in (settings.admin, settings.http, *kafka):
             await check_free(listener.host, listener.port)
@@ -212,7 +212,8 @@ async def open_node(
     listening = await listen(settings.cluster) if join_state.has_cluster(directory) else None
     if listening is not None:
         secret = directory.keys / CLUSTER_SECRET
-        await join_state.complete(directory, listening.address, settings.cluster, secret)
+        admission = join_state.complete(directory, listening.address, settings.cluster, secret)
+        await startup.unless_stopped(admission, stop)
     engine, shards, stores = await trio.to_thread.run_sync(open_engine, directory, settings)
     with stores:  # closed last, after all tasks and threads that read or write have ended
         start_check = start_check or StartCheck(is_complete=True)

@@ -29,7 +29,7 @@ CONNECT_TIMEOUT_S: Final = 10.0  # longer than for links, which try again
 DESCRIBE_TIMEOUT_S: Final = 5.0
 JOIN_TIMEOUT_S: Final = 25.0  # a majority of the meta group must commit it
 # A node accepts two links a second from joining nodes, and each of them needs five.
-BUSY_TIMEOUT_S: Final = 180.0  # enough for 63 nodes that start at once
+BUSY_TIMEOUT_S: Final = 180.0  # enough for 63 machines that start at once
 BUSY_DELAYS_S: Final = (0.5, 3.0)  # at random between these, so that the waiting nodes do not return together
 
 

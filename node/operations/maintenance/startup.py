@@ -5,7 +5,8 @@ node serves. Until then, damage is found in the same way as damage that occurs l
 rows, and a fatal signal or a damaged page restarts the node, which then checks first.
 """
 
-from typing import Final
+from collections.abc import Awaitable
+from typing import Final, TypeVar
 
 import trio
 
@@ -23,6 +24,8 @@ from storage.file_system_type import NETWORK_TYPES, file_system_type
 log = get_logger("node")
 
 MOVE: Final = "stop the node and move its data to a disk of this machine"
+
+T = TypeVar("T")
 
 
 class StoppedEarly(Exception):
@@ -46,6 +49,20 @@ async def prepare(directory: DataDirectory, settings: Settings, stop: trio.Event
     if start_check is None:
         raise StoppedEarly("the node was stopped while it repaired its data; the next start continues")
     return start_check
+
+
+async def unless_stopped(step: Awaitable[T], stop: trio.Event) -> T:
+    """Return the result of a step of joining, which may take minutes. Raises its error, or StoppedEarly."""
+    error: Exception = StoppedEarly("the node was stopped while it joined; the next start continues")
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(_cancel_after, stop, nursery.cancel_scope)
+        try:
+            return await step
+        except Exception as failure:  # noqa: BLE001  # raised below, without the nursery's group around it
+            error = failure
+        finally:
+            nursery.cancel_scope.cancel()
+    raise error
 
 
 def warn_of_network_file_system(directory: DataDirectory) -> None:

@@ -1,12 +1,18 @@
 """The files in which a member stores its certificates and the state of its join."""
 
 import pytest
+import trio
 
 from cluster.members.meta_rows import Cluster as ClusterRow
 from cluster.peers import certificates
+from node.app import run_node
 from node.membership import join_state
 from node.membership.join_state import CannotJoin, JoinState
+from node.operations.maintenance.startup import StoppedEarly
+from node.runtime.settings_sources import load
 from storage.directory import DataDirectory, cluster_file
+from tests.node.cluster_fixture import invited, running_cluster
+from tests.node.node_fixture import SMALL
 
 NOW = 1_800_000_000_000
 DAY_MS = 24 * 3600 * 1000
@@ -68,3 +74,16 @@ def test_a_damaged_join_state_is_named(raw):
     with pytest.raises(CannotJoin, match=r"cluster\.json"):
         join_state.decode_state(raw)
     assert join_state.decode_state(b"") is None
+
+
+async def test_a_node_that_waits_for_its_turn_can_be_stopped(tmp_path, monkeypatch):
+    stop = trio.Event()
+
+    def busy(*_):
+        stop.set()
+        return False
+
+    async with running_cluster(tmp_path, "a") as (first,):
+        monkeypatch.setattr("cluster.peers.server.RateLimit.admits", busy)
+        with pytest.raises(StoppedEarly):
+            await run_node(tmp_path / "b", load(flags=SMALL, environment={}), stop, await invited(first))
