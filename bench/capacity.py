@@ -13,7 +13,7 @@ from bench.results import PUBLISHED, Report
 
 Load = Literal["likes", "mixed writes", "first home pages"]
 
-CLUSTERS: Final = (3, 6, 12)  # the numbers of nodes that are measured, besides one; more are extrapolated
+CLUSTERS: Final = (3, 6, 12, 24)  # the numbers of nodes that are measured, besides one; more are extrapolated
 # Assumed for a person and a day, as docs/operators/guide.md says.
 WRITES, PAGES, PICTURES, PHOTOS = 15, 28, 100, 0.2
 PICTURE_BYTES, PHOTO_BYTES, ROWS_BYTES = 190e3, 4e6, 3800
@@ -35,13 +35,8 @@ def break_even(rates: dict[int, float]) -> int | None:
 
 def _measured_per_s(report: Report, load: Load, nodes: int) -> float:
     """Return the rate of a whole cluster of a measured size, in which each node has one core."""
-    if load == "first home pages":
-        site = "6 nodes" if nodes > 1 else "1 node"
-        return nodes * 1000 / report.value("first-visits", f"{site}, home page: CPU time of a first visit")
-    alone = 1000 / report.value("write-scaling", f"1 node: CPU time of a {load.removesuffix('s')}")
-    runs = ("write-scaling", "against") if nodes > 1 else ()  # both have this ratio, and the lower one counts
-    ratios = (report.value(run, f"{nodes} nodes: {load}", "one node of this version") for run in runs)
-    return alone * min(ratios, default=1)
+    name = f"{nodes} {'nodes' if nodes > 1 else 'node'}: {load} a second"
+    return report.value("write-scaling", name)
 
 
 def per_s(report: Report, load: Load, nodes: int) -> float:
@@ -162,7 +157,7 @@ def _figure(figure: cells.Figure) -> tuple[str, str]:
 
 
 def _cells(report: Report) -> dict[str, str]:
-    demand = cells.Demand(*(_at_peak(cells.PEOPLE * each) for each in (WRITES, PAGES, PICTURES, PHOTOS)))
+    demand = cells.Demand(*(_at_peak(cells.PEOPLE * each) for each in (WRITES, PAGES, PHOTOS)))
     costs = cells.Costs(
         like_ms=_cost_ms(report, "likes", cells.CELL_NODES),
         page_ms=_cost_ms(report, "first home pages", cells.CELL_NODES),

@@ -22,7 +22,7 @@ SEARCH_PAGES: Final = 3  # A search, or indexing a post, costs as much as so man
 ROUTER_MS: Final = 0.1  # of CPU time for a request
 SPARE_SHARE: Final = 0.1  # of the nodes
 STANDBY_LAG_S: Final = 10  # above which the cluster's status warns
-PAGE_POSTS: Final = 20
+PAGE_POSTS: Final = 10  # of a home page; each is fetched from its cell
 
 FAMOUS_FOLLOWERS: Final = 100_000_000
 RUSH_S: Final = 600  # after a famous account's post …
@@ -40,7 +40,6 @@ class Demand(NamedTuple):
 
     writes: float
     pages: float
-    posts_seen: float
     photos: float
 
 
@@ -80,7 +79,7 @@ def traffic(demand: Demand, cells: int, *, pushes: bool = True) -> Traffic:
     remote_share = 1 - 1 / cells
     return Traffic(
         feeds=(demand.photos if pushes else demand.pages) * reached_cells(cells),
-        posts=demand.posts_seen * remote_share,
+        posts=demand.pages * PAGE_POSTS * remote_share,
         writes=demand.writes * MESSAGES_PER_WRITE * remote_share,
         search=demand.pages * SEARCH_SHARE + demand.photos,
     )

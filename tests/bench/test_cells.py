@@ -7,7 +7,7 @@ import pytest
 from bench import capacity, cells
 from bench.results import PUBLISHED, Report
 
-DEMAND = cells.Demand(writes=200_000, pages=400_000, posts_seen=1_500_000, photos=3000)
+DEMAND = cells.Demand(writes=200_000, pages=400_000, photos=3000)
 COSTS = cells.Costs(like_ms=6, page_ms=20, lone_like_ms=1, photo_ms=250, usable_ms=600)
 
 

@@ -191,9 +191,8 @@ def describe(rounds: Rounds) -> str:
     )
     troubles = Counter({name: grown[metric] for name, metric in TROUBLES.items()})
     troubles = sum((outcome.answers.failures for outcome in rounds), troubles)
-    return f"{counts} for each of {successes:,}" + "".join(
-        f"; {name}: {n:,.0f}" for name, n in troubles.items()
-    )
+    counts = f"{counts} for each of {successes:,}" if counts else f"{successes:,} successes"
+    return counts + "".join(f"; {name}: {n:,.0f}" for name, n in troubles.items())
 
 
 def _rate(outcome: Outcome) -> float:
