@@ -36,7 +36,7 @@ CELLS_MAX: Final = 1 + (2**SPARE_ID_BITS - 1) * 2 ** (SEQUENCE_BITS - KEPT_SEQUE
 
 
 class Demand(NamedTuple):
-    """What all people do in a second at the peak."""
+    """The requests of all people in a second at the peak."""
 
     writes: float
     pages: float
