@@ -24,13 +24,25 @@ class EventStream:
     """One client. `begins`: the number of the first live event that it gets; inf while older ones are
     missing. `ahead`: partitions of which the client has seen more than this node, with their next offsets."""
 
-    __slots__ = ("ahead", "beats", "beats_at", "begins", "is_open", "on_end", "on_room", "session", "user")
+    __slots__ = (
+        "ahead",
+        "beats",
+        "beats_at",
+        "begins",
+        "is_open",
+        "on_end",
+        "on_room",
+        "session",
+        "user",
+        "was_live",
+    )
     GETS_EVENTS = True  # False: it has events of another protocol, and only needs heartbeats and checks
 
     def __init__(self, user: int, session: int) -> None:
         self.user = user
         self.session = session
         self.begins: float = inf
+        self.was_live = False  # `begins` has been finite
         self.ahead: dict[int, int] | None = None
         self.beats = 0  # heartbeats since the last id
         self.beats_at = 0.0  # when the next one is due

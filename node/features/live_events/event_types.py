@@ -46,3 +46,4 @@ class EventType(NamedTuple):
     change: type[Any]
     recipients: Callable[[Reader, Any], Recipients]
     content: Callable[[View, Any, int], msgspec.Struct | None]
+    waits_for_rows: bool = True  # False: without content, it is dropped at once (`confirmations.py`)

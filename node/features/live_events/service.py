@@ -115,6 +115,7 @@ class LiveEvents:
         self._unread: set[int] = set()  # partitions whose records must be read from the rows
         self._postponed: set[int] = set()  # the same, after that has failed
         self._left_out: set[EventStream] = set()  # they get nothing more before their `reload`
+        self._paused: dict[EventStream, Positions] = {}  # from which they will continue
         self._reload_at = 0.0
         self._outages: dict[int, set[EventStream]] = {}  # by partition: the streams that needed it
         self._arrived = trio.Event()
@@ -280,7 +281,7 @@ class LiveEvents:
             with self._view() as view:
                 for user in users[at : at + RECIPIENTS_PER_TURN]:
                     try:
-                        self._deliver(view, event, user, is_of_author=isinstance(recipients, FollowersOf))
+                        self._deliver(view, event, user)
                     except UNREADABLE as error:
                         self.leave_out((it for it in self._streams.get(user, ()) if it.GETS_EVENTS), error)
 
@@ -303,6 +304,7 @@ class LiveEvents:
     def _hold_back(self, streams: Iterable[EventStream]) -> None:
         for stream in streams:
             stream.begins = inf
+            self._paused.pop(stream, None)
             self._left_out.add(stream)
 
     def _catch_up(self, now: float) -> None:
@@ -374,17 +376,13 @@ class LiveEvents:
             last = keys[-1]
             await trio.lowlevel.checkpoint()
 
-    def _deliver(self, view: View, event: RecentEvent, user: int, *, is_of_author: bool) -> None:
-        """`is_of_author`: the event is for all followers, and the author's partition has its content."""
+    def _deliver(self, view: View, event: RecentEvent, user: int) -> None:
         streams = [stream for stream in self._streams.get(user, ()) if self._gets(stream, event)]
         streams = [stream for stream in streams if self._check(view.rows, stream)]
         if not streams:
             return
         try:
-            if is_of_author:
-                content = event.type.content(view, event.change, user)
-            else:
-                content = self._confirmations.content(view, event, user)
+            content = self._confirmations.content(view, event, user)
         except Unconfirmed as unconfirmed:
             for stream in streams:
                 since = self._positions_of(stream)
@@ -491,8 +489,10 @@ class LiveEvents:
     def _pause(self, stream: EventStream, since: Positions, partitions: set[int]) -> None:
         """Send nothing to the stream until this node's rows of the partitions are confirmed."""
         assert self._tasks is not None
-        stream.begins = inf
-        self._tasks.start_soon(self._continue_when_confirmed, stream, since, partitions)
+        if stream.is_open:
+            stream.begins = inf
+            self._paused[stream] = since
+            self._tasks.start_soon(self._continue_when_confirmed, stream, since, partitions)
 
     async def _continue_when_confirmed(
         self, stream: EventStream, since: Positions, partitions: set[int]
@@ -500,8 +500,9 @@ class LiveEvents:
         with self._sending_missed(stream, since):
             await self._confirmations.confirm(partitions, self._positions)
             with self._read() as rows:
-                is_signed_in = self._check(rows, stream)
-            if is_signed_in and stream.is_open and stream.begins == inf:  # a `reload` ends the pause too
+                self._check(rows, stream)
+            if self._paused.get(stream) is since:  # a `reload` or the stream's end also ends the pause
+                del self._paused[stream]
                 self._continue(stream, since)
 
     @contextmanager
@@ -520,11 +521,14 @@ class LiveEvents:
     def _go_live(self, stream: EventStream) -> None:
         """From now on, the stream gets all events as they happen."""
         stream.begins = self._number + 1
-        stream.write(self._id_line(stream) + b"\n")
+        if not stream.was_live:  # an id after a pause would reveal the hidden event that caused it
+            stream.was_live = True
+            stream.write(self._id_line(stream) + b"\n")
 
     def _tell_to_reload(self, stream: EventStream) -> None:
         self._reloads += 1
-        stream.ahead = None
+        self._paused.pop(stream, None)
+        stream.ahead, stream.was_live = None, True
         stream.begins = self._number + 1
         stream.write(self._id_line(stream) + RELOAD)
 
@@ -584,6 +588,7 @@ class LiveEvents:
     def _ended(self, stream: EventStream, reason: str) -> None:
         self._count -= 1
         self._slow += reason == SLOW
+        self._paused.pop(stream, None)
         for waiting in self._outages.values():
             waiting.discard(stream)
         streams = self._streams[stream.user]

@@ -153,10 +153,10 @@ def _request(view: View, change: changes.Followed, viewer: int) -> FollowEvent |
 
 
 EVENT_TYPES: Final = (
-    EventType("post", changes.Published, _followers, _published),
-    EventType("post_removed", changes.PostGone, _followers, _gone),
-    EventType("post_removed", changes.Withdrawn, _followers, _withdrawn),
-    EventType("post_removed", changes.AudienceNarrowed, _followers, _narrowed),
+    EventType("post", changes.Published, _followers, _published, waits_for_rows=False),
+    EventType("post_removed", changes.PostGone, _followers, _gone, waits_for_rows=False),
+    EventType("post_removed", changes.Withdrawn, _followers, _withdrawn, waits_for_rows=False),
+    EventType("post_removed", changes.AudienceNarrowed, _followers, _narrowed, waits_for_rows=False),
     EventType("like", changes.Liked, _author, _liked),
     EventType("comment", changes.Commented, _author, _commented),
     EventType("follow", changes.Followed, _followed, _follower),

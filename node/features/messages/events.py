@@ -125,6 +125,6 @@ def _changed(view: View, change: changes.ConversationChanged, viewer: int) -> Co
 EVENT_TYPES: Final = (
     EventType("message", changes.MessageSent, _members, _sent),
     EventType("message_deleted", changes.MessageWithdrawn, _members, _withdrawn),
-    EventType("messages_read", changes.MessagesRead, _members, _read),
+    EventType("messages_read", changes.MessagesRead, _members, _read, waits_for_rows=False),
     EventType("conversation", changes.ConversationChanged, _members, _changed),
 )

@@ -1,7 +1,5 @@
 """Events wait for the rows of other partitions in which their node lags."""
 
-from types import SimpleNamespace
-
 import pytest
 import trio
 
@@ -9,11 +7,11 @@ from node.features.blocks.commands import BlockUser
 from node.features.deletion.commands import DeleteAccount
 from node.features.follows.commands import Follow
 from node.features.live_events.confirmations import Confirmations, Unconfirmed
-from node.features.live_events.event_types import View
+from node.features.live_events.event_types import EventType, View
 from node.features.live_events.positions import Positions
 from node.features.live_events.recent_events import RecentEvent
 from node.features.live_events.service import RELOAD_S
-from node.features.messages.commands import OpenConversation, SendMessage
+from node.features.messages.commands import MarkRead, OpenConversation, SendMessage, SetMessaging
 from node.features.posts.comment_commands import AddComment, Added
 from node.features.posts.like_commands import Like
 from node.runtime.database import CURRENT_TIMEOUT_S
@@ -97,6 +95,49 @@ async def test_what_is_hidden_meanwhile_stays_hidden(autojump_clock, site, deed)
     assert [(name, event["user"]["id"]) for name, event in of_ann.events] == [("follow", str(bob))]
 
 
+async def test_a_pause_for_a_hidden_event_sends_no_bytes(autojump_clock, site):
+    ann, node, written = site.sign_up("ann"), await site.node(), []
+    (await site.listen(node, ann)).write = written.append
+    site.lag(PARTITION_OF_NEW)
+    new = site.sign_up("new")
+    await site.run(ann, Follow(ann, new))
+    await site.run(new, BlockUser(new, ann))
+    await catch_up(site)
+    assert written == []
+
+
+@pytest.mark.parametrize("lags", [False, True])
+async def test_a_hidden_read_receipt_sends_no_bytes(autojump_clock, site, lags):
+    ann, bob, node, written = site.sign_up("ann"), site.sign_up("bob"), await site.node(), []
+    pair = pair_id(ann, bob)
+    await site.run(ann, Follow(ann, bob))
+    await site.run(bob, SetMessaging(bob, hides_receipts=True))
+    await site.run(ann, OpenConversation(ann, bob, 0))
+    await site.run(pair, SendMessage(ann, pair, "Hello"))
+    (await site.listen(node, ann)).write = written.append
+    of_bob = await site.listen(node, bob)
+    if lags:
+        site.lag(partition_of(bob))
+    await site.run(pair, MarkRead(bob, pair, 0))
+    await trio.sleep(CURRENT_TIMEOUT_S + 0.1)
+    assert written == [] and "messages_read" in of_bob.names
+
+
+async def test_a_pause_that_a_reload_has_ended_repeats_no_events(autojump_clock, site):
+    ann, bob, node = site.sign_up("ann"), site.sign_up("bob"), await site.node()
+    of_ann = await site.listen(node, ann)
+    site.lag(PARTITION_OF_NEW)
+    site.lag(sum(b"newer") % 256)
+    await site.run(ann, Follow(ann, site.sign_up("new")))
+    node._tell_to_reload(of_ann)
+    await site.run(ann, Follow(ann, bob))
+    await site.run(ann, Follow(ann, site.sign_up("newer")))
+    del site.lagging[PARTITION_OF_NEW]
+    await trio.sleep(0.1)
+    await catch_up(site)
+    assert [event["user"]["username"] for _, event in of_ann.events[1:]] == ["bob", "newer"]
+
+
 async def test_a_client_reloads_if_the_lag_lasts(autojump_clock, site):
     ann, bob, node = site.sign_up("ann"), site.sign_up("bob"), await site.node()
     of_ann = await site.listen(node, ann)
@@ -114,7 +155,7 @@ async def test_a_confirmation_says_nothing_about_rows_that_were_opened_before():
     async def require_current(*_partitions):
         pass
 
-    kind = SimpleNamespace(content=lambda view, _change, _user: view.rows.get(b"\0\2 of a new account"))
+    kind = EventType("follow", object, None, lambda view, *_: view.rows.get(b"\0\2 of a new account"))
     event, confirmations = RecentEvent(1, 1, 1, kind, None), Confirmations(require_current)
     older = View({}, lambda *_: None, confirmations=confirmations.count)
     await confirmations.confirm({2}, Positions([2, 2, 2]))
