@@ -129,6 +129,7 @@ class RequestHandler(TrioASGIHTTPConnection):
             else:
                 await _send(send, response)
         finally:
+            request.routing_exception = None  # its traceback refers to the request, which is a cycle
             rule = request.url_rule
             route = matched[0].route.path if matched else rule.rule if rule else "none"
             seconds = perf_counter() - began if took is None else took

@@ -101,7 +101,7 @@ async def visit(node, ada, post):
     """Use a connection for reads, errors, writes and live events, and close it."""
     headers = {"Authorization": f"Bearer {ada.access_token}"}
     async with httpx.AsyncClient(base_url=node.url, headers=headers) as client:
-        for path in ("/", "/v1/feed", f"/p/{post}", "/v1/posts/1"):
+        for path in ("/", "/v1/feed", f"/p/{post}", "/v1/posts/1", "/nothing"):
             assert (await client.get(path)).status_code in (200, 404)
         for path in (f"/v1/posts/{post}/like", f"/v1/posts/{post}/comments"):
             await client.post(path, json={"text": "The sea"})
