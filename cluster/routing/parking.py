@@ -8,6 +8,7 @@ late, until they time out with an unknown outcome.
 from bisect import bisect_left
 from collections import deque
 from collections.abc import Callable
+from math import inf
 from typing import Final
 
 import msgspec
@@ -17,6 +18,8 @@ PARKED_MAX: Final = 256  # requests that give up their turn …
 PARKED_S: Final = 0.8  # … but not more than were answered in this time; clients give up after a second or two
 QUICK_S: Final = 0.25  # a request that is parked for longer has met a backlog, or a partition that hangs
 SLOW_SHARE_MAX: Final = 1 / 3  # of the recent requests; more show that the cluster as a whole has a backlog
+SLOW_MIN: Final = 16  # fewer can exceed that share by chance, so they count only next to late answers
+LATE_S: Final = 2.0  # a slower answer may be the timeout of a partition that hangs
 
 
 class Parking:
@@ -27,6 +30,7 @@ class Parking:
         self.on_parked: Callable[[], None] = lambda: None
         self._answered_at: deque[float] = deque(maxlen=PARKED_MAX)
         self._quick_at: deque[float] = deque(maxlen=PARKED_MAX)  # of the answers within QUICK_S
+        self._late_at = -inf  # of the last answer between QUICK_S and LATE_S
         self._unanswered: list[float] = []  # when they were first parked, in order
 
     @property
@@ -43,6 +47,8 @@ class Parking:
         slow_until, unanswered = now - QUICK_S, self._unanswered
         slow = bisect_left(unanswered, slow_until) - bisect_left(unanswered, slow_until - PARKED_S)
         quick = len(self._quick_at) - bisect_left(self._quick_at, now - PARKED_S)
+        if quick and slow < SLOW_MIN and self._late_at < now - PARKED_S:
+            return False
         return slow >= SLOW_SHARE_MAX * (slow + quick)
 
     def begin(self, now: float) -> None:
@@ -64,6 +70,8 @@ class Parking:
         self._answered_at.append(now)
         if now - parked_at < QUICK_S:
             self._quick_at.append(now)
+        elif now - parked_at < LATE_S:
+            self._late_at = now
 
 
 class Turn(msgspec.Struct):

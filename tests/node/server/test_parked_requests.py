@@ -3,6 +3,7 @@
 from collections import Counter
 from functools import partial
 from itertools import cycle
+from random import Random
 
 import pytest
 import trio
@@ -143,9 +144,10 @@ async def test_overload_is_rejected_early_although_some_writes_are_quick(sustain
     assert sum(wait_s <= 2 for wait_s in waits_s) >= 0.8 * sustained * 10
 
 
-async def test_partitions_that_hang_block_no_writes_to_others(autojump_clock):
-    durations_s = cycle((WRITE_TIMEOUT_MS / 1000, 0.03, 0.03, 0.03))
-    assert len(await offer(30, 30, lambda: trio.sleep(next(durations_s)))) == 30 * 30
+@pytest.mark.parametrize("seed", range(2))
+async def test_partitions_that_hang_block_no_writes_to_others(seed, autojump_clock):
+    duration_s = partial(Random(seed).choice, (WRITE_TIMEOUT_MS / 1000, 0.03, 0.03, 0.03))
+    assert len(await offer(30, 15, lambda: trio.sleep(duration_s()))) == 30 * 15
 
 
 @pytest.mark.slow
