@@ -9,7 +9,7 @@ from node.features.federation.addresses import host_of, origin_of
 from node.runtime.text_input import cut
 from node.social.text_links import Mention, find_links
 
-# The parser is quadratic for some input, so the rest is cut off. No text that we keep needs more.
+# The parser runs in the event loop, so the rest is cut off. No text that we keep needs more.
 HTML_MAX: Final = 30_000  # characters
 TAGS_MAX: Final = 1000
 LINK_MAX: Final = 3000  # characters of the attributes of a link
@@ -68,8 +68,10 @@ def text_of(html: str, host: str, own_host: str) -> str:
     a host means an account of that server, unless it links to ours."""
     html = "<".join(_CONTROL.sub("", html[:HTML_MAX]).split("<")[: TAGS_MAX + 1])
     reader = _Reader(own_host, has_markup=bool(re.search(r"<(?:p|br|div)\b", html, re.IGNORECASE)))
-    reader.feed(_UNPARSABLE.sub(lambda match: escape(match[0]), html))
-    reader.close()
+    markup, end, rest = _UNPARSABLE.sub(lambda match: escape(match[0]), html).rpartition(">")
+    # `close` would parse an unfinished tag again from each `<` in it; browsers drop such a tag too. Without
+    # the line break, the parser would wait for the end of a character reference.
+    reader.feed(markup + end + rest.replace("<", "&lt;") + "\n")
     reader.end_link()
     text = re.sub(r"\n{3,}", "\n\n", "\n".join(line.strip() for line in "".join(reader.parts).split("\n")))
     parts, position = [], 0

@@ -20,6 +20,8 @@ def note(**fields):
     [
         ("<p>One<br>two\n</p><p>Three &amp; <b>four</b></p>", "One\ntwo\n\nThree & four"),
         ("One\ntwo", "One\ntwo"),
+        ("<b>If</b> a<b, ask R&D", "If a<b, ask R&D"),
+        ('One<a b=">" <a b=">" ', "One"),
         ("<script>alert(1)</script>&lt;b&gt;<img src=x alt=':wave:'>&#1;ada\0", "<b>:wave:ada"),
         ("<ul><li>a</li><li>b</li></ul>", "• a\n• b"),
         (
