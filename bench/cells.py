@@ -148,7 +148,7 @@ def _famous(costs: Costs, cells: int) -> list[Figure]:
         ),
         Figure(f"… at the author's cell, if each cell renews its copy every {LEASE_S} s", cells / LEASE_S),
         Figure(f"likes a second, if {RUSH_LIKERS * 100:g} % like the post", rush * RUSH_LIKERS),
-        Figure("… that one leader accepts at best", 1000 / costs.lone_like_ms),
+        Figure("… that a single node accepts", 1000 / costs.lone_like_ms),
         Figure(
             f"counts a second, if each cell sends one every {COUNT_INTERVAL_S} s", cells / COUNT_INTERVAL_S
         ),

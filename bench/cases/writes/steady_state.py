@@ -107,6 +107,8 @@ def _rows(run: Run, site: Site) -> Iterator[Row]:
     )
     details = f"{samples[0].memory_mb:.0f}, {middle:.0f} and {end:.0f} MB; {successes:,} successes"
     details += "".join(f"; {code}: {count:,}" for code, count in failures.items())
+    if site.clock.factor > 1:
+        details += f"; {seconds / 60 / site.clock.factor:g} minutes by the nodes' slowed clocks"
     what = f"{name}: growth of memory in the second half of {seconds / 60:.0f} minutes"
     yield Row(run.benchmark, what, "%", max(0.0, 100 * (end / middle - 1)), MEMORY_GOAL, details)
     for what, field, unit in (("open files", 1, ""), ("tasks", 2, ""), ("journal", 3, "MB")):
