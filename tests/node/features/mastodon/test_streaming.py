@@ -5,9 +5,12 @@ from copy import copy
 
 import pytest
 import trio
+from msgspec.json import encode
 from trio_websocket import ConnectionClosed, ConnectionRejected, open_websocket_url
 
+from node.features.mastodon.streams import AppStreams
 from node.features.notifications import push_news, push_sender
+from node.runtime.database import Behind
 from node.server.direct_routes import DirectRoutes
 from tests.node.features.oauth.apps import token_of
 from tests.node.node_fixture import picture, running
@@ -85,6 +88,44 @@ async def test_only_the_first_message_of_a_stranger_notifies_apps(tmp_path, monk
             [mention] = await app.call("GET", "/api/v1/notifications")
             assert (mention["type"], mention["status"]["id"]) == ("mention", sent[1]["id"])
             assert (str(pushed["notification_id"]), pushed["body"]) == (mention["id"], "Hello")
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("ending", ["confirmed", "no leader", "too many"])
+async def test_events_wait_behind_one_that_needs_a_confirmation(node, monkeypatch, ending):
+    ada, bob, cem = [await node.sign_up(name) for name in ("ada", "bob", "cem")]
+    is_confirmed, send = trio.Event(), AppStreams._try_to_send
+
+    def send_unless_lagging(self, rows, stream, channel, event, render):
+        def render_unless_lagging(rendering):
+            payload = render(rendering)
+            return payload if is_confirmed.is_set() or bob.id.encode() not in encode(payload) else None
+
+        return send(self, rows, stream, channel, event, render_unless_lagging)
+
+    async def confirm_late(*arguments, confirm=AppStreams._send_when_confirmed):
+        await is_confirmed.wait()
+        if ending == "no leader":
+            raise Behind(0)
+        await confirm(*arguments)
+
+    monkeypatch.setattr(AppStreams, "_try_to_send", send_unless_lagging)
+    monkeypatch.setattr(AppStreams, "_send_when_confirmed", confirm_late)
+    if ending == "too many":
+        monkeypatch.setattr("node.features.mastodon.streams.WAITING_MAX", 0)
+    url = f"{node.url.replace('http', 'ws')}{STREAMING}/user?access_token="
+    async with open_websocket_url(url + ada.access_token) as hers:
+        async with open_websocket_url(url + cem.access_token) as his:
+            for follower, followed in ((bob, ada), (cem, ada), (ada, cem)):
+                await follower.follow(followed)
+                await node.settled()
+            await next_event(his)  # other streams do not wait
+        is_confirmed.set()
+        if ending == "confirmed":
+            assert [(await next_event(hers))[2]["account"]["id"] for _ in range(2)] == [bob.id, cem.id]
+        else:
+            with pytest.raises(ConnectionClosed):
+                await next_event(hers)
 
 
 async def test_server_sent_events(node):
