@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 from functools import partial
-from importlib.metadata import version
 
 from node.features.installation import App
 from node.http import forwarded, openapi
@@ -10,6 +9,7 @@ from node.http.app_paths import APP_TAG, SERVER_TAG
 from node.http.request_checks import WEB, RequestChecks
 from node.http.routes import Routes
 from node.runtime.node import Node
+from node.runtime.version import VERSION
 from node.server.listener_routes import ListenerRoutes
 from node.web.asset_pages import make_fallback
 from node.web.shell import Web
@@ -29,7 +29,5 @@ def make_api(node: Node, other_routes: Sequence[Routes] = ()) -> ListenerRoutes:
         if routes.tag not in (WEB, APP_TAG, SERVER_TAG)
         for route, _ in routes.handlers
     ]
-    listener.serve(
-        openapi.docs(lambda: described, version=version("heliograph"), root=http.path), node.services
-    )
+    listener.serve(openapi.docs(lambda: described, version=VERSION, root=http.path), node.services)
     return listener

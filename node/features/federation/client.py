@@ -4,7 +4,6 @@ with."""
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
-from importlib.metadata import version
 from typing import Final, NamedTuple
 from urllib.parse import quote, unquote, urldefrag, urljoin
 
@@ -29,6 +28,7 @@ from node.runtime.guarded_client import (
 )
 from node.runtime.node import Node
 from node.runtime.rate_limits import Limit
+from node.runtime.version import VERSION
 
 ACTIVITY_JSON: Final = "application/activity+json"
 ACCEPT: Final = f'{ACTIVITY_JSON}, application/ld+json; profile="https://www.w3.org/ns/activitystreams"'
@@ -39,7 +39,6 @@ AT_ONCE: Final = 4  # requests to one registered domain, so that a slow one dela
 WAITING_MAX: Final = 64  # for one of those
 FETCHES_PER_MINUTE: Final = 3000  # from one registered domain
 SERVERS_MAX: Final = 10_000  # for which a limit keeps a count
-_VERSION: Final = version("heliograph")
 _ACTIVITY_TYPES: Final = (ACTIVITY_JSON, "application/ld+json")
 _JRD: Final = "application/jrd+json, application/json"
 _TEMPORARY: Final = (408, 425, 429)
@@ -73,7 +72,7 @@ class Finger(NamedTuple):
 
 def user_agent(node: Node) -> str:
     """Return the name of this program and site, by which the operators of other servers recognise it."""
-    return f"Heliograph/{_VERSION} (+{node.site.view().federation_url})"
+    return f"Heliograph/{VERSION} (+{node.site.view().federation_url})"
 
 
 class Client:

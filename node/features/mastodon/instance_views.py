@@ -1,9 +1,7 @@
 """The site as apps see it: its name, texts, announcements, limits and numbers."""
 
 import re
-from functools import cache
 from html import escape
-from importlib.metadata import version
 from typing import Any, Final
 
 from node.features.accounts import mention_reads
@@ -20,6 +18,7 @@ from node.images.probe import BY_MIME, PHOTO_BYTES_MAX, VIDEO_TYPES
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.site_settings import APPROVAL, CLOSED, INVITATION, OPEN, welcome_changed_ms
+from node.runtime.version import VERSION
 from node.social import site_texts, validation
 from node.social.feature_levels import Level
 from node.social.media import ALT_MAX
@@ -104,7 +103,7 @@ def _shared(node: Node, root: str) -> dict[str, Any]:
     return {
         "title": site.name or "Heliograph",
         "description": site.welcome,
-        "version": _version(),
+        "version": f"{API_VERSION} (compatible; Heliograph {VERSION})",
         "languages": LANGUAGES,
         "rules": rules(node),
         "configuration": _configuration(node, root),
@@ -145,11 +144,6 @@ def _configuration(node: Node, root: str) -> dict[str, Any]:
         "polls": NO_POLLS,
         "translation": {"enabled": False},
     }
-
-
-@cache
-def _version() -> str:
-    return f"{API_VERSION} (compatible; Heliograph {version('heliograph')})"
 
 
 def _domain(root: str) -> str:

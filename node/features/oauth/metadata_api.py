@@ -1,8 +1,6 @@
 """The documents by which apps recognize this server: RFC 8414, host-meta (RFC 6415) and NodeInfo."""
 
-from functools import cache
 from html import escape
-from importlib.metadata import version
 from typing import Final
 
 from node.features.mastodon.routes import MastodonRoutes
@@ -12,6 +10,7 @@ from node.http.request import Request, Response, render
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.site_settings import EVERYONE
+from node.runtime.version import VERSION
 from node.web.shell import AUTHORIZE, Web
 
 NODEINFO_SCHEMA: Final = "http://nodeinfo.diaspora.software/ns/schema/"
@@ -69,7 +68,7 @@ async def nodeinfo(node: Node, numbers: SiteNumbers, schema: str) -> Response:
     return render(
         {
             "version": schema,
-            "software": {"name": "heliograph", "version": _release()},
+            "software": {"name": "heliograph", "version": VERSION},
             "protocols": [] if site.federation == "off" else ["activitypub"],
             "services": {"inbound": [], "outbound": ["atom1.0"]},
             "openRegistrations": site.sign_up == "open",
@@ -78,8 +77,3 @@ async def nodeinfo(node: Node, numbers: SiteNumbers, schema: str) -> Response:
             "metadata": {"nodeName": site.name or "Heliograph", "upstream": {"name": "mastodon"}},
         }
     )
-
-
-@cache
-def _release() -> str:
-    return version("heliograph")

@@ -6,7 +6,6 @@ operations that they must carry out themselves (`Order`).
 
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
-from importlib.metadata import version
 from typing import Any, Final, Protocol
 
 import msgspec
@@ -41,6 +40,7 @@ from node.operations.admin.replica_digests import (
 from node.operations.maintenance.shard_watch import ShardWatch
 from node.runtime.logs import get_logger
 from node.runtime.public_urls import alternatives
+from node.runtime.version import VERSION
 from node.social.people import rfc3339
 from storage.directory import DataDirectory, cluster_file
 
@@ -211,7 +211,7 @@ class ClusterAdmin:
                 node_id=self.me.hex(),
                 serves=self._urls.get(self.me.hex(), ""),
                 public_url=self._public_urls.get(self.me.hex(), ""),
-                version=version("heliograph"),
+                version=VERSION,
                 level=FEATURE_LEVEL,
                 boot=self._directory.boots,
                 leads=tuple(led),

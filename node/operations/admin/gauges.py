@@ -7,7 +7,6 @@ post's publication until the feeds show it is measured when it happens. Labels n
 import os
 from collections.abc import Iterator
 from contextlib import suppress
-from importlib.metadata import version
 from pathlib import Path
 from typing import Final
 
@@ -48,6 +47,7 @@ from node.operations.readers.supervisor import Readers
 from node.runtime import supervision
 from node.runtime.cycle_collector import PAUSES
 from node.runtime.node import Node
+from node.runtime.version import VERSION
 from node.social import changes
 from node.social import media_jobs as jobs
 from storage.ids import time_of
@@ -146,7 +146,7 @@ class NodeCollector:
 
     def _state(self) -> Iterator[Metric]:
         identity = self._node.directory.identity
-        about = {"version": version("heliograph"), "node": identity.node_id}
+        about = {"version": VERSION, "node": identity.node_id}
         yield InfoMetricFamily("heliograph_node", "Version and id of the node", about)
         yield GaugeMetricFamily("heliograph_boots", "Starts of this node", self._node.directory.boots)
         ready = float(not self._node.stopping.is_set() and self._node.database.ready)

@@ -20,7 +20,6 @@ import random
 import shutil
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import closing
-from importlib.metadata import version
 from pathlib import Path
 from typing import Final
 
@@ -46,6 +45,7 @@ from node.membership.member import listen
 from node.runtime.logs import get_logger
 from node.runtime.settings import Cluster as ClusterSettings
 from node.runtime.settings import Settings
+from node.runtime.version import VERSION
 from storage.directory import DataDirectory, cluster_file, sync_directory, write_durably
 from storage.entries import Truncation
 from storage.journal import Journal
@@ -276,7 +276,7 @@ class _Rebuild:
             msgspec.json.encode(
                 NodeReport(
                     node_id=self._directory.identity.node_id,
-                    version=version("heliograph"),
+                    version=VERSION,
                     level=FEATURE_LEVEL,
                     boot=self._directory.boots,
                     rebuilding=self._progress(),

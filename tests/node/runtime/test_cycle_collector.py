@@ -20,6 +20,7 @@ from node.runtime.cycle_collector import (
     FullSearches,
     collect_cycles,
 )
+from node.runtime.version import VERSION
 from tests.cycles import no_cycles
 from tests.node.cluster_fixture import running_cluster
 
@@ -119,6 +120,11 @@ async def test_closed_connections_and_their_requests_leave_no_cycles(node):
 async def test_a_cluster_leaves_no_cycles_either(tmp_path):
     async with running_cluster(tmp_path, "ab") as (_, second):
         await check_cycles(second.node)
+
+
+async def test_metrics_search_no_packages_for_the_version(node, monkeypatch):
+    monkeypatch.delattr("importlib.metadata.Distribution.from_name")
+    assert f'version="{VERSION}"' in (await node.admin.get("/metrics")).text
 
 
 async def check_cycles(node):
