@@ -118,13 +118,13 @@ async def test_a_cluster_of_three_nodes_is_shown(tmp_path):
             with trio.fail_after(MOVE_TIMEOUT_S):
                 while True:
                     view = (await ada.http.get(OVERVIEW)).json()
-                    if not view["notes"] and {segment[3] for segment in view["ring"]} == {"ABC"}:
-                        break  # all nodes have their votes
+                    lanes, voters = ({segment[field] for segment in view["ring"]} for field in (1, 3))
+                    if not view["notes"] and voters == {"ABC"} and lanes == {0, 1, 2}:
+                        html = (await ada.get(PATH)).text  # a leadership may be moving just now
+                        if "All 3 nodes are online. Writes are accepted." in html:
+                            break
                     await trio.sleep(0.1)
             assert all(node["heard"] and node["up_s"] > 0 and node["applied"] for node in view["nodes"])
-            assert {segment[1] for segment in view["ring"]} == {0, 1, 2}
-            html = (await ada.get(PATH)).text
-            assert "All 3 nodes are online. Writes are accepted." in html
             assert re.findall(r'class="letter" aria-hidden="true">(\w)<', html) == ["A", "B", "C"]
 
 
