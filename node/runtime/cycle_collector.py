@@ -31,7 +31,7 @@ WINDOW_INTERVALS: Final = 60  # over which the longest pause and the load are me
 IDLE_SHARE: Final = 0.1  # of a core
 GROWTH: Final = 1.25  # of the allocated blocks since the last full search; less cannot hide much garbage
 POSTPONED_WINDOWS_MAX: Final = 12 * 60  # then a node that is never idle makes its full search anyway
-GROWTH_BYTES_MAX: Final = 384 << 20  # … or after this growth, which small caches cannot explain
+GROWTH_BYTES_MAX: Final = 640 << 20  # … or after this growth, which small caches cannot explain
 
 
 class Pauses(msgspec.Struct):

@@ -13,6 +13,7 @@ from node.features.feeds import merge
 from node.features.posts import compact, views
 from node.features.video import plain_files
 from node.runtime import hot_rows
+from node.runtime.cycle_collector import GROWTH_BYTES_MAX
 from node.runtime.rate_limits import Limits
 from node.runtime.settings_sources import load
 from node.social.blob_references import BLOB_PARTITIONS
@@ -41,6 +42,14 @@ def column_mib(settings):
     distributed = settings.cluster.row_cache_bytes, history.KEPT_BYTES_MAX + recent_outcomes.BYTES_MAX
     first, second = ([round(size / 2**20) for size in sizes] for sizes in (everywhere, distributed))
     return [*first, sum(first), *second, sum(first + second)]
+
+
+def test_the_caches_of_a_small_machine_cause_no_full_search_as_they_fill():
+    smaller_caches_mib = 100
+    assert (
+        column_mib(load(flags=SMALL_MACHINE, environment={}))[-1] + smaller_caches_mib
+        < GROWTH_BYTES_MAX >> 20
+    )
 
 
 def test_the_table_has_the_limits_of_the_defaults_and_of_a_small_machine(tmp_path):
