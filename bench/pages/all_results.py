@@ -11,7 +11,7 @@ def page(report: Report) -> str:
     verdicts = Counter(row.verdict for row in report.rows)
     sections = [
         "# All results",
-        f"Measured in parts, on machines of one kind: {report.machine}.\n"
+        f"Measured in parts, on one kind of machine unless a row names another: {report.machine}.\n"
         f"{verdicts[Verdict.MET]} goals are met, and "
         f"{verdicts[Verdict.MISSED]} are missed.\n"
         "[Benchmarks](benchmarks.md) has the ten main figures, the method and reasons for some misses.\n"
