@@ -134,7 +134,8 @@ class Person:
                 answer = await self.ask(method, path, **request)
                 break
             except TryAgain as why:
-                trail.append((self.asked, round(trio.current_time() - asked, 2), str(why)[:160]))
+                failure = f"{method} {path}: {why}"[:200]
+                trail.append((self.asked, round(trio.current_time() - asked, 2), failure))
                 await trio.sleep(wait * self.rng.uniform(0.5, 1))
                 wait = min(wait * 2, RETRY_DELAY_S[1])
         self.history.spans.append(Span(kind, began, trio.current_time(), tuple(trail)))
