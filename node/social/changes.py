@@ -134,9 +134,17 @@ class MessagesRead(msgspec.Struct, array_like=True, frozen=True, tag=37):
 
 
 class ConversationChanged(msgspec.Struct, array_like=True, frozen=True, tag=38):
-    """The name or the members changed, or what one of them decided about the conversation."""
+    """Something changed that all members see, such as the name, the members, or who has accepted."""
 
     conversation: int
+
+
+class ConversationArranged(msgspec.Struct, array_like=True, frozen=True, tag=39):
+    """A member declined, muted or cleared the conversation, which the others must not learn. Before
+    Level.VERSION_1_2, that is a `ConversationChanged`."""
+
+    conversation: int
+    user: int
 
 
 class Notified(msgspec.Struct, array_like=True, frozen=True, tag=40):
@@ -236,6 +244,7 @@ Change = (
     | MessageWithdrawn
     | MessagesRead
     | ConversationChanged
+    | ConversationArranged
     | StoryPublished
     | StoryWithdrawn
     | Notified

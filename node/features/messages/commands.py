@@ -501,7 +501,11 @@ def arrange_conversation(apply: Apply, command: ArrangeConversation) -> None:
         return
     conversation = with_member(conversation, after)
     CONVERSATIONS.put(apply, ConversationKey(command.conversation), conversation)
-    changes.announce(apply, changes.ConversationChanged(command.conversation))
+    has_accepted = after.request_state == ACCEPTED != me.request_state
+    if has_accepted or apply.level < Level.VERSION_1_2:
+        changes.announce(apply, changes.ConversationChanged(command.conversation))
+    else:
+        changes.announce(apply, changes.ConversationArranged(command.conversation, command.user))
     if apply.level >= Level.STRICT:
         if after.hidden > me.hidden:
             forget_unseen_later(apply, command.conversation, conversation, me)

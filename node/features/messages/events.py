@@ -65,6 +65,10 @@ def _members(rows: Reader, change: Change) -> tuple[int, ...]:
     return tuple(member.user for member in conversation.members) if conversation else ()
 
 
+def _user(_: Reader, change: changes.ConversationArranged) -> tuple[int, ...]:
+    return (change.user,)
+
+
 def _find(view: View, conversation: int, viewer: int) -> Listed | None:
     """Return the conversation, unless the viewer may not see it any more, or has declined it."""
     try:
@@ -118,7 +122,9 @@ def _read(view: View, change: changes.MessagesRead, viewer: int) -> MessagesRead
     return MessagesReadEvent(str(change.conversation), str(change.user), change.number)
 
 
-def _changed(view: View, change: changes.ConversationChanged, viewer: int) -> ConversationEvent | None:
+def _changed(
+    view: View, change: changes.ConversationChanged | changes.ConversationArranged, viewer: int
+) -> ConversationEvent | None:
     return ConversationEvent(str(change.conversation)) if _find(view, change.conversation, viewer) else None
 
 
@@ -127,4 +133,5 @@ EVENT_TYPES: Final = (
     EventType("message_deleted", changes.MessageWithdrawn, _members, _withdrawn),
     EventType("messages_read", changes.MessagesRead, _members, _read, waits_for_rows=False),
     EventType("conversation", changes.ConversationChanged, _members, _changed),
+    EventType("conversation", changes.ConversationArranged, _user, _changed),
 )

@@ -32,7 +32,8 @@ async def test_members_learn_of_messages_and_of_what_was_read(autojump_clock, si
     await site.run(talk, SendMessage(ann, talk, "Hello again"))
     await site.run(talk, MarkRead(bob, talk, 0))
     assert of_bob.events[3][1]["silent"] and of_bob.names[-1] == "messages_read"
-    assert of_ann.names[-2:] == ["conversation", "message"]  # bob hides what he has read
+    assert of_bob.names[2] == "conversation"
+    assert of_ann.names[2:] == ["message"]  # bob hides what he has read, and that he has muted her
     last = of_ann.last_id
     message = int(of_bob.events[3][1]["message_id"])
     await site.run(talk, DeleteMessage(ann, talk, message, True))
@@ -77,3 +78,18 @@ async def test_strangers_are_silent_and_learn_nothing(autojump_clock, site):
     await site.run(talk, ArrangeConversation(bob, talk, accepts=False))
     await site.run(talk, SendMessage(ann, talk, "Hello?"))
     assert of_bob.names == ["message", "messages_read"]
+    assert of_ann.names == ["message", "message"]
+
+
+async def test_others_learn_that_a_member_accepts_but_not_that_they_clear(autojump_clock, site):
+    ann, bob, node = site.sign_up("ann"), site.sign_up("bob"), await site.node()
+    await site.run(ann, OpenConversation(ann, bob, 0))
+    talk = pair_id(ann, bob)
+    await site.run(talk, SendMessage(ann, talk, "Hello"))
+    of_ann, of_bob = await site.listen(node, ann), await site.listen(node, bob)
+    before = of_ann.last_id
+    await site.run(talk, ArrangeConversation(bob, talk, clears=True))
+    assert (of_ann.names, of_bob.names) == ([], ["conversation"])
+    assert (await site.listen(node, ann, before)).names == []
+    await site.run(talk, ArrangeConversation(bob, talk, accepts=True))
+    assert of_ann.names == ["conversation"]
