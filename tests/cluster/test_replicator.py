@@ -13,7 +13,7 @@ from cluster.peers.messages import encode as encode_frame
 from cluster.raft.dropped import Position
 from cluster.raft.messages import Append, Configuration, Heartbeat, Install
 from cluster.raft.quiescence import DIFFERENCES_MAX, NodeHeartbeat
-from cluster.raft.ready import AddLearner, NotLeader, Start
+from cluster.raft.ready import AddLearner, NotLeader, Promote, Start
 from cluster.replication.applier import Applier, ApplySettings
 from cluster.replication.multiraft import ELECTION_TICKS, NODE_HEARTBEAT_TICKS, MultiRaft, Proposal
 from cluster.replication.replicator import FRAME_BYTES, READ_ENTRIES_MAX, Frame, Replicator
@@ -23,7 +23,7 @@ from storage.memory_journal import MemoryJournal
 from storage.memory_rows import MemoryRows
 from tests.cluster.bank_machine import Bank, balance, encode
 
-A, B = bytes([1]) * 16, bytes([2]) * 16
+A, B, C, D = (bytes([number]) * 16 for number in range(1, 5))
 GROUP = 0
 NONE_QUIET = NodeHeartbeat(boot=1, groups=0, digest=0)
 SEGMENT_BYTES = 200  # space for about one command
@@ -50,8 +50,8 @@ class Shard:
 
 
 class Node:
-    def __init__(self, me, *voters):
-        start = Start(configuration=Configuration(voters))
+    def __init__(self, me, *voters, learners=()):
+        start = Start(configuration=Configuration(voters, learners))
         self.journal, self.reports, self.calls = MemoryJournal(segment_bytes=SEGMENT_BYTES), [], []
         applied_indexes = deque()
         self.groups = MultiRaft(me, 1, {GROUP: start}, Random(me[0]).randrange)
@@ -67,7 +67,7 @@ class Node:
             ),
             *(lambda: 0, lambda *_: iter(()), Random(me[0]).randrange),
         )
-        self.replicator.set_peers([node for node in voters if node != me])
+        self.replicator.set_peers([node for node in (*voters, *learners) if node != me])
 
     def turn(self, *requests, is_tick=False):
         """Process the requests completely, and return the written records."""
@@ -141,12 +141,49 @@ def test_a_new_follower_gets_the_journal_in_portions(single, monkeypatch):
     assert max(reads) == READ_ENTRIES_MAX
 
 
+def test_a_voter_gets_the_journal_before_a_learner():
+    nodes = {me: Node(me, A, B, learners=(C, D)) for me in (A, B, C, D)}
+    leader = nodes[A]
+    raft = leader.groups.raft(GROUP)
+
+    def tick_until_quiet(reachable):
+        while not raft.quiet:
+            leader.turn(is_tick=True)
+            exchange_frames(reachable)
+
+    tick_until_quiet(nodes)
+    leader.turn(lambda: leader.groups.change(GROUP, Promote(D)))  # so the group lists the learner first
+    tick_until_quiet(nodes)
+    leader.turn(*[add(1, []) for _ in range(READ_ENTRIES_MAX)])
+    tick_until_quiet({A: leader, B: nodes[B]})  # then its entries are only in the journal
+    leader.turn(add(1, []))
+    receivers = []
+    while not receivers:  # both respond in the same turn, the learner first
+        leader.turn(is_tick=True)
+        responses = []
+        for me, follower in ((C, nodes[C]), (D, nodes[D])):
+            follower.turn(*[Frame(A, data) for to, data in leader.take("frames") if to == me])
+            responses += [Frame(me, data) for _, data in follower.take("frames")]
+            follower.reports.clear()
+        leader.reports.clear()
+        leader.turn(*responses)
+        receivers = [
+            to
+            for to, data in leader.take("frames")
+            for message in decode_messages(data).messages
+            if isinstance(message, Append) and len(message.entries) > READ_ENTRIES_MAX / 2
+        ]
+    assert receivers == [D, C]
+
+
 def exchange_frames(nodes):
+    """Deliver frames until there are no more. Those for other nodes are lost."""
     while any(node.take("frames") for node in nodes.values()):
         for sender, node in nodes.items():
             frames, node.reports[:] = node.take("frames"), []
             for to, data in frames:
-                nodes[to].turn(Frame(sender, data))
+                if to in nodes:
+                    nodes[to].turn(Frame(sender, data))
 
 
 @pytest.fixture
