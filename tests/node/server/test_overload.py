@@ -2,6 +2,8 @@
 
 import json
 import os
+from itertools import count
+from math import inf
 from types import SimpleNamespace
 
 import h2.events
@@ -16,6 +18,7 @@ from node.server.connections import Connection
 from node.server.early_answers import is_whole
 from node.server.guarded_stream import LINGER_S
 from node.server.http2 import frames
+from node.server.http2.connection import PAUSE_PER_REJECTING, REJECTED_TOGETHER_MAX
 from node.server.overload import CALM_S, RUNNING_MAX, WAIT_MAX_S, IdleInstrument, Load, is_probe
 from node.server.workers import Workers
 from tests.node.server.http2.raw_client import RawClient, frame, tls_server, tls_stream, until
@@ -36,7 +39,7 @@ def make_app(**changes):
         return "fine"
 
     @app.post("/count")
-    async def count():
+    async def count_bytes():
         return str(sum([len(chunk) async for chunk in request.body]))
 
     return app
@@ -388,3 +391,20 @@ async def test_rejections_pause_new_requests_but_not_the_bodies_of_running_ones(
         fill(running, False)
         for connection in list(running.server._open):
             connection.stop()
+
+
+async def test_a_pause_rests_on_cpu_time_and_is_divided_by_the_rejections_of_a_read(tmp_path, monkeypatch):
+    cpu_s, pauses_s = 0.5, []  # each read takes that much CPU time
+    monkeypatch.setattr("node.server.http2.connection.thread_time", count(step=cpu_s).__next__)
+    monkeypatch.setattr("node.server.http2.connection.UNREAD_S_MAX", inf)
+    async with tls_server(tmp_path) as running:
+        client = await RawClient.connect(running)
+        monkeypatch.setattr(running.server._serving.new_requests, "pause", pauses_s.append)
+        fill(running, True)
+        for together in (2, REJECTED_TOGETHER_MAX + 1, 1):
+            requests = dict(client.head("/bytes/1") for _ in range(together))
+            await client.send(b"".join(requests.values()))  # as one record of TLS
+            assert {(await client.response(number))[0] for number in requests} == {503}
+        fill(running, False)
+    whole_s = PAUSE_PER_REJECTING * cpu_s
+    assert pauses_s == pytest.approx([whole_s / 2, whole_s / REJECTED_TOGETHER_MAX, whole_s])
