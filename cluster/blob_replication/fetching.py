@@ -514,7 +514,19 @@ class Fetching:
             return await self._receive(node, reference, self._cache.stage, self._cache.store)
 
     async def _in_thread(self, function: Callable[..., T], *arguments: Any) -> T:
-        return await trio.to_thread.run_sync(function, *arguments, limiter=self.disk)
+        """Call the function in a thread. Errors bypass trio, whose frames would form a cycle with them."""
+        errors: list[Exception] = []
+
+        def call() -> Any:
+            try:
+                return function(*arguments)
+            except Exception as error:  # noqa: BLE001  # raised below
+                return errors.append(error)
+
+        result: T = await trio.to_thread.run_sync(call, limiter=self.disk)
+        if errors:
+            raise errors.pop()
+        return result
 
     # --- sending --------------------------------------------------------------------------------------
     async def request_indexes(

@@ -1,6 +1,7 @@
 """Fetching over real links: a missing blob comes from a node that has it, once for all readers."""
 
 import os
+import socket
 
 import pytest
 import trio
@@ -12,6 +13,7 @@ from cluster.peers.errors import PeerRefused
 from cluster.peers.messages import FetchBlob
 from storage.blobs import BlobMissing
 from tests.cluster.blob_fixture import cluster
+from tests.cycles import no_cycles
 
 DATA = b"photograph" * 1000
 
@@ -61,6 +63,19 @@ async def test_a_blob_is_missing_only_if_every_node_was_asked(tmp_path):
         c.put(DATA)
         await a.fetching.fetch(digest)
         assert a.read(digest) == DATA
+
+
+@pytest.mark.parametrize("method", ["fetch", "fetch_cached"])
+async def test_a_failed_fetch_needs_no_garbage_collector(tmp_path, method):
+    async with cluster(tmp_path, "ab") as (a, b):
+        fetch, digest = getattr(a.fetching, method), a.rows.refer(DATA)
+        with socket.socket() as closed, no_cycles():
+            with pytest.raises(BlobMissing, match="could not be fetched"):
+                await fetch(digest)
+            closed.bind(("127.0.0.1", 0))  # nothing listens on it
+            a.node.links.connect_to({b.me: f"127.0.0.1:{closed.getsockname()[1]}"})
+            with pytest.raises(BlobUnavailable, match="could not be fetched"):
+                await fetch(digest)
 
 
 async def test_a_blob_without_references_is_not_fetched(tmp_path):
