@@ -25,6 +25,7 @@ from storage.keys import partition_range
 from storage.shard import Shard
 from tests.cluster.cluster_fixture import add, formed
 from tests.cluster.test_multiraft import GROUP, A, B, C, drive, lead, of_five
+from tests.cycles import no_cycles
 
 THREE = Configuration((A, B, C))
 
@@ -40,6 +41,13 @@ def former_voter():
 def sent(groups, *messages):
     groups.step(C, messages)
     return [message for batch in drive(groups) for _, message in batch.messages]
+
+
+def test_a_dropped_replica_needs_no_garbage_collector():
+    with no_cycles():
+        groups = former_voter()
+        assert sent(groups, Append(GROUP, 4, 20, 3, 20, 4, []))
+        assert groups.drop(GROUP, Position(4, 30))
 
 
 def test_a_dropped_replica_keeps_its_vote_and_takes_no_part_until_it_has_a_newer_snapshot():

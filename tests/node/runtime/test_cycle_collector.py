@@ -1,13 +1,19 @@
 """A busy node searches only young objects for cycles, so its work must leave no old ones."""
 
 import gc
+import os
+import socket
 import weakref
 
 import httpx
 import pytest
 import trio
 import trio.testing
+from trio_websocket import open_websocket_url
 
+from node.features.live_events.service import LiveEvents
+from node.operations.readers.process import Reader
+from node.operations.readers.shared_memory import SharedMemory
 from node.runtime import cycle_collector
 from node.runtime.cycle_collector import (
     GROWTH,
@@ -98,8 +104,32 @@ async def test_the_longest_pause_is_that_of_the_last_minute(searched, autojump_c
     assert PAUSES.longest_s < 1000 < PAUSES.total_s
 
 
+async def test_a_reader_searches_for_cycles(autojump_clock):
+    ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
+    memory, count = SharedMemory.create(8), PAUSES.count
+    with theirs:
+        async with trio.open_nursery() as nursery:
+            with ours:  # the reader ends when it is closed
+                nursery.start_soon(Reader(theirs, memory).run)
+                await trio.sleep(2 * YOUNG_INTERVAL_S)
+    os.close(memory.descriptor)
+    assert PAUSES.count > count
+
+
+@pytest.fixture
+def ended_streams_are_forgotten(monkeypatch):
+    """An ended stream stays in the queue of heartbeats until its turn, which would hide its cycles."""
+    ended = LiveEvents._ended
+
+    def forget(live, stream, reason):
+        ended(live, stream, reason)
+        live._beating.remove(stream)
+
+    monkeypatch.setattr(LiveEvents, "_ended", forget)
+
+
 async def visit(node, ada, post):
-    """Use a connection for reads, errors, writes and live events, and close it."""
+    """Use a connection for reads, errors, writes and live events, and a WebSocket, and close them."""
     headers = {"Authorization": f"Bearer {ada.access_token}"}
     async with httpx.AsyncClient(base_url=node.url, headers=headers) as client:
         for path in ("/", "/v1/feed", f"/p/{post}", "/v1/posts/1", "/nothing"):
@@ -109,15 +139,18 @@ async def visit(node, ada, post):
         for path in ("/v1/events", "/api/v1/streaming/user", "/v1/topics/goals/records"):
             async with client.stream("GET", path, headers={"Accept": "text/event-stream"}) as events:
                 assert events.status_code == 200
+    url = f"{node.url.replace('http', 'ws')}/api/v1/streaming/user?access_token={ada.access_token}"
+    async with open_websocket_url(url) as websocket:
+        await websocket.ping()
     await ada.post_photo()
 
 
-async def test_closed_connections_and_their_requests_leave_no_cycles(node):
+async def test_closed_connections_and_their_requests_leave_no_cycles(node, ended_streams_are_forgotten):
     await check_cycles(node)
 
 
 @pytest.mark.slow
-async def test_a_cluster_leaves_no_cycles_either(tmp_path):
+async def test_a_cluster_leaves_no_cycles_either(tmp_path, ended_streams_are_forgotten):
     async with running_cluster(tmp_path, "ab") as (_, second):
         await check_cycles(second.node)
 
