@@ -3,16 +3,19 @@
 import fcntl
 import json
 import os
+import re
 import shutil
 import signal
 import socket
 import subprocess
 import sys
+import time
 import tomllib
 import traceback
 from contextlib import contextmanager
 from pathlib import Path
 
+import httpx
 import pytest
 import trio
 from click.testing import CliRunner
@@ -314,6 +317,16 @@ def test_dead_letters_media_and_keys(served):
     assert heliograph("media", "failed", "retry", "12", *data).returncode == 3
     first = result("keys", "rotate", *data)
     assert result("keys", "rotate", *data)["kid"] != first["kid"]
+
+
+def test_a_running_node_searches_for_cycles(served):
+    url = json.loads((served / "keys" / "addresses.json").read_text())["admin"]
+    token = (served / "keys" / "admin.token").read_text().strip()
+    with httpx.Client(headers={"Authorization": f"Bearer {token}"}, timeout=30, trust_env=False) as admin:
+        deadline = time.monotonic() + 30  # so that a hang fails the test
+        while not re.search(r"\nheliograph_gc_pause_seconds_count [1-9]", admin.get(f"{url}/metrics").text):
+            assert time.monotonic() < deadline, "the metrics count no search"
+            time.sleep(0.05)
 
 
 def test_settings_are_shown_and_checked(tmp_path):
