@@ -11,8 +11,8 @@ from node.membership.join_state import CannotJoin, JoinState
 from node.operations.maintenance.startup import StoppedEarly
 from node.runtime.settings_sources import load
 from storage.directory import DataDirectory, cluster_file
-from tests.node.cluster_fixture import invited, running_cluster
-from tests.node.node_fixture import SMALL
+from tests.node.cluster_fixture import invited, ready, running_cluster
+from tests.node.node_fixture import SMALL, running
 
 NOW = 1_800_000_000_000
 DAY_MS = 24 * 3600 * 1000
@@ -76,14 +76,32 @@ def test_a_damaged_join_state_is_named(raw):
     assert join_state.decode_state(b"") is None
 
 
-async def test_a_node_that_waits_for_its_turn_can_be_stopped(tmp_path, monkeypatch):
-    stop = trio.Event()
+@pytest.mark.slow
+async def test_a_node_that_waits_for_its_turn_can_be_stopped_and_joins_later(tmp_path, monkeypatch):
+    data, settings = tmp_path / "b", load(flags=SMALL, environment={})
 
-    def busy(*_):
-        stop.set()
-        return False
+    async def stop_when(is_due):
+        stop = trio.Event()
+
+        def admits(*_):
+            if stop.is_set() or not is_due():
+                return True
+            stop.set()
+            return False
+
+        monkeypatch.setattr("cluster.peers.server.RateLimit.admits", admits)
+        with pytest.raises(StoppedEarly, match="while it joined"):
+            await run_node(data, settings, stop, token)
+
+    def state():
+        return join_state.decode_state(cluster_file(data))
 
     async with running_cluster(tmp_path, "a") as (first,):
-        monkeypatch.setattr("cluster.peers.server.RateLimit.admits", busy)
-        with pytest.raises(StoppedEarly):
-            await run_node(tmp_path / "b", load(flags=SMALL, environment={}), stop, await invited(first))
+        token = await invited(first)
+        await stop_when(lambda: True)  # it requests the cluster's description
+        assert state() is None
+        await stop_when(state)  # it requests its admission
+        assert state().token == token
+        async with running(data) as second:
+            await ready(second)
+        assert not state().token
