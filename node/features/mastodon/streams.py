@@ -23,7 +23,7 @@ from node.features.mastodon.notification_reads import find_event, follow_event_i
 from node.features.mastodon.notification_views import conversation_update, notification
 from node.features.mastodon.people_views import suggested_statuses
 from node.features.mastodon.rendering import Rendering
-from node.features.messages.reads import locate_message
+from node.features.messages.reads import has_message, locate_message
 from node.http.app_scopes import allows
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -284,8 +284,9 @@ class AppStreams:
     async def _send_withdrawal(self, withdrawn: changes.MessageWithdrawn) -> None:
         def render(rendering: Rendering) -> int | None:
             """The same change is announced when moderators restore the message."""
-            is_restored = locate_message(rendering.rows, rendering.viewer, withdrawn.message)
-            return None if is_restored else withdrawn.message
+            rows, viewer, message = rendering.rows, rendering.viewer, withdrawn.message
+            is_listed = has_message(rows, viewer, withdrawn.conversation, message)
+            return message if is_listed and not locate_message(rows, viewer, message) else None
 
         await self._send(
             self._of_users(self._members(withdrawn.conversation), USER, DIRECT), "delete", render

@@ -6,7 +6,7 @@ import msgspec
 
 from cluster.partition.commands import Refused
 from node.features.live_events.event_types import EventType, View
-from node.features.messages.reads import Listed, find_conversation, is_hidden
+from node.features.messages.reads import Listed, find_conversation, has_message, is_hidden
 from node.runtime.text_input import cut
 from node.social import changes
 from node.social.conversation_rows import (
@@ -106,6 +106,8 @@ def _sent(view: View, change: changes.MessageSent, viewer: int) -> MessageEvent 
 
 
 def _withdrawn(view: View, change: changes.MessageWithdrawn, viewer: int) -> MessageDeletedEvent | None:
+    if not has_message(view.rows, viewer, change.conversation, change.message):
+        return None
     if _find(view, change.conversation, viewer) is None:
         return None
     return MessageDeletedEvent(str(change.conversation), str(change.message))

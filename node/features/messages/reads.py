@@ -253,6 +253,15 @@ def find_message(rows: Reader, listed: Listed, message_id: int) -> Message:
     return message
 
 
+def has_message(rows: Reader, user: int, conversation_id: int, message_id: int) -> bool:
+    """Return whether the message is in the user's part of the conversation, even if its content is gone."""
+    try:
+        find_message(rows, Listed(conversation_id, *require_member(rows, conversation_id, user)), message_id)
+    except Refused:
+        return False
+    return True
+
+
 def locate_message(rows: Reader, user: int, message_id: int) -> Located | None:
     """Return a message that the user can read, by its id alone."""
     conversation_id = conversation_with(rows, user, message_id)

@@ -11,7 +11,7 @@ from node.features.messages.commands import (
     SendMessage,
     SetMessaging,
 )
-from node.features.messages.group_commands import CreateGroup
+from node.features.messages.group_commands import AddMembers, CreateGroup
 from node.social.conversation_rows import pair_id
 
 
@@ -51,6 +51,20 @@ async def test_nobody_learns_what_blocked_people_in_a_group_have_read(autojump_c
     of_ann, of_bob = await site.listen(node, ann), await site.listen(node, bob)
     await site.run(group, MarkRead(bob, group, 0))
     assert of_ann.names == [] and of_bob.names == ["messages_read"]
+
+
+async def test_a_new_member_does_not_learn_of_the_deletion_of_an_earlier_message(autojump_clock, site):
+    ann, bob, cat = (site.sign_up(name) for name in ("ann", "bob", "cat"))
+    node = await site.node()
+    group = site.network.run(ann, CreateGroup(ann, (bob,), "Family", 0), int)
+    await site.run(group, ArrangeConversation(bob, group, accepts=True))
+    of_bob = await site.listen(node, bob)
+    await site.run(group, SendMessage(ann, group, "Shall we ask Cat?"))
+    message = int(of_bob.events[-1][1]["message_id"])
+    await site.run(ann, AddMembers(ann, group, (cat,), 0))
+    of_cat = await site.listen(node, cat)
+    await site.run(group, DeleteMessage(ann, group, message, True))
+    assert (of_bob.names[-1], of_cat.names) == ("message_deleted", [])
 
 
 async def test_messages_of_muted_people_arrive_without_a_sound(autojump_clock, site):

@@ -120,9 +120,14 @@ async def test_members_like_save_mute_edit_and_report_a_message(node):
 @pytest.mark.slow
 async def test_the_direct_stream_has_new_and_deleted_messages(node):
     ada, bob = await friends(node, "ada", "bob")
+    cleared = await write(ada, "@bob Hello")
+    (talk,) = await bob.call("GET", "/api/v1/conversations")
+    await bob.call("DELETE", f"/api/v1/conversations/{talk['id']}")
+    await node.settled()
     url = f"{node.url.replace('http', 'ws')}{STREAMING}?access_token={bob.access_token}"
     async with open_websocket_url(url) as socket:
         await subscribe(socket, stream="direct")
+        await ada.call("DELETE", f"{STATUSES}/{cleared['id']}")  # Bob does not have it, and gets no event
         status = await write(ada, "@bob Oops")
         assert (await next_event(socket))[2]["last_status"]["id"] == status["id"]
         await ada.call("DELETE", f"{STATUSES}/{status['id']}")
