@@ -12,7 +12,7 @@ stream then continues from that event, like one of a client that was away."""
 
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from itertools import islice
 from math import inf
 from random import uniform
@@ -281,7 +281,8 @@ class LiveEvents:
             with self._view() as view:
                 for user in users[at : at + RECIPIENTS_PER_TURN]:
                     try:
-                        self._deliver(view, event, user)
+                        with _dropped_if_secret(kind):
+                            self._deliver(view, event, user)
                     except UNREADABLE as error:
                         self.leave_out((it for it in self._streams.get(user, ()) if it.GETS_EVENTS), error)
 
@@ -343,9 +344,8 @@ class LiveEvents:
 
     def _send_count(self, view: View, post: int, user: int) -> None:
         content = counts_of(view, post, user)
-        streams = [stream for stream in self._streams.get(user, ()) if stream.begins < inf] if content else []
-        for stream in streams:
-            if self._check(view.rows, stream):
+        for stream in [*self._streams.get(user, ())] if content else []:
+            if (stream.begins < inf or stream in self._paused) and self._check(view.rows, stream):
                 stream.write(_lines(NAME, content))
 
     async def connected_followers(self, author: int) -> list[int]:
@@ -556,7 +556,9 @@ class LiveEvents:
 
     def _send_missed(self, view: View, stream: EventStream, since: Positions, event: Any) -> None:
         """Send one event, with an id after which all later ones are still to come. Raises Unconfirmed."""
-        content = self._confirmations.content(view, event, stream.user)
+        content = None
+        with _dropped_if_secret(event.type):
+            content = self._confirmations.content(view, event, stream.user)
         since[event.partition] = event.offset + 1
         if content is not None:
             self._sent += 1
@@ -644,6 +646,11 @@ def errors_logged(stream: EventStream | None = None) -> Iterator[None]:
             log.error("events_failed", exc_info=error)
         if stream is not None:
             stream.end()
+
+
+def _dropped_if_secret(kind: EventType) -> suppress:
+    """Drop an event whose rows are unreachable, if the usual `reload` would reveal its time."""
+    return suppress(Postponed) if kind.has_secret_time else suppress()
 
 
 def _lines(name: str, content: Any) -> bytes:

@@ -9,6 +9,7 @@ from node.features.follows.commands import Follow
 from node.features.live_events.confirmations import Confirmations, Unconfirmed
 from node.features.live_events.event_types import EventType, View
 from node.features.live_events.positions import Positions
+from node.features.live_events.post_counts import INTERVAL_S
 from node.features.live_events.recent_events import RecentEvent
 from node.features.live_events.service import RELOAD_S
 from node.features.messages.commands import MarkRead, OpenConversation, SendMessage, SetMessaging
@@ -121,6 +122,47 @@ async def test_a_hidden_read_receipt_sends_no_bytes(autojump_clock, site, lags):
     await site.run(pair, MarkRead(bob, pair, 0))
     await trio.sleep(CURRENT_TIMEOUT_S + 0.1)
     assert written == [] and "messages_read" in of_bob.names
+
+
+@pytest.mark.parametrize("is_connected", [True, False])
+async def test_a_read_receipt_in_an_outage_causes_no_reload(autojump_clock, site, is_connected):
+    ann, bob, node = site.sign_up("ann"), site.sign_up("bob"), await site.node()
+    pair = pair_id(ann, bob)
+    await site.run(ann, OpenConversation(ann, bob, 0))
+    await site.run(pair, SendMessage(ann, pair, "Hello"))
+    of_ann = await site.listen(node, ann)
+    if not is_connected:
+        of_ann.end()
+    site.unreachable.add(partition_of(bob))
+    await site.run(pair, MarkRead(bob, pair, 0))
+    if not is_connected:
+        of_ann = await site.listen(node, ann, of_ann.last_id)
+    await trio.sleep(2 * RELOAD_S)
+    assert of_ann.is_open and of_ann.names == []
+
+
+async def test_a_paused_stream_gets_counts_because_they_are_not_repeated(autojump_clock, site):
+    ann, bob, node = site.sign_up("ann"), site.sign_up("bob"), await site.node()
+    post = site.network.post(ann)
+    await trio.sleep(INTERVAL_S / 2)
+    of_ann = await site.listen(node, ann)
+    site.lag(PARTITION_OF_NEW)
+    await site.run(ann, Follow(ann, site.sign_up("new")))
+    await site.run(post, Like(bob, post))
+    await trio.sleep(INTERVAL_S * 3 / 4)
+    await catch_up(site)
+    assert of_ann.names == ["counts", "follow", "like"]
+
+
+async def test_a_stream_that_waits_for_a_reload_does_not_continue_after_its_pause(autojump_clock, site):
+    ann, node = site.sign_up("ann"), await site.node()
+    of_ann = await site.listen(node, ann)
+    site.lag(PARTITION_OF_NEW)
+    await site.run(ann, Follow(ann, site.sign_up("new")))
+    node._hold_back([of_ann])
+    await catch_up(site)
+    await trio.sleep(RELOAD_S)
+    assert of_ann.names == ["reload"]
 
 
 async def test_a_pause_that_a_reload_has_ended_repeats_no_events(autojump_clock, site):
