@@ -27,7 +27,7 @@ def is_noticed(key: bytes) -> bool:
 
 
 class Piece(msgspec.Struct, frozen=True, gc=False):
-    """All rows with start <= key < stop. The garbage collector skips it and its tuples."""
+    """All rows with start <= key < stop. The garbage collector skips it."""
 
     start: bytes
     stop: bytes

@@ -3,6 +3,8 @@
 import gc
 import os
 import socket
+import subprocess
+import sys
 import weakref
 
 import httpx
@@ -11,7 +13,16 @@ import trio
 import trio.testing
 from trio_websocket import open_websocket_url
 
+from cluster.partition.apply import Applied
+from cluster.partition.change_stream import StreamRecord
+from cluster.partition.commands import Accepted
+from cluster.peers.row_messages import Found, Wanted
+from cluster.replication.recent_outcomes import RecentOutcomes
+from cluster.row_cache.copies import Copy
+from cluster.row_cache.history import History
+from node.features.live_events.recent_events import RecentEvent
 from node.features.live_events.service import LiveEvents
+from node.features.live_events.social_events import EVENT_TYPES
 from node.operations.readers.process import Reader
 from node.operations.readers.shared_memory import SharedMemory
 from node.runtime import cycle_collector
@@ -27,8 +38,10 @@ from node.runtime.cycle_collector import (
     collect_cycles,
 )
 from node.runtime.version import VERSION
+from node.social.changes import Published
 from tests.cycles import no_cycles
-from tests.node.cluster_fixture import running_cluster
+from tests.node.cluster_fixture import invited, ready, running_cluster
+from tests.node.node_fixture import running
 
 WINDOW_S = WINDOW_INTERVALS * YOUNG_INTERVAL_S
 
@@ -62,6 +75,57 @@ async def test_a_busy_process_searches_only_young_objects(searched, autojump_clo
     assert len(gc.get_objects(0)) + len(gc.get_objects(1)) <= 10_100
     await trio.sleep(3 * WINDOW_S)
     assert young() is None and 2 not in searched and cached
+
+
+@pytest.mark.parametrize(("idle_share", "searches"), [(0, 4), (float("inf"), 1)])
+async def test_a_busy_process_searches_more_often(
+    searched, autojump_clock, monkeypatch, idle_share, searches
+):
+    monkeypatch.setattr(cycle_collector, "IDLE_SHARE", idle_share)
+    await trio.sleep(2.1 * YOUNG_INTERVAL_S)
+    searched.clear()
+    await trio.sleep(10 * YOUNG_INTERVAL_S)
+    assert len(searched) == 10 * searches
+
+
+def test_the_entries_of_the_largest_histories_and_of_the_row_cache_are_not_searched():
+    key, copy, history, outcomes = b"\0\1\xff", Copy(1), History(), RecentOutcomes({1: 0})
+    copy.add(Wanted(1, 1), Found(1, pieces=[(key, key + b"z", [(key, b"row")])]), is_shared=True)
+    history.committed({1: 1}, [key], [StreamRecord(1, 1, b"change")])
+    outcomes.add([Applied(1, 1, Accepted(b""), [], [], {}, id=b"command")])
+    entries = copy.piece_at(key), history._commits[1][0], outcomes.find(1, b"command", 0)
+    assert all(entries) and not any(map(gc.is_tracked, entries))
+    assert not gc.is_tracked(RecentEvent(1, 1, 1, EVENT_TYPES[0], Published(1, 2, 3)))
+
+
+RESTART = """
+import gc, pathlib, sys, weakref, trio.testing
+from cli.operator import serve
+
+class Node:
+    pass
+
+async def run_node(data, settings, stop, token, task_status, stopped=[]):
+    if stopped:
+        return print("freed" if stopped[0]() is None else "kept")
+    node = Node()
+    node.itself = node
+    stopped.append(weakref.ref(node))
+    task_status.started()
+    await trio.testing.wait_all_tasks_blocked()
+    assert gc.get_freeze_count()
+    raise serve.ShardsDamaged("a page is damaged")
+
+serve.run_node = run_node
+sys.exit(serve.run_until_signal(pathlib.Path(sys.argv[1]), (), None))
+"""
+
+
+@pytest.mark.slow
+def test_a_restart_for_a_repair_frees_the_frozen_objects_of_the_stopped_node(tmp_path):
+    """It needs a process of its own, because this one has the garbage of other tests."""
+    process = subprocess.run([sys.executable, "-c", RESTART, tmp_path], capture_output=True, text=True)
+    assert (process.returncode, process.stdout) == (0, "freed\n"), process.stderr
 
 
 async def test_replacing_cached_values_does_not_lengthen_a_search(searched, autojump_clock):
@@ -151,7 +215,12 @@ async def test_closed_connections_and_their_requests_leave_no_cycles(node, ended
 
 @pytest.mark.slow
 async def test_a_cluster_leaves_no_cycles_either(tmp_path, ended_streams_are_forgotten):
-    async with running_cluster(tmp_path, "ab") as (_, second):
+    """With an edge in the cluster, the responses to writes have a further header."""
+    async with (
+        running_cluster(tmp_path, "ab") as (first, second),
+        running(tmp_path / "edge", "cluster.edge=true", token=await invited(first)) as edge,
+    ):
+        await ready(edge)
         await check_cycles(second.node)
 
 
