@@ -12,7 +12,7 @@ stream then continues from that event, like one of a client that was away."""
 
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
 from itertools import islice
 from math import inf
 from random import uniform
@@ -648,9 +648,9 @@ def errors_logged(stream: EventStream | None = None) -> Iterator[None]:
             stream.end()
 
 
-def _dropped_if_secret(kind: EventType) -> suppress:
+def _dropped_if_secret(kind: EventType) -> AbstractContextManager[None]:
     """Drop an event whose rows are unreachable, if the usual `reload` would reveal its time."""
-    return suppress(Postponed) if kind.has_secret_time else suppress()
+    return suppress(Postponed) if kind.has_secret_time else nullcontext()
 
 
 def _lines(name: str, content: Any) -> bytes:

@@ -45,9 +45,12 @@ async def test_clients_that_always_have_a_next_request_take_turns():
 async def test_an_ended_connection_needs_no_garbage_collector():
     settings = make_settings()
     reads = DirectRoutes(settings, lambda *_: None)
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        with socket.create_connection(listener.getsockname()) as client, listener.accept()[0] as served:
-            served.setblocking(False)
-            client.sendall(b"GET /for-the-main-process HTTP/1.1\r\nHost: x\r\n\r\n")
-            with no_cycles():
-                assert await ReaderConnection(served, reads, settings, LoopTimes(), lambda _: None).run()
+    with (
+        socket.create_server(("127.0.0.1", 0)) as listener,
+        socket.create_connection(listener.getsockname()) as client,
+        listener.accept()[0] as served,
+    ):
+        served.setblocking(False)
+        client.sendall(b"GET /for-the-main-process HTTP/1.1\r\nHost: x\r\n\r\n")
+        with no_cycles():
+            assert await ReaderConnection(served, reads, settings, LoopTimes(), lambda _: None).run()
