@@ -36,7 +36,7 @@ class Confirmations:
 
     def content(self, view: View, event: RecentEvent | MissedEvent, user: int) -> msgspec.Struct | None:
         """Return the content of an event; None if the user may not see it. Raises Unconfirmed."""
-        if not event.type.waits_for_rows:
+        if event.type.has_secret_time or not event.type.waits_for_rows:
             return event.type.content(view, event.change, user)
         content = event.type.content(view._replace(may_lag=True), event.change, user)
         if content is not None:

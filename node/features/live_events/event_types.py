@@ -47,4 +47,4 @@ class EventType(NamedTuple):
     recipients: Callable[[Reader, Any], Recipients]
     content: Callable[[View, Any, int], msgspec.Struct | None]
     waits_for_rows: bool = True  # False: without content, it is dropped at once (`confirmations.py`)
-    has_secret_time: bool = False  # True: it is also dropped if rows are unreadable, and causes no `reload`
+    has_secret_time: bool = False  # True: it never waits or causes a `reload`, and is dropped instead

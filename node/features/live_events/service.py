@@ -12,7 +12,7 @@ stream then continues from that event, like one of a client that was away."""
 
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager, nullcontext, suppress
+from contextlib import contextmanager
 from itertools import islice
 from math import inf
 from random import uniform
@@ -281,9 +281,10 @@ class LiveEvents:
             with self._view() as view:
                 for user in users[at : at + RECIPIENTS_PER_TURN]:
                     try:
-                        with _dropped_if_secret(kind):
-                            self._deliver(view, event, user)
+                        self._deliver(view, event, user)
                     except UNREADABLE as error:
+                        if _is_dropped(kind, error):
+                            continue
                         self.leave_out((it for it in self._streams.get(user, ()) if it.GETS_EVENTS), error)
 
     @contextmanager
@@ -556,9 +557,12 @@ class LiveEvents:
 
     def _send_missed(self, view: View, stream: EventStream, since: Positions, event: Any) -> None:
         """Send one event, with an id after which all later ones are still to come. Raises Unconfirmed."""
-        content = None
-        with _dropped_if_secret(event.type):
+        try:
             content = self._confirmations.content(view, event, stream.user)
+        except Postponed as error:
+            if not _is_dropped(event.type, error):
+                raise
+            content = None
         since[event.partition] = event.offset + 1
         if content is not None:
             self._sent += 1
@@ -648,9 +652,11 @@ def errors_logged(stream: EventStream | None = None) -> Iterator[None]:
             stream.end()
 
 
-def _dropped_if_secret(kind: EventType) -> AbstractContextManager[None]:
-    """Drop an event whose rows are unreachable, if the usual `reload` would reveal its time."""
-    return suppress(Postponed) if kind.has_secret_time else nullcontext()
+def _is_dropped(kind: EventType, error: Exception) -> bool:
+    """Return whether an event with unreadable rows is dropped, because a `reload` would reveal its time."""
+    if kind.has_secret_time:
+        log.warning("event_dropped", type=kind.name, reason=str(error))
+    return kind.has_secret_time
 
 
 def _lines(name: str, content: Any) -> bytes:

@@ -133,9 +133,7 @@ def _changed(
 EVENT_TYPES: Final = (
     EventType("message", changes.MessageSent, _members, _sent),
     EventType("message_deleted", changes.MessageWithdrawn, _members, _withdrawn),
-    EventType(
-        "messages_read", changes.MessagesRead, _members, _read, waits_for_rows=False, has_secret_time=True
-    ),
+    EventType("messages_read", changes.MessagesRead, _members, _read, has_secret_time=True),
     EventType("conversation", changes.ConversationChanged, _members, _changed),
     EventType("conversation", changes.ConversationArranged, _user, _changed),
 )
