@@ -140,11 +140,17 @@ class ConversationChanged(msgspec.Struct, array_like=True, frozen=True, tag=38):
 
 
 class ConversationArranged(msgspec.Struct, array_like=True, frozen=True, tag=39):
-    """A member declined, muted or cleared the conversation, which the others must not learn. Before
-    Level.VERSION_1_2, that is a `ConversationChanged`."""
+    """A member declined, muted or cleared the conversation, which the others must not learn."""
 
     conversation: int
     user: int
+
+
+class MessageChanged(msgspec.Struct, array_like=True, frozen=True, tag=42):
+    """A message was edited, liked or covered, which concerns only the members who can read it."""
+
+    conversation: int
+    message: int
 
 
 class Notified(msgspec.Struct, array_like=True, frozen=True, tag=40):
@@ -245,6 +251,7 @@ Change = (
     | MessagesRead
     | ConversationChanged
     | ConversationArranged
+    | MessageChanged
     | StoryPublished
     | StoryWithdrawn
     | Notified
@@ -292,6 +299,11 @@ def announce(apply: Apply, change: Change) -> None:
     """Add a record of a type that older versions of the program cannot decode."""
     if apply.level >= (Level.TOPICS if isinstance(change, _FOR_TOPICS) else Level.CONVERSATIONS):
         apply.publish(_encode(change))
+
+
+def announce_to_some_members(apply: Apply, change: ConversationArranged | MessageChanged) -> None:
+    """Add the record. Lower levels have only `ConversationChanged`, which all members get."""
+    announce(apply, change if apply.level >= Level.VERSION_1_2 else ConversationChanged(change.conversation))
 
 
 def for_servers(

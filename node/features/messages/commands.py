@@ -501,11 +501,10 @@ def arrange_conversation(apply: Apply, command: ArrangeConversation) -> None:
         return
     conversation = with_member(conversation, after)
     CONVERSATIONS.put(apply, ConversationKey(command.conversation), conversation)
-    has_accepted = after.request_state == ACCEPTED != me.request_state
-    if has_accepted or apply.level < Level.VERSION_1_2:
+    if after.request_state == ACCEPTED and me.request_state != ACCEPTED:
         changes.announce(apply, changes.ConversationChanged(command.conversation))
     else:
-        changes.announce(apply, changes.ConversationArranged(command.conversation, command.user))
+        changes.announce_to_some_members(apply, changes.ConversationArranged(command.conversation, me.user))
     if apply.level >= Level.STRICT:
         if after.hidden > me.hidden:
             forget_unseen_later(apply, command.conversation, conversation, me)

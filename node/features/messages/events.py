@@ -6,7 +6,7 @@ import msgspec
 
 from cluster.partition.commands import Refused
 from node.features.live_events.event_types import EventType, View
-from node.features.messages.reads import Listed, find_conversation, has_message, is_hidden
+from node.features.messages.reads import Listed, find_conversation, find_readable, has_message, is_hidden
 from node.runtime.text_input import cut
 from node.social import changes
 from node.social.conversation_rows import (
@@ -26,7 +26,13 @@ from storage.rows import Reader
 
 TEXT_MAX: Final = 200  # characters; clients get the whole message with GET
 
-Change = changes.MessageSent | changes.MessageWithdrawn | changes.MessagesRead | changes.ConversationChanged
+Change = (
+    changes.MessageSent
+    | changes.MessageWithdrawn
+    | changes.MessageChanged
+    | changes.MessagesRead
+    | changes.ConversationChanged
+)
 
 
 class MessageEvent(msgspec.Struct, frozen=True):
@@ -125,9 +131,14 @@ def _read(view: View, change: changes.MessagesRead, viewer: int) -> MessagesRead
 
 
 def _changed(
-    view: View, change: changes.ConversationChanged | changes.ConversationArranged, viewer: int
+    view: View, change: Change | changes.ConversationArranged, viewer: int
 ) -> ConversationEvent | None:
     return ConversationEvent(str(change.conversation)) if _find(view, change.conversation, viewer) else None
+
+
+def _message_changed(view: View, change: changes.MessageChanged, viewer: int) -> ConversationEvent | None:
+    is_readable = find_readable(view.rows, viewer, change.conversation, change.message) is not None
+    return _changed(view, change, viewer) if is_readable else None
 
 
 EVENT_TYPES: Final = (
@@ -136,4 +147,5 @@ EVENT_TYPES: Final = (
     EventType("messages_read", changes.MessagesRead, _members, _read, has_secret_time=True),
     EventType("conversation", changes.ConversationChanged, _members, _changed),
     EventType("conversation", changes.ConversationArranged, _user, _changed),
+    EventType("conversation", changes.MessageChanged, _members, _message_changed),
 )

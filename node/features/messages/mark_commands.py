@@ -74,7 +74,7 @@ def edit_message(apply: Apply, command: EditMessage, photos: tuple[int, ...] | N
     _show_moderators(apply, message_id, edited)
     marks = marks_of(apply, conversation_id, message_id)
     put_marks(apply, conversation_id, message_id, replace(marks, edited_ms=apply.now))
-    changes.announce(apply, changes.ConversationChanged(conversation_id))
+    changes.announce_to_some_members(apply, changes.MessageChanged(conversation_id, message_id))
 
 
 def _show_moderators(apply: Apply, message_id: int, edited: Message) -> None:
@@ -105,7 +105,7 @@ def mark_message(apply: Apply, command: MarkMessage) -> None:
     )
     put_marks(apply, command.conversation, command.message, after)
     if after.liked_by != before.liked_by:
-        changes.announce(apply, changes.ConversationChanged(command.conversation))
+        changes.announce_to_some_members(apply, changes.MessageChanged(command.conversation, command.message))
 
 
 def _require_content(apply: Apply, command: EditMessage | MarkMessage) -> tuple[Conversation, Message]:

@@ -67,7 +67,7 @@ def _cover_message(apply: Apply, cover: CoverReply) -> None:
         COVERED_MESSAGES.put(apply, key, PRESENT)
     elif COVERED_MESSAGES.has(apply, key):
         COVERED_MESSAGES.delete(apply, key)
-    changes.announce(apply, changes.ConversationChanged(reported.conversation))
+    changes.announce_to_some_members(apply, changes.MessageChanged(reported.conversation, cover.item))
 
 
 MESSAGES: Final[dict[type, Callable[..., Any]]] = {CoverReply: cover_reply}

@@ -12,6 +12,7 @@ from node.features.messages.commands import (
     SetMessaging,
 )
 from node.features.messages.group_commands import AddMembers, CreateGroup
+from node.features.messages.mark_commands import EditMessage, MarkMessage
 from node.social.conversation_rows import pair_id
 
 
@@ -53,7 +54,7 @@ async def test_nobody_learns_what_blocked_people_in_a_group_have_read(autojump_c
     assert of_ann.names == [] and of_bob.names == ["messages_read"]
 
 
-async def test_a_new_member_does_not_learn_of_the_deletion_of_an_earlier_message(autojump_clock, site):
+async def test_a_new_member_does_not_learn_of_changes_to_an_earlier_message(autojump_clock, site):
     ann, bob, cat = (site.sign_up(name) for name in ("ann", "bob", "cat"))
     node = await site.node()
     group = site.network.run(ann, CreateGroup(ann, (bob,), "Family", 0), int)
@@ -63,8 +64,21 @@ async def test_a_new_member_does_not_learn_of_the_deletion_of_an_earlier_message
     message = int(of_bob.events[-1][1]["message_id"])
     await site.run(ann, AddMembers(ann, group, (cat,), 0))
     of_cat = await site.listen(node, cat)
+    of_bob.events.clear()
+    await site.run(group, EditMessage(ann, group, message, "Shall we ask her?"))
+    await site.run(group, MarkMessage(bob, group, message, is_liked=True))
     await site.run(group, DeleteMessage(ann, group, message, True))
-    assert (of_bob.names[-1], of_cat.names) == ("message_deleted", [])
+    assert (of_bob.names, of_cat.names) == (["conversation", "conversation", "message_deleted"], [])
+
+
+async def test_nobody_learns_of_the_edits_of_blocked_people_in_a_group(autojump_clock, site):
+    ann, bob, node = site.sign_up("ann"), site.sign_up("bob"), await site.node()
+    group = site.network.run(ann, CreateGroup(ann, (bob,), "Family", 0), int)
+    await site.run(ann, BlockUser(ann, bob))
+    of_ann, of_bob = await site.listen(node, ann), await site.listen(node, bob)
+    await site.run(group, SendMessage(bob, group, "Hello"))
+    await site.run(group, EditMessage(bob, group, int(of_bob.events[-1][1]["message_id"]), "Hello?"))
+    assert (of_ann.names, of_bob.names) == ([], ["message", "conversation"])
 
 
 async def test_messages_of_muted_people_arrive_without_a_sound(autojump_clock, site):
