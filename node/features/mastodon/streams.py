@@ -285,8 +285,8 @@ class AppStreams:
         def render(rendering: Rendering) -> int | None:
             """The same change is announced when moderators restore the message."""
             rows, viewer, message = rendering.rows, rendering.viewer, withdrawn.message
-            is_listed = has_message(rows, viewer, withdrawn.conversation, message)
-            return message if is_listed and not locate_message(rows, viewer, message) else None
+            is_known = has_message(rows, viewer, withdrawn.conversation, message)
+            return message if is_known and not locate_message(rows, viewer, message) else None
 
         await self._send(
             self._of_users(self._members(withdrawn.conversation), USER, DIRECT), "delete", render

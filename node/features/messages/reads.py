@@ -254,12 +254,14 @@ def find_message(rows: Reader, listed: Listed, message_id: int) -> Message:
 
 
 def has_message(rows: Reader, user: int, conversation_id: int, message_id: int) -> bool:
-    """Return whether the message is in the user's part of the conversation, even if its content is gone."""
+    """Return whether the user's clients may have the message, even if the user has deleted it since. The
+    members of a group get only a part of its messages."""
     try:
-        find_message(rows, Listed(conversation_id, *require_member(rows, conversation_id, user)), message_id)
+        listed = Listed(conversation_id, *require_member(rows, conversation_id, user))
     except Refused:
         return False
-    return True
+    message = MESSAGES_SENT.get(rows, MessageKey(conversation_id, message_id))
+    return not listed.conversation.is_group or (message is not None and listed.shows(message))
 
 
 def locate_message(rows: Reader, user: int, message_id: int) -> Located | None:

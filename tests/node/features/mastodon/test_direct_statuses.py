@@ -123,11 +123,18 @@ async def test_the_direct_stream_has_new_and_deleted_messages(node):
     cleared = await write(ada, "@bob Hello")
     (talk,) = await bob.call("GET", "/api/v1/conversations")
     await bob.call("DELETE", f"/api/v1/conversations/{talk['id']}")
+    await node.sign_up("cat")
+    await node.sign_up("dan")
+    earlier = await write(ada, "@cat @dan Shall we ask Bob?")
+    group, _ = (await ada.call("GET", "/v1/conversations"))["conversations"]
+    await ada.call("POST", f"/v1/conversations/{group['id']}/members", json={"user_ids": [bob.id]})
     await node.settled()
     url = f"{node.url.replace('http', 'ws')}{STREAMING}?access_token={bob.access_token}"
     async with open_websocket_url(url) as socket:
         await subscribe(socket, stream="direct")
-        await ada.call("DELETE", f"{STATUSES}/{cleared['id']}")  # Bob does not have it, and gets no event
+        await ada.call("DELETE", f"{STATUSES}/{earlier['id']}")  # Bob joined later, and gets no event
+        await ada.call("DELETE", f"{STATUSES}/{cleared['id']}")  # one of his apps may still have it
+        assert (await next_event(socket))[1:] == ("delete", int(cleared["id"]))
         status = await write(ada, "@bob Oops")
         assert (await next_event(socket))[2]["last_status"]["id"] == status["id"]
         await ada.call("DELETE", f"{STATUSES}/{status['id']}")
