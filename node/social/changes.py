@@ -151,6 +151,7 @@ class MessageChanged(msgspec.Struct, array_like=True, frozen=True, tag=42):
 
     conversation: int
     message: int
+    liker: int = 0  # who set or removed a like
 
 
 class Notified(msgspec.Struct, array_like=True, frozen=True, tag=40):

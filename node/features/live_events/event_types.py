@@ -47,4 +47,4 @@ class EventType(NamedTuple):
     recipients: Callable[[Reader, Any], Recipients]
     content: Callable[[View, Any, int], msgspec.Struct | None]
     waits_for_rows: bool = True  # False: without content, it is dropped at once (`confirmations.py`)
-    has_secret_time: bool = False  # True: it never waits or causes a `reload`, and is dropped instead
+    has_secret_time: bool = False  # True: it never waits, and is dropped if its content is unreadable

@@ -137,6 +137,8 @@ def _changed(
 
 
 def _message_changed(view: View, change: changes.MessageChanged, viewer: int) -> ConversationEvent | None:
+    if change.liker and is_hidden(view.rows, viewer, change.liker):
+        return None
     is_readable = find_readable(view.rows, viewer, change.conversation, change.message) is not None
     return _changed(view, change, viewer) if is_readable else None
 

@@ -105,7 +105,8 @@ def mark_message(apply: Apply, command: MarkMessage) -> None:
     )
     put_marks(apply, command.conversation, command.message, after)
     if after.liked_by != before.liked_by:
-        changes.announce_to_some_members(apply, changes.MessageChanged(command.conversation, command.message))
+        change = changes.MessageChanged(command.conversation, command.message, liker=command.user)
+        changes.announce_to_some_members(apply, change)
 
 
 def _require_content(apply: Apply, command: EditMessage | MarkMessage) -> tuple[Conversation, Message]:

@@ -71,7 +71,7 @@ async def test_a_new_member_does_not_learn_of_changes_to_an_earlier_message(auto
     assert (of_bob.names, of_cat.names) == (["conversation", "conversation", "message_deleted"], [])
 
 
-async def test_nobody_learns_of_the_edits_of_blocked_people_in_a_group(autojump_clock, site):
+async def test_nobody_learns_of_the_edits_and_likes_of_blocked_people_in_a_group(autojump_clock, site):
     ann, bob, node = site.sign_up("ann"), site.sign_up("bob"), await site.node()
     group = site.network.run(ann, CreateGroup(ann, (bob,), "Family", 0), int)
     await site.run(ann, BlockUser(ann, bob))
@@ -79,6 +79,9 @@ async def test_nobody_learns_of_the_edits_of_blocked_people_in_a_group(autojump_
     await site.run(group, SendMessage(bob, group, "Hello"))
     await site.run(group, EditMessage(bob, group, int(of_bob.events[-1][1]["message_id"]), "Hello?"))
     assert (of_ann.names, of_bob.names) == ([], ["message", "conversation"])
+    await site.run(group, SendMessage(ann, group, "Good morning"))
+    await site.run(group, MarkMessage(bob, group, int(of_ann.events[-1][1]["message_id"]), is_liked=True))
+    assert of_ann.names == ["message"]
 
 
 async def test_messages_of_muted_people_arrive_without_a_sound(autojump_clock, site):
