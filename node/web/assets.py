@@ -2,6 +2,9 @@
 
 Their path contains a hash of all files. So the content of an address never changes and can be cached forever,
 scripts can import each other by relative names, and a page never mixes scripts of two versions.
+
+Those of a feature are in its folder `static`. All folders are served as one, so names are unique among them,
+and a feature's script imports a shared one as `./dom.js`.
 """
 
 import gzip
@@ -16,6 +19,7 @@ from blake3 import blake3
 from node.web.i18n import Catalogue, Text
 
 FOLDER: Final = Path(__file__).parent / "static"
+FOLDERS: Final = (FOLDER, *sorted(FOLDER.parents[1].glob("*/*/static")))
 PREFIX: Final = "/assets/"
 HASH_CHARACTERS: Final = 16  # 64 bits are enough to tell versions apart
 GZIP_LEVEL: Final = 9  # once, at the first request: a few milliseconds
@@ -49,10 +53,11 @@ class Asset(msgspec.Struct, frozen=True):
 
 
 class Assets:
-    """Every asset by its name, as `style.css` or `icons/icon-192.png`. Raises OSError."""
+    """Every asset by its name, as `style.css` or `icons/icon-192.png`. Raises OSError, and ValueError if
+    two folders have the same name for a file."""
 
-    def __init__(self, catalogue: Catalogue, folder: Path = FOLDER) -> None:
-        files = {path.relative_to(folder).as_posix(): path.read_bytes() for path in _files(folder)}
+    def __init__(self, catalogue: Catalogue, folders: Iterable[Path] = FOLDERS) -> None:
+        files = _read_files(folders)
         scripts = "".join(data.decode() for name, data in files.items() if name.endswith(".js"))
         for words in catalogue.languages.values():
             common = texts_of(scripts, words.texts)
@@ -102,8 +107,15 @@ def texts_of(scripts: str, texts: Mapping[str, Text]) -> dict[str, Text]:
     return {key: text for key, text in texts.items() if key in quoted or key.startswith(beginnings)}
 
 
-def _files(folder: Path) -> Iterable[Path]:
-    return sorted(path for path in folder.rglob("*") if path.suffix in TYPES)
+def _read_files(folders: Iterable[Path]) -> dict[str, bytes]:
+    files: dict[str, bytes] = {}
+    for folder in folders:
+        for path in sorted(path for path in folder.rglob("*") if path.suffix in TYPES):
+            name = path.relative_to(folder).as_posix()
+            if name in files:
+                raise ValueError(f"{path}: another folder has a file with this name; rename one of them")
+            files[name] = path.read_bytes()
+    return files
 
 
 def _asset(name: str, data: bytes) -> Asset:

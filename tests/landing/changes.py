@@ -27,6 +27,7 @@ ELSEWHERE = {  # changed files: further tests
     "node/runtime/settings.py": INTERFACES,
     "node/features/*api.py": ("node/features",),
     "node/features/*pages.py": ("node/features",),
+    "node/features/*/static/*": ("node/web",),
     "node/features/*/templates/*": ("node/web",),
     "node/features/*/words/*": ("node/web",),
     "node/features/atom/*": ("node/features/community",),

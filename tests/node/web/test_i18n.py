@@ -7,13 +7,14 @@ import pytest
 
 from node.http.admin_routes import AdminRoutes
 from node.web import icons
-from node.web.assets import Assets, texts_of
+from node.web.assets import FOLDERS, Assets, texts_of
 from node.web.i18n import Catalogue
 from tests.node.all_routes import API
 
 WEB = Path(icons.__file__).parent
 CATALOGUE = Catalogue()
 WORDS = CATALOGUE.languages
+SCRIPTS = [path for folder in FOLDERS for path in folder.rglob("*.js")]
 FORMS = {"one", "other"}
 
 
@@ -33,7 +34,7 @@ def test_all_languages_have_the_same_texts_and_values(language):
 
 
 def sources():
-    return [*WEB.parent.rglob("templates/*.html"), *WEB.glob("static/*.js"), *WEB.parent.rglob("*.py")]
+    return [*WEB.parent.rglob("templates/*.html"), *SCRIPTS, *WEB.parent.rglob("*.py")]
 
 
 def test_every_used_text_exists():
@@ -132,17 +133,28 @@ def test_every_icon_is_used_and_every_used_icon_exists():
 
 def test_a_changed_asset_changes_the_urls_of_all_assets(tmp_path):
     (tmp_path / "a.js").write_text("1")
-    before = Assets(CATALOGUE, tmp_path)
+    before = Assets(CATALOGUE, [tmp_path])
     (tmp_path / "a.js").write_text("2")
-    after = Assets(CATALOGUE, tmp_path)
+    after = Assets(CATALOGUE, [tmp_path])
     assert before.url("a.js") != after.url("a.js")
     assert after.find("a.js").plain == b"2" and after.find("b.js") is None
     with pytest.raises(KeyError):
         after.url("b.js")
 
 
+def test_the_files_of_a_feature_are_served_next_to_the_shared_ones(tmp_path):
+    (tmp_path / "ballot.js").write_text('t("not_found_more")')
+    assets = Assets(CATALOGUE, [*FOLDERS, tmp_path])
+    assert assets.url("ballot.js") == assets.url("dom.js").replace("dom.js", "ballot.js")
+    assert b"not_found_more" in assets["words/de.js"].plain
+    assert b"ballot.js" in assets.service_worker(str).plain
+    (tmp_path / "dom.js").write_text("")
+    with pytest.raises(ValueError, match=r"dom\.js: another folder"):
+        Assets(CATALOGUE, [*FOLDERS, tmp_path])
+
+
 def test_scripts_use_nothing_that_the_content_security_policy_or_the_style_guide_forbids():
-    for path in WEB.glob("static/*.js"):
+    for path in SCRIPTS:
         text = path.read_text().replace("http://www.w3.org/2000/svg", "")  # an XML namespace, not an address
         assert text.startswith("//"), f"{path.name} does not begin with a comment that describes it"
         for word in ("innerHTML", "outerHTML", "insertAdjacentHTML", "eval(", "://", "document.write"):

@@ -7,6 +7,7 @@ import httpx
 import pytest
 
 from node.runtime.settings import LATER_PATHS, OWN_PATHS
+from node.web.assets import FOLDERS
 from tests.node.node_fixture import PASSWORD, picture, running
 from tests.node.web.visitors import HTML, Elements, csrf_of
 
@@ -113,7 +114,7 @@ def test_templates_and_scripts_create_addresses_only_with_href():
     for template in WEB.parent.rglob("templates/*.html"):
         found = re.findall(r'(?:href|action|src)="/[^"]*"', template.read_text())
         assert not found, (template.name, found)
-    for script in (WEB / "static").glob("*.js"):
+    for script in (path for folder in FOLDERS for path in folder.rglob("*.js")):
         for line in script.read_text().splitlines():
             found = re.search(r'(?:href: |assign\(|fetch\(|pathname [!=]==? |Path=)["`]?/', line)
             assert not found, (script.name, line)
