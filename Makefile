@@ -12,13 +12,13 @@ INSTALL = { test -x $(BIN)/uv || $(PIP) uv; } 2> /dev/null && $(BIN)/uv pip inst
 	--compile-bytecode --constraint requirements.lock --editable '.[$(1)]' 2> /dev/null || $(PIP) --editable '.[$(1)]'
 EXTRAS := video,jxl
 LOWEST := .venv-lowest
-# Programs for the proofs, from Debian (program:package), conda-forge and npm, and the folder of the last two kinds.
+# Programs for the proofs, from Debian (program:package) and conda-forge, and the folder of the latter. package.json lists those from npm.
 TEST_PACKAGES := kcat:kcat pebble:pebble mkfs.btrfs:btrfs-progs exiftool:libimage-exiftool-perl curl:curl npm:npm \
 	systemd-sysusers:systemd redis-server:redis-server nginx:nginx-light pg_ctlcluster:postgresql nghttp:nghttp2-client
-NPM_PROGRAMS := tus-js-client@4
 CONDA_PROGRAMS := docker-compose garage rclone
 PROGRAMS := .programs
-WITH_PROGRAMS := PATH="$$PATH:$(CURDIR)/$(PROGRAMS)/bin" NODE_PATH=$(CURDIR)/$(PROGRAMS)/npm/node_modules
+WITH_PROGRAMS := PATH="$$PATH:$(CURDIR)/$(PROGRAMS)/bin"
+NPM_STAMP := node_modules/.installed
 QUICK  := tests/storage tests/node/http tests/node/images tests/node/web tests/cli/operator/test_operator.py
 SIMULATED := tests/cluster/simulation tests/cluster/raft
 # $(call PYTEST,processes,paths). ONLY=… names one test or file to run instead, alone; only the shell reads it, so any name works.
@@ -30,7 +30,7 @@ SUDO   := $(if $(filter 0,$(shell id -u)),,sudo)
 # A second node on this machine needs an admin listener of its own: a free port, which the commands find by its data.
 ADMIN_PORT := $(if $(filter-out 8000,$(PORT)),--admin 127.0.0.1:0)
 
-.PHONY: help install run demo check check-tests test test-slow test-programs conda-programs npm-programs proofs proofs-real proofs-simulated test-lowest test-web test-web-needs test-web-programs screenshots reference figures lint bench bench-needs simulate fuzz chaos clean
+.PHONY: help install run demo check check-tests test test-slow test-programs conda-programs npm-programs proofs proofs-real proofs-simulated test-lowest test-web test-web-needs test-web-programs screenshots reference figures lint lint-scripts bench bench-needs simulate fuzz chaos clean
 help:
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1	/p' $(MAKEFILE_LIST) | expand -t 20
 
@@ -58,11 +58,15 @@ run: $(TO_RUN)  ## start one node on http://127.0.0.1:8000, data in ./heliograph
 demo: $(TO_RUN)  ## a throw-away node with twelve people and their pictures; PORT=… for another port
 	@$(BIN)/heliograph demo --http 127.0.0.1:$(or $(PORT),8000)
 
-lint: $(STAMP)  ## style and types
+lint: $(STAMP)  ## style and types; of scripts too, if npm is installed
 	$(BIN)/ruff check .; style=$$?; $(BIN)/mypy storage cluster node cli && exit $$style
+	@if command -v npm > /dev/null; then $(MAKE) --no-print-directory lint-scripts; else echo 'scripts are not checked; install npm'; fi
+
+lint-scripts: $(NPM_STAMP)  ## ESLint and TypeScript on new scripts
+	$(PYTHON) -m tests.landing.scripts
 
 IS_SLOW := $(filter-out 0,$(SLOW))
-check: $(STAMP) $(if $(IS_SLOW),test-programs npm-programs bench-needs)  ## lint, and the quick tests of what differs from BASE=HEAD; SLOW=1 adds slow tests and small proofs
+check: $(STAMP) $(if $(IS_SLOW),test-programs conda-programs npm-programs bench-needs)  ## lint, and the quick tests of what differs from BASE=HEAD; SLOW=1 adds slow tests and small proofs
 	@$(MAKE) --no-print-directory --keep-going --jobs 2 lint check-tests
 
 # Fewer processes with proofs, because these run in any order here, and three large ones overload their nodes.
@@ -90,13 +94,16 @@ conda-programs:
 		--prefix $(CURDIR)/$(PROGRAMS) --override-channels --channel conda-forge $(CONDA_PROGRAMS); } > /dev/null \
 		|| echo 'some proofs are left out; install micromamba, or these programs: $(CONDA_PROGRAMS)'
 
-npm-programs: conda-programs
-	@test -d $(PROGRAMS)/npm/node_modules/tus-js-client || npm install --prefix $(PROGRAMS)/npm --no-audit --no-fund \
-		--ignore-scripts $(NPM_PROGRAMS) > /dev/null || echo 'one proof is left out; install npm'
+$(NPM_STAMP): package.json package-lock.json
+	@npm install --include=dev > /dev/null
+	@touch $@
+
+npm-programs:
+	@$(MAKE) --silent $(NPM_STAMP) || echo 'some proofs are left out; install npm'
 
 # One more than there are cores, because proofs wait for disks, elections and restarts most of the time. Each process
 # gets one proof at a time, in the order of tests/proof_scale.py.
-proofs-real: $(STAMP) test-programs npm-programs bench-needs
+proofs-real: $(STAMP) test-programs conda-programs npm-programs bench-needs
 	$(WITH_PROGRAMS) PROOFS=$(PROOFS) \
 		$(call PYTEST,$$(nproc) + 1,$(addprefix --ignore ,$(SIMULATED))) --dist load --maxschedchunk 1 -m proof
 
@@ -152,4 +159,4 @@ chaos: $(STAMP) conda-programs  ## five nodes as processes, killed, frozen and c
 	$(WITH_PROGRAMS) $(BIN)/python -m tests.chaos --minutes $(or $(MINUTES),30) $(CHAOS)
 
 clean:  ## remove the environment, not the data
-	rm -rf $(VENV) $(LOWEST) $(PROGRAMS) build *.egg-info .test-data
+	rm -rf $(VENV) $(LOWEST) $(PROGRAMS) node_modules tsconfig.json build *.egg-info .test-data

@@ -1,5 +1,6 @@
 """The commands and ports that `make run` and `make demo` use."""
 
+import os
 import re
 import subprocess
 from pathlib import Path
@@ -34,10 +35,22 @@ def test_make_run_installs_no_tools_for_development():
 
 
 def test_make_test_needs_no_system_package():
-    assert not re.search("sudo|apt-get", commands("test"))
+    assert not re.search("sudo|apt-get|npm", commands("test") + commands("run"))
+
+
+def test_a_changed_list_of_npm_packages_is_installed(tmp_path):
+    (tmp_path / "Makefile").symlink_to(ROOT / "Makefile")
+    (tmp_path / "node_modules").mkdir()
+    for name in ("package.json", "package-lock.json", "node_modules/.installed"):
+        (tmp_path / name).touch()
+        os.utime(tmp_path / name, (1000, 1000))
+    words = ["make", "--dry-run", "npm-programs"]
+    assert b"npm install" not in subprocess.check_output(words, cwd=tmp_path)
+    (tmp_path / "package.json").touch()
+    assert b"npm install" in subprocess.check_output(words, cwd=tmp_path)
 
 
 def test_every_commit_gets_all_checks():
     stages = re.findall(r"(?m)^ +'make (.*)'", (ROOT / ".ci" / "run").read_text())
     proofs = {f"proofs-{kind} PROOFS=small" for kind in ("real", "simulated")}
-    assert set(stages) >= {"lint", "test", "test-slow", "test-web", *proofs}
+    assert set(stages) >= {"lint", "lint-scripts", "test", "test-slow", "test-web", *proofs}

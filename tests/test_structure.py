@@ -8,6 +8,7 @@ from pathlib import PurePath
 
 from node.features import FEATURES
 from node.features.posts.views import PostList, PostView
+from tests.landing.scripts import EXEMPT
 from tests.test_layering import (
     ROOT,
     SOURCES,
@@ -30,6 +31,12 @@ ORDER = (
     "simulation",
 )
 SENDING = {"do", "execute", "propose"}
+TEMPLATE_LINE_MAX = 120  # characters
+# An opening tag on a line of its own, whose content begins in the same column.
+FLAT_ELEMENT = re.compile(
+    r"(?m)^( *)<(article|aside|details|div|dl|fieldset|figure|form|li|nav|ol|p|section|table|tr|ul)\b"
+    r"[^<>]*>\n\1(?!</)\S"
+)
 NODE = sources("node/**/*.py")
 
 
@@ -160,3 +167,13 @@ def test_only_renderers_have_pieces_of_the_json_of_posts():
 def test_the_names_of_templates_are_unique():
     counts = Counter(PurePath(path).name for path in sources("node/**/templates/*"))
     assert [name for name, count in counts.items() if count > 1] == []
+
+
+def test_new_templates_are_indented_and_fit_a_screen():
+    wrong = []
+    for path in sorted(set(sources("node/**/templates/*.html")) - EXEMPT):
+        text = source(path)
+        lines = enumerate(text.splitlines(), 1)
+        wrong += [f"{path}:{number}: is too long" for number, line in lines if len(line) > TEMPLATE_LINE_MAX]
+        wrong += [f"{path}: indent the content of <{tag}>" for _, tag in FLAT_ELEMENT.findall(text)]
+    assert not wrong, named(wrong)

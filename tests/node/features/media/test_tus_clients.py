@@ -1,7 +1,6 @@
 """Unmodified tus clients upload large files, over broken connections and to two nodes of a cluster.
 
-tus-js-client is tested if Node.js finds it: run `npm install tus-js-client`, and set NODE_PATH for another
-folder.
+tus-js-client is tested if Node.js finds it: run `make npm-programs`.
 """
 
 import json
