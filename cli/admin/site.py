@@ -69,6 +69,14 @@ def show(target: Target, as_json: bool) -> None:
     "--invitations-each", type=click.IntRange(0, 100), help="How many people each member may invite; 0: none."
 )
 @click.option("--colours", type=click.Choice(COLOURS), help="The colours of links and buttons.")
+@click.option(
+    "--accent",
+    metavar="#RRGGBB",
+    help="Any colour in place of --colours; each theme adjusts its contrast. An empty text removes it.",
+)
+@click.option(
+    "--logo-only/--logo-and-name", default=None, help="Whether the header shows the logo without the name."
+)
 @click.option("--welcome", help="The text on the front page for visitors.")
 @click.option(
     "--front-posts",
@@ -109,6 +117,8 @@ def change(
     question: str | None,
     invitations_each: int | None,
     colours: str | None,
+    accent: str | None,
+    logo_only: bool | None,
     welcome: str | None,
     front_posts: str | None,
     addresses_days: int | None,
@@ -131,6 +141,8 @@ def change(
         "question": question,
         "invitations_each": invitations_each,
         "colours": colours,
+        "accent": accent,
+        "logo_only": logo_only,
         "welcome": welcome,
         "addresses_days": addresses_days,
         "log_days": log_days,
@@ -182,8 +194,10 @@ def _print_site(site: dict[str, Any], as_json: bool) -> None:
                 "minimum age": site.get("minimum_age") or "(none)",
                 "rules": site["rules"] or "(none)",
                 "texts": ", ".join(site.get("texts", ())) or "(none)",
-                "colours": site.get("colours", COLOURS[0]),
+                "colours": site.get("accent") or site.get("colours", COLOURS[0]),
                 "logo": "yes" if site.get("logo") else "(none)",
+                "dark logo": "yes" if site.get("dark_logo") else "(none)",
+                "logo only": "yes" if site.get("logo_only") else "no",
                 "welcome": site.get("welcome") or "(none)",
                 "front page": _front_page(site),
                 "addresses kept": f"{site.get('addresses_days', 7)} days",
@@ -238,22 +252,24 @@ def text(target: Target, name: str, file: Path | None, important: bool, as_json:
 @site.command("logo")
 @click.argument("file", type=click.Path(path_type=Path), required=False)
 @click.option("--remove", is_flag=True, help="Remove the logo.")
+@click.option("--dark", is_flag=True, help="Change or remove the logo for the dark theme instead.")
 @target_options
 @json_option
-def logo(target: Target, file: Path | None, remove: bool, as_json: bool) -> None:
+def logo(target: Target, file: Path | None, remove: bool, dark: bool, as_json: bool) -> None:
     """Change the site's logo, which is also the icon of the app."""
     if (file is None) != remove:
         raise click.UsageError("give a FILE or --remove")
+    field, route = ("dark_logo", "dark-logo") if dark else ("logo", "logo")
     with admin(target) as client:
         if file is None:
-            changed: dict[str, Any] = client.post(PATH, dict, {"logo": ""})
+            version = client.post(PATH, dict, {field: ""})[field]
         else:
             try:
                 data = file.read_bytes()
             except OSError as error:
                 raise Failure(f"{file} cannot be read: {error.strerror}") from None
-            changed = client.send("PUT", f"{PATH}/logo", dict, data, "application/octet-stream")
-    print_result({"logo": changed["logo"]}, f"the logo is {'removed' if remove else 'changed'}", as_json)
+            version = client.send("PUT", f"{PATH}/{route}", dict, data, "application/octet-stream")["logo"]
+    print_result({field: version}, f"the logo is {'removed' if remove else 'changed'}", as_json)
 
 
 @site.command("admin-second-factor")

@@ -5,6 +5,7 @@ SITE_PARTITION (`node.social.site_texts`, `site_logo`); a cluster setting names 
 all caches notice a change.
 """
 
+import re
 from functools import partial
 from typing import Final, Literal
 
@@ -17,6 +18,7 @@ from cluster.partition.keys import META_PARTITION
 from node.runtime.database import Database, Reads
 from node.social import audit, site_texts, validation
 from node.social.audit import Periods
+from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION
 from node.social.records import NAMES
 from node.social.validation import INVITATIONS_EACH_MAX
@@ -41,6 +43,7 @@ MODES: Final[tuple[SignUpMode, ...]] = (OPEN, INVITATION, APPROVAL, CLOSED)
 
 Colours = Literal["sun", "sea", "wood"]
 COLOURS: Final[tuple[Colours, ...]] = ("sun", "sea", "wood")  # `style.css` has a palette for each
+ACCENT: Final = re.compile("#[0-9a-fA-F]{6}")
 
 FrontPage = Literal["newest", "chosen"]
 NEWEST: Final = "newest"
@@ -82,6 +85,9 @@ _LOG_DAYS: Final = "site.log_days"
 _DECISIONS_DAYS: Final = "site.decisions_days"
 _TEXTS: Final = "site.texts"  # the number of the newest text
 _LOGO: Final = "site.logo"  # its version in hexadecimal
+_DARK_LOGO: Final = "site.dark_logo"
+_LOGO_ONLY: Final = "site.logo_only"
+_ACCENT: Final = "site.accent"
 
 
 class SiteView(msgspec.Struct, frozen=True):
@@ -109,6 +115,9 @@ class SiteView(msgspec.Struct, frozen=True):
     federation: FederationMode = OFF
     federation_url: str = ""  # the public URL at the time when it was turned on; all ids begin with it
     federation_since_ms: int = 0  # that time; older accounts must opt in
+    dark_logo: str = ""  # replaces `logo` in the dark theme
+    logo_only: bool = False  # whether the header shows a logo without the name
+    accent: str = ""  # `#rrggbb` as it was chosen, which pages adjust to each theme; replaces `colours`
 
     @property
     def is_indexed(self) -> bool:
@@ -129,6 +138,9 @@ class SiteChanges(msgspec.Struct, frozen=True):
     front_page: str | None = None
     posts: tuple[str, ...] | None = None
     logo: str | None = None
+    dark_logo: str | None = None
+    logo_only: bool | None = None
+    accent: str | None = None
     readers: str | None = None
     addresses_days: int | None = None
     log_days: int | None = None
@@ -163,6 +175,9 @@ def view_of(rows: Reader) -> tuple[SiteView, bool]:
         invitations_each=int(setting(_INVITATIONS_EACH) or 0),
         colours=next((colours for colours in COLOURS if colours == setting(_COLOURS)), COLOURS[0]),
         logo=setting(_LOGO),
+        dark_logo=setting(_DARK_LOGO),
+        logo_only=bool(setting(_LOGO_ONLY)),
+        accent=setting(_ACCENT),
         welcome=setting(_WELCOME),
         front_page=CHOSEN if setting(_FRONT_PAGE) == CHOSEN else NEWEST,
         posts=tuple(setting(_POSTS).split()),
@@ -243,8 +258,10 @@ class Site(SiteReader):
         return self.view()
 
     async def change(self, changes: SiteChanges, by: int = 0) -> None:
-        """Raises Refused `invalid_field`, and then changes nothing."""
+        """Raises Refused `invalid_field` or `conflict`, and then changes nothing."""
         await self._database.require_current(META_PARTITION, SITE_PARTITION)
+        if changes.dark_logo or changes.logo_only or changes.accent:
+            self._database.require_level(Level.VERSION_1_2)
         settings = self._changed(checked_settings(changes))
         rules = None if changes.rules is None else check_site_rules(changes.rules)
         if rules is not None and rules != self.view().rules:
@@ -318,8 +335,23 @@ def checked_settings(changes: SiteChanges) -> dict[str, str]:
             if not 0 <= days <= KEPT_DAYS_MAX:
                 raise Refused("invalid_field", f"{name}: want 0 to {KEPT_DAYS_MAX}")
             settings[setting] = "" if days == usual else str(days)
+    return settings | _look_settings(changes)
+
+
+def _look_settings(changes: SiteChanges) -> dict[str, str]:
+    settings: dict[str, str] = {}
     if changes.logo is not None:
         settings[_LOGO] = changes.logo
+    if changes.dark_logo is not None:
+        settings[_DARK_LOGO] = changes.dark_logo
+    if changes.logo_only is not None:
+        settings[_LOGO_ONLY] = "1" if changes.logo_only else ""
+    if changes.accent is not None:
+        if changes.accent and not ACCENT.fullmatch(changes.accent):
+            raise Refused("invalid_field", "accent: want # and six hexadecimal digits, such as #0a5a7d")
+        settings[_ACCENT] = changes.accent.lower()
+    elif changes.colours is not None:
+        settings[_ACCENT] = ""  # it would hide the chosen palette
     return settings
 
 

@@ -1,5 +1,6 @@
 """The files of the web app, the addresses that browsers expect beside its pages, and unknown addresses."""
 
+import re
 from collections.abc import Awaitable, Callable
 from typing import Any, Final
 
@@ -14,12 +15,14 @@ from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Check, Route, Routes
 from node.runtime.problems import Problem
-from node.web import packing
-from node.web.assets import Asset
+from node.web import accents, packing
+from node.web.assets import TYPES, Asset
 from node.web.shell import Web, return_path, safe_path
 
 FOREVER: Final = "public, max-age=31536000, immutable"
 OF_PROGRAMS: Final = ("/v1/", "/media/", "/.well-known/", "/assets/", "/docs/", "/openapi.json")
+# The name contains the colour, so previews need no saved setting, and the service worker keeps the file.
+ACCENT_SHEET: Final = re.compile(r"accent-([0-9a-f]{6})\.css")
 COMMON: Final[dict[str, Any]] = {"sign_in": "ignored", "limit": "none"}
 UNKNOWN: Final = Route("GET", "", "An unknown address", WEB, "unknown", sign_in="optional", for_visitors=True)
 
@@ -31,6 +34,9 @@ def asset(web: Web, request: Request, version: str, name: str) -> Response:
     assets = web.pages.assets
     file = assets.find(name)
     if file is None:
+        if match := ACCENT_SHEET.fullmatch(name):
+            sheet = accents.style_sheet(f"#{match[1]}").encode()
+            return answer_asset(request, Asset(TYPES[".css"], sheet, packed=None), FOREVER)
         return answer(Problem("not_found"))
     if version != assets.version:
         # The page is from before an upgrade, or from a node with another version. It gets the current file.

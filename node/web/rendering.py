@@ -19,7 +19,8 @@ from cluster.row_cache.exactness import exactness
 from node.runtime.byte_cache import ByteCache
 from node.social.audiences import BY_NAME
 from node.web import dates
-from node.web.assets import Assets
+from node.web.accents import readable_accent
+from node.web.assets import PREFIX, Assets
 from node.web.i18n import Catalogue, Words
 from node.web.linked_text import linked
 from node.web.packing import Piece
@@ -94,11 +95,12 @@ class Pages:
         environment.filters.update(
             linked=partial(linked, root=root), hue=lambda user_id: int(user_id) % HUES,
             initial=lambda name: name[:1].upper(), date=dates.date, date_time=dates.date_time, ago=dates.ago,
+            readable_accent=readable_accent,
         )  # fmt: skip
         environment.globals.update(
             href=self.href, asset=cache(lambda name: self.href(assets.url(name))), modules=MODULES,
             bare=False, asking_counted=REQUESTS_COUNTED_MAX, audience_names=BY_NAME,
-            photo_accept=PHOTO_ACCEPT,
+            photo_accept=PHOTO_ACCEPT, assets_path=self.href(PREFIX + assets.version),
         )  # fmt: skip
         self.environment = environment  # features add their filters and globals
         # Parts that all pages of a language share are rendered once: they are half of a template's work.
@@ -185,13 +187,14 @@ class Pages:
             path = f"/@{_OWN_NAME}"
         elif me and (path.startswith("/@") or path.count("/") > 1):
             path = ""  # the header marks only pages at the top level
-        shown = (words("name"), bool(me), path, unread, asking, cases, bare, site.logo, is_closed, is_public)
+        logos = (site.logo, site.dark_logo, site.logo_only)
+        shown = (words("name"), bool(me), path, unread, asking, cases, bare, logos, is_closed, is_public)
         place = msgspec.msgpack.encode(("places", words.language, shown, admin, moderates))
         kept = self._headers.find(place)
         if kept is None:
             text = self.environment.get_template("places.html").render(
                 own_name=_OWN_NAME if me else "", path=path, unread=unread, asking=asking, cases=cases,
-                bare=bare, logo=site.logo, is_closed=is_closed, is_public=is_public, admin=admin,
+                bare=bare, site=site, is_closed=is_closed, is_public=is_public, admin=admin,
                 moderates=moderates, t=words,
             )  # fmt: skip
             kept = [Piece(part.encode()) for part in text.split(_OWN_NAME)]

@@ -10,9 +10,9 @@ from blake3 import blake3
 from msgspec.structs import replace
 
 from cluster.clock import now_ms
-from node.features.site.logo_commands import VERSION_BYTES, StoreLogo
+from node.features.site.logo_commands import VERSION_BYTES, AddLogo, StoreLogo
 from node.images.jobs import MakeLogo
-from node.images.probe import SUPPORTED_TYPES
+from node.images.probe import SUPPORTED_TYPES, name_of
 from node.images.variant_specs import ImageRefused
 from node.images.worker_pool import Pool, PoolFull, WorkerDied, WorkerHindered
 from node.runtime.caller import Caller
@@ -25,15 +25,30 @@ from node.social.people import NOBODY
 from node.social.site_texts import AcceptTexts
 
 LOGO_BYTES_MAX: Final = 16 << 20  # of an upload; a photo of the club's flag will do
+SVG_HEAD_BYTES: Final = 4096  # editors write declarations and comments before `<svg`
 
 
-async def store_logo(caller: Caller, data: bytes) -> str:
-    """Store an uploaded picture, which pages do not show yet. Returns its version. Raises Problem
-    unsupported_media, invalid_media."""
+class SvgRefused(Problem):
+    def __init__(self) -> None:
+        super().__init__(
+            "invalid_media",
+            "SVG is not accepted, because it can contain scripts and load other files; "
+            "export the logo as a PNG with a transparent background, at least 512 pixels wide",
+        )
+
+
+async def store_logo(caller: Caller, data: bytes, *, is_dark: bool, previewed: str = "") -> str:
+    """Store an uploaded picture, which pages do not show yet, and return its version. `previewed` is an
+    unsaved version for the other theme, which stays stored. Raises Problem unsupported_media, invalid_media,
+    and Refused conflict."""
     caller.require_admin()
     node = caller.node
+    if is_dark:
+        node.database.require_level(Level.VERSION_1_2)
     if not data:
         raise Problem("unsupported_media", f"the file is empty; send an image: {SUPPORTED_TYPES}")
+    if name_of(data[:SVG_HEAD_BYTES]) == name_of(b"<svg"):
+        raise SvgRefused
     with TemporaryDirectory(dir=node.directory.work, prefix="logo-") as folder:
         source = Path(folder, "source")
         await trio.to_thread.run_sync(source.write_bytes, data)
@@ -50,17 +65,22 @@ async def store_logo(caller: Caller, data: bytes) -> str:
     for name, picture in pictures:
         hasher.update(name.encode() + b"\0" + picture)
     version = hasher.digest(length=VERSION_BYTES)
-    shown = bytes.fromhex(node.site.view().logo)
-    await caller.do(SITE_PARTITION, StoreLogo(version, pictures, shown))
+    site = await node.site.current_view()
+    if node.database.level >= Level.VERSION_1_2:
+        kept = tuple(bytes.fromhex(logo) for logo in (site.logo, site.dark_logo, previewed) if logo)
+        await caller.do(SITE_PARTITION, AddLogo(version, pictures, kept))
+    else:
+        await caller.do(SITE_PARTITION, StoreLogo(version, pictures, bytes.fromhex(site.logo)))
     await node.database.require_visible(SITE_PARTITION)
     return version.hex()
 
 
-async def replace_logo(caller: Caller, data: bytes) -> str:
+async def replace_logo(caller: Caller, data: bytes, *, is_dark: bool) -> str:
     """Store a picture and show it at once. Returns and raises as `store_logo`."""
-    version = await store_logo(caller, data)
-    await caller.node.site.change(SiteChanges(logo=version), caller.user)
-    await caller.audit("change_logo", "logo")
+    version = await store_logo(caller, data, is_dark=is_dark)
+    changes = SiteChanges(dark_logo=version) if is_dark else SiteChanges(logo=version)
+    await caller.node.site.change(changes, caller.user)
+    await caller.audit("change_dark_logo" if is_dark else "change_logo", "logo")
     return version
 
 

@@ -61,6 +61,9 @@ class SiteChange(Body, frozen=True):
     front_page: FrontPage | None = None
     posts: Annotated[tuple[str, ...], Meta(max_length=SHOWN_MAX)] | None = None
     logo: Annotated[str, Meta(max_length=0)] | None = None  # an empty text removes the logo
+    dark_logo: Annotated[str, Meta(max_length=0)] | None = None
+    logo_only: bool | None = None
+    accent: Annotated[str, Meta(max_length=7)] | None = None  # `#rrggbb`; `colours` without it removes it
     readers: Readers | None = None
     addresses_days: KeptDays | None = None
     log_days: KeptDays | None = None

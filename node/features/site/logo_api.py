@@ -54,5 +54,14 @@ async def logo_picture(node: ReadNode, version: str, name: str) -> Response:
     problems=("unsupported_media", "invalid_media", "conflict"),
 )  # fmt: skip
 async def change_logo(request: Request, caller: Caller) -> Response:
-    version = await replace_logo(caller, await read_whole(request, LOGO_BYTES_MAX))
+    version = await replace_logo(caller, await read_whole(request, LOGO_BYTES_MAX), is_dark=False)
+    return render(Logo(version, LOGO_NAMES))
+
+
+@admin_routes.add(
+    "PUT", "/v1/admin/site/dark-logo", "Change the site's logo for the dark theme", upload="image/*",
+    answers={200: Logo}, problems=("unsupported_media", "invalid_media", "conflict"),
+)  # fmt: skip
+async def change_dark_logo(request: Request, caller: Caller) -> Response:
+    version = await replace_logo(caller, await read_whole(request, LOGO_BYTES_MAX), is_dark=True)
     return render(Logo(version, LOGO_NAMES))

@@ -36,17 +36,29 @@ class StoreLogo(msgspec.Struct, array_like=True, frozen=True, tag=379):
     shown: bytes  # the version that pages show now; empty without one
 
 
+class AddLogo(msgspec.Struct, array_like=True, frozen=True, tag=2804):
+    """Replaces StoreLogo from level 12 on, where a site has a logo for each theme."""
+
+    version: bytes
+    pictures: tuple[tuple[str, bytes], ...]
+    kept: tuple[bytes, ...]  # the versions that pages or a preview show; all others are deleted
+
+
 LOGOS: Final = Table(LogoKey, Codec(bytes))
 
 
 def store_logo(apply: Apply, command: StoreLogo) -> None:
+    add_logo(apply, AddLogo(command.version, command.pictures, kept=(command.shown,)))
+
+
+def add_logo(apply: Apply, command: AddLogo) -> None:
     names = tuple(name for name, _ in command.pictures)
     if len(command.version) != VERSION_BYTES or names != LOGO_NAMES:
         raise Refused("invalid_field", f"pictures: want {', '.join(LOGO_NAMES)}")
     if sum(len(data) for _, data in command.pictures) > BYTES_MAX:
         raise Refused("invalid_field", f"pictures: more than {BYTES_MAX} bytes")
     for key in [key for key, _ in LOGOS.scan(apply, apply.partition)]:
-        if key.version not in (command.version, command.shown):
+        if key.version not in (command.version, *command.kept):
             LOGOS.delete(apply, key)
     for name, data in command.pictures:
         LOGOS.put(apply, LogoKey(apply.partition, command.version, name), data)
@@ -67,4 +79,4 @@ def read_picture(rows: Reader, version: str, name: str) -> bytes | None:
 
 
 _Functions = dict[type, Callable[..., Any]]
-COMMANDS: Final[_Functions] = {StoreLogo: store_logo}
+COMMANDS: Final[_Functions] = {StoreLogo: store_logo, AddLogo: add_logo}

@@ -10,7 +10,7 @@ from typing import Any, Final
 import msgspec
 
 from cluster.partition.commands import Refused
-from node.features.site.actions import LOGO_BYTES_MAX, change_settings, store_logo
+from node.features.site.actions import LOGO_BYTES_MAX, SvgRefused, change_settings, store_logo
 from node.features.site.logo_commands import read_picture
 from node.features.site.welcome import NewestAuthors, chosen_posts, welcome
 from node.http.request import Request, Response
@@ -20,6 +20,7 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.site_settings import (
+    ACCENT,
     COLOURS,
     FRONT_PAGES,
     NAME_MAX,
@@ -35,7 +36,8 @@ from node.web.file_forms import session_upload
 from node.web.shell import Web
 
 LOOK: Final = "/admin/look"
-TEXT_BYTES_MAX: Final = 64 * 1024  # of the form without its file
+TEXT_BYTES_MAX: Final = 64 * 1024  # of the form without its files
+OWN: Final = "own"  # the choice of an accent in place of a palette
 POST_ID: Final = re.compile(r"(?:^|/p/|\s)([0-9]{1,19})(?=[\s/?#,;]|$)")  # in a link, or by itself
 
 routes = Routes(WEB)
@@ -59,40 +61,55 @@ async def change_look(
     node: Node, web: Web, request: Request, caller: Caller, newest_authors: NewestAuthors
 ) -> Response:
     fields, files = await session_upload(
-        web, request, *STALE, files=("picture",), bytes_max=LOGO_BYTES_MAX + TEXT_BYTES_MAX
+        web, request, *STALE, files=("picture", "dark_picture"), bytes_max=2 * LOGO_BYTES_MAX + TEXT_BYTES_MAX
     )
     t, site = web.words(request), node.site.view()
-    posts = tuple(dict.fromkeys(POST_ID.findall(fields.get("posts", ""))))
-    look: dict[str, Any] = {
-        "name": fields.get("name", site.name).strip(),
-        "colours": fields.get("colours", site.colours),
-        "welcome": fields.get("welcome", site.welcome).replace("\r\n", "\n").strip(),
-        "front_page": fields.get("front_page", site.front_page),
-        "posts": posts,
-        "logo": "" if "no_logo" in fields else known_logo(node, fields.get("logo", site.logo)),
-    }
+    look = look_of(node, site, fields)
+    error = ""
     try:
         checked_settings(SiteChanges(**look))
-        if files.get("picture"):
-            look["logo"] = await store_logo(caller, files["picture"])
+        if data := files.get("picture"):
+            look["logo"] = await store_logo(caller, data, is_dark=False, previewed=look["dark_logo"])
+        if data := files.get("dark_picture"):
+            look["dark_logo"] = await store_logo(caller, data, is_dark=True, previewed=look["logo"])
+        if fields.get("do") == "save":
+            await change_settings(caller, SiteChanges(**look))
+            return web.redirect(f"{LOOK}?{DONE}")
     except Refused as refusal:
-        return look_page(
-            web, request, msgspec.structs.replace(site, **look), error_text(web, request, refusal)
-        )
+        error = t("problem_upgrade") if refusal.code == "conflict" else error_text(web, request, refusal)
+        if not ACCENT.fullmatch(look["accent"]):
+            look["accent"] = ""  # the form cannot show it
     except Problem as problem:
         if problem.code not in ("invalid_media", "unsupported_media"):
             raise
-        return look_page(web, request, msgspec.structs.replace(site, **look), t("look_no_picture"))
-    changed = msgspec.structs.replace(site, **look)
-    if fields.get("do") == "save":
-        await change_settings(caller, SiteChanges(**look))
-        return web.redirect(f"{LOOK}?{DONE}")
-    if fields.get("do") == "edit":
-        return look_page(web, request, changed)
-    unsaved = {**look, "posts": " ".join(posts)}
+        error = t("look_no_svg" if isinstance(problem, SvgRefused) else "look_no_picture")
+    changed, posts = msgspec.structs.replace(site, **look), look["posts"]
+    if error or fields.get("do") == "edit":
+        return look_page(web, request, changed, error)
+    unsaved = {**look, "posts": " ".join(posts), "logo_only": "on" if changed.logo_only else ""}
+    if changed.accent:
+        unsaved["colours"] = OWN
     with node.database.read() as rows:
         hidden = len(posts) - len(chosen_posts(node, web, rows, posts))
         return welcome(node, web, request, rows, newest_authors, changed, unsaved=unsaved, hidden=hidden)
+
+
+def look_of(node: Node, site: SiteView, fields: dict[str, str]) -> dict[str, Any]:
+    """Return the settings in a form, as fields of SiteChanges."""
+    colours = fields.get("colours", OWN if site.accent else site.colours)
+    return {
+        "name": fields.get("name", site.name).strip(),
+        "colours": site.colours if colours == OWN else colours,
+        "accent": fields.get("accent", site.accent).lower() if colours == OWN else "",
+        "welcome": fields.get("welcome", site.welcome).replace("\r\n", "\n").strip(),
+        "front_page": fields.get("front_page", site.front_page),
+        "posts": tuple(dict.fromkeys(POST_ID.findall(fields.get("posts", "")))),
+        "logo_only": bool(fields.get("logo_only")),
+        **{
+            name: "" if f"no_{name}" in fields else known_logo(node, fields.get(name, version))
+            for name, version in (("logo", site.logo), ("dark_logo", site.dark_logo))
+        },
+    }
 
 
 def known_logo(node: Node, version: str) -> str:

@@ -101,5 +101,12 @@ def test_the_site_has_texts_colours_and_a_logo(operator, data, tmp_path):
     assert found["logo"] and found["accepted_version_min"] == made["version"]
     shown = operator.type("site", "show", "--data", data).stdout
     assert "wood" in shown and "no posts (visitors cannot see 12, 13)" in shown
+    dark_logo = operator.ask("site", "logo", tmp_path / "logo.jpg", "--dark")["dark_logo"]
+    operator.ask("site", "set", "--logo-only")
+    site = operator.ask("site", "set", "--accent", "#E4002B")
+    assert (site["dark_logo"], site["logo_only"], site["accent"]) == (dark_logo, True, "#e4002b")
+    operator.ask("site", "logo", "--dark", "--remove")
+    site = operator.ask("site", "set", "--logo-and-name", "--colours", "sea")
+    assert site["logo"] and (site["dark_logo"], site["logo_only"], site["accent"]) == ("", False, "")
     operator.type("site", "logo", "--remove", "--data", data)
     assert json.loads(operator.type("site", "show", "--json", "--data", data).stdout)["logo"] == ""

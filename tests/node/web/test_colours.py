@@ -1,10 +1,13 @@
 """Text stays readable in all colours that admins can choose, in both themes (WCAG 2.2, 1.4.3: 4.5 to 1)."""
 
 import re
+from itertools import product
 
 import pytest
 
+from node.images.logos import DARK_PAPER, LIGHT_PAPER
 from node.runtime.site_settings import COLOURS
+from node.web.accents import PAPER, readable_accent
 from node.web.assets import FOLDER
 
 LEAST = 4.5
@@ -40,6 +43,20 @@ def test_the_accent_is_readable(colours, theme):
             found |= variables(f':root[data-colours="{colours}"][data-theme="dark"]')
     for ground in ("--paper", "--raised", "--sunk", "--accent-ink"):
         assert contrast(found["--accent"], found[ground]) >= LEAST, ground
+
+
+@pytest.mark.parametrize(
+    ("theme", "selector", "plate"),
+    [("light", ":root", LIGHT_PAPER), ("dark", ':root[data-theme="dark"]', DARK_PAPER)],
+)
+def test_any_accent_becomes_readable_and_a_readable_one_stays(theme, selector, plate):
+    palette = variables(selector)
+    assert palette["--paper"] == PAPER[theme] == f"#{bytes(plate[:3]).hex()}"
+    assert readable_accent(palette["--accent"], theme) == palette["--accent"]
+    for levels in product(range(0, 256, 51), repeat=3):
+        accent = readable_accent(f"#{bytes(levels).hex()}", theme)
+        for ground in ("--paper", "--raised", "--sunk"):
+            assert contrast(accent, palette[ground]) >= LEAST, (levels, ground)
 
 
 def test_the_dark_theme_of_the_system_has_the_same_colours():

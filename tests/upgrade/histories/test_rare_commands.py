@@ -191,6 +191,15 @@ def test_a_new_logo_replaces_all_but_the_shown_one(network):
     assert {key.version for key, _ in logo_commands.LOGOS.scan(network.rows, SITE_PARTITION)} == {shown, new}
 
 
+def test_an_added_logo_replaces_all_but_the_kept_ones(network):
+    pictures = tuple((name, name.encode()) for name in LOGO_NAMES)
+    light, dark, replaced, new = (letter * 16 for letter in (b"a", b"b", b"c", b"d"))
+    for version in (light, dark, replaced, new):
+        network.run_in(SITE_PARTITION, logo_commands.AddLogo(version, pictures, kept=(light, dark)))
+    stored = {key.version for key, _ in logo_commands.LOGOS.scan(network.rows, SITE_PARTITION)}
+    assert stored == {light, dark, new}
+
+
 def test_an_admin_is_alerted_once_for_each_cause_until_the_reminder(network, ann):
     def alert(cause, detail="disk"):
         return network.run(ann, AlertAdmin(ann, "backup_failed", cause, detail, LETTER))

@@ -53,7 +53,7 @@ REASONS = {
         PhotoFacts.aperture,shutter_speed,taken,focal_length,typed Registration.scopes ReplaceKeys.purposes
         Repost.reach Result.type Review.source ServerRule.level SetFacts.names SetMarker.timeline
         SetRights.downloads SetTagRule.rule StoreLogo.pictures Terms.sale TopicSettings.readers,writers
-        CompleteJob.raw_type ReplaceVariants.raw_type StoreActor.on_web
+        CompleteJob.raw_type ReplaceVariants.raw_type StoreActor.on_web AddLogo.pictures
         *.audience,category,kind,language,license,mime,outcome,password_hash,placeholder,role,shows,standing
     """,
 }
