@@ -42,6 +42,7 @@ class DemoPhoto(NamedTuple):
 
     title: str
     read: Callable[[], bytes]
+    source: str = "a drawing"  # names the picture if it is refused
 
 
 class DemoUser(NamedTuple):
@@ -90,7 +91,7 @@ class DemoActivity:
     async def post(
         self, people: tuple[DemoUser, ...], pictures: list[DemoPhoto]
     ) -> tuple[list[tuple[DemoUser, str, str]], list[str]]:
-        """Post the pictures; return the posts as (author, id, title), and the reasons for refused ones."""
+        """Post the pictures; return the posts as (author, id, source), and the reasons for refused ones."""
         self._bar.update(self._task, description="posting")
         posts: list[tuple[DemoUser, str, str]] = []
         left_out: list[str] = []
@@ -102,9 +103,9 @@ class DemoActivity:
                 # In a thread, because the node runs in this one.
                 files = {"photo": await trio.to_thread.run_sync(picture.read)}
                 answer = await self.call("POST", "/v1/photos", author, files=files, data=form)
-                posts.append((author, answer["photo_id"], picture.title))
+                posts.append((author, answer["photo_id"], picture.source))
             except (OSError, Failure) as error:
-                left_out.append(f"{picture.title}: {error}")
+                left_out.append(f"{picture.source}: {error}")
             self._bar.advance(self._task)
         return posts, left_out
 
@@ -113,7 +114,7 @@ class DemoActivity:
     ) -> list[dict[str, Any]]:
         """Wait until all posts are processed; return the visible ones."""
         shown = []
-        for author, post, title in posts:
+        for author, post, source in posts:
             status, seen = "processing", {}
             with trio.move_on_after(PUBLISH_TIMEOUT_S):
                 while status not in ("complete", "failed"):
@@ -124,7 +125,7 @@ class DemoActivity:
             if status == "complete":
                 shown.append(seen)
             else:
-                left_out.append(f"{title}: {seen.get('failure') or status}")
+                left_out.append(f"{source}: {seen.get('failure') or status}")
         return shown
 
     async def like_and_comment(self, people: tuple[DemoUser, ...], posts: list[str]) -> None:
@@ -137,6 +138,12 @@ class DemoActivity:
                 await self.call("POST", f"/v1/posts/{post}/comments", person, json=words)
             self._bar.advance(self._task)
         self._bar.update(self._task, description="done", completed=self._bar.tasks[0].total)
+
+    async def download(self, url: str) -> bytes:
+        answer = await self._client.get(url, follow_redirects=True)
+        if answer.is_error:
+            raise failure(answer.status_code, answer.content)
+        return answer.content
 
     async def call(
         self, method: str, path: str, person: DemoUser | None = None, **request: Any

@@ -8,7 +8,7 @@ from typing import Any, Final
 import trio
 from PIL import Image, ImageOps
 
-from cli.demos.activity import DemoActivity, DemoPhoto, DemoUser
+from cli.demos.activity import DemoActivity, DemoUser
 
 BIOS: Final = (
     "I run the club and get up early for light.", "Mountains, mostly.", "Film at weekends, digital at work.",
@@ -32,14 +32,14 @@ class DemoClub:
     def __init__(
         self, activity: DemoActivity, people: tuple[DemoUser, ...], posts: list[dict[str, Any]]
     ) -> None:
-        self._call, self._complete = activity.call, activity.complete
+        self._call, self._complete, self._download = activity.call, activity.complete, activity.download
         self._people = people
         self._by_id = {person.user.id: person for person in people}
         self._posts = posts
         self._organiser = self._author(posts[1]) if len(posts) > 1 else people[1]
 
-    async def fill(self, pictures: list[DemoPhoto]) -> None:
-        films = await self._post_films(pictures) if len(self._posts) >= PICTURES_FOR_MORE_POSTS else []
+    async def fill(self) -> None:
+        films = await self._post_films() if len(self._posts) >= PICTURES_FOR_MORE_POSTS else []
         for number, person in enumerate(self._people):
             await self._call("PATCH", "/v1/users/me", person, json={"bio": BIOS[number % len(BIOS)]})
         for post in self._posts[: len(self._people)]:
@@ -57,10 +57,11 @@ class DemoClub:
     def _author(self, post: dict[str, Any]) -> DemoUser:
         return self._by_id[post["user"]["id"]]
 
-    async def _post_films(self, pictures: list[DemoPhoto]) -> list[tuple[DemoUser, str, str]]:
+    async def _post_films(self) -> list[tuple[DemoUser, str, str]]:
         films = []
         for person, post in zip(self._people[1:3], self._posts[1:], strict=False) if find_spec("av") else ():
-            picture = next(picture for picture in pictures if picture.title == post["media"][0]["alt"])
+            # The node's JPEG is upright and readable, whatever the format of the original is.
+            picture = await self._download(post["media"][0]["urls"]["large"]["jpeg"])
             data = await trio.to_thread.run_sync(film_of, picture)
             described = {"content_type": "video/mp4", "size": len(data)}
             promise = await self._call("POST", "/v1/media/upload", person, json=described)
@@ -134,12 +135,12 @@ class DemoClub:
             await self._call("PUT", f"/v1/posts/{post['id']}/repost", other)
 
 
-def film_of(picture: DemoPhoto) -> bytes:
+def film_of(picture: bytes) -> bytes:
     """Return an upright video that moves slowly over the picture."""
     import av
 
     width, height = FILM_SIZE
-    with Image.open(BytesIO(picture.read())) as opened:
+    with Image.open(BytesIO(picture)) as opened:
         wide = ImageOps.fit(opened.convert("RGB"), (width + 2 * FILM_FRAMES, height))
     file = BytesIO()
     with av.open(file, "w", format="mp4") as out:

@@ -131,6 +131,10 @@ class DemoCluster:
             account: dict[str, Any] = client.get(f"/v1/admin/accounts/by-name/{username}", dict)
             client.post(f"/v1/admin/accounts/{account['id']}/role", dict, {"role": "admin"})
 
+    def show_accounts(self, usernames: tuple[str, ...], password: str) -> None:
+        for node in self.nodes:
+            show_accounts(node.data, self._host, usernames, password)
+
     def facts(self) -> list[dict[str, Any]]:
         return [{"url": node.url, "data": str(node.data), "pid": node.process.pid} for node in self.nodes]
 
@@ -221,6 +225,13 @@ def _last_message(log: Path) -> str:
     lines = log.read_text(errors="replace").splitlines()
     words = [line.removeprefix("Error: ") for line in lines if line.startswith("Error: ")]
     return (words or lines or ["a node stopped without a message"])[-1]
+
+
+def show_accounts(data: Path, host: str, usernames: tuple[str, ...], password: str) -> None:
+    """Name the accounts on a node's sign-in page. The first one is the admin of a local demo."""
+    from node.features.sign_in.demo_accounts import DemoAccounts
+
+    DemoAccounts(usernames, password, admin=usernames[0] if is_local(host) else None).save(data)
 
 
 def is_local(host: str) -> bool:

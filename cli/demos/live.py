@@ -183,9 +183,10 @@ async def run(cluster: DemoCluster, count: int, password: str, once: bool, as_js
                 urls = [node.url for node in cluster.nodes]
                 key = await _make_organiser(urls[0], password)
                 await trio.to_thread.run_sync(cluster.make_admin, ORGANISER)
+                cluster.show_accounts((ORGANISER,), password)
                 tournament = Tournament(urls, key)
                 await tournament.create_topics()
-                _print_places(cluster, as_json)
+                _print_places(cluster, password, as_json)
                 if once:
                     nursery.start_soon(_end_later, tournament)
                 await tournament.run()
@@ -212,7 +213,7 @@ async def _make_organiser(url: str, password: str) -> str:
     return key
 
 
-def _print_places(cluster: DemoCluster, as_json: bool) -> None:
+def _print_places(cluster: DemoCluster, password: str, as_json: bool) -> None:
     pages = [f"{cluster.nodes[0].url}/live?topic={sport.topic}" for sport in SPORTS]
     if as_json:
         print_json({"pages": pages, "nodes": cluster.facts()})
@@ -227,6 +228,7 @@ def _print_places(cluster: DemoCluster, as_json: bool) -> None:
   {MATCHES} matches have begun. Watch them in a browser:
     {pages[0]}
     {pages[1]}
+  Their organiser signs in as {ORGANISER} with the password {password}.
 
   Or in another terminal:
     curl -N -H 'Accept: text/event-stream' '{first.url}/v1/topics/{topic}/records?from=now&key=match-01'

@@ -4,12 +4,14 @@ All content is created through the HTTP API, like that of any client, with raise
 in a temporary folder, which is removed when the demo ends.
 """
 
+import os
 import signal
 import sys
 import tempfile
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
+from itertools import islice
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
@@ -31,7 +33,12 @@ if TYPE_CHECKING:
 
 DRAWN_PER_PERSON: Final = 3
 PHOTOS_MAX: Final = 120  # used from the folder
-ENDINGS: Final = frozenset({".jpg", ".jpeg", ".png", ".webp", ".avif", ".gif", ".heic", ".heif"})
+# Of files that differ only in their ending, such as a camera's JPEG and raw file, the first here is posted.
+ENDINGS: Final = (
+    ".jpg", ".jpeg", ".heic", ".heif", ".hif", ".avif", ".webp", ".png", ".gif", ".jxl", ".tif", ".tiff",
+    ".dng", ".cr2", ".cr3", ".nef", ".arw", ".raf", ".orf", ".rw2", ".pef",
+)  # fmt: skip
+HIDDEN: Final = (".", "@eaDir", "#recycle", "$RECYCLE.BIN")  # prefixes; these hold thumbnails, deleted files
 FLAGS: Final = (
     "admin.port=0",
     # All users have the same public password, so a cheap hash is enough.
@@ -57,7 +64,7 @@ class Demo(NamedTuple):
 @click.option(
     "--photos",
     type=click.Path(exists=True, file_okay=False, path_type=Path),
-    help="A folder of photos to post. Default: generated pictures.",
+    help="A folder of photos to post, with its subfolders. Default: generated pictures.",
 )
 @click.option(
     "--http", "address", default="127.0.0.1:8000", show_default=True, help="HOST:PORT of the public listener."
@@ -91,7 +98,10 @@ def demo(photos: Path | None, address: str, count: int, live: bool, once: bool, 
         raise click.UsageError("--live has no photos; leave --photos out")
     pictures = drawn() if photos is None else found_in(photos)
     if not pictures:
-        raise click.UsageError(f"there are no photos in {photos}")
+        raise click.UsageError(
+            f"there are no photos in {photos} or its subfolders; the demo posts files that are not hidden "
+            f"and end in {', '.join(ENDINGS)}"
+        )
     set_up(form="console", level="error")
     with tempfile.TemporaryDirectory(prefix="heliograph-demo-") as folder, _short_errors():
         if count == 1 and not live:
@@ -121,6 +131,7 @@ async def _run(
             demo = await fill(addresses.http.url, pictures)
             if demo_cluster.is_local(settings.http.host):  # the password is public
                 await _make_admin(addresses.admin.url, folder, demo.people[0])
+            demo_cluster.show_accounts(folder, settings.http.host, PEOPLE, PASSWORD)
             _print_result(demo, as_json)
             if once:
                 nursery.cancel_scope.cancel()
@@ -152,6 +163,7 @@ async def _run_cluster(
                 demo = await fill(cluster.nodes[0].url, pictures)
                 operator = demo.people[0].user.username
                 await trio.to_thread.run_sync(cluster.make_admin, operator)
+                cluster.show_accounts(PEOPLE, PASSWORD)
                 _print_result(demo, as_json, cluster.facts())
                 if not as_json:
                     cluster.print_commands(operator)
@@ -200,9 +212,31 @@ def drawn() -> list[DemoPhoto]:
 
 
 def found_in(folder: Path) -> list[DemoPhoto]:
-    """Return the photos of a folder in order of their names, PHOTOS_MAX at most."""
-    files = sorted(path for path in folder.iterdir() if path.is_file() and path.suffix.lower() in ENDINGS)
-    return [DemoPhoto(path.stem.replace("_", " "), path.read_bytes) for path in files[:PHOTOS_MAX]]
+    """Return the first PHOTOS_MAX photos of a folder and its subfolders."""
+    files = list(islice(_photo_files(folder), PHOTOS_MAX + 1))
+    if len(files) > PHOTOS_MAX:
+        note(f"{folder} has more than {PHOTOS_MAX} photos; the demo posts the first {PHOTOS_MAX} by name")
+    names = {path: click.format_filename(path.relative_to(folder)) for path in files[:PHOTOS_MAX]}
+    return [
+        DemoPhoto(Path(name).stem.replace("_", " "), path.read_bytes, source=name)
+        for path, name in names.items()
+    ]
+
+
+def _photo_files(folder: Path) -> Iterator[Path]:
+    """Yield a folder's photos in order of their names, and then those of its subfolders."""
+
+    def report(error: OSError) -> None:
+        note(f"cannot read {error.filename}: {error.strerror}")
+
+    for parent, subfolders, names in os.walk(folder, onerror=report):
+        subfolders[:] = sorted(name for name in subfolders if not name.startswith(HIDDEN))
+        by_stem: dict[str, list[Path]] = {}
+        for path in (Path(parent, name) for name in sorted(names) if not name.startswith(HIDDEN)):
+            if path.suffix.lower() in ENDINGS and os.path.isfile(path):
+                by_stem.setdefault(path.stem, []).append(path)
+        for versions in by_stem.values():
+            yield min(versions, key=lambda path: ENDINGS.index(path.suffix.lower()))
 
 
 # --- what they do --------------------------------------------------------------------------------------
@@ -217,7 +251,9 @@ async def fill(url: str, pictures: list[DemoPhoto]) -> Demo:
             await activity.follow(people)
             posts, left_out = await activity.post(people, pictures)
             shown = await activity.complete(posts, left_out)
-            await DemoClub(activity, people, shown).fill(pictures)
+            if not shown:
+                raise Failure("\n  ".join(["none of the photos could be posted:", *left_out]))
+            await DemoClub(activity, people, shown).fill()
             await activity.like_and_comment(people, [post["id"] for post in shown])
     return Demo(url, people, len(shown), tuple(left_out))
 

@@ -2,6 +2,7 @@
 
 from typing import Final
 
+from node.features.sign_in.demo_accounts import demo_accounts, is_local_visit
 from node.features.sign_in.entering import device_of, end_session, enter
 from node.features.sign_in.second_factor_needed import SecondFactorNeeded, describe, read_token
 from node.features.sign_in.second_step_actions import PasskeyAnswer, SecondSteps
@@ -98,9 +99,11 @@ def sign_in_form(
     web: Web, request: Request, fields: dict[str, str], error: str = "", status: int = 200, csrf: str = ""
 ) -> Response:
     subject, set_cookie = web.cookies.visit(request)
+    demo = demo_accounts(web.node.directory.path)
     response = web.page(
         request, "sign_in.html", status, csrf=csrf or web.cookies.token(subject), error=error,
         next=safe_path(fields.get("next", "/")), username=fields.get("username", ""),
+        demo=demo, shows_password=demo is not None and is_local_visit(request),
     )  # fmt: skip
     return response.add("Set-Cookie", set_cookie) if set_cookie else response
 
