@@ -1,4 +1,7 @@
-"""Pages and scripts avoid what Safari 16.4 lacks or does differently. No test runs that browser."""
+"""Pages and scripts avoid what Safari 16.4 lacks or does differently.
+
+tests/browser/test_webkit.py runs a current WebKit, which does not show these faults.
+"""
 
 import re
 
