@@ -39,8 +39,8 @@ PIECE_PLACEHOLDER: Final = "<!--piece {}-->"  # where a piece is inserted; escap
 _PLACEHOLDERS: Final = re.compile(PIECE_PLACEHOLDER.format(r"(\w+)"))
 # The modules that nearly every page needs. Naming them lets the browser load all at once.
 MODULES: Final = (
-    "addresses.js", "announce.js", "api.js", "device.js", "dom.js", "keys.js", "likes.js", "newcomer.js",
-    "opened_list.js", "problems.js", "signed.js", "times.js", "words.js",
+    "addresses.js", "announce.js", "api.js", "device.js", "dom.js", "in_sight.js", "keys.js", "likes.js",
+    "newcomer.js", "opened_list.js", "problems.js", "signed.js", "times.js", "words.js",
 )  # fmt: skip
 
 Frame = Sequence[str | bytes | Piece]  # the text of a page, and the names of the pieces within it

@@ -122,7 +122,7 @@ def test_an_invitation_is_copied(visit, club, has_clipboard):
         with page.expect_navigation():
             page.get_by_role("button", name="Create link").click()
         page.get_by_role("button", name="Copy").click()
-        expect(page.get_by_role("status").get_by_text("Copied.")).to_be_visible()
+        expect(page.locator("[aria-live]").get_by_text("Copied.")).to_be_visible()
         expect(page.get_by_role("button", name="Copy")).to_be_focused()
         page.press("#note", "Control+V")
         expect(page.locator("#note")).to_have_value(page.get_by_label("Copy link").input_value())

@@ -5,6 +5,7 @@ from playwright.sync_api import expect
 
 from tests.browser.api_users import photographs
 from tests.browser.conftest import PHONE
+from tests.browser.layout.test_in_sight import require_in_sight
 from tests.browser.test_journeys import jpeg
 from tests.browser.test_own_posts import take
 
@@ -63,7 +64,7 @@ def test_a_story_is_posted_and_seen_on_phones(visit, people, url):
         page.get_by_role("button", name="Keep on profile").click()
         page.get_by_label("Title").fill("Hills")
         page.get_by_role("dialog").get_by_role("button", name="Save").click()
-        expect(page.get_by_text("Saved.")).to_be_visible()
+        require_in_sight(page.get_by_text("Saved."))
         page.get_by_role("link", name="Seen by 1 person").first.click()
         expect(page.get_by_text("🔥")).to_be_visible()
         take(page, "story-viewers")

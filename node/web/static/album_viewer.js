@@ -134,6 +134,7 @@ class AlbumViewer extends Viewer {
         if (slide && this.dialog.open && (this.isPlaying || !isAutomatic)) this.present(slide, by);
       } catch (error) {
         this.status.textContent = problemText(error);
+        this.wake();
       }
       this.turns -= 1;
       this.schedule();

@@ -1,6 +1,7 @@
 // Short notices, which screen readers read out, and dialogs.
 
 import { h, hold, isHeld } from "./dom.js";
+import { notices } from "./in_sight.js";
 import { problemText, tellProblem } from "./problems.js";
 import { t } from "./words.js";
 
@@ -10,7 +11,7 @@ const WRONG_SHOWN_MS = 12000; // longer, because people may be looking elsewhere
 /** Show a notice; `wrong` for a failure. Returns a function that removes it early. */
 export function announce(text, { wrong = false } = {}) {
   const notice = h("div", { class: "notice" }, text);
-  document.getElementById("notices").append(notice);
+  notices.append(notice);
   setTimeout(() => notice.remove(), wrong ? WRONG_SHOWN_MS : SHOWN_MS);
   return () => notice.remove();
 }

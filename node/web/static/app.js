@@ -1,9 +1,11 @@
 // The entry point of all pages. Some pages load further scripts, such as compose.js and settings.js.
 
 import { href, workerAddress } from "./addresses.js";
+import { announce } from "./announce.js";
 import { pause } from "./api.js";
 import { settle } from "./device.js";
 import { me } from "./dom.js";
+import { keepInSight } from "./in_sight.js";
 import * as keys from "./keys.js";
 import { flush } from "./likes.js";
 import { watch } from "./newcomer.js";
@@ -46,6 +48,7 @@ async function registerWorker() {
 }
 
 keys.listen();
+keepInSight((text) => announce(text, { wrong: true }));
 tellOffline();
 addEventListener("offline", tellOffline);
 addEventListener("online", () => {

@@ -34,7 +34,7 @@ function fromFile(media, fields) {
       for (const { name, input } of fields) input.value = written(facts, name) || input.value;
       status.textContent = t(Object.values(facts).some(Boolean) ? "compose_facts_filled" : "compose_facts_none");
     } catch (error) {
-      status.textContent = problemText(error);
+      status.replaceChildren(h("span", { role: "alert" }, problemText(error)));
     } finally {
       hold(target, false);
     }
