@@ -15,6 +15,7 @@ LOWEST := .venv-lowest
 # Programs for the proofs, from Debian (program:package) and conda-forge, and the folder of the latter. package.json lists those from npm.
 TEST_PACKAGES := kcat:kcat pebble:pebble mkfs.btrfs:btrfs-progs exiftool:libimage-exiftool-perl curl:curl npm:npm \
 	systemd-sysusers:systemd redis-server:redis-server nginx:nginx-light pg_ctlcluster:postgresql nghttp:nghttp2-client
+WEBKIT_PACKAGES := webkit2gtk-driver xvfb xauth dbus-x11 gstreamer1.0-libav gstreamer1.0-plugins-good gstreamer1.0-plugins-bad
 CONDA_PROGRAMS := docker-compose garage rclone
 PROGRAMS := .programs
 WITH_PROGRAMS := PATH="$$PATH:$(CURDIR)/$(PROGRAMS)/bin"
@@ -55,8 +56,8 @@ install: $(STAMP)  ## make the environment in .venv
 run: $(TO_RUN)  ## start one node on http://127.0.0.1:8000, data in ./heliograph-data; PORT=… and DATA=… for others
 	@$(BIN)/heliograph node run --data $(or $(DATA),heliograph-data) --http 127.0.0.1:$(or $(PORT),8000) $(ADMIN_PORT)
 
-demo: $(TO_RUN)  ## a throw-away node with twelve people and their pictures; PORT=… for another port
-	@$(BIN)/heliograph demo --http 127.0.0.1:$(or $(PORT),8000)
+demo: $(TO_RUN)  ## a throw-away node with twelve people and their pictures; PHOTOS=dir for your own, PORT=… for another port
+	@$(BIN)/heliograph demo --http 127.0.0.1:$(or $(PORT),8000) $(if $(value PHOTOS),--photos "$$PHOTOS")
 
 lint: $(STAMP)  ## style and types; of scripts too, if npm is installed
 	$(BIN)/ruff check .; style=$$?; $(BIN)/mypy storage cluster node cli && exit $$style
@@ -125,10 +126,11 @@ test-web-needs: $(STAMP) test-web-programs
 test-web-programs:
 	@PATH=$$PATH:/usr/sbin; command -v chromium > /dev/null && command -v chromium-headless-shell > /dev/null && command -v nginx > /dev/null \
 		&& command -v firefox-esr > /dev/null && ldconfig -p | grep -q libavcodec \
+		&& ! dpkg-query --show --showformat '$${db:Status-Status}\n' $(WEBKIT_PACKAGES) 2>&1 | grep -qvx installed \
 		|| { $(SUDO) apt-get update -q && $(SUDO) apt-get install -y -q --no-install-recommends \
-		chromium chromium-headless-shell firefox-esr libavcodec-extra fonts-noto-core nginx-light; }
+		chromium chromium-headless-shell firefox-esr libavcodec-extra fonts-noto-core nginx-light $(WEBKIT_PACKAGES); }
 
-test-web: test-web-needs  ## the web app in Debian's Chromium; PHOTOS=dir for your own photographs
+test-web: test-web-needs  ## the web app in Debian's Chromium, Firefox and WebKit; PHOTOS=dir for your own photographs
 	HELIOGRAPH_BROWSER=$$(command -v chromium) HELIOGRAPH_PHOTOS=$(PHOTOS) $(call PYTEST,$$(nproc) + 1,tests/browser)
 
 screenshots: test-web-needs  ## the pictures in docs/web, taken anew

@@ -17,6 +17,7 @@ ROOT = Path(__file__).parent.parent
         (["run", "PORT=9000"], "node run --data heliograph-data --http 127.0.0.1:9000 --admin 127.0.0.1:0"),
         (["run", "PORT=9000", "DATA=other"], "node run --data other --http 127.0.0.1:9000"),
         (["demo"], "demo --http 127.0.0.1:8000"),
+        (["demo", "PHOTOS=Ann's photos"], '--photos "$PHOTOS"'),
         (["demo", "PORT=9000"], "demo --http 127.0.0.1:9000"),
     ],
 )
