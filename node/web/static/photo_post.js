@@ -7,7 +7,7 @@ import { component, conceal, h, icon, me, wasTapped } from "./dom.js";
 import { like, waiting } from "./likes.js";
 import { renew } from "./signed.js";
 import { tellTimes } from "./times.js";
-import { t } from "./words.js";
+import { forward, t } from "./words.js";
 
 const LOOK_MS = 1500; // between checks of a post that is being processed
 const LOOKS_MAX = 80; // after two minutes, the user has to reload
@@ -118,7 +118,7 @@ class PhotoPost extends HTMLElement {
 
   async expand() {
     const { view } = await import("./viewer.js"); // rarely needed
-    await view([...this.frame.querySelectorAll(".shot:has(img)")], Math.round(this.frame.scrollLeft / this.frame.clientWidth));
+    await view([...this.frame.querySelectorAll(".shot:has(img)")], Math.round(Math.abs(this.frame.scrollLeft) / this.frame.clientWidth));
   }
 
   async share() {
@@ -139,12 +139,12 @@ class PhotoPost extends HTMLElement {
     const strip = h("div", { class: "strip" });
     this.frame.replaceWith(strip);
     const shots = [...this.frame.querySelectorAll(".shot")];
-    const here = () => Math.round(this.frame.scrollLeft / this.frame.clientWidth);
+    const here = () => Math.round(Math.abs(this.frame.scrollLeft) / this.frame.clientWidth);
     let wanted = null; // the photo that is being scrolled to
     const turn = (by) => {
       wanted = Math.max(0, Math.min(shots.length - 1, (wanted ?? here()) + by));
       const still = matchMedia("(prefers-reduced-motion: reduce)").matches;
-      this.frame.scrollTo({ left: wanted * this.frame.clientWidth, behavior: still ? "instant" : "smooth" });
+      this.frame.scrollTo({ left: forward * wanted * this.frame.clientWidth, behavior: still ? "instant" : "smooth" });
     };
     const button = (by, name, text) => h("button", { class: "turn", type: "button", "data-turn": by, "aria-label": t(text), onclick: () => turn(by) }, icon(name));
     const [back, on] = [button(-1, "left", "previous_photo"), button(1, "right", "next_photo")];
@@ -164,7 +164,7 @@ class PhotoPost extends HTMLElement {
     this.frame.addEventListener("scroll", mark, { passive: true });
     for (const hand of ["pointerdown", "wheel"]) this.frame.addEventListener(hand, () => (wanted = null), { passive: true });
     this.frame.addEventListener("keydown", (event) => {
-      const by = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
+      const by = { ArrowLeft: -forward, ArrowRight: forward }[event.key];
       if (!by) return;
       event.preventDefault();
       turn(by);

@@ -1,5 +1,7 @@
 // Leads to the next or previous page with the arrow keys, or with a swipe over the photo.
 
+import { forward } from "./words.js";
+
 const SWIPE_PX = 50;
 const PAGE_WITHIN_MS = 30000;
 const step = (by) => document.querySelector(`.step[rel="${by < 0 ? "prev" : "next"}"]`)?.click();
@@ -13,7 +15,7 @@ export function loadPage(url) {
 }
 
 addEventListener("keydown", (event) => {
-  const by = { ArrowLeft: -1, ArrowRight: 1 }[event.key];
+  const by = { ArrowLeft: -forward, ArrowRight: forward }[event.key];
   const isInUse = event.defaultPrevented || document.querySelector("dialog[open]") || event.target.closest("input, textarea, select");
   if (by && !(isInUse || event.altKey || event.ctrlKey || event.metaKey || event.shiftKey)) step(by);
 });
@@ -25,6 +27,6 @@ for (const frame of document.querySelectorAll(".frame:not(.album, :has(.film)), 
   frame.addEventListener("touchend", ({ changedTouches: [to] }) => {
     if (!from || visualViewport.scale > 1) return;
     const [x, y] = [to.clientX - from.clientX, to.clientY - from.clientY];
-    if (Math.abs(x) > Math.max(SWIPE_PX, Math.abs(y))) step(-x);
+    if (Math.abs(x) > Math.max(SWIPE_PX, Math.abs(y))) step(-x * forward);
   });
 }

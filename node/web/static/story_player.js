@@ -9,7 +9,7 @@ import { attempt, call } from "./api.js";
 import { component, h, hold, icon, isHeld } from "./dom.js";
 import { problemText } from "./problems.js";
 import { tellTimes } from "./times.js";
-import { language, t } from "./words.js";
+import { forward, language, t } from "./words.js";
 
 const TAP_MS = 300; // a longer touch pauses
 const BACK_SHARE = 1 / 3; // of the screen's width: a tap there shows the previous story
@@ -108,14 +108,14 @@ class StoryPlayer extends HTMLElement {
     const isTap = event.type === "pointerup" && event.timeStamp - this.from < TAP_MS;
     this.from = null;
     this.pause(false);
-    if (isTap) this.go(event.clientX < innerWidth * BACK_SHARE ? -1 : 1);
+    if (isTap) this.go((forward > 0 ? event.clientX : innerWidth - event.clientX) < innerWidth * BACK_SHARE ? -1 : 1);
   }
 
   pressed(event) {
     if (event.ctrlKey || event.metaKey || event.altKey || document.querySelector("dialog[open]") || event.target.matches("textarea, input")) return;
     const acts = {
-      ArrowRight: () => this.go(1),
-      ArrowLeft: () => this.go(-1),
+      ArrowRight: () => this.go(forward),
+      ArrowLeft: () => this.go(-forward),
       Escape: () => this.leave(),
       " ": () => this.pause(!this.classList.contains("paused")),
     };

@@ -4,7 +4,7 @@
 import { show } from "./announce.js";
 import { conceal, h, icon } from "./dom.js";
 import { albumText } from "./pictures.js";
-import { t } from "./words.js";
+import { forward, t } from "./words.js";
 
 const SWIPE_PX = 50;
 const DRAG_PX = 4; // a shorter movement of the mouse is a click
@@ -128,7 +128,7 @@ export class Viewer {
       const [{ key, target }, { photo }] = [event, this];
       if (event.defaultPrevented || target.matches("select")) return;
       const scale = { "+": photo.scale * STEP, "=": photo.scale * STEP, "-": photo.scale / STEP, 0: 1 }[key];
-      const by = { ArrowLeft: -1, ArrowRight: 1, PageUp: -1, PageDown: 1 }[key];
+      const by = { ArrowLeft: -forward, ArrowRight: forward, PageUp: -1, PageDown: 1 }[key];
       if (scale) photo.zoom(scale);
       else if (["Enter", " "].includes(key) && target === this.stage) toggle();
       else if (by && photo.scale === 1) turn(by); // otherwise the arrows move the photo
@@ -229,6 +229,6 @@ function listenToFingers(stage, photo, turn) {
     if (!touches.length) pinch = null;
     if (!from || photo().scale > 1) return;
     const [x, y] = [changedTouches[0].clientX - from.clientX, changedTouches[0].clientY - from.clientY];
-    if (Math.abs(x) > Math.max(SWIPE_PX, Math.abs(y))) turn(-Math.sign(x));
+    if (Math.abs(x) > Math.max(SWIPE_PX, Math.abs(y))) turn(-Math.sign(x) * forward);
   });
 }

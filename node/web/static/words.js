@@ -2,6 +2,8 @@
 // module wait for it, which is slow in WebKit.
 
 export const language = document.documentElement.lang;
+/** The side on which the next photo lies: 1 for right, or -1 in pages that run from right to left. */
+export const forward = document.dir === "rtl" ? -1 : 1;
 const plurals = new Intl.PluralRules(language);
 
 /** Called by the modules of the language, such as words/en.js. */
@@ -10,10 +12,10 @@ export function learn(words) {
   globalThis.heliographWords = { ...globalThis.heliographWords, ...words };
 }
 
-/** A text with its values; `count` selects the plural form. */
+/** A text with its values; `count` selects the plural form. Untranslated texts have the form "1" (node/web/i18n.py). */
 export function t(key, values = {}) {
   let text = globalThis.heliographWords?.[key];
   if (text === undefined) throw new Error(`no text for ${key}`);
-  if (typeof text === "object") text = text[plurals.select(values.count)] ?? text.other;
+  if (typeof text === "object") text = text[values.count] ?? text[plurals.select(values.count)] ?? text.other;
   return text.replace(/\{(\w+)\}/g, (_, name) => values[name]);
 }
