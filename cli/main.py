@@ -75,6 +75,7 @@ SECTIONS: Final[dict[str, dict[str, tuple[str, str]]]] = {
         "node": ("cli.operator.node:node", "Run, check and repair a node."),
         "doctor": ("cli.operator.doctor:doctor", "Find what is wrong with an installation."),
         "config": ("cli.operator.config:config", "Show and check settings."),
+        "language": ("cli.operator.language:language", "Translate the web app, or change its texts."),
         "backup": ("cli.operator.backup:backup", "Create, verify and restore backups."),
         "storage": ("cli.operator.storage:storage", "Check the buckets for photos and backups."),
         "cluster": ("cli.operator.cluster:cluster", "Create and manage a cluster."),

@@ -8,12 +8,13 @@ hashed at low cost, and worker processes do not give way to other tests.
 
 import logging
 import os
-from functools import cache, partial, wraps
+from functools import cache, wraps
 from itertools import count
 from types import SimpleNamespace
 
 import httpx
 import httpx._transports.default as http_transport
+import msgspec
 import structlog
 import zxcvbn
 from cryptography.hazmat.primitives.asymmetric import rsa
@@ -30,7 +31,7 @@ from node.runtime.settings import Http
 from node.server import listener_routes, quart_adapter
 from node.server.application import Application, make_application
 from node.server.endpoints import Endpoint
-from node.web import assets, i18n
+from node.web import assets
 from tests import syncs
 
 _rsa_keys = []
@@ -59,12 +60,10 @@ def install():
     httpx.create_ssl_context = _once(httpx.create_ssl_context, lambda: os.environ.get("SSL_CERT_FILE"))
     Environment.compile = _once(Environment.compile, lambda _, *arguments: arguments)
     routes.signature = cache(routes.signature)
-    languages = cache(partial(_languages, i18n.Catalogue.__init__))
-    i18n.Catalogue.__init__ = lambda self, folder=i18n.FOLDER: setattr(self, "languages", languages(folder))
     zxcvbn.zxcvbn = _once(zxcvbn.zxcvbn, lambda password, names, **_: (password, *names))
     _share_url_maps()
     _reuse_actor_keys()
-    installation.Assets = _once(installation.Assets, lambda _: None)
+    installation.Assets = _once(installation.Assets, _texts_digest)
 
 
 def _bind_lazily():
@@ -115,9 +114,8 @@ def keep_workers_priority():
     pool.Limits = lambda **limits: Limits(**limits | {"nice": 0, "policy": os.SCHED_OTHER})
 
 
-def _languages(initialise, folder):
-    initialise(catalogue := SimpleNamespace(), folder)
-    return catalogue.languages
+def _texts_digest(catalogue):
+    return hash(msgspec.msgpack.encode({tag: words.texts for tag, words in catalogue.languages.items()}))
 
 
 def _once(method, key_of):

@@ -4,6 +4,7 @@ The demo starts, joins and inspects the nodes with the commands that an operator
 commands to kill a node and start it again. When the demo ends, it stops its nodes and deletes their data.
 """
 
+import json
 import os
 import signal
 import socket
@@ -185,18 +186,14 @@ def _settings(flags: Sequence[str]) -> str:
 
     given = load(flags=[*flags, "admin.port=0", f"cluster.port={_free_port('127.0.0.1')}"], environment={})
     lines: list[str] = []
-    for section in ("http", "admin", "cluster", "media", "limits"):
+    for section in ("http", "admin", "cluster", "media", "limits", "web"):
         keys = [key for key in given.sources if key.startswith(section + ".")]
         lines.append(f"[{section}]")
         for key in keys:
             name = key.partition(".")[2]
             value = getattr(getattr(given, section), name)
-            lines.append(f"{name} = {str(value).lower() if isinstance(value, bool) else _written(value)}")
+            lines.append(f"{name} = {json.dumps(value, ensure_ascii=False)}")
     return "\n".join(lines) + "\n"
-
-
-def _written(value: Any) -> str:
-    return f'"{value}"' if isinstance(value, str) else str(value)
 
 
 def _free_port(host: str) -> int:

@@ -67,6 +67,11 @@ class Demo(NamedTuple):
     help="A folder of photos to post, with its subfolders. Default: generated pictures.",
 )
 @click.option(
+    "--languages",
+    type=click.Path(exists=True, file_okay=False, resolve_path=True),
+    help="A folder with languages to try, from `heliograph language import`.",
+)
+@click.option(
     "--http", "address", default="127.0.0.1:8000", show_default=True, help="HOST:PORT of the public listener."
 )
 @click.option(
@@ -82,16 +87,25 @@ class Demo(NamedTuple):
     "--once", is_flag=True, help="Exit when everything is posted, or after half a minute with --live."
 )
 @click.option("--json", "as_json", is_flag=True, help="Print addresses and passwords as JSON.")
-def demo(photos: Path | None, address: str, count: int, live: bool, once: bool, as_json: bool) -> None:
+def demo(
+    photos: Path | None,
+    languages: str | None,
+    address: str,
+    count: int,
+    live: bool,
+    once: bool,
+    as_json: bool,
+) -> None:
     """Start a temporary node, or a cluster, with twelve sample users and their photos."""
     from node.runtime.logs import set_up
     from node.runtime.settings import SettingsError
     from node.runtime.settings_sources import load
 
     host, _, port = address.rpartition(":")
+    flags = (*FLAGS, f"web.languages_folder={languages}") if languages else FLAGS
     try:
         # Ignores the environment: settings for a real node do not belong in a demo.
-        settings = load(flags=[f"http.host={host}", f"http.port={port}", *FLAGS], environment={})
+        settings = load(flags=[f"http.host={host}", f"http.port={port}", *flags], environment={})
     except SettingsError as error:
         raise click.UsageError(f"--http {address}: {error}") from None
     if live and photos is not None:
@@ -107,7 +121,7 @@ def demo(photos: Path | None, address: str, count: int, live: bool, once: bool, 
         if count == 1 and not live:
             trio.run(_run, Path(folder), settings, pictures, once, as_json)
             return
-        cluster = demo_cluster.DemoCluster(Path(folder), settings.http.host, settings.http.port, FLAGS)
+        cluster = demo_cluster.DemoCluster(Path(folder), settings.http.host, settings.http.port, flags)
         if live:
             trio.run(live_demo.run, cluster, max(count, LIVE_NODES), PASSWORD, once, as_json)
         else:

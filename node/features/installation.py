@@ -6,7 +6,7 @@ A `feature.py` has `install(app: App)`. If reader processes can answer some of i
 
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Protocol
+from typing import Any, Final, Protocol
 
 import msgspec
 
@@ -19,6 +19,7 @@ from node.http.cookies import Cookies
 from node.http.routes import Routes
 from node.images.worker_pool import Pool, PoolSettings
 from node.runtime.leader_tasks import DueTimes, NextTime, propose_when_due
+from node.runtime.logs import get_logger
 from node.runtime.node import Node, ReadNode
 from node.runtime.supervision import Task, supervised
 from node.web.assets import Assets
@@ -26,6 +27,10 @@ from node.web.i18n import Catalogue
 from node.web.rendering import Pages
 from node.web.shell import Web
 from storage.shard import Shard
+
+FAULTS_LOGGED_MAX: Final = 50  # of languages; `heliograph language export` names all
+
+log = get_logger("web")
 
 
 class Attached(Protocol):
@@ -54,9 +59,9 @@ class ReadApp:
     def __init__(self, node: ReadNode) -> None:
         self.node = node
         self.routes: list[Routes] = []
-        catalogue = Catalogue()
+        catalogue = Catalogue(node.settings.web.languages_folder)
         self.web = Web(node, Cookies(node), Pages(Assets(catalogue), catalogue, node.settings.http.path))
-        self.add(node, self.web, self.web.cookies)
+        self.add(node, self.web, self.web.cookies, catalogue)
 
     def add(self, *services: object) -> None:
         """Let handlers and `node.get` find each service by its class and its base classes."""
@@ -84,6 +89,9 @@ class App(ReadApp):
         self.starts: list[Task] = []  # tasks that report to `task_status` before clients are served
         self.tasks: list[Task] = []
         self.closers: list[Task] = []  # called when the node stops
+        faults = node.get(Catalogue).faults
+        for fault in faults[:FAULTS_LOGGED_MAX]:
+            log.warning("translation_broken", fault=fault, faults=len(faults))
 
     def run(self, task: Task, *arguments: object) -> None:
         """Run a task in the background, and start it again if it fails."""

@@ -12,6 +12,11 @@ ENTRIES_MAX: Final = 50  # read per header; browsers send fewer than ten
 ANY: Final = "*"
 HEADERS_KEPT_MAX: Final = 1024  # each browser sends the same ones with all its requests
 KEPT_CHARACTERS_MAX: Final = 200  # of such a header
+# Browsers name Chinese by its region, and translators by its script.
+WITH_SCRIPT: Final = {
+    "zh-cn": "zh-hans-cn", "zh-sg": "zh-hans-sg", "zh-tw": "zh-hant-tw", "zh-hk": "zh-hant-hk",
+    "zh-mo": "zh-hant-mo",
+}  # fmt: skip
 
 
 def weights(header: str) -> Mapping[str, float]:
@@ -61,28 +66,37 @@ def wants_activity(header: str) -> bool:
 
 
 def best_language(header: str, languages: Iterable[str]) -> str | None:
-    """Return the preferred one of `languages` (primary subtags: "de"); None if the header accepts none of
-    them.
+    """Return the preferred one of `languages` ("de", "pt-BR"); None if the header accepts none of them.
 
-    A range counts for its language: `de-AT` for German. Among equal weights the first in the header wins; if
-    the header accepts any language, the first of `languages`.
+    A range counts for its nearest relative: `de-AT` for `de`, and `pt` for `pt-BR`. Among equal weights the
+    first in the header wins; if the header accepts any language, the first of `languages`.
     """
     choose = _known_language if len(header) <= KEPT_CHARACTERS_MAX else _best_language
     return choose(header, tuple(languages))
 
 
 def _best_language(header: str, languages: tuple[str, ...]) -> str | None:
-    best: dict[str, float] = {}
-    for name, weight in weights(header.replace("_", "-")).items():
-        language = name.partition("-")[0]
-        best[language] = max(weight, best.get(language, 0.0))
-    places = {language: place for place, language in enumerate(best)}
-    ranked = [
-        (best.get(candidate, best.get(ANY, 0.0)), -places.get(candidate, len(best)), candidate)
-        for candidate in languages
-    ]
-    weight, _, chosen = max(ranked, key=lambda entry: entry[:2])
-    return chosen if weight > 0 else None
+    ranges = weights(header.replace("_", "-"))
+    named = {name.partition("-")[0] for name in ranges}
+    for name in sorted(filter(ranges.get, ranges), key=lambda name: (-ranges[name], name == ANY)):
+        if name == ANY:
+            fitting = [tag for tag in languages if tag.partition("-")[0] not in named]
+        else:
+            fitting = _relatives(name, (tag for tag in languages if ranges.get(tag.lower()) != 0))
+        if fitting:
+            return fitting[0]
+    return None
+
+
+def _relatives(name: str, languages: Iterable[str]) -> list[str]:
+    """Return the tags with the language of a range. The nearest has most of its subtags, and few others."""
+    asked = _subtags(name)
+    tags = [tag for tag in languages if tag.partition("-")[0] == name.partition("-")[0]]
+    return sorted(tags, key=lambda tag: (-len(_subtags(tag) & asked), tag.count("-")))
+
+
+def _subtags(tag: str) -> set[str]:
+    return set(WITH_SCRIPT.get(tag.lower(), tag.lower()).split("-"))
 
 
 _known_language = lru_cache(HEADERS_KEPT_MAX)(_best_language)

@@ -555,6 +555,14 @@ class Topics(Struct, frozen=True, forbid_unknown_fields=True):
     ] = 4 * GIB
 
 
+class Web(Struct, frozen=True, forbid_unknown_fields=True):
+    """The web app."""
+
+    languages_folder: Annotated[
+        str, _note("folder with further languages or changed texts, such as fr.json; read at the start")
+    ] = ""
+
+
 class Logs(Struct, frozen=True, forbid_unknown_fields=True):
     """Logs, which are written to stderr."""
 
@@ -583,5 +591,6 @@ class Settings(Struct, frozen=True):
     outgoing: Outgoing = Outgoing()
     federation: Federation = Federation()
     topics: Topics = Topics()
+    web: Web = Web()
     logs: Logs = Logs()
     sources: dict[str, str] = {}  # key such as `http.port` → source of its value; defaults are absent

@@ -17,9 +17,11 @@ from node.http.routes import Check, Route, Routes
 from node.runtime.problems import Problem
 from node.web import accents, packing
 from node.web.assets import TYPES, Asset
+from node.web.locales import FALLBACK
 from node.web.shell import Web, return_path, safe_path
 
 FOREVER: Final = "public, max-age=31536000, immutable"
+WORDS_LANGUAGE: Final = re.compile(r"(?<=^words/)[a-z]+(-[A-Z0-9]\w*)*")
 OF_PROGRAMS: Final = ("/v1/", "/media/", "/.well-known/", "/assets/", "/docs/", "/openapi.json")
 # The name contains the colour, so previews need no saved setting, and the service worker keeps the file.
 ACCENT_SHEET: Final = re.compile(r"accent-([0-9a-f]{6})\.css")
@@ -37,6 +39,8 @@ def asset(web: Web, request: Request, version: str, name: str) -> Response:
         if match := ACCENT_SHEET.fullmatch(name):
             sheet = accents.style_sheet(f"#{match[1]}").encode()
             return answer_asset(request, Asset(TYPES[".css"], sheet, packed=None), FOREVER)
+        if assets.find(english := WORDS_LANGUAGE.sub(FALLBACK, name)):
+            return web.redirect(assets.url(english))  # The page is from a node with more languages.
         return answer(Problem("not_found"))
     if version != assets.version:
         # The page is from before an upgrade, or from a node with another version. It gets the current file.
@@ -71,6 +75,7 @@ def manifest(web: Web, request: Request) -> Response:
         "name": t("name"),
         "short_name": t("name"),
         "lang": t.language,
+        "dir": t.direction,
         "id": href("/"),
         "start_url": href("/"),
         "scope": href("/"),

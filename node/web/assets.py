@@ -16,7 +16,8 @@ from typing import Final
 import msgspec
 from blake3 import blake3
 
-from node.web.i18n import Catalogue, Text
+from node.web.i18n import Catalogue
+from node.web.translations import Text, originals
 
 FOLDER: Final = Path(__file__).parent / "static"
 FOLDERS: Final = (FOLDER, *sorted(FOLDER.parents[1].glob("*/*/static")))
@@ -59,13 +60,10 @@ class Assets:
     def __init__(self, catalogue: Catalogue, folders: Iterable[Path] = FOLDERS) -> None:
         files = _read_files(folders)
         scripts = "".join(data.decode() for name, data in files.items() if name.endswith(".js"))
-        for words in catalogue.languages.values():
-            common = texts_of(scripts, words.texts)
-            for part in PARTS:
-                own = {key: text for key, text in words.texts.items() if key.startswith(f"{part}_")}
-                common = {key: text for key, text in common.items() if key not in own}
-                files[f"words/{words.language}-{part}.js"] = WORDS % msgspec.json.encode(own)
-            files[f"words/{words.language}.js"] = WORDS % msgspec.json.encode(common)
+        for ending, keys in _keys_by_module(scripts).items():
+            for language, words in catalogue.languages.items():
+                texts = {key: words.texts[key] for key in keys}
+                files[f"words/{language}{ending}.js"] = WORDS % msgspec.json.encode(texts)
         hasher = blake3()
         for name in sorted(files):
             hasher.update(name.encode() + b"\0" + len(files[name]).to_bytes(8, "big") + files[name])
@@ -105,6 +103,13 @@ def texts_of(scripts: str, texts: Mapping[str, Text]) -> dict[str, Text]:
     """Return the texts that the scripts use: more than half are only for templates."""
     quoted, beginnings = set(QUOTED.findall(scripts)), tuple(PUT_TOGETHER.findall(scripts))
     return {key: text for key, text in texts.items() if key in quoted or key.startswith(beginnings)}
+
+
+def _keys_by_module(scripts: str) -> dict[str, list[str]]:
+    """Return the keys in each module of a language, by the ending of its name."""
+    parts = {f"-{part}": [key for key in originals() if key.startswith(f"{part}_")] for part in PARTS}
+    in_parts = {key for keys in parts.values() for key in keys}
+    return {**parts, "": [key for key in texts_of(scripts, originals()) if key not in in_parts]}
 
 
 def _read_files(folders: Iterable[Path]) -> dict[str, bytes]:

@@ -1,32 +1,35 @@
-"""The texts of the web app: one file per language, for pages and scripts. A feature may add its own
-in its folder `words`.
+"""The texts of pages, scripts, mails and push messages in each language of a site.
 
-A text can contain values, `{name}`, and can have two plural forms, `one` and `other`, chosen by `count`. Both
-languages have exactly these forms (Unicode's plural rules); another language may need its own rule.
+Later sources replace single texts of earlier ones: English, `pt`, `pt-BR`; and for each of these, the files
+of Heliograph, then the operator's. So every language has every text. `translations.py` has the format.
 """
 
+import re
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
-import msgspec
 from markupsafe import Markup, escape
 
 from node.http.negotiation import best_language
-from node.runtime.text_input import decode
+from node.web.locales import FALLBACK, lineage, locale_of, native_name
+from node.web.translations import Text, Translations, read_folder, shipped
 
-FOLDER: Final = Path(__file__).parent / "words"
-FALLBACK: Final = "en"
-
-Text = str | dict[str, str]
+# The form for exactly one, whatever the rules of the page's language are. `static/words.js` knows it too.
+SINGULAR: Final = "1"
+LEFT_TO_RIGHT_MARK: Final = "\u200e"
+_NEUTRAL_ENDS: Final = re.compile(r"^(?!\{name\})(?=[{\d“(@])|(?<=[.!?:…”)])$")
 
 
 class Words:
     """The texts of one language: `words("likes", count=3)`. Raises KeyError for an unknown text."""
 
     def __init__(self, language: str, texts: Mapping[str, Text]) -> None:
+        locale = locale_of(language)
         self.language = language
+        self.direction = locale.text_direction  # "ltr" or "rtl"
         self.texts = texts
+        self._plural_form = locale.plural_form
         self._named: Words = self
 
     def named(self, name: str) -> "Words":
@@ -40,29 +43,65 @@ class Words:
     def __call__(self, key: str, /, **values: object) -> str:
         text = self.texts[key]
         if isinstance(text, dict):
-            text = text["one" if values.get("count") == 1 else "other"]
+            count = values.get("count")
+            if count == 1 and SINGULAR in text:
+                text = text[SINGULAR]
+            else:
+                form = self._plural_form(count) if isinstance(count, int | float) else "other"
+                text = text.get(form, text["other"])
         if "date" in values and isinstance(values["date"], Markup):  # an element of `dates.py`
             text = escape(text)
         return text.format_map(values) if values else text
 
 
 class Catalogue:
-    """All languages. Raises OSError, NotText or msgspec.DecodeError for a malformed file."""
+    """All languages, English first. `folder` has the operator's files; `faults` says what was left out."""
 
-    def __init__(self, folder: Path = FOLDER) -> None:
-        self.languages: dict[str, Words] = {}
-        for path in sorted(folder.glob("*.json")):
-            texts: dict[str, Text] = {}
-            for file in (path, *sorted(folder.parents[1].glob(f"*/*/words/{path.name}"))):
-                own = msgspec.json.decode(decode(file.read_bytes()), type=dict[str, Text])
-                if twice := own.keys() & texts.keys():
-                    raise ValueError(f"{file}: other files have the texts {sorted(twice)}")
-                texts |= own
-            self.languages[path.stem] = Words(path.stem, texts)
+    def __init__(self, folder: str = "") -> None:
+        sources = (shipped(), read_folder(Path(folder)) if folder else Translations())
+        self.faults = [fault for source in sources for fault in source.faults]
+        english = translated_texts(FALLBACK, *sources)
+        self.languages = {FALLBACK: Words(FALLBACK, english)}
+        fallback = {key: _with_english_rule(text) for key, text in english.items()}
+        for tag in sorted({tag for source in sources for tag in source.languages} - {FALLBACK}):
+            texts = fallback
+            if locale_of(tag).text_direction == "rtl":
+                texts = {key: _with_english_direction(text) for key, text in fallback.items()}
+            self.languages[tag] = Words(tag, texts | translated_texts(tag, *sources))
 
     def choose(self, chosen: str | None, accepted: str | None) -> Words:
-        """Return the chosen language, otherwise the best one that the browser accepts (RFC 9110 §12.5.4)."""
+        """Return the chosen language or its nearest relative, otherwise the best one that the browser accepts
+        (RFC 9110 §12.5.4)."""
         if chosen in self.languages:
             return self.languages[chosen]
-        others = [language for language in self.languages if language != FALLBACK]
-        return self.languages[(accepted and best_language(accepted, (FALLBACK, *others))) or FALLBACK]
+        for ranges in (chosen, accepted):
+            if ranges and (language := best_language(ranges, self.languages)):
+                return self.languages[language]
+        return self.languages[FALLBACK]
+
+    def names(self) -> list[tuple[str, str]]:
+        """Return the tag of each language, and its name in that language."""
+        return [(tag, native_name(tag)) for tag in self.languages]
+
+
+def translated_texts(tag: str, *sources: Translations) -> dict[str, Text]:
+    """Return the texts of a language for which it needs no English ones."""
+    texts: dict[str, Text] = {}
+    for general in lineage(tag):
+        for source in sources:
+            texts |= source.languages.get(general, {})
+    return texts
+
+
+def _with_english_direction(text: Text) -> Text:
+    """Keep a number or a full stop at its end of an English text, in a page that runs from right to left."""
+    if isinstance(text, str):
+        return _NEUTRAL_ENDS.sub(LEFT_TO_RIGHT_MARK, text)
+    return {form: _NEUTRAL_ENDS.sub(LEFT_TO_RIGHT_MARK, part) for form, part in text.items()}
+
+
+def _with_english_rule(text: Text) -> Text:
+    """Keep the rule of another language from choosing the form: `one` is also 0 in French, 21 in Russian."""
+    if isinstance(text, str):
+        return text
+    return {SINGULAR: text.get("one", text["other"]), "other": text["other"]}

@@ -34,7 +34,7 @@ ENTRY_BYTES: Final = 250  # of a cached post, besides its plain and its compress
 HUES: Final = 6  # colours of avatars without a picture
 REQUESTS_COUNTED_MAX: Final = 99  # follow requests; more are shown as "99+"
 DESCRIPTION_MAX: Final = 200  # characters, for OpenGraph
-LINKS_KEPT_MAX: Final = 16  # languages and logos; a logo rarely changes
+LINKS_KEPT_MAX: Final = 128  # languages and logos; a logo rarely changes
 PIECE_PLACEHOLDER: Final = "<!--piece {}-->"  # where a piece is inserted; escaped user text cannot contain it
 _PLACEHOLDERS: Final = re.compile(PIECE_PLACEHOLDER.format(r"(\w+)"))
 # The modules that nearly every page needs. Naming them lets the browser load all at once.

@@ -50,7 +50,7 @@ from node.social.keys import UserKey
 from node.social.people import rfc3339
 from node.social.records import USERS
 from node.social.sections import SECTIONS, Section
-from node.web.i18n import FALLBACK, Catalogue
+from node.web.i18n import Catalogue
 from storage.ids import partition_of
 from storage.part_list import Part
 from storage.rows import Reader
@@ -112,11 +112,12 @@ class ArchiveBuilder(LeaderTask):
         receiver: UploadReceiver,
         open_file: OpenFile,
         site: Callable[[], SiteView],
+        catalogue: Catalogue,
     ) -> None:
         self.database = database
         self.open_file = open_file
         self.site = site
-        self.languages = Catalogue().languages
+        self.catalogue = catalogue
         self._receiver = receiver
         self._woken = trio.Event()
         self._resting: dict[int, float] = {}  # archive that waits for originals → when it is tried again
@@ -269,7 +270,7 @@ class _Building:
             yield table
 
     async def _all_posts(self, profile: Profile) -> AsyncIterator[bytes]:
-        words = self._builder.languages.get(self._due.archive.language, self._builder.languages[FALLBACK])
+        words = self._builder.catalogue.choose(self._due.archive.language, None)
         site = self._builder.site().name or words("name")
         pages = ArchivePages(words, profile, site, self._at.date().isoformat())
         place: PostCursor | None = documents.START

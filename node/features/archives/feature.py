@@ -17,5 +17,6 @@ def install(app: App) -> None:
     modules_named("export")  # they register their sections
     open_file = partial(open_or_postpone, node, FileMissing)
     app.add(Plans(), Checksums())
-    app.lead(ArchiveBuilder(node.database, node.get(UploadReceiver), open_file, node.site.view))
+    catalogue = app.web.pages.catalogue
+    app.lead(ArchiveBuilder(node.database, node.get(UploadReceiver), open_file, node.site.view, catalogue))
     app.serve(api.routes, api.admin_routes, downloads_api.routes)

@@ -17,7 +17,7 @@ figure { margin: 0 0 0.5rem; }
 figure img, figure video { max-width: 100%; height: auto; display: block; }
 .text { white-space: pre-wrap; overflow-wrap: anywhere; margin-block: 0.5rem; }
 .meta, figcaption { color: GrayText; font-size: 0.9rem; }
-.comments { border-left: 2px solid GrayText; padding-left: 1rem; list-style: none; }
+.comments { border-inline-start: 2px solid GrayText; padding-inline-start: 1rem; list-style: none; }
 nav { display: flex; justify-content: space-between; }
 """
 FIRST: Final = "index.html"
@@ -44,7 +44,8 @@ class ArchivePages:
         t, profile = self._t, self._profile
         top = "" if number == 1 else "../"
         name = escape(profile.display_name or profile.username)
-        yield f'<!doctype html>\n<html lang="{t.language}">\n<head>\n<meta charset="utf-8">\n'
+        yield f'<!doctype html>\n<html lang="{t.language}" dir="{t.direction}">\n'
+        yield '<head>\n<meta charset="utf-8">\n'
         yield '<meta name="viewport" content="width=device-width, initial-scale=1">\n'
         yield f'<title>{name}</title>\n<link rel="stylesheet" href="{top}style.css">\n</head>\n<body>\n'
         yield "<header>\n"

@@ -4,7 +4,10 @@ import re
 from collections.abc import Iterable, Sequence
 from typing import Final, Literal, get_args
 
+from babel.numbers import get_decimal_symbol
+
 from node.features.sign_up.lists.writing import write_table
+from node.web.locales import locale_of
 
 # Excel only splits lines at the separator of its language; LibreOffice and Google Sheets take all of them. In
 # UTF-16, tabs work in every language.
@@ -18,8 +21,8 @@ BREAKS: Final = re.compile("[\\x00-\\x1f\\x7f\u2028\u2029]+")
 
 
 def usual_form(language: str) -> Form:
-    """Return what Excel expects in countries with this language."""
-    return "comma" if language == "en" else "semicolon"
+    """Return what Excel expects in countries with this language: no comma if numbers contain one."""
+    return "semicolon" if get_decimal_symbol(locale_of(language)) == "," else "comma"
 
 
 def write_guest_list(rows: Iterable[Sequence[str]], form: Form) -> bytes:

@@ -21,7 +21,7 @@ WIDE: Final = 14  # places in a row that fit next to each other on a phone
 def plan_piece(plan: tuple[SeatRow, ...], t: Words, blocks: bool = False) -> Piece:
     """Return the table. With `blocks`, an organiser chooses the seats that nobody can book, instead of free
     ones."""
-    taken = f', {t("booking_seat_taken")}" data-state="taken" disabled>'
+    taken = f', {escape(t("booking_seat_taken"))}" data-state="taken" disabled>'
     endings = {FREE: '">', BLOCKED: '" checked>' if blocks else taken}
     parts = [f'<table class="plan{" big" if max(len(row.seats) for row in plan) > WIDE else ""}">']
     parts.append(f'<caption class="unseen">{escape(t("booking_plan"))}</caption>')

@@ -4,7 +4,7 @@ Unknown parameters in an address are ignored, because other sites add some to li
 """
 
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import Any, TypeVar
 from urllib.parse import quote
 
 import msgspec
@@ -66,8 +66,6 @@ from node.web.lists import list_of, user_named
 from node.web.rendering import OpenGraph, shortened
 from node.web.shell import Web
 from storage.rows import Reader
-
-LANGUAGES: Final = (("en", "English"), ("de", "Deutsch"))
 
 T = TypeVar("T")
 PageOf = Callable[[Reader, int, int, int | None, int, AvatarUrl], PeoplePage]
@@ -376,7 +374,8 @@ def settings_page(node: ReadNode, web: Web, request: Request, rows: Reader, view
     bytes_max = node.settings.media.photo_bytes_max
     decides = is_moderator(request.signed)
     return web.page(
-        request, "settings.html", rows=rows, me=me, languages=LANGUAGES, photo_bytes_max=bytes_max,
+        request, "settings.html", rows=rows, me=me, photo_bytes_max=bytes_max,
+        languages=web.pages.catalogue.names(),
         chosen=usual_choices(rows, viewer),
         applicants=waiting_account_commands.count_undecided(rows, node.partitions) if decides else 0,
         receipts=not messaging_of(rows, viewer).hides_receipts, wants_indexing=wants_indexing(rows, viewer),

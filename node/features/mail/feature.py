@@ -7,8 +7,9 @@ from node.features.mail.sender import Sender
 
 def install(app: App) -> None:
     node = app.node
+    settings, catalogue = node.settings, app.web.pages.catalogue
     mailer = Mailer(
-        node.settings.mail, node.settings.http, node.database, node.site, node.signer, node.partitions
+        settings.mail, settings.http, node.database, node.site, node.signer, node.partitions, catalogue
     )
     sender = Sender(node, mailer)
     app.add(mailer, sender)

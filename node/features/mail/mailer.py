@@ -4,7 +4,6 @@ A mail goes only to a confirmed address, in the language in which its owner used
 know whether there is a mail server or an address: `notify` and `send` say whether a mail was queued.
 """
 
-from functools import cached_property
 from typing import Final
 
 from cluster.partition.commands import Refused
@@ -13,13 +12,14 @@ from cluster.replication.waiters import Postponed
 from node.features.mail import address_commands
 from node.features.mail.address_commands import CONFIRM, NOTICE_MS, RECOVER, Address
 from node.features.mail.addresses import checked, with_digest
-from node.features.mail.queue_commands import Letter, QueueMail
+from node.features.mail.queue_commands import SUBJECT_MAX, TEXT_MAX, Letter, QueueMail
 from node.runtime.account_links import make_token
 from node.runtime.database import Database
 from node.runtime.logs import get_logger
 from node.runtime.settings import Http
 from node.runtime.settings import Mail as MailSettings
 from node.runtime.site_settings import SiteReader
+from node.runtime.text_input import cut
 from node.runtime.tokens import Signer
 from node.social.keys import UserKey
 from node.social.records import USERS
@@ -46,6 +46,7 @@ class Mailer:
         site: SiteReader,
         signer: Signer,
         partitions: int,
+        catalogue: Catalogue,
     ) -> None:
         self.settings = settings
         self.public_url = http.public_url.rstrip("/")
@@ -53,6 +54,7 @@ class Mailer:
         self._database = database
         self._site = site
         self._partitions = partitions
+        self._catalogue = catalogue
 
     @property
     def is_configured(self) -> bool:
@@ -60,10 +62,6 @@ class Mailer:
         return bool(self.settings.host)
 
     # --- texts -----------------------------------------------------------------------------------------
-    @cached_property
-    def _catalogue(self) -> Catalogue:
-        return Catalogue()
-
     def language(self, chosen: str | None, accepted: str | None) -> str:
         """Return the language for mails to somebody whose browser says this."""
         return self._catalogue.choose(chosen, accepted).language
@@ -82,7 +80,9 @@ class Mailer:
             t(f"mail_{name}", **values),
             f"{t('name')}\n{self.public_url}",
         )
-        return Letter(t(f"mail_{name}_subject", site=t("name")), "\n\n".join(lines) + "\n")
+        # A long translation must not make the queue refuse the change that the mail is about.
+        subject = cut(t(f"mail_{name}_subject", site=t("name")), SUBJECT_MAX)
+        return Letter(subject, cut("\n\n".join(lines) + "\n", TEXT_MAX))
 
     # --- addresses -------------------------------------------------------------------------------------
     def find_address(self, text: str) -> Address | None:

@@ -23,10 +23,10 @@ from node.social import site_texts, validation
 from node.social.feature_levels import Level
 from node.social.media import ALT_MAX
 from node.social.people import rfc3339
+from node.web.i18n import Catalogue
 from node.web.shell import Web
 
 API_VERSION: Final = "4.2.0"  # from 4.3 on, apps expect grouped notifications
-LANGUAGES: Final = ("en", "de")
 NO_CONTACT: Final = ""  # apps need a text, and operators have not chosen to publish `mail.sender`
 URL_CHARACTERS: Final = 23  # what apps count for any link
 IMAGE_PIXELS_MAX: Final = 50_000_000  # what workers decode in every format
@@ -104,7 +104,7 @@ def _shared(node: Node, root: str) -> dict[str, Any]:
         "title": site.name or "Heliograph",
         "description": site.welcome,
         "version": f"{API_VERSION} (compatible; Heliograph {VERSION})",
-        "languages": LANGUAGES,
+        "languages": list(dict.fromkeys(tag.partition("-")[0] for tag in node.get(Catalogue).languages)),
         "rules": rules(node),
         "configuration": _configuration(node, root),
     }

@@ -9,7 +9,6 @@ lost with a node, and no command or row is needed per event. Before it sends, th
 import re
 from collections import Counter
 from collections.abc import Callable, Iterable
-from functools import cached_property
 from typing import Final
 from urllib.parse import urlsplit
 
@@ -87,6 +86,7 @@ class Refusal(Exception):
 class PushSender:
     def __init__(self, node: Node, client: GuardedClient, vapid: Vapid) -> None:
         self.app_payload: AppPayload = lambda *_: None  # the feature that serves apps sets it
+        self.catalogue = node.get(Catalogue)
         self._database = node.database
         self._client = client
         self._vapid = vapid
@@ -118,10 +118,6 @@ class PushSender:
 
     async def aclose(self) -> None:
         await self._client.aclose()
-
-    @cached_property
-    def catalogue(self) -> Catalogue:
-        return Catalogue()
 
     # --- who may have news -----------------------------------------------------------------------------
     def changed(self, records: list[StreamRecord]) -> None:

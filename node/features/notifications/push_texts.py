@@ -11,7 +11,7 @@ from node.runtime.text_input import cut
 from node.social.keys import PostKey
 from node.social.people import AvatarUrl, short_users
 from node.social.records import POSTS
-from node.web.i18n import Words
+from node.web.i18n import LEFT_TO_RIGHT_MARK, Words
 from storage.ids import time_of
 from storage.rows import Reader
 
@@ -57,7 +57,7 @@ def make_content(rows: Reader, user: int, news: News, words: Words, avatar_url: 
     return Content(
         user=str(user),
         tag=news.tag,
-        title=cut(title.rstrip(":"), TITLE_MAX),
+        title=cut(title.rstrip(f":：{LEFT_TO_RIGHT_MARK}").rstrip(), TITLE_MAX),
         body=cut(text, TEXT_MAX),
         url=_url(news, person.username),
         time=time_of(news.place),
@@ -73,12 +73,10 @@ def _title(words: Words, news: News, name: str, *, is_own: bool) -> str:
         return words("push_messages", name=name, count=news.others + 1) if news.others else name
     if news.kind == "request":
         return words("push_request", name=name)
-    if is_own:
-        return words(f"did_{news.kind}")
-    if not news.others:
-        return f"{name} {words(f'did_{news.kind}')}"
+    if is_own or not news.others:
+        return words(f"did_{news.kind}", name=name)
     if news.kind in ("like", "follow"):
-        return f"{name} {words(f'did_{news.kind}_more', count=news.others)}"
+        return words(f"did_{news.kind}_more", name=name, count=news.others)
     return words("push_comments", name=name, count=news.others)
 
 

@@ -52,8 +52,8 @@ export class CaptionFiles {
 
   add(file) {
     const guessed = NAMED.exec(file.name)?.[1].toLowerCase();
-    const chosen = LANGUAGES.includes(guessed) ? guessed : language;
-    const named = LANGUAGES.map((code) => [nameOf(code), code]).sort(([one], [other]) => one.localeCompare(other, language));
+    const chosen = LANGUAGES.includes(guessed) ? guessed : language.split("-")[0];
+    const named = [...new Set([...LANGUAGES, chosen])].map((code) => [nameOf(code), code]).sort(([one], [other]) => one.localeCompare(other, language));
     const options = named.map(([name, code]) => h("option", { value: code, selected: code === chosen }, name));
     const field = h("select", { "aria-label": `${t("language")}: ${file.name}` }, options);
     this.rows.set(file, field);

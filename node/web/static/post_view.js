@@ -139,11 +139,8 @@ export function personView(user, kind) {
   return h("li", { class: "person", "data-user": user.id }, who(user, more), personButtons(user, kind));
 }
 
-const OF_OTHERS = ["follow", "like", "comment", "accepted", "mention", "reply", "share", "tag", "tag_request", "comment_like", "repost", "story_reaction", "story_reply",
-  "album_invited", "album_photos", "first_message", "message_request", "private_reply"];
-
 export function notificationView({ id, type, user, post_id, page, thumbnail_url, text, created_at, removed, others, unread }) {
-  const did = others ? t(`did_${type}_more`, { count: others }) : t(`did_${type}`);
+  const parts = t(`did_${type}${others ? "_more" : ""}`, { name: "{name}", count: others }).split("{name}");
   const image = thumbnail_url && h("img", { src: thumbnail_url, alt: "", width: 150, height: 150, loading: "lazy", decoding: "async" });
   return h(
     "li",
@@ -155,8 +152,10 @@ export function notificationView({ id, type, user, post_id, page, thumbnail_url,
       h(
         "p",
         { id: `did-${id}` },
-        OF_OTHERS.includes(type) && [h("a", { class: "by", href: href(`/@${user.username}`), dir: "auto" }, nameOf(user)), " "],
-        page ? h("a", { class: "by", href: href(page) }, did) : did,
+        parts.flatMap((part, place) => [
+          place > 0 && h("a", { class: "by", href: href(`/@${user.username}`), dir: "auto" }, nameOf(user)),
+          part && page ? h("a", { class: "by", href: href(page) }, part) : part,
+        ]),
         text && [" ", h("span", { class: "text", dir: "auto" }, text)],
       ),
       removed && h("p", { class: "text hint", dir: "auto" }, `“${removed}”`),

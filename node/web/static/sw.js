@@ -26,11 +26,16 @@ const IMAGE = /^\/media\/(?:[0-9a-f]{64}|\d+\/\d+\/\w+)\.(?:avif|webp|jpeg)$/;
 const PATIENCE_MS = 4000; // before the saved feed is shown instead
 const ME = /<meta name="me" content="(\d+)"/;
 
+const languageOf = (page) => /<html lang="([\w-]+)"/.exec(page)[1];
+
 self.addEventListener("install", (event) => {
   event.waitUntil(
     (async () => {
       const cache = await caches.open(SHELL_CACHE);
-      await Promise.all(SHELL.map((address) => keepOwn(cache, address)));
+      // Only the texts of the reader's language are saved ahead: a site may have dozens.
+      await keepOwn(cache, OFFLINE);
+      const own = new RegExp(`/${VERSION}/(?!words/)|/words/${languageOf(await (await cache.match(OFFLINE)).text())}(-[a-z]+)?\\.js$`);
+      await Promise.all(SHELL.filter((address) => own.test(address)).map((address) => keepOwn(cache, address)));
       await self.skipWaiting();
     })(),
   );
@@ -336,6 +341,6 @@ async function renewSubscription({ oldSubscription, newSubscription }) {
   const options = oldSubscription?.options ?? { userVisibleOnly: true, applicationServerKey: /data-key="([^"]+)"/.exec(page)[1] };
   const fresh = newSubscription ?? (await self.registration.pushManager.subscribe(options));
   const headers = { "Content-Type": "application/json", "Heliograph-CSRF": /name="csrf" content="([^"]+)"/.exec(page)[1] };
-  const body = JSON.stringify({ ...fresh.toJSON(), language: /<html lang="(\w+)"/.exec(page)[1] });
+  const body = JSON.stringify({ ...fresh.toJSON(), language: languageOf(page) });
   await fetch(`${ROOT}/v1/push/subscription`, { method: "PUT", headers, body });
 }

@@ -228,7 +228,7 @@ class VideoPlayer extends HTMLElement {
   showCaptions() {
     if (!this.captionsButton) return;
     const on = document.cookie.includes(CAPTIONS);
-    const wanted = this.tracks.find(({ srclang }) => srclang.split("-")[0] === language) ?? this.tracks[0];
+    const wanted = this.tracks.find(({ srclang }) => srclang.split("-")[0] === language.split("-")[0]) ?? this.tracks[0];
     wanted.onload = () => {
       const line = this.closest(".reels") ? CAPTION_LINE_OF_REELS : CAPTION_LINE;
       for (const cue of wanted.track.cues) if (cue.line === "auto") cue.line = line;

@@ -1,4 +1,4 @@
-"""Translations: all languages have the same texts, and every text that the code uses exists."""
+"""Translations: no text is broken, and every text that the code uses exists."""
 
 import re
 from pathlib import Path
@@ -9,28 +9,19 @@ from node.http.admin_routes import AdminRoutes
 from node.web import icons
 from node.web.assets import FOLDERS, Assets, texts_of
 from node.web.i18n import Catalogue
+from node.web.translations import check_entries, originals, shipped
 from tests.node.all_routes import API
 
 WEB = Path(icons.__file__).parent
 CATALOGUE = Catalogue()
 WORDS = CATALOGUE.languages
 SCRIPTS = [path for folder in FOLDERS for path in folder.rglob("*.js")]
-FORMS = {"one", "other"}
 
 
-def names(text):
-    forms = text.values() if isinstance(text, dict) else [text]
-    return {name for form in forms for name in re.findall(r"\{(\w+)\}", form)}
-
-
-@pytest.mark.parametrize("language", sorted(WORDS))
-def test_all_languages_have_the_same_texts_and_values(language):
-    english, other = WORDS["en"].texts, WORDS[language].texts
-    assert set(english) == set(other)
-    for key, text in other.items():
-        assert names(text) == names(english[key]), key
-        assert isinstance(text, dict) == isinstance(english[key], dict), key
-        assert not isinstance(text, dict) or set(text) == FORMS, key
+def test_no_shipped_text_is_broken_and_german_is_complete():
+    assert CATALOGUE.faults == []
+    assert check_entries("en", originals()).faults == {}
+    assert set(shipped().languages["de"]) == {key for key, text in originals().items() if text}
 
 
 def sources():

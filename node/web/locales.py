@@ -1,0 +1,61 @@
+"""What Unicode's CLDR knows about a language, through Babel: its tag, its name and its plural forms."""
+
+import re
+from contextlib import suppress
+from functools import cache
+from typing import Final
+
+from babel import Locale, UnknownLocaleError
+
+FALLBACK: Final = "en"
+# A language, a script and a region (BCP 47). Invariant: `Intl` in browsers accepts every such tag.
+_TAG: Final = re.compile(r"([a-z]{2,3})(-[a-z]{4})?(-[a-z]{2}|-[0-9]{3})?")
+MILLION: Final = 1_000_000  # has a form of its own in French and Spanish
+COUNTS: Final = (*range(200), MILLION)  # enough to meet the forms of whole numbers
+
+
+class BadLanguage(ValueError):
+    """A language or its file cannot be used. The message says why."""
+
+
+def language_tag(written: str) -> str:
+    """Return the usual spelling, such as `pt-BR` for `pt_br`. Raises BadLanguage."""
+    if match := _TAG.fullmatch(written.strip().lower().replace("_", "-")):
+        language, script, region = match.groups("")
+        return locale_of(language).language + script.title() + region.upper()
+    raise BadLanguage(f"{written!r} is not the code of a language, such as fr, pt-BR or sr-Latn")
+
+
+def lineage(tag: str) -> list[str]:
+    """Return a tag after its more general ones: `pt`, `pt-BR`."""
+    parts = tag.split("-")
+    return ["-".join(parts[: end + 1]) for end in range(len(parts))]
+
+
+@cache
+def locale_of(tag: str) -> Locale:
+    """Return the nearest locale that CLDR has. Raises BadLanguage."""
+    for general in reversed(lineage(tag)):
+        with suppress(UnknownLocaleError):
+            return Locale.parse(general, sep="-")
+    raise BadLanguage(f"the language {tag!r} is not in Unicode's CLDR; use a code such as fr or pt-BR")
+
+
+@cache
+def native_name(tag: str) -> str:
+    """Return the name of a language in that language, as an entry of a list."""
+    language, *parts = tag.split("-")
+    locale = locale_of(tag)
+    name: str = locale.languages.get(language, language)
+    name = name[0].title() + name[1:]
+    details = ", ".join(locale.scripts.get(part) or locale.territories.get(part, part) for part in parts)
+    return f"{name} ({details})" if details else name
+
+
+@cache
+def plural_counts(tag: str) -> dict[str, list[int]]:
+    """Return the plural forms of whole numbers, each with its `COUNTS` in ascending order."""
+    counts: dict[str, list[int]] = {}
+    for count in COUNTS:
+        counts.setdefault(locale_of(tag).plural_form(count), []).append(count)
+    return counts
