@@ -96,11 +96,16 @@ def import_language(
     current = _current_texts(folder, tag)
     # Unchanged texts are not copied, so that those of later versions apply.
     for key, text in imported.texts.items():
-        if key in entries or _shown_forms(tag, text) != _shown_forms(tag, current.get(key, "")):
+        is_changed = _shown_forms(tag, text) != _shown_forms(tag, current.get(key, ""))
+        if is_changed and key in entries:
+            note(f"{key}: replaces {entries[key]!r}")
+        if is_changed or key in entries:
             entries[key] = text
     content = json.dumps(entries, ensure_ascii=False, indent=2) + "\n"
     with _naming(path):
-        folder.mkdir(parents=True, exist_ok=True)
+        if not folder.exists():
+            folder.mkdir(parents=True)
+            folder.chmod(0o755)  # The node may run as another user.
         write_durably(path, content.encode(errors="backslashreplace"), mode=0o644)
     _report(tag, path, current | imported.texts, imported.faults, as_json=as_json)
     note(f"To use it, restart each node with {SETTING}={folder.absolute()}")

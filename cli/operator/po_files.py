@@ -16,7 +16,7 @@ from babel.messages.pofile import PoFileError, read_po, write_po
 
 from node.runtime.text_input import NotText, decode
 from node.runtime.version import VERSION
-from node.web.locales import COUNTS, BadLanguage, locale_of, plural_counts
+from node.web.locales import COUNTS, BadLanguage, locale_of, plural_counts, usual_forms
 from node.web.translations import Text, Translation, check_entries, forms_of, has_plural, originals
 
 EXAMPLES_MAX: Final = 4  # counts that a comment gives for a plural form
@@ -93,6 +93,7 @@ def from_po(tag: str, catalog: Catalog) -> Translation:
         indexes = {form: mode(map(index_of, counts)) for form, counts in plural_counts(tag).items()}
     except (ValueError, ZeroDivisionError) as error:
         raise BadLanguage(f"the header Plural-Forms is not valid: {error}") from None
+    needed = min(len(usual_forms(tag)), Catalog(locale_of(tag)).num_plurals)
     entries: dict[str, Text] = {}
     faults: dict[str, str] = {}
     for message in catalog:
@@ -102,9 +103,13 @@ def from_po(tag: str, catalog: Catalog) -> Translation:
         if message.fuzzy:
             faults[key] = 'it is marked as "needs work" (fuzzy)'
             continue
-        entries[key] = _entry(message, indexes)
+        if message.pluralizable and catalog.num_plurals < needed:
+            faults[key] = f"the header Plural-Forms has {catalog.num_plurals} forms, but {tag} has {needed}"
         if key in originals() and message.id != _source(originals()[key]):
+            if message.string == message.id:
+                continue  # Nobody has changed this English text of an earlier version.
             faults[key] = "the English text has changed since the export; check the translation"
+        entries[key] = _entry(message, indexes)
     checked = check_entries(tag, entries)
     return Translation(checked.texts, faults | checked.faults)
 

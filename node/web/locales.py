@@ -20,7 +20,7 @@ class BadLanguage(ValueError):
 
 def language_tag(written: str) -> str:
     """Return the usual spelling, such as `pt-BR` for `pt_br`. Raises BadLanguage."""
-    if match := _TAG.fullmatch(written.strip().lower().replace("_", "-")):
+    if match := _TAG.fullmatch(written.strip().lower().replace("_", "-").replace("@latin", "-latn")):
         language, script, region = match.groups("")
         return locale_of(language).language + script.title() + region.upper()
     raise BadLanguage(f"{written!r} is not the code of a language, such as fr, pt-BR or sr-Latn")
@@ -59,3 +59,8 @@ def plural_counts(tag: str) -> dict[str, list[int]]:
     for count in COUNTS:
         counts.setdefault(locale_of(tag).plural_form(count), []).append(count)
     return counts
+
+
+def usual_forms(tag: str) -> list[str]:
+    """Return the plural forms that a translation should have."""
+    return [form for form, counts in plural_counts(tag).items() if counts[0] < MILLION]

@@ -15,7 +15,7 @@ from typing import Any, Final
 import msgspec
 
 from node.runtime.text_input import NotText, decode
-from node.web.locales import FALLBACK, MILLION, BadLanguage, language_tag, plural_counts
+from node.web.locales import FALLBACK, BadLanguage, language_tag, plural_counts, usual_forms
 
 FOLDER: Final = Path(__file__).parent / "words"
 FOLDERS: Final = (*sorted(FOLDER.parents[1].glob("*/*/words")), FOLDER)
@@ -139,8 +139,7 @@ def check_entries(tag: str, entries: Mapping[str, object]) -> Translation:
                 continue
             if not has_plural(english[key]):
                 raise BadText("this text has no plural forms")
-            usual = [form for form, counts in plural_counts(tag).items() if counts[0] < MILLION]
-            if lacking := [form for form in usual if form not in forms]:
+            if lacking := [form for form in usual_forms(tag) if form not in forms]:
                 translation.faults[key] = f"plural forms are missing: {', '.join(lacking)}"
             if "other" in forms or not lacking:  # Russian and Polish have `other` only for fractions.
                 translation.texts[key] = {**forms, "other": forms.get("other") or forms["many"]}

@@ -13,6 +13,7 @@ from tests.node.web.languages import write_languages
 
 FOLDER = Path("languages")
 HEAD = 'msgid ""\nmsgstr ""\n"Language: it\\n"\n"Content-Type: text/plain; charset=ISO-8859-1\\n"\n'
+TWO_FORMS = '"Plural-Forms: nplurals=2; plural=n == 1;\\n"\n'
 HOME = '\nmsgctxt "home"\nmsgid "Home"\nmsgstr "Però"\n'
 LIKES = '\nmsgctxt "likes"\nmsgid "{count} like"\nmsgid_plural "{count} likes"\n'
 
@@ -57,6 +58,18 @@ def test_a_volunteer_translates_some_texts():
     assert [path.name for path in FOLDER.iterdir()] == ["PL.json"]
 
 
+def test_an_old_english_file_changes_only_what_was_edited_and_names_what_it_replaces():
+    write_languages(FOLDER, en={"home": "Start"})
+    Path("en.po").write_text(HOME + '\nmsgctxt "nav"\nmsgid "Old"\nmsgstr "Old"\n')
+    assert "home: replaces 'Start'" in language("import", "en.po").stderr
+    assert json.loads((FOLDER / "en.json").read_text()) == {"home": "Però"}
+
+
+def test_the_plural_forms_of_another_language_are_named():
+    Path("it.po").write_text(HEAD + TWO_FORMS + LIKES + 'msgstr[0] "{count} a"\nmsgstr[1] "{count} b"\n')
+    assert "but ar has 6" in language("import", "it.po", "--language", "ar").stderr
+
+
 def test_only_changed_texts_are_saved():
     language("export", "de_at", "texts.po")
     path = Path("texts.po")
@@ -68,8 +81,7 @@ def test_only_changed_texts_are_saved():
 
 @pytest.mark.parametrize(("encoding", "end"), [("utf-8-sig", "\r\n"), ("utf-16", "\r\n"), ("latin-1", "\r")])
 def test_a_file_may_have_its_own_encoding_and_order_of_forms(encoding, end):
-    rule = '"Plural-Forms: nplurals=2; plural=n == 1;\\n"\n'
-    text = HEAD + rule + HOME + LIKES + 'msgstr[0] "{count} cuori"\nmsgstr[1] "un cuore"\n'
+    text = HEAD + TWO_FORMS + HOME + LIKES + 'msgstr[0] "{count} cuori"\nmsgstr[1] "un cuore"\n'
     Path("saved.po").write_text(text, encoding, newline=end)
     language("import", "saved.po")
     t = Catalogue(str(FOLDER)).languages["it"]

@@ -93,7 +93,7 @@ def test_an_invalid_flag_is_explained(flag, words):
     "text, words",
     [
         ("[http", ["not TOML"]),
-        ("[web]\nport = 1", ["[web]", "http"]),
+        ("[www]\nport = 1", ["[www]", "http"]),
         ("port = 1", ["[port]", "not a section"]),
         ("[http]\nport = true", ["http.port", "True", "node.toml"]),
         ("[http]\nports = 80", ["http.ports", "http.port"]),
