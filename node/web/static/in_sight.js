@@ -47,12 +47,23 @@ function errorsOf({ type, target, addedNodes }) {
   return nodes.flatMap((node) => (node instanceof Element ? node : node.parentElement)?.closest(ERROR) ?? []);
 }
 
-/** @param {(text: string) => void} announceError Repeats an error that lies behind a dialog. */
+/**
+ * Whether scrolling to an error, such as that of an upload, would take a field away from somebody who is typing.
+ * @param {Element} error
+ */
+function wouldInterrupt(error) {
+  const field = document.activeElement;
+  if (!field?.matches(":read-write") || isInSight(error)) return false;
+  return Math.abs(field.getBoundingClientRect().top - error.getBoundingClientRect().top) > innerHeight / 2;
+}
+
+/** @param {(text: string) => void} announceError Repeats an error that cannot be brought into sight. */
 export function keepInSight(announceError) {
   /** @param {Element[]} errors */
   const reveal = (errors) => {
     const error = errors.find(isShown);
     if (!error) return;
+    if (wouldInterrupt(error)) return announceError(error.textContent ?? "");
     if (!foreground().contains(error)) announceError(error.textContent ?? "");
     if (!isInSight(error)) error.scrollIntoView({ block: "nearest" });
     if (!isInSight(error)) error.scrollIntoView({ block: "center" }); // some pages have further bars

@@ -100,6 +100,25 @@ def test_the_error_of_a_comment_is_in_sight(visit, people, device):
         require_in_sight(page.locator(".notice", has_text="Mind your words."), "behind")
 
 
+def test_a_failed_upload_leaves_the_field_in_sight_in_which_somebody_types(visit, people):
+    requests = []
+    with visit(SMALL_PHONE) as browser:
+        browser.expected = ["422"]
+        page = browser.sign_in(people("ada"), "/new")
+        page.route("**/v1/media/upload", lambda route: requests.append(route))
+        page.set_input_files("#files", portraits(6))
+        field = page.get_by_label("Alt text").nth(5)
+        field.fill("A heron")
+        for _ in range(PATIENCE_MS // POLL_MS):
+            if not requests:
+                page.wait_for_timeout(POLL_MS)
+        requests[0].fulfill(**REFUSAL)
+        require_in_sight(page.locator(".notice", has_text="Mind your words."))
+        expect(field).to_be_in_viewport()
+        for request in requests[1:]:
+            request.fulfill(**REFUSAL)
+
+
 def test_an_error_at_the_end_of_a_long_page_is_in_sight(visit, people):
     def add_error(route):
         html = route.fetch().text().replace("</main>", '<p class="wrong" role="alert">No.</p></main>')
