@@ -99,7 +99,7 @@ def sign_in_form(
     web: Web, request: Request, fields: dict[str, str], error: str = "", status: int = 200, csrf: str = ""
 ) -> Response:
     subject, set_cookie = web.cookies.visit(request)
-    demo = demo_accounts(web.node.directory.path)
+    demo = demo_accounts(web.node.get(Node).directory.path)
     response = web.page(
         request, "sign_in.html", status, csrf=csrf or web.cookies.token(subject), error=error,
         next=safe_path(fields.get("next", "/")), username=fields.get("username", ""),
