@@ -34,8 +34,10 @@ self.addEventListener("install", (event) => {
       const cache = await caches.open(SHELL_CACHE);
       // Only the texts of the reader's language are saved ahead: a site may have dozens.
       await keepOwn(cache, OFFLINE);
-      const own = new RegExp(`/${VERSION}/(?!words/)|/words/${languageOf(await (await cache.match(OFFLINE)).text())}(-[a-z]+)?\\.js$`);
-      await Promise.all(SHELL.filter((address) => own.test(address)).map((address) => keepOwn(cache, address)));
+      const offline = await (await cache.match(OFFLINE)).text();
+      const accent = offline.match(/(?:\/[\w.~-]+)*\/assets\/\w+\/accent-\w+\.css/) ?? [];
+      const own = new RegExp(`/${VERSION}/(?!words/)|/words/${languageOf(offline)}(-[a-z]+)?\\.js$`);
+      await Promise.all([...SHELL, ...accent].filter((address) => own.test(address)).map((address) => keepOwn(cache, address)));
       await self.skipWaiting();
     })(),
   );
