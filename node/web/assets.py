@@ -88,10 +88,10 @@ class Assets:
         return self._assets[name]
 
     def service_worker(self, href: Callable[[str], str]) -> Asset:
-        """Return the service worker, with the addresses of the files that it keeps for offline use."""
+        """Return the service worker, with the addresses of the files that it may keep for offline use."""
         worker = self["sw.js"]
         shell = [href(self.url(name)) for name in self.names() if name.endswith((".css", ".js"))]
-        constants = {"VERSION": self.version, "SHELL": [*shell, href("/offline")]}
+        constants = {"VERSION": self.version, "SHELL": shell}
         head = b"".join(
             b"const %s = %s;\n" % (name.encode(), msgspec.json.encode(value))
             for name, value in constants.items()
