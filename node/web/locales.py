@@ -1,4 +1,4 @@
-"""What Unicode's CLDR knows about a language, through Babel: its tag, its name and its plural forms."""
+"""Looks up the tag, the name and the plural forms of a language in Unicode's CLDR, through Babel."""
 
 import re
 from contextlib import suppress
