@@ -39,6 +39,7 @@ LaterKind = Literal[  # only from Level.STRICT on
     "decision_undone", "application_approved", "first_message", "quota_changed",
     "backup_failed", "certificate_failed", "bucket_failed", "cdn_failed", "original_ready",
 ]  # fmt: skip
+Version12Kind = Literal["album_consent"]  # only from Level.VERSION_1_2 on; impersonal and replacing
 StoredKind = Literal[
     "accepted",
     "mention",
@@ -58,6 +59,7 @@ StoredKind = Literal[
     "seats_booked", "seats_returned", "draw_lost",  # from the same level on
     LaterKind,
     NewsKind,  # only from Level.VERSION_1_2 on
+    Version12Kind,
 ]  # fmt: skip
 # Nobody is named as having acted: `by` is stored as 0, after blocks and mutes were checked.
 IMPERSONAL: Final = (
@@ -67,11 +69,12 @@ IMPERSONAL: Final = (
     *("group_added", "group_removed", "backup_failed", "certificate_failed", "bucket_failed", "cdn_failed"),
     *("original_ready", "site_is_copy", "album_guest_photos", "seats_booked", "seats_returned", "draw_lost"),
     *get_args(NewsKind),
+    *get_args(Version12Kind),
 )
 # A new one replaces that of the same kind, person and subject.
 REPLACING: Final = frozenset(
     ("album_invited", "album_uninvited", "album_photos", "album_photo_removed", "guest_photos", "event_moved")
-) | {"album_guest_photos", "seats_booked", "seats_returned"}
+) | {"album_guest_photos", "seats_booked", "seats_returned", *get_args(Version12Kind)}
 _LATER: Final = frozenset(get_args(LaterKind))
 ACCEPTED: Final = "accepted"  # a follow request
 
@@ -139,6 +142,8 @@ def notify(
 ) -> None:
     """Notify a user, unless the recipient's partition knows a reason against it. Does nothing below
     the level of its kind."""
+    if apply.level < Level.VERSION_1_2 and kind in get_args(Version12Kind):
+        return
     if apply.level >= (Level.STRICT if kind in _LATER else Level.CONVERSATIONS) and to != by:
         message = Notify(to, kind, by, post, subject, text[:TEXT_MAX])
         apply.send(partition_of(to), encode(message))

@@ -67,7 +67,7 @@ PAGES: Final = {
     **dict.fromkeys(("seats_offered", "event_moved", "seats_taken_back", "seats_expired"), "/events/{}"),
     **dict.fromkeys(("draw_lost", "event_cancelled"), "/events/{}"),
     **dict.fromkeys(("seats_booked", "seats_returned"), "/events/{}/manage"),
-    **dict.fromkeys(("album_invited", "album_photos", "album_photo_removed"), "/albums/{}"),
+    **dict.fromkeys(("album_invited", "album_photos", "album_photo_removed", "album_consent"), "/albums/{}"),
     **dict.fromkeys(("first_message", "message_request", "group_added", PRIVATE_REPLY), "/messages/{}"),
     "album_guest_photos": "/albums/{}/waiting",
     **dict.fromkeys(("role_moderator", "urgent_report", "new_reports"), "/admin/queue"),
