@@ -15,7 +15,7 @@ from node.web.rendering import Pages
 from tests import almost_nothing, late
 from tests.node.features.discovery.test_search import until
 from tests.node.features.stories.test_api import post_story
-from tests.node.node_fixture import running
+from tests.node.node_fixture import picture, running
 
 pytestmark = pytest.mark.slow
 
@@ -54,7 +54,7 @@ class Club:
         self.ada = ada = await self._sign_up("ada")
         self._photo = (post := await ada.post_photo(caption=CAPTION))["media"][0]["id"]
         album = await ada.call("POST", "/v1/albums", json={"title": "Walk", "open": True})
-        friend = await self._sign_up("friend")
+        friend, self._stranger = await self._sign_up("friend"), await self._sign_up("stranger")
         await ada.follow(friend), await friend.follow(ada)
         group = await ada.call("POST", "/v1/conversations", json={"user_ids": [friend.id], "name": "Board"})
         self.names = {"post": post["id"], "album": album["id"], "conversation": group["id"], "ada": ada.name}
@@ -79,6 +79,7 @@ class Club:
                 await ada.follow(user)
                 await user.call("POST", f"/v1/users/{ada.id}/messages", json={"text": "Hello"})
                 await post_story(user)
+                await self._share_outing(user, number)
             else:
                 self.suggested.append(user.id)
             await ada.call("POST", f"/v1/conversations/{names['conversation']}/messages", json={"text": "Hi"})
@@ -86,6 +87,13 @@ class Club:
         await self._node.settled()
         await until(self._is_indexed)
         await self._services.get(explorer.Explorer).trends.refresh()
+
+    async def _share_outing(self, owner, number):
+        """Give Ada's feed a card, with a photo of somebody whom she does not follow."""
+        body = {"title": "Outing", "audience": "followers"}
+        album = f"/v1/albums/{(await owner.call('POST', '/v1/albums', json=body))['id']}"
+        await owner.call("PUT", f"{album}/contributors/{self._stranger.id}")
+        await self._stranger.call("POST", f"{album}/uploads", files={"photo": picture(size=(20 + number, 9))})
 
     def _again(self, post):
         return {"caption": CAPTION, "media_ids": [post["media"][0]["id"]]}
@@ -152,6 +160,7 @@ async def test_rounds_do_not_grow_with_lists(tmp_path, monkeypatch, started_node
             for page in BUDGETS:
                 text, count = await club.visit(page)
                 assert (text, 0) == await club.visit(page, has_all_rows=True), page
+                assert ("day-card" in text) == (page in ("/", "/community"))
                 rounds[page].append(count)
         for user_id in club.suggested[3:]:  # above 60, finding the closest ones takes two more rounds
             await club.ada.call("POST", "/v1/follows", json={"followed_id": user_id})

@@ -49,6 +49,13 @@ class FullSizeKey(Key, kind=0x06, family=ALBUM_ROWS):
     user: U64
 
 
+class ListingKey(Key, kind=0x07, family=ALBUM_ROWS):
+    """A user has agreed to feeds, mails and the search for their uploads that lack `is_listed`."""
+
+    album: Id
+    user: U64
+
+
 class Reach(msgspec.Struct, array_like=True, frozen=True):
     audience: str
     is_private: bool  # the owner's account, whose followers the owner chooses
@@ -64,6 +71,7 @@ class Consent(msgspec.Struct, array_like=True, frozen=True):
 GIVEN: Final = Table(GivenKey, Codec(Consent))
 AGREED: Final = Table(AgreedKey, Codec(Consent))
 FULL_SIZES: Final = Table(FullSizeKey, Codec(Present))
+LISTINGS: Final = Table(ListingKey, Codec(int))  # the day of the agreement, and of their card
 
 
 def reach_of(rows: Reader, album_id: int, album: Album) -> Reach:

@@ -12,7 +12,14 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.partition.commands import Refused
-from node.features.album_access.consent_rows import FULL_SIZES, FullSizeKey, consent_for, includes
+from node.features.album_access.consent_rows import (
+    FULL_SIZES,
+    LISTINGS,
+    FullSizeKey,
+    ListingKey,
+    consent_for,
+    includes,
+)
 from node.features.album_access.rows import (
     ALBUM_PHOTOS,
     ALBUMS,
@@ -96,6 +103,12 @@ def has_full_size(rows: Reader, album_id: int, upload: AlbumPhoto) -> bool:
     """Return whether the author has given an upload to this album in all sizes."""
     is_given = upload.more is not None and upload.more.is_full_size
     return is_given or FULL_SIZES.has(rows, FullSizeKey(album_id, upload.by))
+
+
+def is_listed(rows: Reader, album_id: int, upload: AlbumPhoto) -> bool:
+    """Return whether feeds, mails and the search may show an upload to those who see it in this album."""
+    is_given = upload.more is not None and upload.more.is_listed
+    return is_given or LISTINGS.has(rows, ListingKey(album_id, upload.by))
 
 
 def in_albums(rows: Reader, post_id: int, viewer: int, *only: int) -> Iterator[tuple[Listed, Shown]]:

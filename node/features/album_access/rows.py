@@ -76,6 +76,8 @@ class AlbumPhotoMore(msgspec.Struct, frozen=True, omit_defaults=True):
     batch: str = ""  # the uploader's name for files that were chosen together
     rank: int = 0  # orders the files of a batch
     guest: Published | None = None  # the name, maybe empty, of the guest who sent it; its post is the owner's
+    is_listed: bool = False  # it was uploaded for feeds, mails and the search, too. Only from level 12 on
+    day: int = 0  # of its card, if it is listed; the album's partition sets it
 
 
 class AlbumPhoto(msgspec.Struct, array_like=True, frozen=True):

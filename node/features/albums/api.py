@@ -64,6 +64,10 @@ class FullSizeAgreement(Body, frozen=True):
     agreed: bool
 
 
+class ListingAgreement(Body, frozen=True):
+    agreed: bool
+
+
 class AlbumList(msgspec.Struct, frozen=True):
     albums: tuple[AlbumView, ...]
     next_cursor: str | None
@@ -188,6 +192,15 @@ async def agree_to_album_reach(caller: Caller, body: Agreement, album_id: int) -
 )  # fmt: skip
 async def agree_to_album_full_size(caller: Caller, body: FullSizeAgreement, album_id: int) -> Response:
     await consent_actions.agree_to_full_size(caller, album_id, agrees=body.agreed)
+    return empty()
+
+
+@routes.add(
+    "PUT", f"{ALBUM}/listing", "Decide whether feeds, mails and the search show your earlier uploads",
+    body=ListingAgreement, answers={204: None}, problems=("not_found", "conflict"), publishes=True,
+)  # fmt: skip
+async def agree_to_album_listing(caller: Caller, body: ListingAgreement, album_id: int) -> Response:
+    await consent_actions.agree_to_listing(caller, album_id, agrees=body.agreed)
     return empty()
 
 

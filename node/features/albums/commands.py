@@ -18,10 +18,12 @@ from node.features.album_access.consent_rows import (
     EARLIER,
     FULL_SIZES,
     GIVEN,
+    LISTINGS,
     AgreedKey,
     Consent,
     FullSizeKey,
     GivenKey,
+    ListingKey,
     earlier_consent,
     reach_of,
     version_of,
@@ -52,6 +54,7 @@ from node.features.album_access.rows import (
     require_own_album,
     stored_order,
 )
+from node.features.albums.card_commands import add_to_card, delete_cards_piece, remove_from_cards
 from node.features.media.upload_commands import store
 from node.features.posts.choices import new_more
 from node.features.posts.commands import begin_deletion
@@ -294,6 +297,8 @@ def _end(apply: Apply, album_id: int, album: Album) -> None:
 
 
 def empty_album(apply: Apply, work: EmptyAlbum) -> EmptyAlbum | None:
+    if not delete_cards_piece(apply, work.album):
+        return work
     if waiting := list(islice(WAITING_PHOTOS.scan(apply, work.album), DELETED_AT_ONCE)):
         for waiting_key, photo in waiting:
             if has_room(apply):
@@ -311,6 +316,7 @@ def empty_album(apply: Apply, work: EmptyAlbum) -> EmptyAlbum | None:
                 GIVEN.scan(apply, work.album),
                 AGREED.scan(apply, work.album),
                 FULL_SIZES.scan(apply, work.album),
+                LISTINGS.scan(apply, work.album),
             ),
             DELETED_AT_ONCE,
         )
@@ -451,7 +457,7 @@ def put_photo(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, consent: Cons
     if waiting := WAITING_PHOTOS.get(apply, waiting_key):  # adding its post accepts it, too
         photo = waiting
         _end_waiting(apply, waiting_key, waiting)
-    ALBUM_PHOTOS.put(apply, key, photo)
+    ALBUM_PHOTOS.put(apply, key, add_to_card(apply, key, photo))
     if consent is not None:
         GIVEN.put(apply, GivenKey(key.album, key.media), consent)
     _tell_post(apply, key, photo, is_used=True)
@@ -543,13 +549,15 @@ def album_photo_gone(apply: Apply, _: int, message: AlbumPhotoGone) -> None:
 
 
 def _remove(apply: Apply, album_id: int, album: Album, photos: dict[AlbumPhotoKey, AlbumPhoto]) -> None:
+    remove_from_cards(apply, album_id, photos)
     for key in photos:
         ALBUM_PHOTOS.delete(apply, key)
         if GIVEN.has(apply, GivenKey(album_id, key.media)):
             GIVEN.delete(apply, GivenKey(album_id, key.media))
     for author in sorted({photo.by for photo in photos.values()}):
         retracted(apply, apply.partition, Retract(album.owner, "album_photos", author, album_id))
-        for agreement in (AgreedKey(album_id, author).encode(), FullSizeKey(album_id, author).encode()):
+        for kind in (AgreedKey, FullSizeKey, ListingKey):
+            agreement = kind(album_id, author).encode()
             if apply.get(agreement) is not None and not has_photos(apply, album_id, author):
                 apply.delete(agreement)
     removed = {key.media for key in photos}

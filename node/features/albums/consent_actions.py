@@ -4,7 +4,7 @@ from node.features.albums.actions import send_to_album
 from node.features.albums.commands import (
     AgreeToReach,
 )
-from node.features.albums.consent_commands import AgreeToFullSize
+from node.features.albums.consent_commands import AgreeToFullSize, AgreeToListing
 from node.runtime.caller import Caller
 
 
@@ -20,3 +20,10 @@ async def agree_to_full_size(caller: Caller, album_id: int, *, agrees: bool) -> 
     if agrees:
         caller.require_accepted_texts()
     await send_to_album(caller, album_id, AgreeToFullSize(caller.user, album_id, agrees), grows=agrees)
+
+
+async def agree_to_listing(caller: Caller, album_id: int, *, agrees: bool) -> None:
+    """Decide whether feeds, mails and the search show the caller's earlier uploads to the album."""
+    if agrees:
+        caller.require_accepted_texts()
+    await send_to_album(caller, album_id, AgreeToListing(caller.user, album_id, agrees), grows=agrees)

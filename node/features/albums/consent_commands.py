@@ -1,4 +1,4 @@
-"""Lets authors agree to all sizes and to downloads for uploads that they added without these."""
+"""Lets authors agree to all sizes and downloads, and to feeds, for uploads that they added without these."""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -6,8 +6,9 @@ from typing import Any, Final
 import msgspec
 
 from cluster.partition.apply import Apply
-from node.features.album_access.consent_rows import FULL_SIZES, FullSizeKey
+from node.features.album_access.consent_rows import FULL_SIZES, LISTINGS, FullSizeKey, ListingKey
 from node.features.album_access.rows import has_photos, require_album
+from node.features.albums.card_commands import RefillCards, refill_cards, today
 from storage.rows import PRESENT
 
 
@@ -17,6 +18,10 @@ class AgreeToFullSize(msgspec.Struct, array_like=True, frozen=True, tag=2440):
     user: int
     album: int
     agrees: bool
+
+
+class AgreeToListing(AgreeToFullSize, frozen=True, tag=2840):
+    """The same for feeds, mails and the search. The uploads appear on today's card."""
 
 
 def agree_to_full_size(apply: Apply, command: AgreeToFullSize) -> None:
@@ -29,4 +34,20 @@ def agree_to_full_size(apply: Apply, command: AgreeToFullSize) -> None:
         FULL_SIZES.delete(apply, key)
 
 
-COMMANDS: Final[dict[type, Callable[..., Any]]] = {AgreeToFullSize: agree_to_full_size}
+def agree_to_listing(apply: Apply, command: AgreeToListing) -> None:
+    key = ListingKey(command.album, command.user)
+    day = LISTINGS.get(apply, key)
+    if not has_photos(apply, key.album, key.user):
+        require_album(apply, key.album, key.user)
+    elif command.agrees and day is None:
+        LISTINGS.put(apply, key, today(apply))
+        refill_cards(apply, RefillCards(key.album, (today(apply),)))
+    elif not command.agrees and day is not None:
+        LISTINGS.delete(apply, key)
+        refill_cards(apply, RefillCards(key.album, (day,)))
+
+
+COMMANDS: Final[dict[type, Callable[..., Any]]] = {
+    AgreeToFullSize: agree_to_full_size,
+    AgreeToListing: agree_to_listing,
+}

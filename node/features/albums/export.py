@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Any
 
-from node.features.album_access.consent_rows import AGREED, FULL_SIZES, GIVEN
+from node.features.album_access.consent_rows import AGREED, FULL_SIZES, GIVEN, LISTINGS
 from node.features.album_access.reads import find_shown, has_full_size
 from node.features.album_access.rows import (
     ALBUM_ORDERS,
@@ -14,6 +14,7 @@ from node.features.album_access.rows import (
     USER_ALBUMS,
     may_see,
 )
+from node.features.albums.card_commands import CARDS, SITE_CARDS
 from node.features.albums.reads import file_name, shown_order
 from node.social.album_uses import ALBUM_USES, AlbumKey
 from node.social.audiences import NAMES
@@ -57,6 +58,6 @@ def albums(rows: Reader, user: int) -> Iterator[Any]:
         }
 
 
-exclude("indexes of albums", SITE_ALBUMS, EVENT_ALBUMS, ALBUM_USES)
+exclude("indexes of albums", SITE_ALBUMS, EVENT_ALBUMS, ALBUM_USES, CARDS, SITE_CARDS)
 exclude("who saw an album when photos were added to it", GIVEN, AGREED)
-exclude("agreements to show earlier uploads to albums in all sizes", FULL_SIZES)
+exclude("agreements to show earlier uploads to albums in all sizes, or in feeds", FULL_SIZES, LISTINGS)

@@ -173,7 +173,7 @@ def upload_details(rows: Reader, post_id: int, media: int) -> AlbumPhotoMore | N
     for use, _ in list(islice(ALBUM_USES.scan(rows, post_id), READ_MAX)):
         photo = ALBUM_PHOTOS.get(rows, AlbumPhotoKey(use.album, media))
         if photo is not None and (more := photo.more):
-            return AlbumPhotoMore(more.name, more.is_full_size, guest=more.guest)
+            return AlbumPhotoMore(more.name, more.is_full_size, guest=more.guest, is_listed=more.is_listed)
     guest = guest_of(rows, post_id)
     return None if guest is None else AlbumPhotoMore(is_full_size=True, guest=guest)
 

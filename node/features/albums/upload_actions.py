@@ -150,8 +150,17 @@ async def store_upload(
 
 async def add_upload(caller: Caller, album_id: int, stored: UploadPost, upload: Upload) -> None:
     """Put the post of an upload into an album. Below level 11 it goes to the end, without its name."""
-    more = AlbumPhotoMore(clean_name(upload.name), True, upload.batch, upload.rank)
-    await add_photos(caller, album_id, [(stored.post, stored.media, more)])
+    await add_photos(caller, album_id, [(stored.post, stored.media, _details(caller, upload))])
+
+
+def _details(caller: Caller, upload: Upload) -> AlbumPhotoMore:
+    return AlbumPhotoMore(
+        name=clean_name(upload.name),
+        is_full_size=True,
+        batch=upload.batch,
+        rank=upload.rank,
+        is_listed=caller.node.database.level >= Level.VERSION_1_2,
+    )
 
 
 def clean_name(name: str) -> str:
@@ -236,7 +245,7 @@ async def _create_guest_post(owner: Caller, upload: Upload, mime: str, guest: Gu
     with owner.node.database.read() as rows:  # a file that is stored in vain claims space for a day
         require_room_for_guest(rows, owner.user, guest.link, now_ms())
     blob = await receiver.store(upload.file, owner.user)
-    more = AlbumPhotoMore(clean_name(upload.name), True, upload.batch, upload.rank, upload.guest_name)
+    more = replace(_details(owner, upload), guest=upload.guest_name)
     command = AddGuestUpload(
         owner.user, blob.hash, mime, blob.size, blob.media, "", guest.link, allowed_details(owner, more)
     )

@@ -73,3 +73,11 @@ async def agree_to_all_sizes(caller: Caller, web: Web, request: Request, album_i
     await web.session_form(request, page, "go_back")
     await consent_actions.agree_to_full_size(caller, album_id, agrees=True)
     return web.redirect(page)
+
+
+@routes.add("POST", f"{ALBUM}/listing", "Show your earlier uploads in feeds and the search", publishes=True)
+async def agree_to_feeds(caller: Caller, web: Web, request: Request, album_id: int) -> Response:
+    page = f"{ALBUMS}/{album_id}"
+    await web.session_form(request, page, "go_back")
+    await consent_actions.agree_to_listing(caller, album_id, agrees=True)
+    return web.redirect(page)

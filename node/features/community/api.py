@@ -2,7 +2,8 @@
 
 import msgspec
 
-from node.features.community.lists import list_name, newest_page
+from node.features.album_cards.views import PostsAndCards
+from node.features.community.lists import list_name, newest_page, page_with_cards
 from node.features.discovery.tag_posts import Place
 from node.features.posts.views import PostList
 from node.http.pagination import Page, PageQuery
@@ -13,12 +14,20 @@ from node.runtime.node import Node
 routes = Routes("community")
 
 
+class SiteFeedQuery(PageQuery, frozen=True):
+    cards: bool = False  # adds `cards`, for new uploads to albums; its cursors need it, too
+
+
 @routes.add(
     "GET", "/v1/community", "The posts of the whole site that the reader may see, newest first",
-    query=PageQuery, answers={200: PostList}, sign_in="optional", problems=("invalid_cursor", "unavailable"),
+    query=SiteFeedQuery, answers={200: PostList | PostsAndCards}, sign_in="optional",
+    problems=("invalid_cursor", "unavailable"),
 )  # fmt: skip
-async def site_feed(node: Node, viewer: int, page: Page) -> Response:
-    return await _posts(node, viewer, page, None)
+async def site_feed(node: Node, viewer: int, page: Page, query: SiteFeedQuery) -> Response:
+    if not query.cards:
+        return await _posts(node, viewer, page, None)
+    posts, (cards, cursor, _) = await page_with_cards(node, viewer, query.cursor, page.limit)
+    return render({"posts": [msgspec.Raw(post) for post in posts], "next_cursor": cursor, "cards": cards})
 
 
 @routes.add(

@@ -8,11 +8,13 @@ from itertools import chain
 
 import msgspec
 
+from node.features.album_cards.paging import CardPager, PageCards
 from node.features.discovery.scope import ALL, Scope
 from node.features.discovery.search_tables import ONLY_AUTHOR, place_named
 from node.features.discovery.site_index import SiteIndex, index_query
 from node.features.discovery.tag_posts import Place
 from node.features.discovery.tag_views import indexed_page
+from node.http.pagination import ListCursors
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 
@@ -33,6 +35,19 @@ async def newest_page(
     """Return posts that the viewer may see as JSON, and where the next page begins."""
     place = None if location is None else place_named(location)
     return await indexed_page(node, viewer, partial(_merged, place=place), after, limit)
+
+
+async def page_with_cards(
+    node: Node, viewer: int, cursor: str | None, limit: int
+) -> tuple[list[bytes], PageCards]:
+    """Return posts of the whole site, and the cards between them. Raises Problem invalid_cursor."""
+    pager = CardPager(node, viewer, cursor, is_home=False)
+    cursors = ListCursors(node.cursors, list_name(None), viewer)
+    posts, last = list[bytes](), None
+    if pager.has_posts:
+        after, find = cursors.position(pager.posts_cursor, Place), partial(_merged, place=None)
+        posts, last = await indexed_page(node, viewer, find, after, limit, pager.expect)
+    return posts, await node.database.with_rows(lambda rows: pager.read(rows, posts, cursors.next(last)))
 
 
 async def _merged(

@@ -70,9 +70,20 @@ async def posts_page(
 
 
 async def indexed_page(
-    node: Node, viewer: int, find: Callable[..., Awaitable[list[Place]]], after: Place | None, limit: int
+    node: Node,
+    viewer: int,
+    find: Callable[..., Awaitable[list[Place]]],
+    after: Place | None,
+    limit: int,
+    expect: Callable[[Reader], None] = lambda _: None,
 ) -> tuple[list[bytes], Place | None]:
-    """The same for any list in the index. `find` takes the index, `after`, `follows` and `limit`."""
+    """The same for any list in the index. `find` takes the index, `after`, `follows` and `limit`. `expect`
+    asks for further rows, which then share the rounds of the posts."""
+
+    def read(posts: list[int], needed: int, rows: Reader) -> dict[int, bytes]:
+        expect(rows)
+        return _first_visible(node, viewer, posts, needed, rows)
+
     follows = await followed_by(node, viewer)
     shown: list[bytes] = []
     last: Place | None = None
@@ -82,7 +93,7 @@ async def indexed_page(
         places = await from_index(find(node.get(SiteIndex), after=after, follows=follows, limit=batch_size))
         posts = [place.post for place in places]
         needed = limit + 1 - len(shown)
-        visible = await node.database.with_rows(partial(_first_visible, node, viewer, posts, needed))
+        visible = await node.database.with_rows(partial(read, posts, needed))
         for place in places:
             if place.post in visible:
                 if len(shown) == limit:

@@ -3,9 +3,10 @@
 import msgspec
 
 from cluster.partition.commands import Refused
+from node.features.album_cards.views import AlbumCard, PostsAndCards
 from node.features.comments.previews import with_first_comments
 from node.features.discovery.feed_orders import RANKED, Order, newest_page, ranked_page
-from node.features.home.home_feed import FEED_LIMIT
+from node.features.home.home_feed import FEED_LIMIT, read_with_cards
 from node.features.moderation import decision_commands, removal_commands
 from node.features.posts.compact import CompactPostList, CompactPosts, PostsQuery
 from node.features.posts.viewing import render_post
@@ -23,6 +24,11 @@ routes = Routes("posts")
 class FeedQuery(PostsQuery, frozen=True):
     order: Order = "newest"
     comments: bool = False  # adds `first_comments` to the posts that have comments
+    cards: bool = False  # adds `cards`, for new uploads to albums; its cursors need it, too
+
+
+class CompactPostsAndCards(CompactPostList, frozen=True):
+    cards: tuple[AlbumCard, ...]
 
 
 @routes.add(
@@ -51,15 +57,21 @@ def why_removed(rows: Reader, viewer: int, post_id: int) -> str:
 
 @routes.add(
     "GET", "/v1/feed", "The signed-in user's feed, newest first, or ranked", query=FeedQuery,
-    answers={200: PostList | CompactPostList}, problems=("invalid_cursor",),
+    answers={200: PostList | CompactPostList | PostsAndCards | CompactPostsAndCards},
+    problems=("invalid_cursor",),
 )  # fmt: skip
 def feed(node: ReadNode, rows: Reader, viewer: int, query: FeedQuery) -> Response:
     limit = query.limit or FEED_LIMIT
-    if query.order == RANKED:
+    on_request = {}
+    if query.cards:
+        home = read_with_cards(node, rows, viewer, query.cursor, limit, is_ranked=query.order == RANKED)
+        page = home.page
+        on_request["cards"], cursor, _ = home.pager.read(rows, split_posts(page.posts), home.cursor)
+    elif query.order == RANKED:
         page, cursor = ranked_page(node, rows, viewer, query.cursor, limit)
     else:
         page, cursor = newest_page(node, rows, viewer, query.cursor, limit)
     posts = post_array(with_first_comments(node, rows, viewer, page.posts)) if query.comments else page.posts
     if query.form == "compact":
         posts = node.get(CompactPosts).array(split_posts(posts), viewer)
-    return render({"posts": msgspec.Raw(posts), "next_cursor": cursor})
+    return render({"posts": msgspec.Raw(posts), "next_cursor": cursor, **on_request})

@@ -1,11 +1,12 @@
 """What the home page shows of the feed: in the order that its reader chose, or people to follow if it is
 empty."""
 
-from collections.abc import Callable, Sequence
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from markupsafe import escape
 
+from node.features.album_cards.paging import CardPager
 from node.features.discovery import reader_commands
 from node.features.discovery.explore_views import FoundPerson, view_people
 from node.features.discovery.explorer import Explorer
@@ -22,11 +23,13 @@ from node.web.shell import Web
 from storage.rows import Reader
 
 FEED_LIMIT: Final = 10  # posts of a page, if the request does not say otherwise
+NO_POSTS: Final = Page(b"[]", 0, None)
 
 
 class HomeFeed(NamedTuple):
     page: Page
-    cursor: str | None  # of the next page
+    cursor: str | None  # of the next posts
+    pager: CardPager
     is_ranked: bool
     is_first: bool
 
@@ -36,11 +39,21 @@ def read_home(node: ReadNode, rows: Reader, request: Request, limit: int) -> Hom
     first page."""
     viewer, cursor = request.viewer, request.query.get("cursor")
     is_ranked = reader_commands.read(rows, viewer).is_ranked
-    read: Callable[..., tuple[Page, str | None]] = ranked_page if is_ranked else newest_page
     try:
-        return HomeFeed(*read(node, rows, viewer, cursor, limit), is_ranked, cursor is None)
+        return read_with_cards(node, rows, viewer, cursor, limit, is_ranked=is_ranked)
     except Problem:
-        return HomeFeed(*read(node, rows, viewer, None, limit), is_ranked, True)
+        return read_with_cards(node, rows, viewer, None, limit, is_ranked=is_ranked)
+
+
+def read_with_cards(
+    node: ReadNode, rows: Reader, viewer: int, cursor: str | None, limit: int, *, is_ranked: bool
+) -> HomeFeed:
+    """Return a page of posts, and the pager of its cards. Raises Problem invalid_cursor."""
+    pager = CardPager(node, viewer, cursor, is_home=True)
+    pager.expect(rows)
+    read = ranked_page if is_ranked else newest_page
+    posts = read(node, rows, viewer, pager.posts_cursor, limit) if pager.has_posts else (NO_POSTS, None)
+    return HomeFeed(*posts, pager, is_ranked, cursor is None)
 
 
 def explained(web: Web, posts: Sequence[bytes], words: Words) -> list[Piece]:

@@ -16,6 +16,7 @@ from node.features.accounts.directory import SEARCH_MAX, find_people, list_name
 from node.features.accounts.indexing_commands import wants_indexing
 from node.features.album_access.reads import cut_down, find_shown, in_albums
 from node.features.album_access.rows import require_album
+from node.features.album_cards.html import with_cards
 from node.features.albums.page_parts import ALBUM, ALBUMS
 from node.features.albums.views import view_albums, view_slide
 from node.features.archives.downloads import POSTS_MAX
@@ -82,15 +83,19 @@ def home(node: ReadNode, web: Web, request: Request, rows: Reader, newest_author
     home = read_home(node, rows, request, FEED_LIMIT)
     top, stories = (above or _above_posts(node, rows, request.viewer)) if home.is_first else (None, ())
     raws = with_first_comments(node, rows, request.viewer, home.page.posts)
-    is_empty = home.is_first and not home.page.count
+    cards, cursor, asks_for_cards = home.pager.read(rows, raws, home.cursor)
+    is_empty = home.is_first and not home.page.count and not cards
     newest = newest_authors.read(rows) if is_empty else []
     words = web.words(request)
     html = node.get(PostHtml)
     posts = explained(web, raws, words) if home.is_ranked else html.posts(raws, words)
     return web.page(
         request, "feed.html", rows=rows, keeps_frame=not is_empty,
-        pieces={"posts": posts, "preload": [html.preload(raw) for raw in raws[:1]]},
-        cursor=home.cursor, empty=is_empty,
+        pieces={
+            "posts": with_cards(web.pages, posts, cards, words),
+            "preload": [html.preload(raw) for raw in raws[: min(1, cards[0].position) if cards else 1]],
+        },
+        cursor=cursor, empty=is_empty, has_cards=bool(cards), asks_for_cards=asks_for_cards,
         top=top,
         ranked=home.is_ranked, has_order=home.is_first and (home.is_ranked or home.page.count > 1),
         found_people=people_to_follow(node, rows, request.viewer, newest) if is_empty else [],

@@ -55,7 +55,7 @@ export class Pager {
       await this.take(page);
       if (signal.aborted) return;
       this.rest.dataset.cursor = this.cursor ?? "";
-      this.waits = this.cursor !== null && !(page.users ?? page.photos ?? page.notifications ?? page.posts).length;
+      this.waits = this.cursor !== null && !(page.users ?? page.photos ?? page.notifications ?? page.posts).length && !page.cards?.length;
       if (this.waits) this.rest.replaceChildren(h("button", { type: "button", class: "button quiet", onclick: () => this.more() }, t("older")));
     } catch {
       if (signal.aborted) return;

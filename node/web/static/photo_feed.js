@@ -16,14 +16,16 @@ const KEPT_POSTS_MAX = 300; // saved for the way back; later posts are loaded ag
 const FRESH_POSTS_MAX = 100; // maximum of a page of the API
 const KEPT = `${STORED}feed-${me.id}`; // in session storage
 
-/** Posts as elements. The first ones come with the page, so the script that makes them is loaded later. */
-async function views(posts) {
+/** Posts and cards as elements. The first ones come with the page, so the scripts that make them are loaded later. */
+async function views({ posts, cards }) {
   const { postView } = await import("./post_view.js");
-  return posts.map(postView);
+  const elements = posts.map(postView);
+  if (cards?.length) await (await import("./album_card.js")).insertCards(elements, cards);
+  return elements;
 }
 
 // At the first scroll, while the network still works: browsers do not request a script again once it has failed.
-const preload = () => views([]).catch(() => {});
+const preload = () => views({ posts: [] }).catch(() => {});
 if (scrollY) preload();
 else addEventListener("scroll", preload, { once: true });
 
@@ -37,6 +39,7 @@ class PhotoFeed extends HTMLElement {
     this.first = this.ids();
     this.pages = []; // the JSON of later pages, for the way back
     this.path = this.dataset.path ?? "/v1/feed?comments=true"; // another one if the feed is ranked, or that of the whole site
+    if ("cards" in this.dataset) this.path += `${this.path.includes("?") ? "&" : "?"}cards=true`;
     this.start(this.dataset.cursor);
     this.pill.addEventListener("click", () => this.refresh());
     this.timer = setInterval(this.look, LOOK_EVERY_MS);
@@ -70,10 +73,10 @@ class PhotoFeed extends HTMLElement {
     this.querySelector(".rest").replaceChildren(h("p", { class: "end" }, t("feed_end")));
   }
 
-  async append({ posts, next_cursor }) {
+  async append(page) {
     const here = new Set(this.ids());
-    this.posts.append(...(await views(posts.filter((post) => !here.has(post.id)))));
-    this.pages.push({ posts, next_cursor });
+    this.posts.append(...(await views(page)).filter((post) => !here.has(post.dataset.post)));
+    this.pages.push(page);
   }
 
   // --- new posts
@@ -113,7 +116,7 @@ class PhotoFeed extends HTMLElement {
     this.pager?.stop(); // a running request would append to posts that are replaced
     try {
       const page = await call("GET", this.path);
-      this.posts.replaceChildren(...(await views(page.posts)));
+      this.posts.replaceChildren(...(await views(page)));
       this.querySelector(".empty, .empty-feed")?.remove();
       this.first = this.ids();
       this.pages = [];

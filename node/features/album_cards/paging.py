@@ -1,0 +1,114 @@
+"""Puts cards between the posts of a feed's page, for feeds of any order.
+
+Posts and cards are two lists, and a cursor has a position in each: `posts~cards`. Until a card was passed, it
+is that of the posts alone. If the posts have ended, its first part is empty.
+"""
+
+from bisect import bisect_right
+from collections.abc import Sequence
+from datetime import datetime
+from functools import partial
+from itertools import islice, takewhile
+from typing import Final, NamedTuple
+
+import msgspec
+
+from cluster.clock import now_ms
+from cluster.row_cache.exactness import exactness
+from node.features.album_cards.reads import Candidate, home_candidates, in_open_albums, site_candidates
+from node.features.album_cards.views import AlbumCard, view_card
+from node.http.pagination import ListCursors
+from node.runtime.node import ReadNode
+from node.social.media import signed_until
+from storage.ids import ID_MAX, time_of
+from storage.rows import Reader
+
+CARDS_MAX: Final = 5  # of a page; further ones move to the next, so that albums do not bury the posts
+READ_MAX: Final = 300  # cards whose albums are checked for one page
+SEPARATOR: Final = "~"  # no sealed cursor contains it
+_CANDIDATE_BYTES: Final = 400
+_CARD_BYTES: Final = 8000
+
+
+class _Reason(msgspec.Struct, frozen=True):
+    type: str
+
+
+class _TimedPost(msgspec.Struct, frozen=True):
+    published_at: datetime
+    reason: _Reason | None = None
+
+
+_decode_time: Final = msgspec.json.Decoder(_TimedPost).decode
+
+
+class PageCards(NamedTuple):
+    cards: list[AlbumCard]
+    cursor: str | None  # of the next page
+    # Whether the site has any card. Scripts ask for cards only then, because older nodes would refuse.
+    is_in_use: bool
+
+
+class CardPager:
+    """The cards of one request. Raises Problem invalid_cursor."""
+
+    def __init__(self, node: ReadNode, viewer: int, cursor: str | None, *, is_home: bool) -> None:
+        self._node, self._viewer, self._is_home = node, viewer, is_home
+        self._cursors = ListCursors(node.cursors, "album cards", viewer)
+        self._after = ID_MAX
+        self.posts_cursor = cursor
+        self.has_posts = True
+        if cursor and SEPARATOR in cursor:
+            self.posts_cursor, _, own = cursor.partition(SEPARATOR)
+            self._after = self._cursors.position(own, int) or ID_MAX
+            self.has_posts = bool(self.posts_cursor)
+
+    def expect(self, rows: Reader) -> None:
+        """Ask for the rows of the next cards before the posts are known, so that both share their rounds."""
+        if exactness.attempt:
+            self.read(rows, (), None)
+
+    def read(self, rows: Reader, posts: Sequence[bytes], posts_cursor: str | None) -> PageCards:
+        """Return the cards for a page with these posts (their JSON), after which `posts_cursor` follows."""
+        derived, viewer = self._node.hot.values_for(rows), self._viewer
+        candidates = self._of_site(rows)
+        if not candidates:
+            return PageCards([], posts_cursor, is_in_use=False)
+        if self._is_home:
+            candidates = derived.get(rows, ("home cards", viewer), self._of_home, size=_size_of)
+        left = candidates[bisect_right(candidates, -self._after, key=lambda entry: -entry.id) :]
+        times = _times_ms(posts) if left else {}
+        since_ms = min(times.values(), default=0) if posts_cursor else 0
+        due = list(takewhile(lambda entry: time_of(entry.id) >= since_ms, left[:READ_MAX]))
+        chosen = list(islice(in_open_albums(rows, due, viewer), CARDS_MAX))
+        cards = []
+        for entry in chosen:
+            view = partial(view_card, self._node, entry, viewer)
+            stamp = signed_until(now_ms())
+            if card := derived.get(rows, ("card", entry.id, viewer), view, stamp, lambda _: _CARD_BYTES):
+                older = (position for position, at_ms in times.items() if at_ms <= time_of(entry.id))
+                cards.append(msgspec.structs.replace(card, position=next(older, len(posts))))
+        passed = chosen if len(chosen) == CARDS_MAX else due
+        after = passed[-1].id if passed else self._after
+        if after != ID_MAX and (posts_cursor or (left and left[-1].id < after)):
+            posts_cursor = f"{posts_cursor or ''}{SEPARATOR}{self._cursors.next(after)}"
+        return PageCards(cards, posts_cursor, is_in_use=True)
+
+    def _of_site(self, rows: Reader) -> list[Candidate]:
+        return self._node.hot.values_for(rows).get(rows, "site cards", site_candidates, size=_size_of)
+
+    def _of_home(self, rows: Reader) -> list[Candidate]:
+        return home_candidates(rows, self._of_site(rows), self._viewer)
+
+
+def _times_ms(posts: Sequence[bytes]) -> dict[int, int]:
+    """Return the times of posts by their positions. That of a repost says nothing about its place."""
+    return {
+        position: round(1000 * post.published_at.timestamp())
+        for position, post in enumerate(map(_decode_time, posts))
+        if post.reason is None or post.reason.type != "repost"
+    }
+
+
+def _size_of(candidates: list[Candidate]) -> int:
+    return _CANDIDATE_BYTES * len(candidates)
