@@ -39,7 +39,8 @@ LaterKind = Literal[  # only from Level.STRICT on
     "decision_undone", "application_approved", "first_message", "quota_changed",
     "backup_failed", "certificate_failed", "bucket_failed", "cdn_failed", "original_ready",
 ]  # fmt: skip
-Version12Kind = Literal["album_consent"]  # only from Level.VERSION_1_2 on; impersonal and replacing
+# These kinds exist from Level.VERSION_1_2 on, and are impersonal and replacing.
+Version12Kind = Literal["album_consent", "event_reminder"]
 StoredKind = Literal[
     "accepted",
     "mention",

@@ -31,6 +31,7 @@ from node.features.booking.rows import (
     LONG_EVENTS,
     OWN_CANCELLED_EVENTS,
     OWN_EVENTS,
+    REMINDED_EVENTS,
     REQUEST_BATCHES,
     ROUNDS,
     RUNNING_MS,
@@ -464,7 +465,7 @@ def delete_event(apply: Apply, work: DeleteEvent) -> DeleteEvent | None:
 
 
 _OTHER_ROWS: Final[tuple[Table[Any, Any], ...]] = (
-    *(REQUEST_BATCHES, ROUNDS, WAITING_LIST, DRAWN_ENTRIES, SEAT_PLANS, SALES),
+    *(REQUEST_BATCHES, ROUNDS, WAITING_LIST, DRAWN_ENTRIES, SEAT_PLANS, SALES, REMINDED_EVENTS),
 )
 _TABLES: Final[tuple[Table[Any, Any], ...]] = (BOOKINGS, ATTENDEES, *_OTHER_ROWS)
 

@@ -11,6 +11,7 @@ from node.features.booking.rows import (
     DRAWN_ENTRIES,
     DRAWS_DUE,
     LONG_EVENTS,
+    REMINDED_EVENTS,
     REQUEST_BATCHES,
     ROUNDS,
     SALES,
@@ -79,6 +80,7 @@ exclude(
     ROUNDS,
     WAITING_LIST,
     DRAWN_ENTRIES,
+    REMINDED_EVENTS,
 )
 
 

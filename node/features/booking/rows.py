@@ -100,6 +100,12 @@ class CancelledEventKey(Key, kind=0x0A, family=BOOKING_ROWS):
     event: Id
 
 
+class RemindedEventKey(Key, kind=0x0B, family=BOOKING_ROWS):
+    """An event whose ticket holders were reminded. Only from `Level.VERSION_1_2` on."""
+
+    event: Id
+
+
 class BookingDueKey(Key, kind=0xF2):
     """Reservations by the time at which they expire."""
 
@@ -310,6 +316,10 @@ class Scheduled(msgspec.Struct, array_like=True, frozen=True):
     over_ms: int
 
 
+class Reminded(msgspec.Struct, array_like=True, frozen=True):
+    day: int  # on which the event was to start, in days of UTC since 1970
+
+
 class Drawn(msgspec.Struct, array_like=True, frozen=True):
     entries: bytes  # 8 bytes each
 
@@ -317,6 +327,7 @@ class Drawn(msgspec.Struct, array_like=True, frozen=True):
 BOOKING_EVENTS: Final = Table(EventKey, GrownCodec(Event))
 CANCELLED_EVENTS: Final = Table(CancelledEventKey, Codec(Event))
 OWN_CANCELLED_EVENTS: Final = Table(OwnCancelledEventKey, Codec(Present))
+REMINDED_EVENTS: Final = Table(RemindedEventKey, Codec(Reminded))
 LONG_EVENTS: Final = Table(LongEventKey, Codec(Present))
 SALES: Final = Table(SaleKey, Codec(Sale))
 SEAT_PLANS: Final = Table(SeatPlanKey, Codec(SeatPlan))

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
 from node.features.accounts.push_subscription_commands import MESSAGES_MAX
+from node.features.booking.reminder_commands import DAY_MS, REMINDER, reminded_event
 from node.features.messages.reads import (
     commented_item,
     conversations_of,
@@ -56,6 +57,7 @@ class News(NamedTuple):
     conversation: int = 0
     number: int = 0  # of the newest message
     subject: int = 0  # the id of what it is about, such as an event with free seats
+    until_ms: int = 0  # when it becomes obsolete; 0: never
 
     @property
     def topic(self) -> str:
@@ -85,7 +87,7 @@ def find_news(
     """Return the newest NEWS_MAX items, the oldest first."""
     since = first_id(now_ms - OLD_MS)
     beyond = max(since, device.up_to, read_state(rows, user).up_to)
-    candidates = [*_notifications(rows, user, beyond), *_requests(rows, user, beyond)]
+    candidates = [*_notifications(rows, user, beyond, now_ms), *_requests(rows, user, beyond)]
     candidates += _messages(rows, user, device, now_ms)
     news = [candidate for candidate in candidates if _is_wanted(rows, user, settings, candidate)]
     return sorted(news, key=lambda item: item.place)[-NEWS_MAX:]
@@ -115,7 +117,7 @@ def sent_messages(
     )[:MESSAGES_MAX]
 
 
-def _notifications(rows: Reader, user: int, beyond: int) -> Iterator[News]:
+def _notifications(rows: Reader, user: int, beyond: int, now_ms: int) -> Iterator[News]:
     by_post: dict[int, tuple[Notification, set[int]]] = {}  # comments: the newest one, and who wrote them
     for entry in entries(rows, user, ID_MAX, beyond=beyond):
         newest = entry.newest
@@ -123,7 +125,12 @@ def _notifications(rows: Reader, user: int, beyond: int) -> Iterator[News]:
             continue
         if newest.kind == "first_message":  # the message itself is sent
             continue
-        if newest.kind == "comment":
+        if newest.kind == REMINDER:  # quiet hours or an outage may have made it obsolete
+            next_day = time_of(newest.place) // DAY_MS + 1
+            if event := reminded_event(rows, newest.subject, user, next_day, now_ms):
+                reminder = News(REMINDER, newest.place, user, text=newest.text, subject=newest.subject)
+                yield reminder._replace(until_ms=event.terms.starts_ms)
+        elif newest.kind == "comment":
             by_post.setdefault(newest.post, (newest, set()))[1].add(newest.user)
         else:
             kind, subject = newest.kind, newest.subject

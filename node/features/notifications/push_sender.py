@@ -249,7 +249,7 @@ class PushSender:
             try:
                 if content and payload:
                     urgency = URGENCY.get(news_item.kind) or URGENCY.get(news_item.topic, "normal")
-                    await self._post(device, payload, content.tag, urgency)
+                    await self._post(device, payload, content.tag, urgency, news_item.until_ms)
             except Refusal as refusal:
                 is_hopeless = refusal.status in range(400, 429) and device.failures + 1 >= REFUSALS_MAX
                 outcome = "gone" if refusal.is_gone or is_hopeless else "retry"
@@ -289,12 +289,14 @@ class PushSender:
             "Crypto-Key": f"dh={to_text(sender_key)};p256ecdsa={to_text(self._vapid.public_key)}",
         }
 
-    async def _post(self, device: PushSubscription, payload: bytes, tag: str, urgency: str) -> None:
+    async def _post(
+        self, device: PushSubscription, payload: bytes, tag: str, urgency: str, until_ms: int = 0
+    ) -> None:
         body, coding = self._encrypt(device, payload)
         headers = {
             **coding,
             "Content-Type": "application/octet-stream",
-            "TTL": str(TTL_S),
+            "TTL": str(max(0, until_ms - now_ms()) // 1000 if until_ms else TTL_S),
             "Urgency": urgency,
             # A newer message about the same thing replaces one that the device has not got yet.
             "Topic": to_text(blake3(tag.encode(), key=_topic_key(device)).digest(length=24)),

@@ -24,6 +24,7 @@ URGENCY: Final = {
     "follows": "low",
     SITE: "low",
     "event_moved": "normal",
+    "event_reminder": "normal",
     "urgent_report": "high",
     "seats_offered": "high",  # must be confirmed in time
 }

@@ -65,7 +65,7 @@ PAGES: Final = {
     **dict.fromkeys(("decision", "removal", "decision_undone", "unsuspended"), "/settings/decisions"),
     REACTION: "/stories/{}",
     **dict.fromkeys(("seats_offered", "event_moved", "seats_taken_back", "seats_expired"), "/events/{}"),
-    **dict.fromkeys(("draw_lost", "event_cancelled"), "/events/{}"),
+    **dict.fromkeys(("draw_lost", "event_cancelled", "event_reminder"), "/events/{}"),
     **dict.fromkeys(("seats_booked", "seats_returned"), "/events/{}/manage"),
     **dict.fromkeys(("album_invited", "album_photos", "album_photo_removed", "album_consent"), "/albums/{}"),
     **dict.fromkeys(("first_message", "message_request", "group_added", PRIVATE_REPLY), "/messages/{}"),
