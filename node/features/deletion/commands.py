@@ -49,6 +49,7 @@ from node.features.sign_in import recovery_commands
 from node.features.sign_up import imported_account_commands, invitation_commands
 from node.features.topics.state import offsets, topics
 from node.features.webhooks import commands as webhooks
+from node.features.weekly_mail import commands as weekly_mail
 from node.social import (
     changes,
     guest_links,
@@ -171,6 +172,7 @@ def delete_account(apply: Apply, command: DeleteAccount) -> None:
     stored_notifications.clear(apply, user)
     setting_commands.clear(apply, user)
     marker_commands.clear(apply, user)
+    weekly_mail.clear(apply, user)
     offsets.forget_groups_of(apply, user)
     apply.add_work(encode(Deleting(user, _FIRST)))
 

@@ -20,7 +20,7 @@ from node.features.mail import queue_commands
 from node.features.mail.mailer import LINK, Mailer, link_path
 from node.features.mail.oauth import AccessTokens, OAuthError
 from node.features.mail.queue_commands import Claimed, ClaimMail, Letter, Mail, MailDueKey, ReportMail
-from node.features.mail.smtp import Undeliverable, compose, deliver
+from node.features.mail.smtp import Undeliverable, compose, deliver, offer_unsubscribing
 from node.runtime import supervision
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
@@ -103,19 +103,22 @@ class Sender:
         try:
             async with self._connections:  # before the claim, which lasts only for one attempt
                 attempt = (await self._database.do(home, claim, Claimed, grows=False)).result.attempt
-                report = await self._attempt(user, number, mail, attempt) if attempt else None
+                report = await self.attempt(user, number, mail, attempt) if attempt else None
         except POSTPONED as error:  # the other mails of the batch go on
             log.info("mail_postponed", reason=str(error))
             report = None
         if report is None:
             await trio.sleep(REPORT_RETRY_S)  # the rows of this node may still show the mail as due
         else:
-            await self._report(home, report)
+            await self.report(home, report)
 
-    async def _attempt(self, user: int, number: int, mail: Mail, attempt: int) -> ReportMail:
+    async def attempt(
+        self, user: int, number: int, mail: Mail, attempt: int, unsubscribe_url: str = ""
+    ) -> ReportMail:
+        """Send a claimed mail, and count and log the outcome."""
         outcome, reason = "sent", ""
         try:
-            await self.deliver(mail, user, f"{number:x}")
+            await self.deliver(mail, user, f"{number:x}", unsubscribe_url)
         except Undeliverable as error:
             outcome, reason = "failed" if error.is_final else "retry", str(error)
             log.warning("mail_not_sent", attempt=attempt, is_final=error.is_final, reason=reason)
@@ -126,7 +129,7 @@ class Sender:
         self._counts[outcome] += 1
         return ReportMail(user, number, attempt, outcome, reason)
 
-    async def deliver(self, mail: Mail, user: int, id: str) -> None:
+    async def deliver(self, mail: Mail, user: int, id: str, unsubscribe_url: str = "") -> None:
         """Raises Undeliverable."""
         mailer, text = self._mailer, mail.letter.text
         if mail.link:
@@ -134,6 +137,8 @@ class Sender:
             text = text.replace(LINK, mailer.public_url + path)
         site = mailer.words("")("name")
         message = compose(mailer.settings, site, mail.to, mail.letter.subject, text, id, now_s())
+        if unsubscribe_url:
+            offer_unsubscribing(message, unsubscribe_url)
         with trio.move_on_after(ATTEMPT_S) as attempt:
             await trio.to_thread.run_sync(
                 deliver, mailer.settings, message, self._tokens, abandon_on_cancel=True
@@ -149,11 +154,11 @@ class Sender:
         )
         await self.deliver(Mail(address, letter, "", 0, 0, 0, 0), 0, f"test-{now_ms():x}")
 
-    async def _report(self, home: int, report: ReportMail) -> None:
+    async def report(self, home: int, report: msgspec.Struct) -> None:
         """Without the report, the mail would be sent again, so it is repeated while the claim is valid."""
         for _ in range(REPORTS_MAX):
             try:
-                await self._database.do(home, report, grows=False)
+                await self._database.do(home, report, bool | None, grows=False)
                 return
             except POSTPONED as error:
                 log.info("mail_report_postponed", reason=str(error))

@@ -12,6 +12,9 @@ from email.message import EmailMessage
 from email.utils import format_datetime, formataddr
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
+from urllib.parse import quote, urlsplit
+
+import idna
 
 from cluster.late_imports import LateModule
 from node.features.mail.oauth import AUTHORIZE, AccessTokens, OAuthError, redacted
@@ -93,6 +96,18 @@ def compose(
     message["Auto-Submitted"] = "auto-generated"  # no answers from holiday notices (RFC 3834)
     message.set_content(text)
     return message
+
+
+def offer_unsubscribing(message: EmailMessage, url: str) -> None:
+    """Add the headers for unsubscribing with one click (RFC 8058)."""
+    parts = urlsplit(url)
+    if not parts.netloc.isascii():
+        host, colon, port = parts.netloc.partition(":")
+        url = parts._replace(netloc=idna.encode(host, uts46=True).decode() + colon + port).geturl()
+    # Python would fold a long URL into encoded words, which providers do not decode in this header.
+    message.policy = message.policy.clone(refold_source="none")  # type: ignore[call-arg]
+    message.set_raw("List-Unsubscribe", f"<{quote(url, safe=':/%[]')}>")
+    message["List-Unsubscribe-Post"] = "List-Unsubscribe=One-Click"
 
 
 def deliver(settings: MailSettings, message: EmailMessage | None, tokens: AccessTokens | None = None) -> None:

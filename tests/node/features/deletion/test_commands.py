@@ -22,6 +22,7 @@ from node.features.archives import commands as archives
 from node.features.blocks.commands import BlockUser
 from node.features.booking.draw_commands import HoldDraw
 from node.features.booking.event_commands import CreateEvent, EndEvent, Seats
+from node.features.booking.reminder_commands import StartReminders
 from node.features.booking.rows import PlanRow
 from node.features.comments.commands import LikeComment, SetPostSwitches
 from node.features.deletion.commands import STAGES, DeleteAccount
@@ -66,6 +67,7 @@ from node.features.topics.state.rows import Segment, TopicSettings, log_id
 from node.features.topics.state.segments import SealSegment
 from node.features.topics.state.topics import CreateTopic
 from node.features.webhooks.commands import CreateWebhook, SaveDeliveries
+from node.features.weekly_mail.commands import StartWeeklyMail
 from node.operations.maintenance.check_rows import every_kind
 from node.social.api_keys import MakeApiKey, Registration
 from node.social.blob_references import PROVISIONAL
@@ -300,6 +302,7 @@ def book_seats(network, user, other):
     box.reserve(other, 2)
     box.reserve(user, waits=True)
     box.ask(box.request(user))
+    Box(network, user, starts_ms=network.now + 10**7).run(StartReminders())
     Box(network, user, sale="draw", opens_ms=network.now + 10**7)
     drawn = Box(network, user, sale="draw", opens_ms=network.now + 100)
     for one in (user, other):
@@ -351,6 +354,7 @@ def secure_sign_in(network, user):
     with_app(network, user, 200)
     add_passkey(network, user)
     confirm(network, user)
+    network.run(user, StartWeeklyMail(user, "en"))
     network.run(user, MakeRecoveryLink(user, True))
     mail_of(network, user, "failed")
     network.run(user, QueueMail(user, "ada@example.org", LETTER, 10**9))

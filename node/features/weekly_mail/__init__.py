@@ -1,0 +1,1 @@
+"""A weekly mail with what is new, for members who ask for it."""

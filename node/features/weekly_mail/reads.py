@@ -1,0 +1,102 @@
+"""Finds the content of a member's weekly mail; pure."""
+
+import heapq
+from collections.abc import Iterator, Sequence
+from itertools import islice, takewhile
+from typing import Final, NamedTuple
+
+from node.features.album_access.rows import ALBUMS, SITE_ALBUMS, may_see
+from node.features.booking.reads import upcoming
+from node.features.booking.reminder_commands import REMINDER
+from node.features.notifications.groups import entries, first_id
+from node.features.notifications.reads import ABOUT_COMMENTS, Notification
+from node.features.posts.reads import visible_users
+from node.features.weekly_mail.rows import WEEK_MS, find_subscription
+from node.social.album_uses import AlbumKey, is_upload
+from node.social.keys import PostKey, UserKey
+from node.social.records import POSTS, USERS
+from node.social.visibility import account_access
+from storage.ids import ID_MAX
+from storage.rows import Reader
+
+SHOWN_MAX: Final = 10  # entries of a section; its link leads to the others
+READ_MAX: Final = 300  # the newest albums, and the next events, among which these are found
+TITLED: Final = ("album_", "event_", "seats_", "draw_")  # prefixes of notifications whose text is a title
+
+
+class Unread(NamedTuple):
+    kind: str
+    username: str
+    others: int
+    text: str
+
+
+class NewAlbum(NamedTuple):
+    id: int
+    title: str
+
+
+class NextEvent(NamedTuple):
+    id: int
+    title: str
+    place: str
+    starts_ms: int
+
+
+class WeeklyContent(NamedTuple):
+    notifications: tuple[Unread, ...] = ()
+    albums: tuple[NewAlbum, ...] = ()
+    events: tuple[NextEvent, ...] = ()
+
+
+def weekly_content(rows: Reader, partitions: Sequence[int], user: int, now_ms: int) -> WeeklyContent:
+    """Return what is new between the user's last mail and `now_ms`; without a subscription, within a week."""
+    if not account_access(rows, user, user).account:
+        return WeeklyContent()
+    subscription = find_subscription(rows, user)
+    since_ms = subscription.since_ms if subscription else now_ms - WEEK_MS
+    new_ids = range(first_id(since_ms), first_id(now_ms))
+    return WeeklyContent(
+        tuple(islice(_notifications(rows, user, new_ids), SHOWN_MAX)),
+        tuple(islice(_albums(rows, partitions, user, new_ids), SHOWN_MAX)),
+        tuple(islice(_events(rows, partitions, user, new_ids, now_ms), SHOWN_MAX)),
+    )
+
+
+def _notifications(rows: Reader, user: int, new_ids: range) -> Iterator[Unread]:
+    for newest, others, is_unread in entries(rows, user, ID_MAX, new_ids.start - 1, likely=SHOWN_MAX):
+        is_news = is_unread and newest.place in new_ids and newest.kind != REMINDER  # its event may be over
+        if is_news and (account := USERS.get(rows, UserKey(newest.user))):
+            yield Unread(newest.kind, account.username, others, _quotation(rows, newest))
+
+
+def _quotation(rows: Reader, notification: Notification) -> str:
+    """Return a title, or a comment on an ordinary post. Other texts, such as messages, stay on the site."""
+    if notification.kind in ("comment", *ABOUT_COMMENTS) and notification.subject:
+        post = POSTS.get(rows, PostKey(notification.post))
+        return notification.text if post and not is_upload(post) else ""
+    return notification.text if notification.kind.startswith(TITLED) else ""
+
+
+def _albums(rows: Reader, partitions: Sequence[int], user: int, new_ids: range) -> Iterator[NewAlbum]:
+    album_ids: list[int] = []
+    for partition in partitions:
+        newest = (key.album for key, _ in islice(SITE_ALBUMS.scan(rows, partition), READ_MAX))
+        album_ids += takewhile(lambda album_id: album_id >= new_ids.start, newest)
+    keys = [AlbumKey(album_id) for album_id in heapq.nlargest(READ_MAX, album_ids) if album_id in new_ids]
+    albums = ALBUMS.get_many(rows, keys)
+    owners = visible_users(rows, user, {album.owner for album in albums.values()} - {user})
+    for key in keys:
+        if (album := albums.get(key)) and album.owner in owners and may_see(rows, album, user):
+            yield NewAlbum(key.album, album.title)
+
+
+def _events(
+    rows: Reader, partitions: Sequence[int], user: int, new_ids: range, now_ms: int
+) -> Iterator[NextEvent]:
+    """An event is in at most two mails: when it is new, and in the week before its start."""
+    events, _ = upcoming(rows, partitions, user, (now_ms, 0), READ_MAX, now_ms)
+    for event_id, event, _sale in events:
+        terms = event.terms
+        if event.organiser != user and (event_id in new_ids or terms.starts_ms < now_ms + WEEK_MS):
+            yield NextEvent(event_id, terms.title, terms.place, terms.starts_ms)
