@@ -9,7 +9,7 @@ from node.features.albums.page_parts import ALBUM, ALBUMS, explain
 from node.features.albums.upload_actions import (
     upload_photo,
 )
-from node.features.albums.upload_files import AT_ONCE_MAX, add_files
+from node.features.albums.upload_files import AT_ONCE_MAX, IGNORED_NAMES, PARTS_MAX, add_files
 from node.features.albums.views import view_album
 from node.features.posts.photo_form import OVERHEAD_BYTES
 from node.features.posts.reads import GridCursor
@@ -54,7 +54,7 @@ def _add_page(
             request, "album_add.html", 422 if errors else 200, rows=rows, errors=errors, added=added,
             album=view_album(node, rows, album_id, viewer), posts=posts, cursor=cursors.next(last),
             at_once_max=AT_ONCE_MAX, photo_bytes_max=node.settings.media.photo_bytes_max,
-            has_batches=node.database.level >= Level.VERSION_1_1,
+            has_batches=node.database.level >= Level.VERSION_1_1, ignored_names=IGNORED_NAMES.pattern,
         )  # fmt: skip
 
 
@@ -77,7 +77,7 @@ async def upload(node: Node, caller: Caller, web: Web, request: Request, album_i
     page, bytes_max = f"{ALBUMS}/{album_id}", node.settings.media.photo_bytes_max
     events = form(
         request, AT_ONCE_MAX * bytes_max + OVERHEAD_BYTES, files=("photo",), texts=("csrf",),
-        parts_max=AT_ONCE_MAX + 1,
+        parts_max=PARTS_MAX,
     )  # fmt: skip
     first = await anext(events, None)
     try:

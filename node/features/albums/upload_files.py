@@ -1,5 +1,6 @@
 """Adds the files of a form without scripts to an album, for members and for guests."""
 
+import re
 import secrets
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any, Final
@@ -23,6 +24,15 @@ from node.runtime.problems import Problem
 from node.web.shell import Web
 
 AT_ONCE_MAX: Final = 50  # files of one form without scripts
+PARTS_MAX: Final = 4 * AT_ONCE_MAX + 1  # each may have a sidecar, and a Mac adds a hidden file to both
+# Names of hidden files and folders, of those of systems and cameras, and of sidecars. Some sidecars are small
+# pictures or videos, so the content cannot decide. Scripts use this pattern, too.
+IGNORED_NAMES: Final = re.compile(
+    r"^\.|^(__MACOSX|@eaDir|\$RECYCLE\.BIN|System Volume Information|THMBNL|Icon(\r|%0D)?)$"
+    r"|\.(xmp|aae|thm|lrv|lrf|pp3|dop|arp|acr|on1|cos|cot|cop|cof|nksc|dr4|vrd|json|xml|srt|modd|moff"
+    r"|db|ini|info|ctg|cpi|bdm|mpl|lrdata|lrcat)$",
+    re.IGNORECASE,
+)
 # Problem code, words of its detail, and the text for both. `static/problems.js` has these for scripts.
 CAUSES: Final = (
     ("invalid_media", "damaged or cut short", "photo_damaged"),
@@ -55,11 +65,15 @@ async def add_files(
 ) -> tuple[list[str], int]:
     """Add the files of a form. Return a line for each that cannot be used, and the number of the others."""
     node, bytes_max = caller.node, caller.node.settings.media.photo_bytes_max
-    errors, added, batch = list[str](), 0, secrets.token_hex(4)
+    errors, added, skipped, batch = list[str](), 0, 0, secrets.token_hex(4)
     async for event in events:
         if not isinstance(event, FileStart):
             continue
         name = clean_name(event.file_name or "")
+        folders = (event.file_name or "").split("/")[1:-1]  # within the chosen one
+        if any(map(IGNORED_NAMES.search, (name, *folders))):
+            skipped += 1
+            continue
         try:
             if added or errors:  # the route has counted the first file
                 node.limits.take("album_uploads", [limit_key(caller, guest)], now_s())
@@ -77,6 +91,8 @@ async def add_files(
             errors.append(f"{name}: {web.words(request)('albums_file_large', megabytes=bytes_max // 10**6)}")
         except (Refused, Problem) as refusal:
             errors.append(f"{name}: {_cause(web, request, refusal)}")
+    if skipped and not (added or errors):
+        errors.append(web.words(request)("albums_skipped_other", count=skipped))
     return errors, added
 
 

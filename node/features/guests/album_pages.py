@@ -11,7 +11,7 @@ from node.features.album_access.rows import require_own_album
 from node.features.albums.page_parts import ALBUM, ALBUMS, explain
 from node.features.albums.reads import waiting_page
 from node.features.albums.upload_actions import GuestSender, Upload, admitted
-from node.features.albums.upload_files import AT_ONCE_MAX, add_files
+from node.features.albums.upload_files import AT_ONCE_MAX, IGNORED_NAMES, PARTS_MAX, add_files
 from node.features.albums.upload_form import TEXTS_MAX, received_upload
 from node.features.albums.views import view_photo, view_reach
 from node.features.guests import actions
@@ -77,6 +77,7 @@ def _form_page(
         web, request, "album_add.html", 422 if errors else 200, album=album, guest=guest, guest_name=name,
         errors=errors, added=added, name_max=NAME_MAX, at_once_max=AT_ONCE_MAX, has_batches=True,
         photo_bytes_max=node.settings.media.photo_bytes_max, posts=(), cursor=None,
+        ignored_names=IGNORED_NAMES.pattern,
     )  # fmt: skip
 
 
@@ -92,7 +93,7 @@ async def send_guest_files(node: Node, web: Web, request: Request, token: str) -
     owner, sender = _owner_and_sender(node, request, guest)
     events = form(
         request, AT_ONCE_MAX * node.settings.media.photo_bytes_max + OVERHEAD_BYTES, files=("photo",),
-        texts=("guest_name",), parts_max=AT_ONCE_MAX + 1,
+        texts=("guest_name",), parts_max=PARTS_MAX,
     )  # fmt: skip
     first = await anext(events, None)
     if not isinstance(first, Field) or first.name != "guest_name":

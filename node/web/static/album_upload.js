@@ -1,13 +1,16 @@
 // <album-upload> sends any number of files to the path in `data-to`. If all were added, it opens the path in `data-next`.
+// Files and folders whose names match `data-ignored` are skipped.
 // The server adds no file twice, so each is sent again until it is accepted or refused for good.
 // With `data-single`, the server knows no batches, and the files keep their order by being sent one at a time.
 // The form of a guest has the field `guest_name`, which is sent with each file.
 
 import { href } from "./addresses.js";
+import { ENTRIES_MAX, listFiles, selectFiles } from "./album_files.js";
+import { showThumbnail } from "./album_thumbnail.js";
 import { ENDED, Unreachable, calm, transferSigned } from "./api.js";
 import { component, h } from "./dom.js";
 import { Told, failureText, problemLine, problemText } from "./problems.js";
-import { t } from "./words.js";
+import { language, t } from "./words.js";
 
 const AT_ONCE = 3; // leaves half of a browser's HTTP/1.1 connections to other pages
 const AGAIN_MS = 1000; // before the first retry; doubles with each
@@ -40,33 +43,70 @@ class AlbumUpload extends HTMLElement {
   sending = new Set();
   chosen = 0;
   failed = 0;
+  skipped = { raw: 0, live: 0, other: 0 };
+  reading = 0; // selections whose files are not listed yet
+  listed = Promise.resolve(); // keeps them in order
   added = new Set(); // ids of photos; equal files have the same
 
   connectedCallback() {
     this.guestName = this.querySelector('[name="guest_name"]');
-    const input = this.querySelector('[type="file"]');
-    const take = () => {
-      this.add([...input.files]);
-      input.value = "";
-    };
-    input.addEventListener("change", take);
+    const folder = this.querySelector("#folder");
+    Object.assign(this.querySelector("[data-folder]"), { hidden: !folder.webkitdirectory, onclick: () => folder.click() });
+    for (const input of this.querySelectorAll('[type="file"]')) {
+      const take = () => {
+        this.add([...input.files]);
+        input.value = "";
+      };
+      input.addEventListener("change", take);
+      take(); // files may have been chosen before this script was loaded
+    }
     for (const type of ["dragover", "dragleave", "drop"]) addEventListener(type, (event) => this.drag(event));
-    take(); // files may have been chosen before this script was loaded
   }
 
   drag(event) {
     if (!event.dataTransfer?.types.includes("Files")) return;
     event.preventDefault();
     this.toggleAttribute("data-dragging", event.type === "dragover");
-    if (event.type === "drop") this.add([...event.dataTransfer.files]);
+    if (event.type !== "drop") return;
+    const entries = [...event.dataTransfer.items].map((item) => {
+      const entry = item.webkitGetAsEntry?.();
+      return entry?.isDirectory ? entry : item.getAsFile();
+    });
+    this.add(entries.filter(Boolean));
   }
 
-  add(files) {
-    if (!files.length) return;
-    const batch = batchOf(files);
-    this.waiting.push(...files.map((file, index) => ({ file, batch, index, guest: this.guestName?.value, share: 0 })));
-    this.chosen += files.length;
-    this.advance();
+  /** `entries` are files and dropped folders. */
+  add(entries) {
+    if (!entries.length) return;
+    this.reading += 1;
+    this.show();
+    this.listed = this.listed.then(async () => {
+      await this.enqueue(entries).catch((error) => this.report(problemText(error)));
+      this.reading -= 1;
+      this.advance();
+    });
+  }
+
+  async enqueue(entries) {
+    const ignored = new RegExp(this.dataset.ignored, "i");
+    const listing = await listFiles(entries, ignored);
+    if (!listing) throw new Told(t("albums_folder_large", { most: ENTRIES_MAX.toLocaleString(language) }));
+    if (listing.unreadable.length) this.refuse(listing.unreadable, t("albums_file_unreadable"));
+    const { selected, skipped } = await selectFiles(listing.files, ignored);
+    for (const reason in skipped) this.skipped[reason] += skipped[reason];
+    const batch = batchOf(selected.map(({ file }) => file));
+    this.waiting.push(...selected.map((chosen, index) => ({ ...chosen, batch, index, guest: this.guestName?.value, share: 0 })));
+    this.chosen += selected.length;
+  }
+
+  refuse(names, cause) {
+    const listed = names.length > NAMES_MAX ? t("albums_files_from", { first: names[0], count: names.length - 1 }) : names.join(", ");
+    this.report(h("bdi", {}, listed), `: ${cause}`);
+  }
+
+  report(...line) {
+    this.failed += 1;
+    this.querySelector(".album-errors").append(h("p", { class: "wrong" }, line));
   }
 
   /** Start the next files. A batch waits for the one before it, so that they keep their order, too. */
@@ -76,19 +116,24 @@ class AlbumUpload extends HTMLElement {
     while (this.sending.size < atOnce && isNext(this.waiting[0])) this.carry(this.waiting.shift());
     for (const type of ["beforeunload", "heliograph-ended"]) (this.sending.size ? addEventListener : removeEventListener)(type, stay);
     this.show();
-    if (!this.sending.size && !this.failed && this.dataset.next) location.assign(href(this.dataset.next));
+    const hasNews = this.failed || this.skipped.raw || this.skipped.live || !this.added.size;
+    if (!this.sending.size && !this.reading && !hasNews && this.dataset.next) location.assign(href(this.dataset.next));
   }
 
   async carry(upload) {
     this.sending.add(upload);
+    const removeThumbnail = showThumbnail(this.querySelector(".album-running"), upload.file);
     try {
       this.added.add((await this.send(upload)).id);
     } catch (error) {
-      const names = [upload, ...(FINAL.includes(error.code) ? this.waiting.splice(0) : [])].map(({ file }) => file.name);
-      const listed = names.length > NAMES_MAX ? t("albums_files_from", { first: names[0], count: names.length - 1 }) : names.join(", ");
-      this.failed += names.length;
-      this.querySelector(".album-errors").append(h("p", { class: "wrong" }, h("bdi", {}, listed), `: ${this.cause(error)}`));
+      const isFinal = FINAL.includes(error.code);
+      this.refuse([upload, ...(isFinal ? this.waiting.splice(0) : [])].map(({ path }) => path), this.cause(error));
+      if (upload.raw && !isFinal) {
+        this.waiting.unshift({ ...upload, file: upload.raw, path: upload.raw.name, raw: null, line: null, share: 0 });
+        this.skipped.raw -= 1;
+      }
     }
+    removeThumbnail();
     this.sending.delete(upload);
     this.advance();
   }
@@ -154,7 +199,10 @@ class AlbumUpload extends HTMLElement {
     const line = [...this.sending].find((upload) => upload.line)?.line;
     const count = this.sending.size
       ? t("albums_position", { position: this.ended + 1, all: this.chosen })
-      : t(this.guestName ? "albums_guest_sent" : "albums_added", { count: this.added.size });
+      : t(this.reading ? "albums_folder_reading" : this.guestName ? "albums_guest_sent" : "albums_added", { count: this.added.size });
+    const skipped = Object.entries(this.skipped).flatMap(([reason, count]) => (count ? t(`albums_skipped_${reason}`, { count }) : [])).join(" ");
+    const note = this.querySelector(".album-skipped");
+    if (note.textContent !== skipped) note.textContent = skipped; // screen readers would repeat it
     this.querySelector('[role="status"]').replaceChildren(count, ...(line ? [" · ", ...line] : []));
   }
 }

@@ -78,6 +78,71 @@ def test_the_same_files_fill_the_gaps_after_a_reload(visit, people):
         assert order(ada, album) == "12345678"
 
 
+def folder_with(folder, files):
+    for name, content in files.items():
+        (folder / name).parent.mkdir(parents=True, exist_ok=True)
+        (folder / name).write_bytes(content)
+    return folder
+
+
+def drop(page, *paths):
+    """Drop files and folders as a file manager does."""
+    page.wait_for_selector("album-upload:defined")
+    session = page.context.new_cdp_session(page)
+    data = {"items": [], "files": list(map(str, paths)), "dragOperationsMask": 1}
+    for step in ("dragEnter", "dragOver", "drop"):
+        session.send("Input.dispatchDragEvent", {"type": step, "x": 300, "y": 300, "data": data})
+
+
+@pytest.mark.parametrize("way", ["drop", "button"])
+def test_a_folder_adds_each_photo_once(visit, people, tmp_path, way):
+    ada = people("ada")
+    album = new_album(ada)
+    added = ["a/1.JPG", "a/2.heic", "a/3.NEF", "a/10", "a/JPEG/5.jpg", "b/c/1.nef"]
+    skipped = ["a/1.Nef", "a/RAW/5.dng", "a/2.MOV", "a/._1.JPG", "a/4.THM", ".Trashes/6.jpg"]
+    files = {name: picture(size=(20 + number, 20)) for number, name in enumerate(added + skipped)}
+    texts = ["a/3.jpg", "notes.txt", "Thumbs.db", *(f"a/{number}.xmp" for number in range(250))]
+    folder = folder_with(tmp_path / "card", files | dict.fromkeys(texts, b"text"))
+    with visit() as desk:
+        desk.expected += ["Failed to load resource"]
+        page = desk.sign_in(ada, f"{album}/add")
+        if way == "drop":
+            drop(page, folder)
+        else:
+            with page.expect_file_chooser() as chooser:
+                page.get_by_role("button", name="Choose a folder").click()
+            chooser.value.set_files(folder)
+        expect(page.locator("album-upload [role=status]")).to_contain_text("6 photos", timeout=PATIENCE_MS)
+        expect(page.locator(".album-errors p")).to_contain_text(["card/a/3.jpg: This file isn’t"])
+        expect(page.locator(".album-errors p")).to_have_count(1)
+        for words in ("2 raw files were skipped", "1 Live Photo"):
+            expect(page.locator(".album-skipped")).to_contain_text(words)
+    photos = ada.call("GET", f"/v1{album}/photos")["photos"]
+    assert [photo["name"] for photo in photos] == [path.rpartition("/")[2] for path in added]
+
+
+def test_a_guest_drops_a_folder_and_sees_thumbnails(visit, people, tmp_path):
+    ada = people("ada")
+    album = new_album(ada)
+    link = ada.call("POST", "/v1/guest-links", json={"album_id": album.rpartition("/")[2], "may_add": True})
+    files = {photo["name"]: photo["buffer"] for photo in FILES[:3]}
+    folder = folder_with(tmp_path / "card", {"0.tif": picture(form="TIFF"), "1.xmp": b"text", **files})
+    (tmp_path / "empty").mkdir()
+    with visit() as desk:
+        page, held = desk.context.new_page(), []
+        page.goto(f"{link['url']}/add")
+        drop(page, tmp_path / "empty")
+        expect(page.locator("album-upload [role=status]")).to_contain_text("0 photos")
+        page.route(UPLOADS, lambda route: held.append(route))
+        drop(page, folder)
+        expect(page.locator(".album-running li")).to_have_text(["0.tif", "1.jpg", "2.jpg"])
+        expect(page.locator(".album-running img")).to_have_count(2)
+        assert not serious_findings(page)
+        page.unroute(UPLOADS)
+        page.wait_for_url("**?sent=1", timeout=PATIENCE_MS)
+    assert len(ada.call("GET", f"/v1{album}/waiting")["photos"]) == 4
+
+
 def test_ranges_of_photos_are_moved_and_removed(visit, people):
     ada = people("ada")
     album = new_album(ada)

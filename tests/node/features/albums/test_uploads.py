@@ -158,6 +158,23 @@ async def test_the_form_names_each_unusable_file_with_its_cause(tmp_path):
         assert "1 photo was added" in html
 
 
+@pytest.mark.slow
+async def test_the_form_skips_sidecars_and_hidden_files(node):
+    ada = await node.sign_up("ada")
+    album = await new_album(ada)
+    page = album.removeprefix("/v1")
+    names = ("._1.JPG", "1.XMP", "1.THM", "1.jpg.json", "Thumbs.db", "card/.Trashes/2.jpg")
+    others = [("photo", (name, picture(size=(30, 30)))) for name in names * 10]
+    async with Visitor(node) as browser:
+        await browser.sign_in("ada")
+        data = {"csrf": csrf_of((await browser.get(f"{page}/add")).text, f"{page}/upload")}
+        answer = await browser.http.post(f"{page}/upload", data=data, files=others)
+        assert "60 files were skipped" in answer.text
+        files = [*others, ("photo", ("1.JPG", picture()))]
+        assert (await browser.http.post(f"{page}/upload", data=data, files=files)).status_code == 303
+    assert len(await ids(ada, album)) == 1
+
+
 def test_names_lose_folders_and_invisible_characters():
     assert upload_actions.clean_name("C:\\photos/\u202eA\u0308\0\n 1.jpg") == "Ä 1.jpg"
     assert len(upload_actions.clean_name("x" * 999)) == upload_actions.NAME_MAX
