@@ -273,6 +273,8 @@ class Video(_More, frozen=True):
     # Width and height of the size of which pieces can be played while others are encoded.
     early: tuple[int, int] | None = None
     remake: VideoRemake | None = None
+    # ISO 8601; it ends with Z if the camera's zone is unknown. It only sorts albums. From level 12 on.
+    taken: str = ""
 
 
 class ShownMore(_More, frozen=True):

@@ -28,14 +28,18 @@ from node.features.albums.commands import (
 )
 from node.features.albums.reads import own_albums, upload_details, uploads_of_others
 from node.features.albums.upload_commands import AddAlbumUpload
+from node.features.albums.upload_types import VIDEO_REFUSALS
 from node.features.checks.publishing import allowed_text, use_allowance
+from node.images.probe import VIDEO
 from node.runtime.caller import Caller
+from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import newcomers
+from node.social.album_uses import is_upload
 from node.social.audiences import AUDIENCES, EVERYONE, FOLLOWERS
 from node.social.feature_levels import Level
 from node.social.keys import UserKey
-from node.social.records import USERS
+from node.social.records import USERS, Post
 from node.social.visibility import account_access, require_local, require_own_post, user_not_found
 from storage.ids import partition_of
 
@@ -84,21 +88,34 @@ async def remove_contributor(caller: Caller, album_id: int, user: int) -> None:
     await send_to_album(caller, album_id, SetContributor(caller.user, album_id, user, False), grows=False)
 
 
+def takes_type(node: Node, mime: str) -> bool:
+    """Return whether albums can show a medium of this type. Nodes below level 12 expect only photos."""
+    return not mime.startswith(VIDEO) or node.database.level >= Level.VERSION_1_2
+
+
 async def add_posts(caller: Caller, album_id: int, post_ids: Sequence[int]) -> None:
-    """Add all photos of the caller's posts. Videos are left out."""
+    """Add all photos and videos of the caller's posts. Below level 12, videos are left out."""
     caller.require_accepted_texts()
     await caller.node.database.require_current(caller.home)
     with caller.node.database.read() as rows:
         posts = {post_id: require_own_post(rows, post_id, caller.user) for post_id in post_ids}
         photos = [
-            (post_id, entry.media, upload_details(rows, post_id, entry.media))
+            (post_id, entry.media, upload_details(rows, post_id, entry.media) or _video_details(post))
             for post_id, post in posts.items()
             for entry in post.media
-            if entry.type.startswith("image/")
+            if takes_type(caller.node, entry.type)
         ]
+    if not photos and any(post.media for post in posts.values()):
+        raise Problem("invalid_field", f"post_ids: {VIDEO_REFUSALS['albums_video_upgrade']}")
     if not 1 <= len(photos) <= ADDED_MAX:
         raise Problem("invalid_field", f"post_ids: want posts with 1 to {ADDED_MAX} photos in all")
     await add_photos(caller, album_id, photos)
+
+
+def _video_details(post: Post) -> AlbumPhotoMore | None:
+    """Return the consent of an uploaded video that has left its albums. All were uploaded for all sizes."""
+    is_video = is_upload(post) and all(entry.type.startswith(VIDEO) for entry in post.media)
+    return AlbumPhotoMore(is_full_size=True) if is_video else None
 
 
 async def add_photos(

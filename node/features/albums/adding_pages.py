@@ -9,13 +9,12 @@ from node.features.albums.page_parts import ALBUM, ALBUMS, explain
 from node.features.albums.upload_actions import (
     upload_photo,
 )
-from node.features.albums.upload_files import AT_ONCE_MAX, IGNORED_NAMES, PARTS_MAX, add_files
+from node.features.albums.upload_files import add_files, form_events, form_values
 from node.features.albums.views import view_album
-from node.features.posts.photo_form import OVERHEAD_BYTES
 from node.features.posts.reads import GridCursor
 from node.features.posts.viewing import render_grid
 from node.features.posts.views import decode_post
-from node.http.bodies import Field, form
+from node.http.bodies import Field
 from node.http.pagination import PAGE_LIMIT
 from node.http.problems import checked_id
 from node.http.request import Request, Response
@@ -24,7 +23,6 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social.feature_levels import Level
 from node.web.lists import list_of
 from node.web.shell import StaleForm, Web
 
@@ -48,13 +46,15 @@ def _add_page(
         posts = [
             post
             for post in map(decode_post, raws)
-            if any(medium.urls and not medium.video and medium.id not in present for medium in post.media)
+            if any(
+                medium.urls and actions.takes_type(node, medium.type) and medium.id not in present
+                for medium in post.media
+            )
         ]
         return web.page(
             request, "album_add.html", 422 if errors else 200, rows=rows, errors=errors, added=added,
             album=view_album(node, rows, album_id, viewer), posts=posts, cursor=cursors.next(last),
-            at_once_max=AT_ONCE_MAX, photo_bytes_max=node.settings.media.photo_bytes_max,
-            has_batches=node.database.level >= Level.VERSION_1_1, ignored_names=IGNORED_NAMES.pattern,
+            **form_values(node, is_guest=False),
         )  # fmt: skip
 
 
@@ -74,11 +74,8 @@ async def add_posts(node: Node, caller: Caller, web: Web, request: Request, albu
 @routes.add("POST", f"{ALBUM}/upload", "Upload photos to an album", limit="album_uploads", publishes=True)
 async def upload(node: Node, caller: Caller, web: Web, request: Request, album_id: int) -> Response:
     """The field `csrf` comes first. Files are added while they arrive, and never twice."""
-    page, bytes_max = f"{ALBUMS}/{album_id}", node.settings.media.photo_bytes_max
-    events = form(
-        request, AT_ONCE_MAX * bytes_max + OVERHEAD_BYTES, files=("photo",), texts=("csrf",),
-        parts_max=PARTS_MAX,
-    )  # fmt: skip
+    page = f"{ALBUMS}/{album_id}"
+    events = form_events(node, request, "csrf")
     first = await anext(events, None)
     try:
         web.cookies.check(

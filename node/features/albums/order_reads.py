@@ -50,6 +50,8 @@ def sortable(rows: Reader, listed: Listed, media: int, by: SortedBy) -> Sortable
     if by == "name":
         return Sortable(name) if name else None
     post, medium = shown.post, media_rows.get(rows, photo.by, media)
+    if medium and medium.more and medium.more.video and medium.more.video.taken:
+        return _sortable_video(name, medium.more.video.taken)
     facts = (medium.more.facts if medium and medium.more else None) or PhotoFacts()
     taken = facts.taken or (post.more.date if post.more else "")
     if not taken:
@@ -59,6 +61,12 @@ def sortable(rows: Reader, listed: Listed, media: int, by: SortedBy) -> Sortable
     clock_us = (clock.replace(tzinfo=UTC) - EPOCH) // timedelta(microseconds=1) + exact.microseconds
     zone = exact.zone_minutes
     return Sortable(name, clock_us, None if zone is None else clock_us - zone * MINUTE_US)
+
+
+def _sortable_video(name: SortKey, taken: str) -> Sortable:
+    time, microsecond = datetime.fromisoformat(taken), timedelta(microseconds=1)
+    clock_us = None if taken.endswith("Z") else (time.replace(tzinfo=UTC) - EPOCH) // microsecond
+    return Sortable(name, clock_us, (time - EPOCH) // microsecond if time.tzinfo else None)
 
 
 def sort_keys(photos: Mapping[int, Sortable]) -> dict[int, SortKey]:

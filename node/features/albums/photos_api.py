@@ -52,7 +52,7 @@ class MovedPhotos(SelectedPhotos, frozen=True):
 
 
 @routes.add(
-    "POST", f"{ALBUM}/photos", "Add the photos of your posts to an album; they keep their audience",
+    "POST", f"{ALBUM}/photos", "Add your posts' photos and videos to an album; they keep their audience",
     body=AddedPosts, answers={200: AlbumView}, problems=(*OWN, "invalid_field", "conflict"),
     idempotent_by_key=True, publishes=True,
 )  # fmt: skip
@@ -62,7 +62,9 @@ async def add_album_posts(caller: Caller, body: AddedPosts, album_id: int) -> Re
 
 
 @routes.add(
-    "POST", f"{ALBUM}/uploads", "Upload a photo for those who see the album now; it is in no feed",
+    "POST", f"{ALBUM}/uploads",
+    "Upload a photo or video for those who see the album now. From feature level 12 on, it also appears in "
+    "their feeds, weekly mail and search, but not on your profile",
     upload="multipart/form-data", form=UPLOAD_FORM,
     form_required=("photo",), answers={201: AlbumPhotoView}, limit="album_uploads",
     problems=(*OWN, *WRONG_FILE, "conflict", *CHECKED),

@@ -26,7 +26,6 @@ from node.features.albums.upload_commands import (
 from node.features.albums.upload_turns import UploadTurns, busy
 from node.features.media.actions import wait_for_variants
 from node.features.posts.actions import delete_post, mentioned
-from node.images.probe import sniff_video
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import resolve_mentions
@@ -59,7 +58,7 @@ class GuestSender(NamedTuple):
 
 
 class Upload(NamedTuple):
-    """A received file. The caller abandons it afterwards, also after an error."""
+    """A result of `receive_file`. The caller abandons it afterwards, also after an error."""
 
     file: Received
     name: str = ""
@@ -125,7 +124,7 @@ async def store_upload(
     """Make a post of the caller for a file, unless there is one, and wait a while until it is processed. If
     it fails later, `DeleteFailedUploads` deletes it."""
     caller.require_accepted_texts()
-    node, mime = caller.node, _photo_type(upload.file)
+    node, mime = caller.node, _media_type(upload.file)
     async with node.get(UploadTurns).turn(guest.link if guest else caller.user):
         await node.database.require_current(caller.home)
         stored = _earlier_post(caller, upload.file, guest.album if guest else 0)
@@ -169,12 +168,11 @@ def clean_name(name: str) -> str:
     return without_middle(cleaned_name(name, 10 * NAME_MAX), NAME_MAX)
 
 
-def _photo_type(file: Received) -> str:
+def _media_type(file: Received) -> str:
     if not file.size:
         raise Problem("invalid_field", "photo: the file is empty")
     if file.type is None:
-        video = "this is a video, and albums take only photos"
-        raise Problem("unsupported_media", video if sniff_video(file.head) else file.refusal)
+        raise Problem("unsupported_media", file.refusal)
     return file.type.mime
 
 

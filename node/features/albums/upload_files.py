@@ -7,7 +7,6 @@ from typing import Any, Final
 
 from cluster.clock import now_s
 from cluster.partition.commands import Refused
-from node.blobs.receiver import TooLarge, UploadReceiver
 from node.features.albums.page_parts import explain
 from node.features.albums.upload_actions import (
     GuestSender,
@@ -16,11 +15,15 @@ from node.features.albums.upload_actions import (
     clean_name,
     limit_key,
 )
-from node.features.posts.photo_form import file_chunks
-from node.http.bodies import FileStart
+from node.features.albums.upload_types import VIDEO_REFUSALS, FileTooLarge, receive_file, video_refusal
+from node.features.posts.photo_form import OVERHEAD_BYTES, file_chunks
+from node.http.bodies import FileStart, FormEvent, form
 from node.http.request import Request
 from node.runtime.caller import Caller
+from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.social.feature_levels import Level
+from node.social.media import VIDEO_SECONDS_MAX
 from node.web.shell import Web
 
 AT_ONCE_MAX: Final = 50  # files of one form without scripts
@@ -46,12 +49,37 @@ CAUSES: Final = (
     ("invalid_media", "signed numbers", "photo_signed"),
     ("invalid_media", "bits per colour", "photo_too_deep"),
     ("invalid_media", "which is not supported", "photo_layout"),
+    ("invalid_media", "at most 5K", "film_pixels"),
+    ("invalid_media", "is longer than", "film_long"),
+    ("invalid_media", "no pictures, only sound", "film_no_picture"),
+    ("invalid_media", "sound that cannot be decoded", "film_sound"),
+    ("invalid_media", "codec that is not supported", "film_codec"),
     ("invalid_field", "is empty", "albums_file_empty"),
-    ("unsupported_media", "only photos", "albums_file_video"),
+    *(("unsupported_media", detail, key) for key, detail in VIDEO_REFUSALS.items()),
     ("conflict", "photos of guests", "albums_guest_full"),
     ("text_not_allowed", "", "albums_guest_other_name"),
     ("rate_limited", "", "rate_limited"),
 )
+
+
+def form_values(node: Node, *, is_guest: bool) -> dict[str, Any]:
+    """Return the limits and promises that `album_add.html` shows."""
+    return {
+        "at_once_max": AT_ONCE_MAX,
+        "photo_bytes_max": node.settings.media.photo_bytes_max,
+        "video_bytes_max": node.settings.media.video_bytes_max,
+        "video_refusal": video_refusal(node, is_guest=is_guest),
+        "ignored_names": IGNORED_NAMES.pattern,
+        "has_batches": node.database.level >= Level.VERSION_1_1,
+        "is_listed": node.database.level >= Level.VERSION_1_2,
+    }
+
+
+def form_events(node: Node, request: Request, field: str) -> AsyncIterator[FormEvent]:
+    """Parse a form with files and one text field."""
+    media = node.settings.media
+    bytes_max = AT_ONCE_MAX * media.photo_bytes_max + media.video_bytes_max + OVERHEAD_BYTES
+    return form(request, bytes_max, files=("photo",), texts=(field,), parts_max=PARTS_MAX)
 
 
 async def add_files(
@@ -64,7 +92,7 @@ async def add_files(
     guest: GuestSender | None = None,
 ) -> tuple[list[str], int]:
     """Add the files of a form. Return a line for each that cannot be used, and the number of the others."""
-    node, bytes_max = caller.node, caller.node.settings.media.photo_bytes_max
+    node, t = caller.node, web.words(request)
     errors, added, skipped, batch = list[str](), 0, 0, secrets.token_hex(4)
     async for event in events:
         if not isinstance(event, FileStart):
@@ -80,19 +108,19 @@ async def add_files(
             if require_room:
                 await require_room()
             with admitted(caller, guest):
-                received = await node.get(UploadReceiver).receive(file_chunks(events), bytes_max)
+                received = await receive_file(node, file_chunks(events), is_guest=guest is not None)
                 try:
                     if name or received.size:  # a form without a chosen file has an empty one
                         await add(Upload(received, name, batch=batch, rank=added))
                         added += 1
                 finally:
                     received.staged.abandon()
-        except TooLarge:
-            errors.append(f"{name}: {web.words(request)('albums_file_large', megabytes=bytes_max // 10**6)}")
+        except FileTooLarge as error:
+            errors.append(f"{name}: {t('albums_file_large', megabytes=error.bytes_max // 10**6)}")
         except (Refused, Problem) as refusal:
             errors.append(f"{name}: {_cause(web, request, refusal)}")
     if skipped and not (added or errors):
-        errors.append(web.words(request)("albums_skipped_other", count=skipped))
+        errors.append(t("albums_skipped_other", count=skipped))
     return errors, added
 
 
@@ -100,5 +128,5 @@ def _cause(web: Web, request: Request, refusal: Refused | Problem) -> str:
     """Say why a file was not added. Raises the refusal if it is not about the file."""
     for code, words, key in CAUSES:
         if refusal.code == code and words in refusal.detail:
-            return web.words(request)(key)
+            return web.words(request)(key, hours=VIDEO_SECONDS_MAX // 3600)
     return explain(web, request, refusal)

@@ -4,8 +4,8 @@ from collections.abc import AsyncIterator
 from contextlib import ExitStack, asynccontextmanager
 from typing import Any, Final
 
-from node.blobs.receiver import UploadReceiver
 from node.features.albums.upload_actions import Upload
+from node.features.albums.upload_types import receive_file
 from node.features.posts.photo_form import OVERHEAD_BYTES, PHOTO_FORM, file_chunks
 from node.http.bodies import Field, FileStart, form
 from node.http.problems import text
@@ -14,7 +14,8 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 
 UPLOAD_FORM: Final[dict[str, dict[str, Any]]] = {
-    **{name: PHOTO_FORM[name] for name in ("photo", "alt", "caption")},
+    "photo": PHOTO_FORM["photo"] | {"description": "a photo or a video; its content decides the type"},
+    **{name: PHOTO_FORM[name] for name in ("alt", "caption")},
     "batch": {
         "type": "string", "maxLength": 40,
         "description": "any name for files that were chosen together; they are shown next to each other",
@@ -29,10 +30,10 @@ TEXTS_MAX: Final = {name: field["maxLength"] for name, field in UPLOAD_FORM.item
 
 @asynccontextmanager
 async def received_upload(
-    node: Node, request: Request, texts_max: dict[str, int] = TEXTS_MAX
+    node: Node, request: Request, texts_max: dict[str, int] = TEXTS_MAX, *, is_guest: bool = False
 ) -> AsyncIterator[Upload]:
     """Stage the form's file until the block ends. Raises Problem, TooLarge, StorageFull."""
-    bytes_max = node.settings.media.photo_bytes_max
+    bytes_max = max(node.settings.media.photo_bytes_max, node.settings.media.video_bytes_max)
     events = form(request, bytes_max + OVERHEAD_BYTES, files=("photo",), texts=texts_max)
     file, name, fields = None, "", dict[str, str]()
     with ExitStack() as cleanup:
@@ -42,7 +43,7 @@ async def received_upload(
                     fields[event.name] = text(event.value, event.name, texts_max[event.name])
                 case FileStart() if event.name == "photo" and file is None:
                     name = event.file_name or ""
-                    file = await node.get(UploadReceiver).receive(file_chunks(events), bytes_max)
+                    file = await receive_file(node, file_chunks(events), is_guest=is_guest)
                     cleanup.callback(file.staged.abandon)
                 case Field() | FileStart():
                     raise Problem(

@@ -20,7 +20,9 @@ from node.features.albums.reads import (
     photo_with_neighbours,
 )
 from node.features.feeds.tag_rule_commands import SENSITIVE, rule_of
+from node.features.posts.video_views import VideoView
 from node.features.posts.views import Renderer
+from node.images.probe import VIDEO
 from node.runtime.node import ReadNode
 from node.social.audiences import EVERYONE, FOLLOWERS, NAMES, AudienceName
 from node.social.guest_links import links_of
@@ -64,6 +66,7 @@ class AlbumPhotoView(msgspec.Struct, frozen=True):
     liked_by_me: bool = False
     comment_count: int = 0
     guest: str | None = None  # the name, maybe empty, of the guest who sent it; `user` is then the owner
+    video: VideoView | None = None  # only with `full_size`; `files` then has its poster, up to 1080 pixels
 
 
 class AlbumSlide(msgspec.Struct, frozen=True):
@@ -118,7 +121,12 @@ def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> A
         )
         for size in medium.variants[VARIANTS.index("small") :]
     )  # fmt: skip
-    if files and is_full_size:
+    video = None
+    if files and is_full_size and medium.type.startswith(VIDEO):
+        account = msgspec.structs.replace(author, private=True) if signed else author
+        media = renderer.view(post_id, post, account, viewer, False, now).media
+        video = media[post.media.index(medium)].video
+    elif files and is_full_size:
         files += _larger_files(renderer, photo.shown, viewer, signed, now)
     is_member = viewer not in (NOBODY, GUESTS)
     is_marked = post.more is not None and post.more.sensitive
@@ -140,6 +148,7 @@ def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> A
         liked_by_me=is_member and LIKES_GIVEN.has(rows, LikeGivenKey(viewer, post_id)),
         comment_count=0 if viewer == GUESTS else post.comments,
         guest=photo.shown.photo.guest,
+        video=video,
     )
 
 

@@ -7,11 +7,13 @@ download begins at once, but has no known length. Later downloads have one, and 
 import re
 from collections import deque
 from collections.abc import Iterable
+from datetime import UTC, datetime
 from itertools import islice
 from pathlib import PurePosixPath
 from typing import Final
 
 import trio
+from blake3 import blake3
 
 from node.features.album_access.reads import Listed, Shown, find_shown
 from node.features.albums.reads import file_name, is_downloadable, shown_order
@@ -21,11 +23,13 @@ from node.features.archives.bundle_responses import BundleBody, require_all_rest
 from node.features.archives.downloads import DownloadItem, bundled, missing_file
 from node.features.media.derived_files import DerivedFiles
 from node.features.media.derived_queue import Photo
+from node.features.video.plain_files import PlainFiles
 from node.http.request import Request, Response
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.text_input import cleaned_name, without_middle
 from node.social import media as media_rows
+from node.social.records import Media
 from node.social.visibility import offers_originals
 from storage.rows import Reader
 
@@ -63,7 +67,7 @@ def album_items(rows: Reader, photos: Iterable[Shown], viewer: int) -> list[Down
     for shown in photos:
         photo = Photo(shown.post.author, shown.medium.media)
         medium = media_rows.get(rows, *photo) if is_downloadable(rows, shown, viewer) else None
-        if medium is not None and photo.media not in items:
+        if medium is not None and photo.media not in items and (photo.owner == viewer or _has_file(medium)):
             guest = shown.photo.guest
             author = shown.author.username if guest is None else _safe(f"guest {guest}", AUTHOR_BYTES_MAX)
             start = f"{len(items) + 1:04}-{author}"
@@ -71,6 +75,31 @@ def album_items(rows: Reader, photos: Iterable[Shown], viewer: int) -> list[Down
             name = f"{start}-{stem}" if stem else start
             items[photo.media] = DownloadItem(name, photo, medium, offers_originals(shown.post), True)
     return list(items.values())
+
+
+def _has_file(medium: Media) -> bool:
+    """Return False for a video of which no size is encoded yet. Others never get its original."""
+    video = medium.more.video if medium.more else None
+    return video is None or bool(video.plain or video.renditions)
+
+
+async def _with_video(node: Node, item: DownloadItem, viewer: int) -> DownloadItem:
+    """Join the largest size of a video and its sound, unless the viewer gets a stored file."""
+    video = item.medium.more.video if item.medium.more else None
+    if video is None or video.plain or item.photo.owner == viewer:
+        return item
+    largest = max(video.renditions, key=lambda size: size.width * size.height).blob
+    plain = await node.get(PlainFiles).find([largest, video.sound] if video.sound else [largest])
+    joined = BundledFile(
+        name=f"{item.name}.mp4",
+        at=datetime.fromtimestamp(item.medium.created_ms / 1000, UTC),
+        blob=blake3(largest + video.sound + plain.head).digest(),
+        size=plain.size,
+        parts=(),
+        head=plain.head,
+        ranges=tuple(plain.spans(len(plain.head), plain.size - len(plain.head))),
+    )
+    return item._replace(joined=joined)
 
 
 def _safe(text: str, bytes_max: int = NAME_BYTES_MAX) -> str:
@@ -83,7 +112,8 @@ async def send_full_sizes(
     node: Node, request: Request, checksums: Checksums, items: list[DownloadItem], viewer: int, name: str
 ) -> Response:
     if not items:
-        raise Problem("forbidden", "there is no photo here that its author offers as a download")
+        raise Problem("forbidden", "no author offers a photo or a finished video here as a download")
+    items = [await _with_video(node, item, viewer) for item in items]
     if not any(missing_file(item, viewer) for item in items):
         return await send_items(node, request, checksums, items, viewer, name)
     sent = [] if request.method == "HEAD" else items

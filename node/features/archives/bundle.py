@@ -23,6 +23,13 @@ class BundledFile(NamedTuple):
     blob: bytes
     size: int
     parts: tuple[Part, ...]  # the files that have its bytes
+    # A long video is no blob, and has no `parts`. It consists of a head, and of ranges of its tracks' files.
+    head: bytes = b""
+    ranges: tuple[Span, ...] = ()
+
+    def spans(self) -> Iterable[Span]:
+        """Return the stored bytes, which follow `head`."""
+        return self.ranges or (Span(digest, 0, size) for digest, size in self.parts)
 
 
 class Made(NamedTuple):
@@ -57,16 +64,20 @@ class Bundle:
         number = bisect_right(self._starts, start) - 1
         while start < end:
             begin, is_last = self._starts[number], number == len(self.files)
-            contents = self.size if is_last else self._starts[number + 1] - self.files[number].size
+            contents = self.size if is_last else self._stored_start(number)
             if start < contents:
                 taken = min(contents, end) - start
                 yield Made(number, start - begin, taken)
                 start += taken
             if not is_last:
-                for span in _spans(self.files[number].parts, start - contents, end - start):
+                for span in _spans(self.files[number].spans(), start - contents, end - start):
                     yield span
                     start += span.length
             number += 1
+
+    def _stored_start(self, number: int) -> int:
+        file = self.files[number]
+        return self._starts[number + 1] - file.size + len(file.head)
 
     def checksummed(self, start: int, length: int) -> tuple[BundledFile, ...]:
         """Return the files whose checksums are in these bytes of the ZIP file: those of all are at its
@@ -75,14 +86,14 @@ class Bundle:
         if end > self._starts[-1]:
             return self.files
         number = bisect_right(self._starts, start) - 1
-        if start >= self._starts[number + 1] - self.files[number].size:  # within the contents
+        if start >= self._stored_start(number):  # within the contents
             number += 1
         return self.files[number : bisect_left(self._starts, end)]
 
     def header(self, number: int, crc: int) -> bytes:
-        """Return the bytes before the contents of a file."""
+        """Return the bytes before the stored contents of a file."""
         file = self.files[number]
-        return ZipWriter().header(file.name, file.at, crc, file.size)
+        return ZipWriter().header(file.name, file.at, crc, file.size) + file.head
 
     def directory(self, crcs: Sequence[int]) -> bytes:
         """Return the end of the ZIP file. `crcs`: the checksums of all files."""
@@ -92,11 +103,11 @@ class Bundle:
         return writer.end()
 
 
-def _spans(parts: Iterable[Part], start: int, length: int) -> Iterator[Span]:
-    """Yield up to `length` bytes of the parts from `start` on."""
-    for digest, size in parts:
+def _spans(spans: Iterable[Span], start: int, length: int) -> Iterator[Span]:
+    """Yield up to `length` bytes of the spans from `start` on."""
+    for digest, offset, size in spans:
         taken = min(size - start, length)
         if taken > 0:
-            yield Span(digest, start, taken)
+            yield Span(digest, offset + start, taken)
             length -= taken
         start = max(0, start - size)

@@ -5,6 +5,7 @@ for the last bytes of a download can need all files of a profile. Each file is t
 requests, few are read at a time, and requests that have much more read than they send are limited.
 """
 
+import zlib
 from collections.abc import Iterable
 from typing import Final
 
@@ -61,11 +62,13 @@ class Checksums:
         return crc
 
     async def _read(self, node: Node, file: BundledFile) -> int:
-        crc = 0
-        for part in file.parts:
-            opened = await open_blob(node, part.hash)
+        crc = zlib.crc32(file.head)
+        for span in file.spans():
+            opened = await open_blob(node, span.hash)
             try:
-                crc = await trio.to_thread.run_sync(file_crc32, opened, part.size, crc, limiter=self._threads)
+                crc = await trio.to_thread.run_sync(
+                    file_crc32, opened, span.length, crc, span.start, limiter=self._threads
+                )
             finally:
                 opened.close()
         return crc

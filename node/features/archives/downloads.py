@@ -38,6 +38,7 @@ class DownloadItem(NamedTuple):
     medium: Media
     offers_original: bool
     is_full_size: bool = False
+    joined: BundledFile | None = None  # a video that has no ordinary file
 
 
 def download_items(
@@ -90,6 +91,9 @@ def _larger_jpeg(item: DownloadItem) -> str:
 def bundled(rows: Reader, media: Iterable[DownloadItem], viewer: int) -> Iterator[BundledFile]:
     """Yield the files as they are sent. One whose rows are missing here is left out."""
     for item in media:
+        if item.joined:
+            yield item.joined
+            continue
         digest, extension = _chosen(rows, item, viewer)
         blob = blob_references.served(rows, digest)
         if blob is not None:

@@ -11,7 +11,7 @@ from node.features.album_access.rows import require_own_album
 from node.features.albums.page_parts import ALBUM, ALBUMS, explain
 from node.features.albums.reads import waiting_page
 from node.features.albums.upload_actions import GuestSender, Upload, admitted
-from node.features.albums.upload_files import AT_ONCE_MAX, IGNORED_NAMES, PARTS_MAX, add_files
+from node.features.albums.upload_files import add_files, form_events, form_values
 from node.features.albums.upload_form import TEXTS_MAX, received_upload
 from node.features.albums.views import view_photo, view_reach
 from node.features.guests import actions
@@ -24,9 +24,8 @@ from node.features.guests.page_parts import (
     password_page,
     shared_album,
 )
-from node.features.posts.photo_form import OVERHEAD_BYTES
 from node.http import problems
-from node.http.bodies import Field, form
+from node.http.bodies import Field
 from node.http.request import Request, Response, render
 from node.http.request_checks import WEB
 from node.http.routes import Routes
@@ -75,9 +74,8 @@ def _form_page(
         album = msgspec.structs.replace(album, reach=view_reach(rows, listed, guest.user))
     return guest_page(
         web, request, "album_add.html", 422 if errors else 200, album=album, guest=guest, guest_name=name,
-        errors=errors, added=added, name_max=NAME_MAX, at_once_max=AT_ONCE_MAX, has_batches=True,
-        photo_bytes_max=node.settings.media.photo_bytes_max, posts=(), cursor=None,
-        ignored_names=IGNORED_NAMES.pattern,
+        errors=errors, added=added, name_max=NAME_MAX, posts=(), cursor=None,
+        **form_values(node, is_guest=True),
     )  # fmt: skip
 
 
@@ -91,10 +89,7 @@ def _owner_and_sender(node: Node, request: Request, guest: Guest) -> tuple[Calle
 async def send_guest_files(node: Node, web: Web, request: Request, token: str) -> Response:
     guest = await adding_guest(node, web, request, token, to_album=True)
     owner, sender = _owner_and_sender(node, request, guest)
-    events = form(
-        request, AT_ONCE_MAX * node.settings.media.photo_bytes_max + OVERHEAD_BYTES, files=("photo",),
-        texts=("guest_name",), parts_max=PARTS_MAX,
-    )  # fmt: skip
+    events = form_events(node, request, "guest_name")
     first = await anext(events, None)
     if not isinstance(first, Field) or first.name != "guest_name":
         raise Problem("invalid_field", "guest_name: want this field first; it may be empty")
@@ -119,7 +114,7 @@ async def send_guest_file(node: Node, web: Web, request: Request, token: str) ->
         guest = await adding_guest(node, web, request, token, to_album=True)
         owner, sender = _owner_and_sender(node, request, guest)
         with admitted(owner, sender):
-            async with received_upload(node, request, GUEST_TEXTS_MAX) as upload:
+            async with received_upload(node, request, GUEST_TEXTS_MAX, is_guest=True) as upload:
                 stored = await actions.upload_to_album(owner, sender, upload)
     except Problem as problem:
         return problems.answer(problem)

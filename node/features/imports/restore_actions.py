@@ -184,7 +184,7 @@ async def _take_album(
         found = [
             (post, media, item)
             for post, item in items
-            if (media := _photo(rows, caller.user, post, item.number))
+            if (media := _photo(rows, caller, post, item.number))
         ]
         known = _same_album(rows, caller.user, planned, {media for _, media, _ in found})
         if known and not _has_reach(rows, known, audience):
@@ -207,12 +207,12 @@ def _details(item: CollectedPost) -> AlbumPhotoMore | None:
     return AlbumPhotoMore(clean_name(item.name), True, guest=item.guest and clean_name(item.guest))
 
 
-def _photo(rows: Reader, user: int, post_id: int, number: int) -> int:
-    """Return the medium at this place in a post of the user; 0 if there is no such photo."""
-    post = find_post(rows, post_id, user)
-    if post is None or post.author != user or number >= len(post.media):
+def _photo(rows: Reader, caller: Caller, post_id: int, number: int) -> int:
+    """Return the medium at this place in a post of the caller; 0 if there is none that albums take."""
+    post = find_post(rows, post_id, caller.user)
+    if post is None or post.author != caller.user or number >= len(post.media):
         return 0
-    return post.media[number].media if post.media[number].type.startswith("image/") else 0
+    return post.media[number].media if albums.takes_type(caller.node, post.media[number].type) else 0
 
 
 def _same_album(rows: Reader, user: int, planned: PlannedCollection, media: set[int]) -> Listed | None:

@@ -3,11 +3,9 @@
 from node.features.installation import App
 from node.features.mastodon import files_api, media_api, statuses_api, timelines_api
 from node.features.mastodon.people_feature import install_people
-from node.features.video.plain_files import PlainFiles
 
 
 def install(app: App) -> None:
-    app.add(PlainFiles(app.node))
     app.serve(files_api.routes, media_api.routes, timelines_api.routes)
     install_people(app)
     app.serve(statuses_api.routes)

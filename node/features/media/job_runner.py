@@ -575,6 +575,8 @@ class JobRunner:
         facts, poster = inspected.facts, inspected.poster
         size = facts.width, facts.height
         video = Video(duration_ms=facts.duration_ms, has_sound=facts.has_sound, settings=VIDEO_SETTINGS)
+        if self._engine.level >= Level.VERSION_1_2:
+            video = msgspec.structs.replace(video, taken=inspected.taken)
         if facts.can_copy:  # players get segments of the original while it is being copied
             self._prepare(Medium(media, claimed.owner, claimed.original, claimed.mime), facts.duration_ms)
             video = msgspec.structs.replace(video, early=size)

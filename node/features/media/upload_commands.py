@@ -103,7 +103,8 @@ def promise(apply: Apply, owner: int, mime: str, size: int, alt: str, lives_ms: 
 
 def store(apply: Apply, owner: int, blob: bytes, mime: str, size: int, alt: str) -> tuple[int, Media]:
     """Mint a medium whose bytes are already stored, with its job; the caller writes its row."""
-    check_medium(mime, size, alt, photo_types(apply.level))
+    is_video = apply.level >= Level.VERSION_1_2 and mime in VIDEO_TYPES | MORE_VIDEO_TYPES  # for an album
+    check_medium(mime, size, alt, media_types(apply.level) if is_video else photo_types(apply.level))
     media_id = apply.mint()
     make_job(apply, owner, media_id)
     add_bytes(apply, owner, size)

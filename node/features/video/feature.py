@@ -8,6 +8,7 @@ from node.features.video.brake import AWAITED, BACKGROUND, Brake
 from node.features.video.early_copies import EarlyCopies
 from node.features.video.index_cache import IndexCache
 from node.features.video.originals import Originals
+from node.features.video.plain_files import PlainFiles
 from node.features.video.runner import VideoRunner
 from node.features.video.tasks import ENCODING_POOL, SHORT_POOL, VideoTasks
 from node.images.worker_pool import Pool
@@ -28,7 +29,7 @@ def install(app: App) -> None:
         node.directory.work,
     )
     early_copies, runner = EarlyCopies(tasks), VideoRunner(node.database, tasks, blobs.fetching, blobs.owners)
-    app.add(tasks, early_copies, runner, IndexCache())
+    app.add(tasks, early_copies, runner, IndexCache(), PlainFiles(node))
     app.peers.append(runner)
     app.lead(runner)
     app.run(early_copies.run)

@@ -9,7 +9,7 @@ import trio
 
 from cluster.clock import now_ms
 from node.blobs.opening import open_blob
-from node.features.album_access.reads import find_open_post
+from node.features.album_access.reads import find_for_guests, find_open_post
 from node.features.video.fragments import (
     HEAD_BYTES,
     FragmentedFile,
@@ -29,7 +29,7 @@ from node.runtime.problems import Problem
 from node.social import blob_references
 from node.social.keys import PostKey, UserKey
 from node.social.records import POSTS, USERS, Post, Video
-from node.social.visibility import find_story, is_public
+from node.social.visibility import GUESTS, find_story, is_public
 from storage.part_list import Part, PartList, Span
 from storage.rows import Reader
 
@@ -43,7 +43,7 @@ def find_video(
     signature, or signed in, and must see the post now. Raises Problem not_found."""
     viewer = viewer_of(node, request, query, PLAYLISTS.format(post=post_id, media=media_id))
     with node.database.read() as rows:
-        post = _find_post(rows, post_id, viewer)
+        post = _find_post(rows, post_id, media_id, viewer)
         author = USERS.get(rows, UserKey(post.author))
     for entry, more in zip(post.media, post.more.media if post.more else (), strict=False):
         if entry.media == media_id and more.video is not None and (more.video.renditions or more.video.early):
@@ -52,12 +52,14 @@ def find_video(
     raise Problem("not_found")
 
 
-def _find_post(rows: Reader, post_id: int, viewer: int) -> Post:
+def _find_post(rows: Reader, post_id: int, media_id: int, viewer: int) -> Post:
     """Raises Problem not_found."""
     if viewer == MODERATORS:
         post = POSTS.get(rows, PostKey(post_id))
     else:
         post = find_open_post(rows, post_id, viewer) or find_story(rows, post_id, viewer, now_ms())
+    if post is None and viewer == GUESTS:
+        post = find_for_guests(rows, post_id, media_id, now_ms())
     if post is None or post.deleting:
         raise Problem("not_found")
     return post

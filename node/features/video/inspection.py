@@ -1,8 +1,9 @@
 """The first look at a video: its facts and a poster; and a short preview without sound. Runs in worker
 processes."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from contextlib import suppress
+from datetime import datetime
 from fractions import Fraction
 from heapq import heappop, heappush
 from itertools import chain, pairwise
@@ -67,6 +68,8 @@ FRAMES_CHECKED: Final = 12
 CHECKED_SIZE: Final = (256, 256)
 # Larger files are only compared by their pictures, because reading them would delay their post.
 DIGEST_BYTES_MAX: Final = 256 << 20
+TIME_TAGS: Final = ("com.apple.quicktime.creationdate", "creation_time")  # an export changes only the second
+UNSET_YEAR: Final = 1970  # clocks that were never set begin then, or earlier
 READ_BYTES: Final = 1 << 20
 PROGRESSIVE: Final = (0, 1)  # field orders of FFmpeg: unknown and progressive
 
@@ -83,10 +86,21 @@ def inspect(job: InspectVideo) -> Inspected:
                 forbidden = ForbiddenPictures(job.lists)
                 listed = forbidden.find(lambda: _bytes(file), _checked_frames(original, poster, facts))
             has_tracks = bool(original.container.streams.audio)
+            taken = time_taken(original.container.metadata)
         is_silenced = has_tracks and loses_sound(file, job.mime)
     finally:
         file.close()
-    return Inspected(facts, processed, listed, is_silenced)
+    return Inspected(facts, processed, listed, is_silenced, taken)
+
+
+def time_taken(metadata: Mapping[str, str]) -> str:
+    """Return the time of the recording as `Video.taken` has it, or ""."""
+    for tag in TIME_TAGS:
+        with suppress(KeyError, ValueError):
+            time = datetime.fromisoformat(metadata[tag])
+            if time.year > UNSET_YEAR:
+                return time.isoformat().replace("+00:00", "Z")
+    return ""
 
 
 def make_preview(job: MakePreview) -> MadePreview:

@@ -38,6 +38,7 @@ class Inspected(msgspec.Struct, frozen=True, tag="inspected", tag_field="of"):
     poster: Processed
     listed: ListResult = NOT_CHECKED  # on the lists of forbidden pictures
     loses_sound: bool = False  # it has sound, but hardly any that can be decoded
+    taken: str = ""  # as in `Video`
 
     def files(self) -> Sequence[WrittenFile]:
         return self.poster.variants

@@ -53,13 +53,18 @@ class PlainFiles:
         self._kept: ByteCache[PlainFile] = ByteCache(KEPT_BYTES_MAX)
         self._slots = trio.CapacityLimiter(LAYOUTS_PARALLEL_MAX)
 
-    async def answer(self, request: Request, blobs: Sequence[bytes], headers: Mapping[str, str]) -> Response:
-        """Return the file with the tracks of these blobs, or a range of it. Raises Problem."""
+    async def find(self, blobs: Sequence[bytes]) -> PlainFile:
+        """Return the file with the tracks of these blobs. Raises Problem."""
         name = b"".join(blobs)
         plain = self._kept.find(name)
         if plain is None:
             async with self._slots:
                 plain = self._kept.find(name) or await self._lay_out(blobs)
+        return plain
+
+    async def answer(self, request: Request, blobs: Sequence[bytes], headers: Mapping[str, str]) -> Response:
+        """Return the file with the tracks of these blobs, or a range of it. Raises Problem."""
+        name, plain = b"".join(blobs), await self.find(blobs)
 
         async def open_part(digest: bytes) -> FileIO | SharedFile:
             if digest != _HEAD:

@@ -7,8 +7,9 @@
 import { href } from "./addresses.js";
 import { ENTRIES_MAX, listFiles, selectFiles } from "./album_files.js";
 import { showThumbnail } from "./album_thumbnail.js";
-import { ENDED, Unreachable, calm, transferSigned } from "./api.js";
+import { ENDED, Unreachable, call, calm, transferSigned } from "./api.js";
 import { component, h } from "./dom.js";
+import { isVideo, look } from "./photo_types.js";
 import { Told, failureText, problemLine, problemText } from "./problems.js";
 import { language, t } from "./words.js";
 
@@ -20,6 +21,7 @@ const NAMES_MAX = 20; // of files that were not sent, in one message
 // After these, no later file would be accepted.
 const FINAL = ["conflict", "quota_reached", "storage_full", "new_account_limit", "forbidden", "not_found", "suspended", "texts_not_accepted",
   "link_ended", "text_not_allowed"];
+const SKIPPED = { raw: "albums_skipped_raw", live: "albums_skipped_live", other: "albums_skipped_other" };
 const NEVER = new AbortController().signal;
 const stay = (event) => event.preventDefault();
 
@@ -148,13 +150,17 @@ class AlbumUpload extends HTMLElement {
       this.showProgress();
     };
     for (let delayMs = AGAIN_MS, faults = 0; ; delayMs = Math.min(2 * delayMs, AGAIN_MS_MAX)) {
-      await this.check(upload.file);
+      if (!upload.stored) await this.check(upload.file);
       try {
-        const photo = JSON.parse((await transferSigned("POST", this.dataset.to, form, { onprogress })).responseText);
+        const photo = upload.stored
+          ? (await call("GET", upload.stored)).photo
+          : JSON.parse((await transferSigned("POST", this.dataset.to, form, { onprogress })).responseText);
         if (photo.state !== "processing") return photo;
+        if (isVideo(upload.file)) upload.stored = this.dataset.to.replace(/uploads$/, `photos/${photo.id}`); // too large to send again
         upload.line = [t("albums_waits_for_server")]; // only a later response says whether the file can be used
         delayMs = AGAIN_MS;
       } catch (error) {
+        if (upload.stored && error.status === 404) throw new Told(t("albums_video_failed"));
         upload.line = waitingLine(error);
         if (!upload.line || (error.status === 500 && (faults += 1) === FAULTS_MAX)) throw error;
       }
@@ -171,9 +177,11 @@ class AlbumUpload extends HTMLElement {
       throw new Told(t("albums_file_unreadable"));
     }
     if (!file.size) throw new Told(t("albums_file_empty"));
-    if (file.size <= Number(this.dataset.bytes)) return;
-    const megabytes = Math.floor(this.dataset.bytes / 1e6);
-    throw new Told(file.type.startsWith("video/") ? t("albums_file_video") : t("albums_file_large", { megabytes }));
+    await look(file);
+    const { bytes, videoBytes, videoRefusal } = this.dataset;
+    if (isVideo(file) && videoRefusal) throw new Told(videoRefusal);
+    const bytesMax = Number(isVideo(file) ? videoBytes : bytes);
+    if (file.size > bytesMax) throw new Told(t("albums_file_large", { megabytes: Math.floor(bytesMax / 1e6) }));
   }
 
   cause(error) {
@@ -181,7 +189,7 @@ class AlbumUpload extends HTMLElement {
     if (error.code === "link_ended") return t("albums_guest_ended");
     if (error.code === "text_not_allowed") return t("albums_guest_other_name");
     if (error.code === "invalid_media") return failureText(error.message, error.message.match(/\d+/)?.[0]);
-    if (error.code === "unsupported_media" && error.message.includes("only photos")) return t("albums_file_video");
+    if (error.code === "unsupported_media" && error.message.includes("only photos")) return this.dataset.videoRefusal ?? t("albums_video_unsupported");
     return error.status === 413 ? t("problem_too_large") : problemText(error); // a proxy sends no code
   }
 
@@ -200,7 +208,7 @@ class AlbumUpload extends HTMLElement {
     const count = this.sending.size
       ? t("albums_position", { position: this.ended + 1, all: this.chosen })
       : t(this.reading ? "albums_folder_reading" : this.guestName ? "albums_guest_sent" : "albums_added", { count: this.added.size });
-    const skipped = Object.entries(this.skipped).flatMap(([reason, count]) => (count ? t(`albums_skipped_${reason}`, { count }) : [])).join(" ");
+    const skipped = Object.entries(this.skipped).flatMap(([reason, count]) => (count ? t(SKIPPED[reason], { count }) : [])).join(" ");
     const note = this.querySelector(".album-skipped");
     if (note.textContent !== skipped) note.textContent = skipped; // screen readers would repeat it
     this.querySelector('[role="status"]').replaceChildren(count, ...(line ? [" · ", ...line] : []));

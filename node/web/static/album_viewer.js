@@ -5,8 +5,9 @@ import { href } from "./addresses.js";
 import { call, pause } from "./api.js";
 import { conceal, h, icon, me, svg } from "./dom.js";
 import { like, waiting } from "./likes.js";
+import { playerView } from "./pictures.js";
 import { problemText } from "./problems.js";
-import { Viewer, fileFor } from "./viewer.js";
+import { Viewer, fileFor, listenToFingers } from "./viewer.js";
 import { t } from "./words.js";
 
 const INTERVALS_S = [3, 5, 10, 30];
@@ -14,6 +15,7 @@ const USUAL_S = 5;
 const IDLE_MS = 2500; // until the bars fade
 const FRESH_MS = 60000; // an older slide is requested again
 const SHARP_WITHIN_MS = 10000; // a slideshow waits so long for the next file
+const STALLED_MS = 15000; // and so long for a video that stands still
 const TURNS_MAX = 10; // that wait for their photos, while a key is held down
 const LARGE = 2; // the largest file that always exists
 
@@ -25,10 +27,11 @@ async function load(album, id) {
   const slide = await call("GET", album.slides + id);
   const { photo } = slide;
   if (!photo.files.length) return slide;
+  if (photo.video) await import("./video_player.js");
   const { width, height } = photo.files.at(-1);
   const files = photo.files.map((file) => ({ url: file.webp, width: file.width }));
   const image = h("img", { src: fileFor(files, Math.min(innerWidth, (innerHeight * width) / height)).url });
-  const picture = { files, width, height, alt: photo.alt || t("photo_of", { name: nameOf(photo), count: 1 }) };
+  const picture = { files, width, height, alt: photo.alt || t(photo.video ? "film_of" : "photo_of", { name: nameOf(photo), count: 1 }) };
   return { ...slide, image, picture };
 }
 
@@ -63,11 +66,22 @@ class AlbumViewer extends Viewer {
     );
     this.dialog.addEventListener("keydown", (event) => this.pressed(event), true);
     for (const name of ["pointermove", "pointerdown"]) this.dialog.addEventListener(name, () => this.wake());
+    this.dialog.addEventListener("timeupdate", ({ target }) => !target.ended && this.schedule(), true);
+    this.dialog.addEventListener("ended", () => this.isPlaying && this.turn(1, true), true);
+  }
+
+  /** The player of the present video, or null. It replaces itself when a new video becomes playable. */
+  get film() {
+    return this.dialog.querySelector("video-player");
   }
 
   pressed(event) {
-    if (event.ctrlKey || event.metaKey || event.altKey || event.repeat) return;
-    const button = { f: this.screen, l: this.heart, s: this.player, " ": event.target === this.stage && this.player }[event.key];
+    if (event.ctrlKey || event.metaKey || event.altKey) return;
+    const { film } = this;
+    if (film && ["+", "="].includes(event.key)) event.preventDefault(); // it would zoom the poster
+    if (event.repeat) return;
+    const ofStage = event.target === this.stage && { " ": this.player, Enter: film?.playButton, m: film?.soundButton, c: film?.captionsButton };
+    const button = { f: !film?.contains(event.target) && this.screen, l: this.heart, s: this.player, ...ofStage }[event.key];
     if (!button?.isConnected) return;
     event.preventDefault();
     button.click();
@@ -103,6 +117,19 @@ class AlbumViewer extends Viewer {
   setCovered(isCovered) {
     this.stage.classList.toggle("covered", isCovered);
     conceal(this.cover, !isCovered, this.stage);
+    if (this.film) conceal(this.film, true, this.stage);
+    this.film?.remove();
+    if (isCovered || !this.slide.photo.video) return;
+    this.stage.after(playerView(this.slide.photo));
+    listenToFingers(this.film, () => ({ scale: 1, zoom() {} }), (by) => this.turn(by));
+    this.startVideo();
+  }
+
+  /** A slideshow plays a video once, even for people who want none to start by itself. */
+  startVideo() {
+    if (!this.isPlaying || !this.film?.video) return;
+    this.film.play();
+    this.schedule();
   }
 
   /** The first slide with a picture, from `id` on in one direction, or null. */
@@ -126,6 +153,7 @@ class AlbumViewer extends Viewer {
 
   turn(by, isAutomatic = false) {
     if (this.turns >= TURNS_MAX) return;
+    clearTimeout(this.timer);
     this.turns += 1;
     this.turning = this.turning.then(async () => {
       try {
@@ -170,13 +198,17 @@ class AlbumViewer extends Viewer {
     this.status.ariaLive = isPlaying ? "off" : "polite";
     conceal(this.interval, !isPlaying, this.stage);
     this.keepScreenOn();
+    this.startVideo();
     this.schedule();
     this.wake();
   }
 
   schedule() {
     clearTimeout(this.timer);
-    if (this.isPlaying) this.timer = setTimeout(() => this.turn(1, true), 1000 * this.interval.value);
+    if (!this.isPlaying) return;
+    const video = this.film?.video;
+    if (video) video.loop = false;
+    this.timer = setTimeout(() => this.turn(1, true), video ? STALLED_MS : 1000 * this.interval.value);
   }
 
   wake() {
@@ -201,11 +233,12 @@ class AlbumViewer extends Viewer {
   /** The page covers the dialog once it fills the screen, until the dialog is shown again. */
   filled() {
     this.screen.ariaPressed = String(Boolean(document.fullscreenElement));
-    if (!document.fullscreenElement || !this.dialog.open) return;
+    if (document.fullscreenElement !== document.documentElement || !this.dialog.open) return;
     this.dialog.remove();
     this.dialog.removeAttribute("open");
     document.body.append(this.dialog);
     this.dialog.showModal();
+    this.startVideo();
   }
 }
 

@@ -344,6 +344,8 @@ class VideoPlayer extends HTMLElement {
   // --- news from the server
   /** This medium as the API describes it now; null without an answer. */
   async look() {
+    const slides = document.querySelector("[data-slides]")?.dataset.slides; // guests of an album cannot read its posts
+    if (slides) return call("GET", slides + this.dataset.medium).then(({ photo }) => (photo.video ? photo : null), () => null);
     const { post } = this.closest("[data-post]").dataset;
     const found = await call("GET", `/v1/posts/${post}`).catch(() => null);
     return found?.media.find(({ id, video }) => id === this.dataset.medium && video) ?? null;

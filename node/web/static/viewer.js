@@ -210,7 +210,7 @@ function listenToMouse(stage, photo, toggle) {
 }
 
 /** One finger moves an enlarged photo by scrolling, or turns to the next one. Two fingers zoom. */
-function listenToFingers(stage, photo, turn) {
+export function listenToFingers(stage, photo, turn) {
   const between = ([one, other]) => Math.hypot(one.clientX - other.clientX, one.clientY - other.clientY);
   let from = null; // where a finger touched the screen
   let pinch = null; // the distance of two fingers, and the scale at that time

@@ -51,7 +51,7 @@ def test_an_upload_outlasts_the_connection_and_names_unusable_files(visit, peopl
         expect(status).to_have_text("9 photos were added.", timeout=PATIENCE_MS)
         for line in (
             "cut.png: The file is damaged",
-            "film.mp4: This is a video",
+            "film.mp4: The file is damaged",
             "none.jpg: The file is empty",
         ):
             expect(page.locator(".album-errors")).to_contain_text(line)

@@ -147,7 +147,7 @@ async def test_the_form_names_each_unusable_file_with_its_cause(tmp_path):
         page = (await new_album(await node.sign_up("ada"))).removeprefix("/v1")
         await browser.sign_in("ada")
         causes = {
-            CUT_SHORT: "The file is damaged", b"": "The file is empty", VIDEO: "This is a video",
+            CUT_SHORT: "The file is damaged", b"": "The file is empty", VIDEO: "The file is damaged",
             b"notes": "This file isn’t a supported photo", bytes(4_000_000): "The file is larger than 2 MB",
         }  # fmt: skip
         files = [("photo", (f"{number}.jpg", content)) for number, content in enumerate([*causes, picture()])]

@@ -86,7 +86,7 @@ async def downloads(http, urls):
         found[url] = answer.content
         if url.partition("?")[0].endswith(PLAYLISTS):
             named = (urljoin(url, match[1] or match[2] or match[0]) for match in LINKS.finditer(answer.text))
-            waiting += [one for one in named if "/media/" in one]
+            waiting += [one.replace("&amp;", "&") for one in named if "/media/" in one]
     return found
 
 
