@@ -18,6 +18,7 @@ from node.features.album_access.reads import cut_down, find_shown, in_albums
 from node.features.album_access.rows import require_album
 from node.features.album_cards.html import with_cards
 from node.features.albums.page_parts import ALBUM, ALBUMS
+from node.features.albums.reads import is_downloadable
 from node.features.albums.views import view_albums, view_slide
 from node.features.archives.downloads import POSTS_MAX
 from node.features.comments.previews import with_first_comments
@@ -60,6 +61,7 @@ from node.runtime.site_settings import OFF
 from node.social import people, visibility
 from node.social.album_uses import guest_of, is_upload
 from node.social.conversation_rows import messaging_of
+from node.social.grids import is_album_only
 from node.social.people import NOBODY, AvatarUrl, PeoplePage, UserView, rfc3339
 from node.social.records import Post
 from node.web.dates import date
@@ -184,6 +186,8 @@ def _show_post(
         request, template, rows=rows, albums=albums, is_addressed=is_addressed, **values,
         pieces={"post": [node.get(PostHtml).post(raw, t, first=True, whole=True)]},
         may_download=is_offered and may_download(rows, row.author, viewer, row),
+        file_url=_file_url(rows, post, viewer), is_album_only=is_album_only(row),
+        takes_guests=visibility.is_addressed(rows, row, visibility.GUESTS),
         title=title, view=post, threads=comments.threads, comments_cursor=cursors.next(comments.after),
         og=graph_of_post(web.base(request), post, title) if is_public else None,
         indexable=is_public and not values and visibility.allows_indexing(rows, row.author),
@@ -195,6 +199,16 @@ def _show_post(
         photos=view_guest_photos(node, rows, post_id, int(post.user.id), viewer) if is_addressed else (),
         story=find_author(rows, int(post.user.id), viewer, now_ms()) if viewer else None,
     )  # fmt: skip
+
+
+def _file_url(rows: Reader, post: PostView, viewer: int) -> str | None:
+    """Return where the viewer downloads the only photo of a post from one of its albums."""
+    if len(post.media) != 1:
+        return None
+    for (album_id, _), shown in in_albums(rows, int(post.id), viewer):
+        if is_downloadable(rows, shown, viewer):
+            return f"/v1{ALBUMS}/{album_id}/photos/{shown.medium.media}/download"
+    return None
 
 
 @routes.add("GET", "/p/<id:post_id>/likes", "Who likes a post", sign_in="optional")

@@ -1,0 +1,64 @@
+"""The menu of an upload has only entries that work."""
+
+import re
+
+import pytest
+
+from tests.node.features.album_access.test_reactions import new_album
+from tests.node.features.albums.test_pages import upload
+from tests.node.web.visitors import Elements, Visitor
+
+pytestmark = pytest.mark.slow
+
+OF_POSTS = {"Pin to profile", "Turn off reposts", "Send as a message", "Links for guests"}
+
+
+async def entries(browser, page):
+    """Return the texts in a post's menu, after following each of its links."""
+    menu = re.search(r'class="post-menu".*?</details>', (await browser.get(page)).text, re.DOTALL)[0]
+    for link in Elements(menu).named("a"):
+        if re.fullmatch(r"/v1/albums/\d+/photos/\d+/download", link["href"]):
+            assert (await browser.get(link["href"].removesuffix("/download"))).json()["photo"]["may_download"]
+        else:
+            kind = (await browser.get(link["href"])).headers["content-type"]
+            assert kind.startswith("image/" if "download" in link else "text/html")
+    return set(re.findall(r">([^<>]+)</(?:a|button)>", menu))
+
+
+async def test_everybody_gets_entries_that_work(node):
+    ada, ben, _ = [await node.sign_up(name) for name in ("ada", "ben", "cem")]
+    album = await new_album(ada, ben, audience="everyone")
+    photo = await upload(ben, album, 0)
+    for downloads in ("posts", "offered"):
+        await ben.call("PATCH", "/v1/users/me/preferences", json={"downloads": downloads})
+        for name in ("ada", "ben", "cem"):
+            async with Visitor(node) as browser:
+                await browser.sign_in(name)
+                for page in (f"{album[3:]}/{photo['id']}", f"/p/{photo['post_id']}"):
+                    texts = await entries(browser, page)
+                    assert not texts & {*OF_POSTS, "Download all"}
+                    assert ("Download" in texts) == (name == "ben" or downloads == "posts")
+
+
+async def test_an_upload_with_an_audience_is_an_ordinary_post(node):
+    ada, ben, cem = [await node.sign_up(name) for name in ("ada", "ben", "cem")]
+    await cem.follow(ben)
+    album = await new_album(ada)
+    post_id = (await upload(ada, album, 0))["post_id"]
+    post, page = f"/v1/posts/{post_id}", f"/p/{post_id}"
+    async with Visitor(node) as browser:
+        await browser.sign_in("ada")
+        await ada.call("PATCH", post, json={"audience": "close_friends"})
+        assert OF_POSTS - await entries(browser, page) == {"Links for guests"}
+        await ada.call("PATCH", post, json={"audience": "everyone"})
+        assert await entries(browser, page) >= OF_POSTS
+        await ada.call("POST", "/v1/guest-links", json={"post_id": post_id})
+        await browser.send(page, f"{page}/pin")
+        await ben.call("PUT", f"{post}/repost")
+        await node.settled()
+        assert [seen["id"] for seen in (await cem.call("GET", "/v1/feed"))["posts"]] == [post_id]
+        await ada.call("PATCH", post, json={"audience": "me"})
+        await ada.call("DELETE", album)
+        await node.settled()
+        texts = await entries(browser, page)
+        assert "Download" in texts and any(text.startswith("Unpin") for text in texts)
