@@ -2,8 +2,11 @@
 
 from typing import Final
 
+import msgspec
+
 from cluster.partition.apply import Apply
 from node.social.feature_levels import Level
+from node.social.state_machine import encode
 from storage.keys import Id, Key
 from storage.records import Codec
 from storage.rows import Reader, Table
@@ -16,6 +19,12 @@ class OpeningKey(Key, kind=0xA7):
 OPENINGS: Final = Table(OpeningKey, Codec(int))  # an id that was minted then
 
 
+class AccountOpened(msgspec.Struct, array_like=True, frozen=True, tag=2841):
+    """Work of `albums/`: request the consent of those who have uploads in the user's albums."""
+
+    user: int
+
+
 def last_opening(rows: Reader, user: int) -> int:
     """Return the id that was minted then; 0 if it never happened from `Level.CONSENT` on."""
     return OPENINGS.get(rows, OpeningKey(user)) or 0
@@ -24,6 +33,8 @@ def last_opening(rows: Reader, user: int) -> int:
 def note_opening(apply: Apply, user: int) -> None:
     if apply.level >= Level.CONSENT:
         OPENINGS.put(apply, OpeningKey(user), apply.mint())
+    if apply.level >= Level.VERSION_1_2:
+        apply.add_work(encode(AccountOpened(user)))
 
 
 def clear(apply: Apply, user: int) -> None:

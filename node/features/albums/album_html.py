@@ -4,6 +4,7 @@ from typing import Any, Final
 
 from node.features.album_access.reads import Listed
 from node.features.albums import reads
+from node.features.albums.consent_reads import awaits_consent
 from node.features.albums.views import view_photo
 from node.http.request import Request
 from node.runtime.node import ReadNode
@@ -32,5 +33,6 @@ def wall_values(
     return {
         "photos": [view_photo(node, rows, photo, viewer) for photo in photos],
         "has_download": may_download and reads.has_download(rows, listed, viewer, link),
+        "awaits_consent": after is None and awaits_consent(rows, listed, viewer, link),
         "cursor": cursors.next(last),
     }

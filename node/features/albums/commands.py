@@ -55,12 +55,13 @@ from node.features.album_access.rows import (
     stored_order,
 )
 from node.features.albums.card_commands import add_to_card, delete_cards_piece, remove_from_cards
+from node.features.albums.consent_request_commands import end_request, request_consent
 from node.features.media.upload_commands import store
 from node.features.posts.choices import new_more
 from node.features.posts.commands import begin_deletion
 from node.social import findings, grids, guest_links, mentions, newcomers, publication
 from node.social.album_uses import ALBUM_USES, UPLOAD_MARK, AlbumKey, AlbumPhotoGone, AlbumUseKey, is_upload
-from node.social.audiences import ME, checked_audience
+from node.social.audiences import AUDIENCES, ME, checked_audience
 from node.social.feature_levels import Level
 from node.social.keys import CountsKey, ImportKey, PostKey
 from node.social.media import check_text, has_room
@@ -77,7 +78,7 @@ PHOTOS_MAX: Final = 5000  # of an album; their order is one row of 40 KB
 ALBUMS_MAX: Final = 500  # that a user owns or was invited to, when making another one
 CONTRIBUTORS_MAX: Final = 100  # deleting an album sends two messages for each
 ADDED_MAX: Final = 200  # photos of one command; four changes each
-DELETED_AT_ONCE: Final = 300  # photos of one piece of work; three changes each
+DELETED_AT_ONCE: Final = 300  # photos of one piece of work; up to five changes each
 TITLE_MAX: Final = 120  # characters
 TEXT_MAX: Final = 2000
 MARK_BYTES: Final = 16
@@ -253,6 +254,8 @@ def _change(apply: Apply, album_id: int, before: Album, choices: AlbumChoices) -
     checked_audience(album.audience)
     if album.audience != before.audience:
         _keep_earlier_consent(apply, album_id, before)
+    if AUDIENCES.index(album.audience) < AUDIENCES.index(before.audience):
+        request_consent(apply, album_id)
     if choices.cover and not ALBUM_PHOTOS.has(apply, AlbumPhotoKey(album_id, choices.cover)):
         raise Refused("invalid_field", f"cover_id: the album has no photo {choices.cover}")
     if album.event != before.event:
@@ -308,6 +311,8 @@ def empty_album(apply: Apply, work: EmptyAlbum) -> EmptyAlbum | None:
     for key, photo in photos:
         ALBUM_PHOTOS.delete(apply, key)
         _tell_post(apply, key, photo, is_used=False)
+    for author in sorted({photo.by for _, photo in photos}):
+        end_request(apply, work.album, author)
     if len(photos) == DELETED_AT_ONCE:
         return work
     consents = list(
@@ -332,6 +337,7 @@ def make_album_link(
     if partition_of(command.album) != apply.partition:
         raise album_not_found(command.album)
     _keep_earlier_consent(apply, command.album, require_own_album(apply, command.album, command.owner))
+    request_consent(apply, command.album)
     link = guest_links.GuestLink(
         command.album, apply.now, command.expires_ms, command.password_hash, may_add, may_download, may_add
     )
@@ -362,6 +368,7 @@ def set_contributor(apply: Apply, command: SetContributor) -> None:
         if len(contributors) >= CONTRIBUTORS_MAX:
             raise Refused("conflict", f"an album has at most {CONTRIBUTORS_MAX} contributors")
         _keep_earlier_consent(apply, album_id, album)
+        request_consent(apply, album_id)
         contributors += (user,)
         notify(apply, user, "album_invited", by=album.owner, subject=album_id, text=album.title)
     elif not leaves and not hidden_between(apply, album.owner, user):
@@ -583,6 +590,7 @@ def agree_to_reach(apply: Apply, command: AgreeToReach) -> None:
         raise Refused("conflict", "who sees the album has changed again; look at it before you agree")
     if user != album.owner and has_photos(apply, album_id, user):
         AGREED.put(apply, AgreedKey(album_id, user), Consent(apply.mint(), reach))
+        end_request(apply, album_id, user)
 
 
 def _keep_earlier_consent(apply: Apply, album_id: int, album: Album) -> None:

@@ -6,6 +6,7 @@ from cluster.partition.commands import Refused
 from node.features.album_access.rows import require_own_album
 from node.features.albums import actions
 from node.features.albums.commands import PHOTOS_MAX, TEXT_MAX, TITLE_MAX, AlbumChoices
+from node.features.albums.consent_reads import count_restricted
 from node.features.albums.page_parts import ALBUM, ALBUMS, explain
 from node.features.albums.views import view_album
 from node.http.problems import checked_id
@@ -60,11 +61,12 @@ def edit_album_form(node: Node, web: Web, request: Request, album_id: int) -> Re
 def _edit_page(node: Node, web: Web, request: Request, album_id: int, **values: Any) -> Response:
     """`values` has what was typed and why it was refused, if a form was sent."""
     with node.database.read() as rows:
-        require_own_album(rows, album_id, request.viewer)
+        restricted = count_restricted(rows, (album_id, require_own_album(rows, album_id, request.viewer)))
         album = view_album(node, rows, album_id, request.viewer)
     fields = {"title": album.title, "text": album.text, "audience": album.audience, "order": album.order}
     shown = {"fields": fields | ({"open": "on"} if album.open else {}), "error": "", **LIMITS, **values}
-    return web.page(request, "album_form.html", 422 if values else 200, album=album, **shown)
+    status = 422 if values else 200
+    return web.page(request, "album_form.html", status, album=album, restricted=restricted, **shown)
 
 
 @routes.add("POST", f"{ALBUM}/edit", "Change an album", publishes=True)

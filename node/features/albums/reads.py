@@ -134,13 +134,17 @@ def is_hidden_upload(rows: Reader, post_id: int, viewer: int) -> bool:
     return True
 
 
+def needs_consent(rows: Reader, post_id: int) -> bool:
+    """Return whether the post is an upload that is not public by itself. Reads the author's rows only."""
+    post = POSTS.get(rows, PostKey(post_id))
+    return post is not None and is_upload(post) and not find_post(rows, post_id, NOBODY)
+
+
 def uploads_of_others(rows: Reader, listed: Listed, by: int = 0) -> Iterator[int]:
     """Yield the media that anybody but the owner has uploaded to the album, or that this user has."""
     for key, photo in ALBUM_PHOTOS.scan(rows, listed[0]):
-        if photo.by != listed[1].owner and by in (0, photo.by):
-            post = POSTS.get(rows, PostKey(photo.post))
-            if post is not None and is_upload(post) and not find_post(rows, photo.post, NOBODY):
-                yield key.media
+        if photo.by != listed[1].owner and by in (0, photo.by) and needs_consent(rows, photo.post):
+            yield key.media
 
 
 def count_held_back(rows: Reader, listed: Listed, user: int) -> int:

@@ -12,7 +12,8 @@ from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.caller import Caller
-from node.runtime.node import ReadNode
+from node.runtime.node import Node, ReadNode
+from node.social.feature_levels import Level
 from node.web.lists import list_of, user_named
 from node.web.shell import Web
 from storage.rows import Reader
@@ -44,14 +45,14 @@ def user_albums_page(
 
 @routes.add("GET", ALBUM, "An album and its photos", sign_in="optional")
 def album_page(
-    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, album_id: int
+    node: Node, web: Web, request: Request, rows: Reader, viewer: int, album_id: int
 ) -> Response:
     listed = album_id, require_album(rows, album_id, viewer)
     album, wall = view_album(node, rows, album_id, viewer), wall_values(node, request, rows, listed, viewer)
     shown = [album.owner, *(album.contributors or ()), *(photo.user for photo in wall["photos"])]
     return web.page(
         request, "album.html", rows=rows, album=album, at=f"{ALBUMS}/{album_id}", **wall,
-        indexable=web.is_indexable(request, shown, rows),
+        indexable=web.is_indexable(request, shown, rows), may_list=node.database.level >= Level.VERSION_1_2,
     )  # fmt: skip
 
 

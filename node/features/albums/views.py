@@ -10,6 +10,7 @@ from node.features.accounts import mention_reads
 from node.features.album_access.consent_rows import reach_of, version_of
 from node.features.album_access.reads import Listed, Shown
 from node.features.album_access.rows import count_waiting, has_photos, may_add, require_album
+from node.features.albums.consent_reads import count_unlisted
 from node.features.albums.reads import (
     SeenPhoto,
     count_held_back,
@@ -86,6 +87,7 @@ class ReachView(msgspec.Struct, frozen=True):
     held_back: int  # your uploads that some of them do not see until you agree
     reduced: int = 0  # your earlier uploads that have at most 1080 pixels and no download until you agree
     guest_downloads: bool = False  # a link lets guests download photos, as far as their authors allow
+    unlisted: int = 0  # your earlier uploads that feeds, mails and the search leave out until you agree
 
 
 class AlbumView(msgspec.Struct, frozen=True):
@@ -229,7 +231,8 @@ def view_reach(rows: Reader, listed: Listed, viewer: int) -> ReachView:
     audience = reach.audience or (FOLLOWERS if reach.is_private else EVERYONE)
     held_back = 0 if viewer == listed[1].owner else count_held_back(rows, listed, viewer)
     reduced = count_reduced(rows, listed[0], viewer)
+    unlisted = count_unlisted(rows, listed[0], viewer)
     downloads = any(row.post == listed[0] and row.may_download for _, row in links_of(rows, listed[1].owner))
     return ReachView(
-        NAMES[audience], bool(reach.newest_link), version_of(reach), held_back, reduced, downloads
+        NAMES[audience], bool(reach.newest_link), version_of(reach), held_back, reduced, downloads, unlisted
     )

@@ -4,6 +4,8 @@ add."""
 from typing import Final
 
 from cluster.partition.commands import Refused
+from node.features.albums.consent_reads import count_restricted
+from node.features.albums.reads import own_albums
 from node.features.guests import actions
 from node.features.guests.actions import PASSWORD_MIN
 from node.features.guests.views import own_links
@@ -54,7 +56,15 @@ def show_links(
         request, "guest_links.html", 422 if error else 200, post=post, fields=fields, error=error, days=DAYS,
         made=own_links(node, request.viewer, web.base(request)), password_min=PASSWORD_MIN,
         has_album_rights=node.database.level >= Level.VERSION_1_1,
+        restricted=_count_restricted(node, fields.get("album", ""), request.viewer),
     )  # fmt: skip
+
+
+def _count_restricted(node: Node, album: str, user: int) -> int:
+    """Return how many photos a new link to this album would not show; 0 unless the user owns it."""
+    with node.database.read() as rows:
+        albums = own_albums(rows, user) if album else ()
+        return sum(count_restricted(rows, listed) for listed in albums if str(listed[0]) == album)
 
 
 @routes.add("POST", PAGE, "Make a link", publishes=True)

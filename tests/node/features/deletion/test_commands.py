@@ -15,7 +15,7 @@ from node.features.albums.commands import (
     MakeFullAlbumLink,
     SetContributor,
 )
-from node.features.albums.consent_commands import AgreeToFullSize
+from node.features.albums.consent_commands import AgreeToFullSize, AgreeToListing
 from node.features.albums.upload_commands import DeleteFailedUploads
 from node.features.announcements.commands import ReadAnnouncement
 from node.features.archives import commands as archives
@@ -188,6 +188,7 @@ def share_albums(network, owner, other):
         network.run(owner, AddAlbumPhotos(user, album, ((post, network.row(post).media[0].media),)))
     network.run(owner, AgreeToReach(other, album, ""))
     network.run(owner, AgreeToFullSize(other, album, True))
+    network.run(owner, AgreeToListing(other, album, True))
     waiting, _ = offer(
         network, owner, network.run(owner, MakeFullAlbumLink(owner, album, 0, "", True, False))
     )

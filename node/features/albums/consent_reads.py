@@ -1,0 +1,75 @@
+"""Finds the uploads that an album shows to fewer people, or in fewer places, until authors agree; pure."""
+
+from collections.abc import Callable, Iterator
+from functools import cache
+
+from node.features.accounts.opening_rows import last_opening
+from node.features.album_access.consent_rows import (
+    EARLIER,
+    GIVEN,
+    Consent,
+    GivenKey,
+    consent_for,
+    includes,
+    is_narrower,
+    is_public,
+    reach_of,
+)
+from node.features.album_access.reads import Listed, is_listed, may_be_shown
+from node.features.album_access.rows import ALBUM_PHOTOS, AlbumPhoto
+from node.features.albums.reads import needs_consent
+from node.social.keys import PostKey
+from node.social.records import POSTS
+from node.social.visibility import GUESTS, NOBODY, find_post, hidden_between
+from storage.rows import Reader
+
+
+def with_narrower_consent(rows: Reader, listed: Listed) -> Iterator[AlbumPhoto]:
+    """Yield the photos that others added for fewer people than see the album now, also those from posts.
+    Reads the owner's rows only."""
+    if _was_widened(rows, listed):
+        owner, present = listed[1].owner, reach_of(rows, *listed)
+        yield from _of_others(rows, listed, lambda consent: is_narrower(rows, consent, owner, present))
+
+
+def awaits_consent(rows: Reader, listed: Listed, viewer: int, link: int = 0) -> bool:
+    """Return whether only a missing consent hides an upload from the viewer; for the owner, whether it may
+    hide one from anybody. `link` is that of a guest."""
+    owner = listed[1].owner
+    if viewer == owner:
+        return any(needs_consent(rows, photo.post) for photo in with_narrower_consent(rows, listed))
+    if not _was_widened(rows, listed):
+        return False
+    return any(
+        (post := POSTS.get(rows, PostKey(photo.post)))
+        and may_be_shown(rows, post, viewer)
+        and not hidden_between(rows, owner, photo.by)
+        and not find_post(rows, photo.post, NOBODY if viewer == GUESTS else viewer)
+        for photo in _of_others(rows, listed, lambda given: not includes(rows, given, owner, viewer, link))
+    )
+
+
+def count_restricted(rows: Reader, listed: Listed) -> int:
+    """Return how many uploads of others would need their authors' consent to be seen by more people."""
+    photos = _of_others(rows, listed, lambda consent: not is_public(consent.reach))
+    return sum(needs_consent(rows, photo.post) for photo in photos)
+
+
+def count_unlisted(rows: Reader, album_id: int, user: int) -> int:
+    """Return how many of the user's uploads to the album are in no feed and in nobody else's search."""
+    own = [photo for _, photo in ALBUM_PHOTOS.scan(rows, album_id) if photo.by == user]
+    return sum(needs_consent(rows, photo.post) for photo in own if not is_listed(rows, album_id, photo))
+
+
+def _was_widened(rows: Reader, listed: Listed) -> bool:
+    """Return False if the album's reach has not grown since it got photos, which spares reading them."""
+    return last_opening(rows, listed[1].owner) > listed[0] or GIVEN.has(rows, GivenKey(listed[0], EARLIER))
+
+
+def _of_others(rows: Reader, listed: Listed, is_meant: Callable[[Consent], bool]) -> Iterator[AlbumPhoto]:
+    """Yield the photos of anybody but the owner whose consent passes the test."""
+    album_id, album = listed
+    test = cache(is_meant)  # after an agreement, all photos of its author have the same
+    for key, photo in list(ALBUM_PHOTOS.scan(rows, album_id)):
+        if photo.by != album.owner and test(consent_for(rows, album_id, album, key.media, photo.by)):
+            yield photo

@@ -1,0 +1,85 @@
+"""Notifies the authors whose uploads wait for their consent, after an album got a wider audience."""
+
+from collections.abc import Callable
+from typing import Any, Final
+
+import msgspec
+
+from cluster.partition.apply import Apply
+from node.features.accounts.opening_rows import AccountOpened
+from node.features.album_access.rows import ALBUMS, may_see
+from node.features.albums.consent_reads import with_narrower_consent
+from node.features.albums.reads import needs_consent, own_albums
+from node.social.album_uses import AlbumKey
+from node.social.audiences import EVERYONE, FOLLOWERS
+from node.social.feature_levels import Level
+from node.social.state_machine import encode
+from node.social.stored_notifications import has_unread, notify, retract
+from storage.ids import partition_of
+
+AUTHORS_AT_ONCE: Final = 200  # two changes each
+POSTS_MAX: Final = 100  # of one author, among which an upload is looked for
+QUIET_MS: Final = 3600 * 1000  # inviting a whole class notifies each author once
+
+
+class RequestConsent(msgspec.Struct, array_like=True, frozen=True, tag=2842):
+    """Work: request it from the album's authors whose ids are above `after`."""
+
+    album: int
+    after: int
+
+
+class ConsentRequested(msgspec.Struct, array_like=True, frozen=True, tag=2841):
+    """Sent to the author's partition, because only that knows which of the posts are uploads."""
+
+    author: int
+    album: int
+    title: str
+    posts: tuple[int, ...]
+
+
+def request_consent(apply: Apply, album_id: int) -> None:
+    """Call this when an album gets wider."""
+    album = ALBUMS.get(apply, AlbumKey(album_id))
+    if apply.level >= Level.VERSION_1_2 and album is not None and album.photos:
+        apply.add_work(encode(RequestConsent(album_id, 0)))
+
+
+def end_request(apply: Apply, album_id: int, author: int) -> None:
+    if apply.level >= Level.VERSION_1_2:
+        retract(apply, author, "album_consent", by=0, subject=album_id)
+
+
+def account_opened(apply: Apply, work: AccountOpened) -> None:
+    for album_id, album in sorted(own_albums(apply, work.user)):
+        if album.audience in (EVERYONE, FOLLOWERS):
+            request_consent(apply, album_id)
+
+
+def send_requests(apply: Apply, work: RequestConsent) -> RequestConsent | None:
+    album = ALBUMS.get(apply, AlbumKey(work.album))
+    if album is None:
+        return None
+    posts: dict[int, list[int]] = {}
+    # Photos with details are uploads; the others may be.
+    for photo in sorted(with_narrower_consent(apply, (work.album, album)), key=lambda row: row.more is None):
+        if photo.by > work.after:
+            posts.setdefault(photo.by, []).append(photo.post)
+    authors = sorted(posts)[:AUTHORS_AT_ONCE]
+    for author in authors:
+        if may_see(apply, album, author):  # others cannot agree, and must not learn a later title
+            request = ConsentRequested(author, work.album, album.title, tuple(posts[author][:POSTS_MAX]))
+            apply.send(partition_of(author), encode(request))
+    return RequestConsent(work.album, authors[-1]) if len(posts) > AUTHORS_AT_ONCE else None
+
+
+def consent_requested(apply: Apply, _: int, message: ConsentRequested) -> None:
+    author, album_id = message.author, message.album
+    own = (post for post in message.posts if partition_of(post) == apply.partition)
+    is_known = has_unread(apply, author, "album_consent", album_id, apply.now - QUIET_MS)
+    if not is_known and any(needs_consent(apply, post) for post in own):
+        notify(apply, author, "album_consent", by=0, subject=album_id, text=message.title)
+
+
+MESSAGES: Final[dict[type, Callable[..., Any]]] = {ConsentRequested: consent_requested}
+WORK: Final[dict[type, Callable[..., Any]]] = {AccountOpened: account_opened, RequestConsent: send_requests}
