@@ -1,11 +1,12 @@
 """Decides who sees a photo in an album, and thereby its post and comments; pure.
 
 An upload is a post that `node/social/visibility.py` shows only to its author. The functions here are the
-counterparts that also ask its albums. Readers choose them explicitly, so feeds, the search and other servers
-never get an upload. They read the partitions of the albums; apply functions use `reaction_rows.py`.
+counterparts that also ask its albums. Readers choose them explicitly, so timelines and other servers never
+get an upload. They read the partitions of the albums; apply functions use `reaction_rows.py`.
 """
 
 from collections.abc import Iterable, Iterator
+from functools import cache
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -28,7 +29,7 @@ from node.features.album_access.rows import (
     AlbumPhotoKey,
     may_see,
 )
-from node.social.album_uses import ALBUM_USES, AlbumKey, guest_of, is_upload
+from node.social.album_uses import ALBUM_USES, AlbumKey, AlbumUseKey, guest_of, is_upload
 from node.social.audiences import COMMENT_AUDIENCES
 from node.social.guest_links import find_link, links_of
 from node.social.hiding import REVIEW
@@ -44,6 +45,7 @@ from node.social.visibility import (
     hidden_between,
     is_gone,
     is_limited,
+    muted,
     withheld_comments,
 )
 from storage.ids import partition_of
@@ -119,6 +121,26 @@ def in_albums(rows: Reader, post_id: int, viewer: int, *only: int) -> Iterator[t
         shown = find_shown(rows, within, media, viewer) if may_see(rows, within[1], viewer) else None
         if shown is not None and shown.post_id == post_id:
             yield within, shown
+
+
+def listed_uploads(rows: Reader, post_ids: Iterable[int], viewer: int) -> Iterator[int]:
+    """Yield those of the uploads that the search may show to the viewer, without those of muted people."""
+
+    @cache
+    def open_album(album_id: int) -> Album | None:
+        album = ALBUMS.get(rows, AlbumKey(album_id))
+        return album if album and may_see(rows, album, viewer) else None
+
+    def is_offered(use: AlbumUseKey) -> bool:
+        album = open_album(use.album)
+        shown = find_shown(rows, (use.album, album), use.media, viewer) if album else None
+        if shown is None or not shown.post.published or muted(rows, viewer, [shown.post.author]):
+            return False
+        return is_listed(rows, use.album, shown.photo)
+
+    for post_id in post_ids:
+        if any(is_offered(use) for use, _ in list(islice(ALBUM_USES.scan(rows, post_id), USES_READ_MAX))):
+            yield post_id
 
 
 def _uses(rows: Reader, post_id: int, *only: int) -> Iterator[tuple[Listed, int]]:

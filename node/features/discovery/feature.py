@@ -3,6 +3,7 @@
 from functools import partial
 
 from cluster.partition.keys import META_PARTITION
+from node.features.booking.rows import BOOKING_ROWS
 from node.features.discovery import explore_api, explore_pages, search_api, search_pages, tags_api
 from node.features.discovery.explorer import Explorer
 from node.features.discovery.feed_tags import tag_places
@@ -33,7 +34,7 @@ def install(app: App) -> None:
     follow_holdings(frozenset())
     engine.holdings.on_change(follow_holdings)
     engine.on_changes(index.changed)
-    engine.on_rows(index.albums_changed, ALBUM_ROWS)
+    engine.on_rows(index.rows_changed, ALBUM_ROWS, BOOKING_ROWS)
     engine.on_installed(lambda partition: None if partition == META_PARTITION else index.installed(partition))
     app.tasks.append(index.run)
     app.run(explorer.run)

@@ -37,13 +37,13 @@ from cluster.partition.change_stream import StreamRecord
 from cluster.partition.keys import HEADS, HEADS_PARTITION, Head, HeadKey
 from cluster.replication.holdings import HeldSnapshot, Holdings, NotHeld
 from cluster.routing.footprint import note_read_of_all
+from node.features.booking.rows import EventKey
 from node.features.discovery.index_file import RECORDS_MAX, IndexFile, IndexStatistics, Unusable
 from node.features.discovery.index_part import Feature
 from node.features.discovery.read_connection import ReadConnection
 from node.runtime.logs import get_logger
 from node.social.album_uses import AlbumKey
 from node.social.changes import Liked, Unliked, decode
-from storage.ids import partition_of
 from storage.shard import Shard, Snapshot
 from storage.space import disable_copy_on_write
 
@@ -67,7 +67,8 @@ READS_MAX: Final = 4  # at the same time; further ones wait
 READ_CACHE_KIB: Final = 8 << 10  # of each connection that reads
 SQLITE_MIN: Final = (3, 35)  # for RETURNING
 _DAMAGE: Final = ("SQLITE_CORRUPT", "SQLITE_NOTADB")  # beginnings of SQLite's names for damaged files
-_ALBUM_KEY_BYTES: Final = len(AlbumKey(0).encode())
+# The keys of albums and events without their partitions and ids.
+_COMPARED: Final = {key[2:3] + key[11:] for key in (AlbumKey(0).encode(), EventKey(0).encode())}
 _NAME: Final = "index-{}.db"
 _SUFFIXES: Final = ("", "-wal", "-shm")  # of the files of a database
 
@@ -131,7 +132,7 @@ class DiscoveryStatistics(msgspec.Struct, frozen=True):
 
 
 class DiscoveryIndex:
-    """`changed`, `albums_changed` and `installed` receive the engine's events; `run` runs in a nursery."""
+    """`changed`, `rows_changed` and `installed` receive the engine's events; `run` runs in a nursery."""
 
     def __init__(self, folder: Path, source: Source, partitions: int, features: Sequence[Feature]) -> None:
         self._folder = folder
@@ -141,7 +142,7 @@ class DiscoveryIndex:
         self._changed: dict[int, float] = {}  # partitions, and since when they have new changes
         self._following_since: float | None = None  # that time, for the partition in progress
         self._installed: set[int] = set()  # partitions whose rows a snapshot has replaced
-        self._album_homes: set[int] = set()  # partitions in which an album has changed
+        self._outdated: set[int] = set()  # partitions in which an album or an event has changed
         self._absent: frozenset[int] = frozenset()
         self._lost: set[int] = set()  # partitions that have left since the last step, even if they are back
         self._is_distributed = False
@@ -176,12 +177,12 @@ class DiscoveryIndex:
         if not self._woken.is_set():
             self._woken.set()
 
-    def albums_changed(self, keys: Iterable[bytes]) -> None:
-        """Receive the written keys of ALBUM_ROWS."""
+    def rows_changed(self, keys: Iterable[bytes]) -> None:
+        """Receive the written keys of ALBUM_ROWS and BOOKING_ROWS."""
         for key in keys:
-            if len(key) == _ALBUM_KEY_BYTES and key[-1] == AlbumKey.KIND:
-                home = partition_of(AlbumKey.decode(key).album)
-                self._album_homes.add(home)
+            if key[2:3] + key[11:] in _COMPARED:
+                home = int.from_bytes(key[:2], "big")
+                self._outdated.add(home)
                 self._changed.setdefault(home, time.monotonic())
                 self._hurry()
 
@@ -192,7 +193,7 @@ class DiscoveryIndex:
     def installed(self, partition: int) -> None:
         """A snapshot has replaced the rows of a partition, with its stream."""
         self._installed.add(partition)
-        self._album_homes.add(partition)
+        self._outdated.add(partition)
         self._changed.setdefault(partition, time.monotonic())
         self._hurry()
 
@@ -350,7 +351,7 @@ class DiscoveryIndex:
             for index in list(self._files):
                 with self._replaced_if_unusable(index):
                     index.check(heads)
-        self._follow_albums()
+        self._compare_outdated()
         began = time.monotonic()
         for partition, since in list(self._changed.items()):
             began = rest_after(began)
@@ -425,14 +426,14 @@ class DiscoveryIndex:
                 has_more |= index.follow(rows, partition) == RECORDS_MAX
         return has_more
 
-    def _follow_albums(self) -> None:
-        while self._album_homes:
-            home = self._album_homes.pop()
+    def _compare_outdated(self) -> None:
+        while self._outdated:
+            home = self._outdated.pop()
             for index in self._files:
-                index.outdate_albums(home)
+                index.outdate(home)
         for index in list(self._files):
             with self._source.read() as rows, self._replaced_if_unusable(index):
-                index.follow_albums(rows, pauses())
+                index.compare_outdated(rows, pauses())
 
     def _build(self) -> None:
         newest = self._files[-1]

@@ -118,7 +118,7 @@ class IndexFile:
         self._next: dict[int, int] = {}
         self._unbuilt: set[int] = set()
         self._leaving: set[int] = set()  # partitions whose objects are being removed
-        self._compared: set[int] = set()  # partitions whose albums are up to date
+        self._compared: set[int] = set()  # partitions whose albums and events are up to date
         self._is_shared = False
         for partition, following, stage in followed:
             if not following:
@@ -204,7 +204,7 @@ class IndexFile:
         with _Transaction(self.tables):
             for feature in self._features:
                 batch = feature.objects(self.tables, scope, OBJECTS_MAX)
-                if batch.users or batch.posts or batch.comments or batch.albums_in:
+                if batch.users or batch.posts or batch.comments or batch.compared:
                     feature.update(self.tables, _NoRows(), msgspec.structs.replace(batch, pause=pause))
                     return True
             self.tables.execute("DELETE FROM followed WHERE next = 0")
@@ -280,14 +280,14 @@ class IndexFile:
         self._records += len(records)
         return len(records)
 
-    def outdate_albums(self, partition: int) -> None:
+    def outdate(self, partition: int) -> None:
         self._compared.discard(partition)
 
-    def follow_albums(self, rows: Reader, pause: Callable[[], None] = lambda: None) -> None:
-        """Compare the albums of partitions that are new or outdated; after the file was opened, of all."""
+    def compare_outdated(self, rows: Reader, pause: Callable[[], None] = lambda: None) -> None:
+        """Compare the albums and events of new or outdated partitions; after the file was opened, of all."""
         if partitions := sorted(self._next.keys() - self._compared):
             with _Transaction(self.tables):
-                self._update(rows, Batch(albums_in=partitions, pause=pause))
+                self._update(rows, Batch(compared=partitions, pause=pause))
             self._compared.update(partitions)
 
     def _own(self, batch: Batch) -> Batch:

@@ -29,7 +29,7 @@ class Batch(msgspec.Struct, frozen=True):
     is_build: bool = False
     records: Mapping[int, Post] | None = None  # of the posts that exist, if they were read already
     pause: Callable[[], None] = lambda: None  # for parts to call often: it lets requests have their turn
-    albums_in: Sequence[int] = ()  # partitions whose albums may differ; the change streams name no albums
+    compared: Sequence[int] = ()  # partitions whose albums or events may differ, which no stream names
 
     def read_posts(self, rows: Reader) -> Mapping[int, Post]:
         """Return the records of the posts that exist."""

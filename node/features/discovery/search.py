@@ -48,7 +48,8 @@ MERGED_MAX: Final = 10_000  # matches of a beginning that SQLite merges: two mil
 COMPLETIONS_MAX: Final = 10_000  # words of the vocabulary that are read to split a beginning
 FORMS_MAX: Final = 200  # into which a beginning is split
 
-Kind = Literal["people", "posts", "tags", "places", "comments", "albums"]
+ResultKind = Literal["people", "posts", "tags", "places", "comments", "albums", "events"]
+Kind = Literal[ResultKind, "uploads"]  # the results have uploads among the posts
 NAMED: Final = ("tags", "places")  # kinds that belong to no partition, and whose ids differ between indexes
 Searches = list[tuple[Term, ...]]  # alternatives
 Candidate = tuple[int, int, int, str, str]  # id, popularity, owner, name, and the words of a name
@@ -90,6 +91,10 @@ class _Table(NamedTuple):
 
 
 _FOLLOWED: Final = "IN (SELECT value FROM json_each(:follows))"
+_OF_OWNER: Final = f"""
+    NOT o.closed AND EXISTS (SELECT 1 FROM search_people AS p WHERE p.id = o.owner AND NOT p.closed)
+    OR o.owner {_FOLLOWED}
+"""
 _TABLES: Final[dict[Kind, _Table]] = {
     "people": _Table("o.followers", "o.id", f"(o.closed % 2 = 0 OR o.id {_FOLLOWED})", is_name=True),
     "posts": _Table(
@@ -103,12 +108,10 @@ _TABLES: Final[dict[Kind, _Table]] = {
     ),
     "albums": _Table(
         "o.photos", "o.owner",
-        f"""(
-            NOT o.closed AND EXISTS (SELECT 1 FROM search_people AS p WHERE p.id = o.owner AND NOT p.closed)
-            OR o.owner {_FOLLOWED}
-            OR EXISTS (SELECT 1 FROM json_each(o.contributors) AS c WHERE c.value {_FOLLOWED})
-        )""",
+        f"({_OF_OWNER} OR EXISTS (SELECT 1 FROM json_each(o.contributors) AS c WHERE c.value {_FOLLOWED}))",
     ),
+    "events": _Table("o.starts", "o.owner", f"({_OF_OWNER})"),
+    "uploads": _Table("o.likes", "o.author", "true", guard="0"),
 }  # fmt: skip
 
 

@@ -7,7 +7,8 @@ import msgspec
 from msgspec import Meta
 
 from node.features.albums.views import AlbumView
-from node.features.discovery.search import Kind, Rank
+from node.features.booking.coming import ComingEvent
+from node.features.discovery.search import Kind, Rank, ResultKind
 from node.features.discovery.search_views import MIXED, PAGE, PlaceView, TagView, find, list_name, resolve
 from node.features.discovery.text import QUERY_MAX
 from node.features.posts.reads import CommentView
@@ -29,7 +30,7 @@ SearchText = Annotated[str, Meta(max_length=QUERY_MAX)]
 
 class SearchQuery(PageQuery, frozen=True):
     q: SearchText = ""
-    kind: Kind | None = None  # None: the first results of each kind
+    kind: ResultKind | None = None  # None: the first results of each kind
 
 
 class SuggestionQuery(Body, frozen=True):
@@ -45,6 +46,7 @@ class SearchResults(msgspec.Struct, frozen=True):
     posts: tuple[PostView, ...]
     comments: tuple[CommentView, ...]
     albums: tuple[AlbumView, ...]
+    events: tuple[ComingEvent, ...]  # also past ones
     next_cursor: str | None  # only of a search for one kind
 
 
@@ -55,7 +57,7 @@ class Suggestions(msgspec.Struct, frozen=True):
 
 
 @routes.add(
-    "GET", "/v1/search", "Search people, posts, albums, hashtags, places and comments; `kind` selects one",
+    "GET", "/v1/search", "Search people, posts, albums, events, hashtags, places and comments, or one `kind`",
     query=SearchQuery, answers={200: SearchResults}, sign_in="optional",
     problems=("invalid_cursor", "unavailable"),
 )  # fmt: skip

@@ -12,7 +12,7 @@ from node.features.discovery import actions, search_views, tag_posts, tag_views
 from node.features.discovery.cards import Cards
 from node.features.discovery.explore_views import EXPLORE_LIMIT, PostPages, suggested_people, suggested_posts
 from node.features.discovery.explorer import Explorer
-from node.features.discovery.search import Kind, Rank
+from node.features.discovery.search import Rank, ResultKind
 from node.features.discovery.search_views import MIXED, authors_shown, from_index
 from node.features.discovery.site_index import SiteIndex
 from node.features.discovery.tag_posts import Order, Place
@@ -44,7 +44,7 @@ async def explore(
     text = request.query.get("q", "").strip()[:QUERY_MAX]
     if not text:
         return await start_page(node, web, html, request)
-    kind = next((name for name in get_args(Kind) if name == request.query.get("kind")), None)
+    kind = next((name for name in get_args(ResultKind) if name == request.query.get("kind")), None)
     cursors, after = list_of(node, request, search_views.list_name(kind, text), Rank)
     limits = {kind: search_views.PAGE} if kind else MIXED
     resolved = await search_views.resolve(caller, text)

@@ -1,4 +1,4 @@
-"""The tables of the search: the words of people, posts, comments and albums, and hashtags and places.
+"""The tables of the search: the words of people, posts, comments, albums and events, and hashtags and places.
 
 Each row is derived from the present rows of its object. `public` means that everybody may see a post; it only
 saves looking at posts that a reader will probably not see, and is never what decides about access. Hashtags
@@ -9,7 +9,7 @@ Words have tables of their own, so that the others stay small: a search compares
 
 import sqlite3
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from itertools import chain
 from typing import Final, NamedTuple
 
@@ -17,10 +17,11 @@ import msgspec
 from blake3 import blake3
 
 from node.features.album_access.rows import ALBUMS, SITE_ALBUMS
+from node.features.booking.rows import BOOKING_EVENTS, UPCOMING_EVENTS, Event, EventKey
 from node.features.discovery.index_part import Batch, note_deleted_words
 from node.features.discovery.scope import Scope
 from node.features.discovery.text import TYPO_LETTERS_MIN, WORD_MAX, folded, words
-from node.social.album_uses import AlbumKey
+from node.social.album_uses import AlbumKey, is_upload
 from node.social.audiences import ME, audience_of
 from node.social.grids import is_album_only
 from node.social.keys import CommentKey, CommentPostKey, CountsKey, PostKey, RemoteObjectKey, UserKey
@@ -80,13 +81,28 @@ CREATE TABLE search_albums(
 );
 CREATE INDEX search_albums_home ON search_albums(home);
 CREATE INDEX search_albums_photos ON search_albums(photos);
+CREATE TABLE search_events(
+    id INTEGER PRIMARY KEY,
+    home INTEGER NOT NULL,
+    owner INTEGER NOT NULL,
+    starts INTEGER NOT NULL,
+    closed INTEGER NOT NULL,
+    digest BLOB NOT NULL
+);
+CREATE INDEX search_events_home ON search_events(home);
+CREATE INDEX search_events_starts ON search_events(starts);
+-- Uploads again. Only their albums know who sees them, so they must not take the places of other posts.
+CREATE TABLE search_uploads(
+    id INTEGER PRIMARY KEY, author INTEGER NOT NULL, likes INTEGER NOT NULL
+);
+CREATE INDEX search_uploads_likes ON search_uploads(likes);
 CREATE TABLE search_vocabulary(
     word TEXT PRIMARY KEY,
     count INTEGER NOT NULL,
     public INTEGER NOT NULL  -- how many public posts have it
 ) WITHOUT ROWID;
 """
-KINDS: Final = ("people", "posts", "comments", "tags", "places", "albums")
+KINDS: Final = ("people", "posts", "comments", "tags", "places", "albums", "events", "uploads")
 # The words need no tokenizer: they are separated by spaces and have no other ASCII characters than letters
 # and digits. Prefixes of up to three letters have indexes of their own, as so many words begin with them.
 _WORDS: Final = """
@@ -116,7 +132,7 @@ class _Added(NamedTuple):
 
 class SearchTables:
     name: Final = "search"
-    format: Final = 9
+    format: Final = 10
     schema: Final = _SCHEMA + "".join(map(_WORDS.format, KINDS))
 
     def objects(self, tables: sqlite3.Connection, scope: Scope, limit: int) -> Batch:
@@ -124,8 +140,9 @@ class SearchTables:
             find = f"SELECT id FROM search_{kind} WHERE {scope.has('id')} LIMIT ?"
             if ids := [number for (number,) in tables.execute(find, (limit,))]:
                 return msgspec.structs.replace(Batch(), **{field: ids})
-        homes = tables.execute(f"SELECT DISTINCT home FROM search_albums WHERE {scope.has('id')}")
-        return Batch(albums_in=[home for (home,) in homes])
+        of_kind = [f"SELECT home FROM search_{kind} WHERE {scope.has('id')}" for kind in ("albums", "events")]
+        homes = tables.execute(" UNION ".join(of_kind))
+        return Batch(compared=[home for (home,) in homes])
 
     def update(self, tables: sqlite3.Connection, rows: Reader, batch: Batch) -> None:
         update = _Update(tables, rows)
@@ -136,8 +153,9 @@ class SearchTables:
             update.posts(batch)
         if batch.comments:
             update.comments(batch)
-        for partition in batch.albums_in:
+        for partition in batch.compared:
             update.albums(partition, batch)
+            update.events(partition, batch)
         update.vocabulary()
 
 
@@ -165,6 +183,15 @@ class _Update:
         if new is not None:
             self._run(f"INSERT INTO search_{kind}_words(rowid, words) VALUES (?, ?)", (number, new))
             self._counts.update(set(new.split(" ")))
+
+    def _put(self, kind: str, number: int, text: str, columns: tuple[object, ...]) -> None:
+        self._replace_words(kind, number, self._words_of(kind, number), " ".join(words(text)))
+        marks = ", ?" * len(columns)
+        self._run(f"INSERT OR REPLACE INTO search_{kind} VALUES (?{marks})", (number, *columns))
+
+    def _remove(self, kind: str, number: int) -> None:
+        self._replace_words(kind, number, self._words_of(kind, number), None)
+        self._run(f"DELETE FROM search_{kind} WHERE id = ?", (number,))
 
     def _count_public(self, text: str, *, is_public: bool) -> None:
         """Count the words of a post that becomes public, or stops to be."""
@@ -262,6 +289,8 @@ class _Update:
                 post = _unlisted(post) if is_remote(accounts[post.author]) else post
                 old = self._indexed(number) if number in known else None
                 self._change_post(number, post, old, is_open=post.author in open_authors)
+                if is_upload(post):
+                    self._change_upload(number, post)
             elif number in known:
                 self._withdraw(number)
             batch.pause()
@@ -291,6 +320,14 @@ class _Update:
             self._untag(number, old)
             self._replace_words("posts", number, old.words, None)
             self._run("DELETE FROM search_posts WHERE id = ?", (number,))
+            self._remove("uploads", number)
+
+    def _change_upload(self, number: int, post: Post) -> None:
+        """Index only the texts that everybody gets who sees the upload in an album."""
+        if (text := text_of(msgspec.structs.replace(post, location=""))).strip():
+            self._put("uploads", number, text, (post.author, post.likes))
+        else:
+            self._remove("uploads", number)
 
     def _change_post(self, number: int, post: Post, old: _Indexed | None, *, is_open: bool) -> None:
         closed = _closed(post)
@@ -381,8 +418,7 @@ class _Update:
     def _discount(self, kind: str, number: int, public: int, is_used: str) -> None:
         self._run(f"UPDATE search_{kind} SET posts = posts - ? WHERE id = ?", (public, number))
         if self._run(is_used, (number,)).fetchone() is None:
-            self._replace_words(kind, number, self._words_of(kind, number), None)
-            self._run(f"DELETE FROM search_{kind} WHERE id = ?", (number,))
+            self._remove(kind, number)
 
     # --- comments --------------------------------------------------------------------------------------
     def comments(self, batch: Batch) -> None:
@@ -418,24 +454,35 @@ class _Update:
         for (number,) in self._run("SELECT id FROM search_comments WHERE post = ?", (post,)).fetchall():
             self._remove_comment(number, self._words_of("comments", number))
 
-    # --- albums ----------------------------------------------------------------------------------------
+    # --- albums and events -----------------------------------------------------------------------------
     def albums(self, partition: int, batch: Batch) -> None:
-        """Compare the albums of a partition with their rows."""
-        known = dict(self._run("SELECT id, digest FROM search_albums WHERE home = ?", (partition,)))
-        keys = [AlbumKey(key.album).encode() for key, _ in SITE_ALBUMS.scan(self._rows, partition)]
-        for key, value in self._rows.get_many(keys).items():
-            number, digest = AlbumKey.decode(key).album, blake3(value).digest(length=16)
-            if known.pop(number, None) != digest:
-                album = ALBUMS.codec.decode(key, value)
-                new = " ".join(words(f"{album.title}\n{album.text}"))
-                self._replace_words("albums", number, self._words_of("albums", number), new)
-                invited = msgspec.json.encode(album.contributors).decode()
-                row = number, partition, album.owner, album.photos, bool(album.audience), invited, digest
-                self._run("INSERT OR REPLACE INTO search_albums VALUES (?, ?, ?, ?, ?, ?, ?)", row)
+        ids = {AlbumKey(key.album).encode(): key.album for key, _ in SITE_ALBUMS.scan(self._rows, partition)}
+        for key, value, digest in self._changed("albums", partition, ids, batch):
+            album = ALBUMS.codec.decode(key, value)
+            invited = msgspec.json.encode(album.contributors).decode()
+            columns = partition, album.owner, album.photos, bool(album.audience), invited, digest
+            self._put("albums", ids[key], f"{album.title}\n{album.text}", columns)
+
+    def events(self, partition: int, batch: Batch) -> None:
+        listed = UPCOMING_EVENTS.scan(self._rows, partition)  # it keeps past ones, too
+        ids = {EventKey(key.event).encode(): key.event for key, _ in listed}
+        for key, value, digest in self._changed("events", partition, ids, batch):
+            event = BOOKING_EVENTS.codec.decode(key, value)
+            columns = partition, event.organiser, event.terms.starts_ms, bool(event.terms.audience), digest
+            self._put("events", ids[key], event_text(event), columns)
+
+    def _changed(
+        self, kind: str, partition: int, ids: dict[bytes, int], batch: Batch
+    ) -> Iterator[tuple[bytes, bytes, bytes]]:
+        """Yield the key, value and digest of each row that differs from the index, and then remove the
+        partition's objects that have no row. `ids` has all of the present ones, by their keys."""
+        known = dict(self._run(f"SELECT id, digest FROM search_{kind} WHERE home = ?", (partition,)))
+        for key, value in self._rows.get_many(ids).items():
+            if known.pop(ids[key], None) != (digest := blake3(value).digest(length=16)):
+                yield key, value, digest
             batch.pause()
         for number in known:
-            self._replace_words("albums", number, self._words_of("albums", number), None)
-            self._run("DELETE FROM search_albums WHERE id = ?", (number,))
+            self._remove(kind, number)
 
 
 def _unlisted(post: Post) -> Post:
@@ -472,6 +519,10 @@ def names_of(account: User) -> str:
     name_words = words(f"{account.username} {account.display_name}")
     joined = "".join(folded(account.username).split())
     return " ".join(dict.fromkeys((*name_words, joined)))
+
+
+def event_text(event: Event) -> str:
+    return "\n".join((event.terms.title, event.terms.place, event.terms.text))
 
 
 def text_of(post: Post) -> str:

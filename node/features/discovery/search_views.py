@@ -8,13 +8,19 @@ from functools import partial
 from typing import Any, Final, TypeVar
 
 import msgspec
+from msgspec.structs import astuple
 
 from cluster.clock import now_ms
 from cluster.row_cache.exactness import exactness
+from node.features.album_access.reads import listed_uploads
 from node.features.album_access.rows import ALBUMS, may_see
 from node.features.albums.views import AlbumView, view_albums
+from node.features.booking.coming import ComingEvent
+from node.features.booking.reads import is_listed
+from node.features.booking.rows import BOOKING_EVENTS, EventKey
 from node.features.discovery.index import NotReady
 from node.features.discovery.search import EXAMPLES_MAX, Kind, Match, Rank, add_new, enough
+from node.features.discovery.search_tables import event_text
 from node.features.discovery.site_index import SiteIndex
 from node.features.discovery.site_search import SiteSearch
 from node.features.discovery.text import has_all, terms, words
@@ -39,12 +45,20 @@ from node.social.records import COMMENT_POSTS, Comment
 from storage.rows import Reader
 
 # How many results of each kind a search without `kind` shows, in the order of the page.
-MIXED: Final[dict[Kind, int]] = {"people": 6, "tags": 8, "places": 4, "albums": 6, "posts": 24, "comments": 4}
+MIXED: Final[dict[Kind, int]] = {
+    "people": 6, "tags": 8, "places": 4, "albums": 6, "events": 4, "posts": 24, "comments": 4,
+}  # fmt: skip
 PAGE: Final = 24  # results of one kind
 # The index also counts hidden ones of these, so a missing correction would reveal their words.
-_OVERCOUNTED: Final[tuple[Kind, ...]] = ("people", "places", "posts", "comments", "albums")
+_OVERCOUNTED: Final[tuple[Kind, ...]] = (
+    "people", "places", "posts", "comments", "albums", "events", "uploads",
+)  # fmt: skip
+# Nodes below these levels reject a query for these kinds.
+_LEVELS: Final = {"albums": Level.VERSION_1_1, "events": Level.VERSION_1_2, "uploads": Level.VERSION_1_2}
+BATCH_MAX: Final = 200  # matches that are checked at once, after many hidden ones
 UNRESOLVED: Final = Resolved()
 T = TypeVar("T")
+View = Callable[[Sequence[Match]], Mapping[int, Any]]  # returns the visible matches by their ids
 
 
 class TagView(msgspec.Struct, frozen=True):
@@ -65,6 +79,7 @@ class Found(msgspec.Struct):
     tags: list[TagView] = []
     places: list[PlaceView] = []
     albums: list[AlbumView] = []
+    events: list[ComingEvent] = []
     posts: list[bytes] = []
     comments: list[CommentView] = []
     after: Rank | None = None  # of the last result, if there are more of a single kind
@@ -99,15 +114,31 @@ class _Visible:
         results = Found()
         for kind, limit in limits.items():
             candidates = matches.get(kind, [])
+            view: View = partial(self._view, kind)
+            if kind == "posts" and (uploads := matches.get("uploads")):
+                candidates, view = self._with_uploads(candidates, uploads)
             exact = {"people": self._named, "posts": self._linked}.get(kind)
             if exact:  # on the first page, and on no other one
                 first = [Match(Rank(-1, 0, 0, 0, -exact))] if after is None else []
                 candidates = [*first, *(match for match in candidates if match.id != exact)]
-            shown, last = take(candidates, after, limit, partial(self._view, kind))
+            shown, last = take(candidates, after, limit, view)
             setattr(results, kind, shown)
             if len(limits) == 1:
                 results.after = last
         return results
+
+    def _with_uploads(self, posts: list[Match], uploads: list[Match]) -> tuple[list[Match], View]:
+        """Return both kinds as one list, and its view. A match is checked as the kind that found it."""
+        post_ids, in_albums = {self._linked, *(match.id for match in posts)}, {hit.id: hit for hit in uploads}
+
+        def view(matches: Sequence[Match]) -> Mapping[int, bytes]:
+            return {
+                **self._view("uploads", [match for match in matches if match.id in in_albums]),
+                **self._view("posts", [match for match in matches if match.id in post_ids]),
+            }
+
+        both = {match.id: match for match in posts} | in_albums
+        return sorted(both.values(), key=lambda match: astuple(match.rank)), view
 
     def has_few(self, kind: Kind, matches: Sequence[Match]) -> bool:
         """Return whether too few of the matches without corrections are visible, although the index has
@@ -118,12 +149,14 @@ class _Visible:
 
     def _view(self, kind: Kind, matches: Sequence[Match]) -> Mapping[int, Any]:
         """Return the visible matches by their ids. Each is checked and rendered once."""
-        views: dict[Kind, Callable[[Sequence[Match]], Mapping[int, Any]]] = {
+        views: dict[Kind, View] = {
             "people": self._people,
             "tags": self._tags,
             "places": self._places,
             "albums": self._albums,
+            "events": self._events,
             "posts": self._posts,
+            "uploads": self._uploads,
             "comments": self._comments,
         }
         viewed = self._viewed
@@ -187,9 +220,30 @@ class _Visible:
         ]
         return {int(view.id): view for view in view_albums(self._node, rows, albums, viewer)}
 
+    def _events(self, matches: Sequence[Match]) -> Mapping[int, ComingEvent]:
+        stored = BOOKING_EVENTS.get_many(self._rows, [EventKey(match.id) for match in matches])
+        return {
+            match.id: ComingEvent(
+                str(match.id), event.terms.title, event.terms.place, people.rfc3339(event.terms.starts_ms)
+            )
+            for match in matches
+            if (event := stored.get(EventKey(match.id)))
+            and is_listed(self._rows, event, self._viewer)
+            and self._banned_for(match).isdisjoint(hashtags(event_text(event)))
+        }
+
     def _posts(self, matches: Sequence[Match]) -> Mapping[int, bytes]:
-        """Without posts that a banned hashtag of the search text would find."""
         visible = visible_posts(self._node, self._rows, self._viewer, [match.id for match in matches])
+        return self._not_banned(matches, visible)
+
+    def _uploads(self, matches: Sequence[Match]) -> Mapping[int, bytes]:
+        rows, viewer = self._rows, self._viewer
+        post_ids = list(listed_uploads(rows, [match.id for match in matches], viewer))
+        posts = self._node.get(Feeds).render(rows, viewer, post_ids, now_ms())
+        return self._not_banned(matches, _covered_by_id(rows, posts))
+
+    def _not_banned(self, matches: Sequence[Match], visible: Mapping[int, bytes]) -> Mapping[int, bytes]:
+        """Leave out the posts that a banned hashtag of the search text would find."""
         banned = {match.id: self._banned_for(match) for match in matches} if self._all_banned else {}
         return {
             post: raw
@@ -259,13 +313,15 @@ async def find(
     *,
     suggests: bool = False,
     resolved: Resolved = UNRESOLVED,
+    with_uploads: bool = True,
 ) -> Found:
     """Return the results that the viewer may see, up to the limit of each kind. `suggests`: hashtags with a
     rule are only there if the text is exactly their name. Raises Problem unavailable."""
     search = SiteSearch(node.get(SiteIndex), await followed_by(node, viewer))
-    # Nodes of earlier versions reject a query for albums.
-    has_albums = node.get(SiteIndex).is_local or node.database.level >= Level.VERSION_1_1
-    matches = await from_index(search.run([kind for kind in limits if has_albums or kind != "albums"], text))
+    kinds: list[Kind] = [*limits, "uploads"] if with_uploads and "posts" in limits else [*limits]
+    if not node.get(SiteIndex).is_local:
+        kinds = [kind for kind in kinds if node.database.level >= _LEVELS.get(kind, 0)]
+    matches = await from_index(search.run(kinds, text))
 
     def read(rows: Reader) -> tuple[Found, list[Kind]]:
         visible = _Visible(node, rows, viewer, text, suggests, resolved)
@@ -293,10 +349,14 @@ async def followed_by(node: Node, viewer: int) -> set[int]:
 def visible_posts(node: Node, rows: Reader, viewer: int, posts: Iterable[int]) -> dict[int, bytes]:
     """Return those of the posts that the viewer may see, as JSON, without those of muted people. Pictures
     with a sensitive hashtag are covered."""
+    return _covered_by_id(rows, node.get(Feeds).visible(rows, viewer, list(posts), now_ms(), suggested=True))
+
+
+def _covered_by_id(rows: Reader, posts: Iterable[bytes]) -> dict[int, bytes]:
     rules = tag_rule_commands.all_rules(rows).items()
     sensitive = {tag for tag, rule in rules if rule == tag_rule_commands.SENSITIVE}
     visible = {}
-    for raw in node.get(Feeds).visible(rows, viewer, list(posts), now_ms(), suggested=True):
+    for raw in posts:
         post = summary_of(raw)
         visible[int(post.id)] = raw if sensitive.isdisjoint(post.hashtags) else covered(raw)
     return visible
@@ -313,9 +373,11 @@ def take(
     left = matches if after is None else [match for match in matches if match.rank > after]
     results: list[T] = []
     last: Rank | None = None
-    for start in range(0, len(left), limit + 1):
-        batch = left[start : start + limit + 1]
+    start, size = 0, limit + 1
+    while batch := left[start : start + size]:
         visible = view(batch)
+        # A hidden album may have hundreds of matches, and each batch may take rounds of fetches.
+        start, size = start + size, size if visible else max(size, min(2 * size, BATCH_MAX))
         for candidate in batch:
             if candidate.id not in visible:
                 continue

@@ -116,8 +116,9 @@ async def _matches(
     }
     words = f"@{user_at(text, base)}" if user_at(text, base) != text else text
     matches = await find(
-        node, request.viewer, words[:QUERY_MAX], limits, suggests=query.exclude_unreviewed, resolved=resolved
-    )
+        node, request.viewer, words[:QUERY_MAX], limits, suggests=query.exclude_unreviewed, resolved=resolved,
+        with_uploads=False,
+    )  # fmt: skip
     posts = [msgspec.json.decode(post, type=_Post) for post in matches.posts]
     bounds = Paging(max_id=query.max_id, min_id=query.min_id)
     within = range(bounds.after + 1, bounds.before)

@@ -4,6 +4,7 @@ import { href } from "./addresses.js";
 import { call } from "./api.js";
 import { component, h } from "./dom.js";
 import "./follow.js";
+import { written } from "./times.js";
 import { t } from "./words.js";
 
 const PAUSE_MS = 150; // after the last key, so that fast typing sends few requests
@@ -21,6 +22,11 @@ function commentView({ id, post_id, user, text }) {
   return h("li", { class: "person" }, h("a", { class: "who", href: `${href(`/p/${post_id}`)}#comment-${id}` }, names));
 }
 
+function eventView({ id, title, starts_at, place }) {
+  const names = h("span", { class: "names" }, h("strong", { dir: "auto" }, title), written(starts_at), h("span", { class: "handle", dir: "auto" }, place));
+  return h("li", { class: "person" }, h("a", { class: "who", href: href(`/events/${id}`) }, names));
+}
+
 /** A card as the macro `album_cards` writes it. */
 function albumView({ id, title, owner, cover, photo_count }) {
   const image = cover ? [h("img", { src: (cover.files[1] ?? cover.files[0]).webp, alt: "", loading: "lazy" })] : [];
@@ -35,6 +41,7 @@ const KINDS = {
   tags: ["explore_tags", (tags) => tagList(tags.map(({ name, post_count }) => [`/tags/${quoted(name)}`, `#${name}`, post_count]))],
   places: ["explore_places", (places) => tagList(places.map(({ name, post_count }) => [`/explore?q=${quoted(name)}&kind=posts`, name, post_count]))],
   albums: ["explore_albums", (albums) => h("ul", { class: "album-cards" }, albums.map(albumView))],
+  events: ["explore_events", (events) => h("ul", { class: "people" }, events.map(eventView))],
   posts: ["explore_posts", (posts, { tileView }) => h("div", { class: "grid" }, posts.map(tileView))],
   comments: ["comments_title", (comments) => h("ul", { class: "people" }, comments.map(commentView))],
 };
@@ -69,7 +76,7 @@ class SearchPage extends HTMLElement {
   }
 
   show(text, results, views) {
-    results.albums ??= []; // nodes of earlier versions send none
+    for (const kind in KINDS) results[kind] ??= []; // nodes of earlier versions lack some
     if (results.albums.length) this.albumStyles ??= this.appendChild(h("link", { rel: "stylesheet", href: this.dataset.albumStyles }));
     const sections = Object.entries(KINDS)
       .filter(([kind]) => results[kind].length)
