@@ -15,11 +15,15 @@ def write_letter(
     content: WeeklyContent, t: Words, *, username: str, zone: tzinfo, site_url: str, unsubscribe_url: str
 ) -> Letter:
     notifications = [_sentence(unread, t) for unread in content.notifications]
-    albums = [f"{_line(album.title)}\n  {site_url}/albums/{album.id}" for album in content.albums]
+    albums, grown_albums = (
+        [f"{_line(album.title)}\n  {site_url}/albums/{album.id}" for album in section]
+        for section in (content.albums, content.grown_albums)
+    )
     events = [f"{_event(event, zone)}\n  {site_url}/events/{event.id}" for event in content.events]
     sections = (
         ("weekly_notifications", "/notifications", notifications),
         ("weekly_albums", "/albums", albums),
+        ("weekly_photos", "/", grown_albums),
         ("weekly_events", "/events", events),
     )
     paragraphs = [t("mail_greeting", username=username), t("weekly_opening", site=t("name"))]

@@ -6,6 +6,7 @@ from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
 from node.features.album_access.rows import ALBUMS, SITE_ALBUMS, may_see
+from node.features.album_cards.reads import card_photos, home_candidates, in_open_albums, site_candidates
 from node.features.booking.reads import upcoming
 from node.features.booking.reminder_commands import REMINDER
 from node.features.notifications.groups import entries, first_id
@@ -47,6 +48,7 @@ class WeeklyContent(NamedTuple):
     notifications: tuple[Unread, ...] = ()
     albums: tuple[NewAlbum, ...] = ()
     events: tuple[NextEvent, ...] = ()
+    grown_albums: tuple[NewAlbum, ...] = ()  # older ones with new photos
 
 
 def weekly_content(rows: Reader, partitions: Sequence[int], user: int, now_ms: int) -> WeeklyContent:
@@ -60,6 +62,7 @@ def weekly_content(rows: Reader, partitions: Sequence[int], user: int, now_ms: i
         tuple(islice(_notifications(rows, user, new_ids), SHOWN_MAX)),
         tuple(islice(_albums(rows, partitions, user, new_ids), SHOWN_MAX)),
         tuple(islice(_events(rows, partitions, user, new_ids, now_ms), SHOWN_MAX)),
+        tuple(islice(_grown_albums(rows, user, new_ids), SHOWN_MAX)),
     )
 
 
@@ -89,6 +92,19 @@ def _albums(rows: Reader, partitions: Sequence[int], user: int, new_ids: range) 
     for key in keys:
         if (album := albums.get(key)) and album.owner in owners and may_see(rows, album, user):
             yield NewAlbum(key.album, album.title)
+
+
+def _grown_albums(rows: Reader, user: int, new_ids: range) -> Iterator[NewAlbum]:
+    """Yield the albums that have a new card with photos of others in the user's feed, unless they are new."""
+    new = [entry for entry in home_candidates(rows, site_candidates(rows), user) if entry.id in new_ids]
+    named = set[int]()
+    for _, card in in_open_albums(rows, new[:READ_MAX], user):
+        album = ALBUMS.get(rows, AlbumKey(card.album))
+        if album is None or card.album in named or (card.album in new_ids and album.owner != user):
+            continue
+        if any(shown.photo.by != user for shown in card_photos(rows, (card.album, album), card.day, user)):
+            named.add(card.album)
+            yield NewAlbum(card.album, album.title)
 
 
 def _events(

@@ -1,14 +1,17 @@
 """One rule decides who is seen where: each relation of two people against each list, page and count."""
 
 import json
+import re
 from datetime import UTC, datetime, timedelta
 
 import pytest
 import trio
 
+from cluster.clock import now_ms
+from node.features.weekly_mail import reads as weekly_mail
 from tests.node.features.federation.peers import actor_of, base_of, federating
 from tests.node.features.mastodon.test_statuses import post as post_status
-from tests.node.node_fixture import SETTLED_TIMEOUT_S, picture
+from tests.node.node_fixture import SETTLED_TIMEOUT_S, picture, running
 
 # What vic sees of people after these relations. Before, each of them did the same: posted, commented, liked,
 # wrote, reacted. vic follows all of them but the first three.
@@ -88,9 +91,17 @@ upload post      x        .      .       x      x       x    x     x      x
 upload comments  x        .      .       x      x       x    x     x      x
 upload likes     x        .      .       x      x       x    x     x      x
 album download   x        .      .       x      x       x    x     x      x
+search uploads   x        .      .       x      x       x    .     x      x
+cards            .        .      .       x      x       x    .     x      x
+home page cards  .        .      .       x      x       x    .     x      x
+site cards       x        .      .       x      x       x    .     x      x
+# By who has uploaded to the friend's public album. A private account gives its upload to that audience.
+given uploads    x        x      .       x      x       x    .     x      x
+given cards      x        x      .       x      x       x    .     x      x
 # The same for events. One tells where its organiser will be and when, so "everyone" means followers if the
 # account is private, and a limited account must not reach strangers with events instead of posts.
 events           x        .      .       x      x       x    .     x      x
+search events    x        .      .       x      x       x    .     x      x
 event            x        .      .       x      x       x    x     x      x
 event page       x        .      .       x      x       x    x     x      x
 event calendar   x        .      .       x      x       x    x     x      x
@@ -103,6 +114,12 @@ app likes        x        x      .       x      x       x    .     x      x
 app status       x        .      .       x      x       x    x     x      .
 app history      x        .      .       x      x       x    x     x      .
 app statuses     x        .      .       x      x       x    x     x      .
+"""
+MAILED = """
+                 stranger closed limited friend private kept muted chosen unchosen
+notifications    x        x      .       x      x       x    .     x      x
+albums           x        .      .       x      x       x    .     x      x
+events           x        .      .       x      x       x    .     x      x
 """
 FOR_VISITORS = ("atom feed", "sitemap people", "sitemap posts")
 UNREAD = 9  # conversations: those above with each of them but muted, and the group
@@ -192,7 +209,11 @@ class Cast:
             await one.call("POST", f"{path}/photos", json={"post_ids": [self.posts[name]["id"]]})
             path = f"/albums/{(await one.call('POST', '/v1/albums', json={'title': 'dingo'}))['id']}"
             files = {"photo": picture((9 * number, 70, 7))}
-            self.uploads[name] = path, await one.call("POST", f"/v1{path}/uploads", files=files)
+            upload = await one.call("POST", f"/v1{path}/uploads", files=files, data={"caption": "emu"})
+            self.uploads[name] = path, upload
+            shared = await self.friend.call("POST", "/v1/albums", json={"title": "Shared", "open": True})
+            given = {"files": {"photo": picture((9 * number, 170, 7))}, "data": {"caption": "galah"}}
+            await one.call("POST", f"/v1/albums/{shared['id']}/uploads", **given)
             event = {"title": f"walk-{name}", "starts_at": starts, "seats": 2}
             self.events[name] = (await one.call("POST", "/v1/booking/events", json=event))["id"]
 
@@ -267,7 +288,15 @@ class Cast:
             "sitemap posts",
             [self.people[name].id for name, post in self.posts.items() if post["id"] in posts],
         )
-        yield "albums", await get("/v1/albums")
+        yield "albums", [album["owner"] for album in (await get("/v1/albums", limit=100))["albums"]]
+        yield "search uploads", await get("/v1/search", q="emu")
+        yield "given uploads", await get("/v1/search", q="galah")
+        yield "search events", await get("/v1/search", q="walk", kind="events")
+        yield "cards", await self.cards("/v1/feed", "dingo")
+        yield "site cards", await self.cards("/v1/community", "dingo")
+        yield "given cards", await self.cards("/v1/feed", "Shared")
+        html = await self.home_pages()
+        yield "home page cards", [f"-{name}" for name, (path, _) in self.uploads.items() if path in html]
         yield "search albums", await get("/v1/search", q="dingo", kind="albums")
         yield "events", await get("/v1/booking/events")
         yield "ranked feed", await get("/v1/feed", order="ranked")
@@ -294,6 +323,18 @@ class Cast:
     async def feed(self, reposts):
         posts = (await self.get("/v1/feed", limit=100))["posts"]
         return [post for post in posts if ((post.get("reason") or {}).get("type") == "repost") == reposts]
+
+    async def cards(self, feed, title):
+        pages = [await self.get(feed, cards="true")]
+        while cursor := pages[-1]["next_cursor"]:
+            pages.append(await self.get(feed, cards="true", cursor=cursor))
+        return [card for page in pages for card in page["cards"] if card["title"] == title]
+
+    async def home_pages(self):
+        pages = [(await self.vic.ask("GET", "/")).text]
+        while older := re.search(r'older" href="([^"]+)', pages[-1]):
+            pages.append((await self.vic.ask("GET", older[1])).text)
+        return "".join(pages)
 
     def get(self, path, **query):
         return self.vic.call("GET", path, params=query)
@@ -335,8 +376,16 @@ class Cast:
             yield row, answer.status_code == 200 and not is_empty
 
 
-async def test_each_relation_decides_in_the_same_way_everywhere(node):
-    await check_matrix(node)
+async def test_each_relation_decides_in_the_same_way_everywhere(tmp_path, started_nodes, monkeypatch):
+    monkeypatch.setattr(weekly_mail, "SHOWN_MAX", 200)
+    async with running(tmp_path / "node") as node:
+        cast, [services] = await check_matrix(node), started_nodes
+        mail = await services.database.with_rows(
+            lambda rows: weekly_mail.weekly_content(
+                rows, range(services.partitions), int(cast.vic.id), now_ms()
+            )
+        )
+    assert {row: cast.named_in(getattr(mail, row)) for row in table(MAILED)} == table(MAILED)
 
 
 async def check_matrix(node):
@@ -345,7 +394,8 @@ async def check_matrix(node):
     await cast.meet()
     await cast.share()
     with trio.fail_after(SETTLED_TIMEOUT_S):  # until the index has followed
-        for kind, text in (("posts", "quokka"), ("albums", "dingo")):
+        kinds = {"quokka": "posts", "emu": "posts", "galah": "posts", "dingo": "albums", "walk": "events"}
+        for text, kind in kinds.items():
             while len((await cast.get("/v1/search", q=text, kind=kind))[kind]) < len(RELATIONS):
                 await trio.sleep(0.05)
     await cast.part()
@@ -359,6 +409,7 @@ async def check_matrix(node):
     wrong = {row: (names ^ expected[row]) for row, names in found.items() if names != expected[row]}
     assert not wrong and found.keys() == expected.keys()
     assert (await cast.vic.call("GET", "/v1/conversations"))["unread"] == UNREAD
+    return cast
 
 
 # --- restricted comments -------------------------------------------------------------------------------

@@ -3,12 +3,14 @@
 from node.features.album_access.rows import AlbumPhotoMore
 from node.features.album_cards.reads import card_photos, site_candidates
 from node.features.albums.card_commands import DAY_MS, SAMPLE_MAX
-from node.features.albums.commands import CreateAlbumPost, DeleteAlbum
+from node.features.albums.commands import CreateAlbumPost, DeleteAlbum, SetContributor
 from node.features.albums.consent_commands import AgreeToListing
 from node.features.albums.order_commands import RemoveAlbumPhotos
 from node.features.albums.upload_commands import AddAlbumUpload
 from node.features.deletion.commands import DeleteAccount
 from node.features.follows.mute_commands import MuteUser
+from node.features.weekly_mail.reads import weekly_content
+from node.features.weekly_mail.rows import WEEK_MS
 from tests.node.features.albums.test_consent import Shared
 from tests.node.social.media_fixture import JPEG
 from tests.node.social.social_fixture import refused, rows_with
@@ -53,6 +55,25 @@ def test_neither_hidden_nor_removed_photos_empty_a_card(network, ann, bob, cat):
     assert pictures(album, cat) == [[of_ann]] and pictures(album, ann) == [[of_ann, *others[-3:]]]
     album.run(RemoveAlbumPhotos(ann, album.id, tuple(others), ()))
     assert pictures(album, ann) == [[of_ann, oldest]]
+
+
+def test_the_weekly_mail_names_an_album_with_new_cards_once(network, ann, bob, cat):
+    def titles(user):
+        return [album.title for album in weekly_content(network.rows, (), user, network.now + 1).grown_albums]
+
+    album = Shared(network, ann, bob, "me")
+    network.now += 2 * WEEK_MS
+    album.upload()
+    assert not titles(ann)
+    for _ in range(2):
+        upload(album, bob)
+        network.now += DAY_MS
+    album.run(SetContributor(ann, album.id, cat, True))
+    assert [titles(user) for user in (ann, bob, cat)] == [["Walk"], [], []]
+    album.agree()
+    assert titles(cat) == ["Walk"]
+    network.now += WEEK_MS
+    assert not titles(ann)
 
 
 def test_an_earlier_upload_is_on_a_card_only_while_its_author_agrees(network, ann, bob, cat):
