@@ -35,6 +35,7 @@ from node.features.people_tags.reads import people_in
 from node.features.pins.commands import pinned
 from node.features.pins.views import grid_with_pins
 from node.features.posts import reads as post_pages
+from node.features.posts.album_reads import viewers_in_albums
 from node.features.posts.choices import usual_choices
 from node.features.posts.html import PostHtml
 from node.features.posts.pictures import heights, widths
@@ -169,7 +170,11 @@ def _show_post(
     t, viewer, post = web.words(request), request.viewer, decode_post(raw)
     post_id = int(post.id)
     albums = view_albums_of(rows, post_id, viewer)
-    if albums and is_upload(row) and post.audience == "me":  # its albums show it to more people
+    is_own_upload = row.author == viewer and is_upload(row)
+    reaches_further = is_own_upload and any(
+        album.is_shown for album in viewers_in_albums(rows, post_id, row, now_ms())
+    )
+    if reaches_further and post.audience == "me":
         raw = msgspec.json.encode(msgspec.structs.replace(post, audience=None))
     # Somebody who sees an upload only in albums cannot pass it on.
     is_addressed = not is_upload(row) or visibility.find_post(rows, post_id, viewer) is not None
@@ -187,7 +192,7 @@ def _show_post(
         pieces={"post": [node.get(PostHtml).post(raw, t, first=True, whole=True)]},
         may_download=is_offered and may_download(rows, row.author, viewer, row),
         file_url=_file_url(rows, post, viewer), is_album_only=is_album_only(row),
-        takes_guests=visibility.is_addressed(rows, row, visibility.GUESTS),
+        takes_guests=visibility.is_addressed(rows, row, visibility.GUESTS), reaches_further=reaches_further,
         title=title, view=post, threads=comments.threads, comments_cursor=cursors.next(comments.after),
         og=graph_of_post(web.base(request), post, title) if is_public else None,
         indexable=is_public and not values and visibility.allows_indexing(rows, row.author),

@@ -3,7 +3,9 @@ comment."""
 
 from typing import Any
 
+from cluster.clock import now_ms
 from node.features.posts import reads
+from node.features.posts.album_reads import viewers_in_albums
 from node.features.posts.choices import ALL_RIGHTS_RESERVED, usual_choices
 from node.features.posts.commands import album_max
 from node.features.posts.recall_commands import may_have_left
@@ -17,6 +19,7 @@ from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
+from node.social.album_uses import is_upload
 from node.social.feature_levels import Level
 from node.web.lists import list_of
 from node.web.shell import Web
@@ -58,7 +61,10 @@ def edit_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int,
         "has_left": may_have_left(rows, post_id, seen.post),
         "can_resend": node.database.level >= Level.VERSION_1_1,
     }
-    return web.page(request, "edit.html", rows=rows, view=view, chosen=chosen, abroad=abroad, **_limits(node))
+    return web.page(
+        request, "edit.html", rows=rows, view=view, chosen=chosen, abroad=abroad, **_limits(node),
+        albums=viewers_in_albums(rows, post_id, seen.post, now_ms()), is_upload=is_upload(seen.post),
+    )  # fmt: skip
 
 
 @routes.add("GET", "/drafts", "The user's drafts and scheduled posts")
@@ -98,5 +104,5 @@ def show_replies(
     )
     return web.page(
         request, "replies.html", rows=rows, post_id=post_id, first=first, replies=page.comments,
-        cursor=cursors.next(page.after),
+        cursor=cursors.next(page.after), author=str(reads.post_page(rows, post_id, viewer).post.author),
     )  # fmt: skip

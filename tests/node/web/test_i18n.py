@@ -91,7 +91,7 @@ def test_every_text_is_used():
         *("fact_", "text_", "import_", "look_colours_", "look_photos_"),
         *("mail_", "guest_photo_", "tag_rule_", "audience_", "comment_for_"),
         *("archives_state_", "archives_why_", "messages_did_"),
-        *("found_", "order_", "push_topic_", "push_from_"),
+        *("found_", "order_", "push_topic_", "push_from_", "seen_by_", "space_for_"),
         *("archives_item_", "archives_note_", "archives_profile_", "archives_settings_", "albums_reach_"),
         *("api_key_scope_", "app_scope_", "app_part_", "compose_corner_"),
         *("booking_phase_", "booking_list_", "booking_none_", "booking_ask_", "booking_have_"),

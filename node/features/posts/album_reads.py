@@ -1,0 +1,81 @@
+"""Finds who sees a post's photos in albums, for its author; pure."""
+
+from itertools import islice
+from typing import Literal, NamedTuple
+
+from node.features.album_access.consent_rows import Reach, consent_for, is_narrower, reach_of
+from node.features.album_access.reads import USES_READ_MAX, Listed, find_shown
+from node.features.album_access.rows import (
+    ALBUM_PHOTOS,
+    ALBUMS,
+    WAITING_PHOTOS,
+    AlbumPhotoKey,
+    WaitingPhotoKey,
+    may_see,
+)
+from node.social.album_uses import ALBUM_USES, AlbumKey, is_upload
+from node.social.audiences import EVERYONE, FOLLOWERS, NAMES, AudienceName, narrowest
+from node.social.guest_links import find_link, links_of
+from node.social.keys import UserKey
+from node.social.records import USERS, Post
+from node.social.visibility import GUESTS, NOBODY, find_post, hidden_between, is_closed, is_limited
+from storage.rows import Reader
+
+
+class AlbumViewers(NamedTuple):
+    """Who sees the photo in one album. An audience is that of the album's owner, with the contributors.
+    `post`: those who also see the post. `unknown`: the author may not see the album, nor its other fields."""
+
+    who: AudienceName | Literal["post", "limited", "waiting", "nobody", "unknown"]
+    id: int = 0
+    title: str = ""
+    owner_name: str = ""
+    has_guests: bool = False
+    is_held_back: bool = False  # from some viewers of the album, until the author agrees
+
+    @property
+    def is_shown(self) -> bool:
+        return self.who not in ("waiting", "nobody")
+
+
+def viewers_in_albums(rows: Reader, post_id: int, post: Post, now_ms: int) -> list[AlbumViewers]:
+    """Return an entry for each album of the post, and one for all that its author may no longer see."""
+    uses = {key.album: key.media for key, _ in islice(ALBUM_USES.scan(rows, post_id), USES_READ_MAX)}
+    entries = []
+    for key, album in ALBUMS.get_many(rows, [AlbumKey(album_id) for album_id in uses]).items():
+        media = uses[key.album]
+        if WAITING_PHOTOS.has(rows, WaitingPhotoKey(key.album, media)):  # the post is then the owner's
+            entries.append(AlbumViewers("waiting", key.album, album.title))
+        elif not ALBUM_PHOTOS.has(rows, AlbumPhotoKey(key.album, media)):
+            continue
+        elif may_see(rows, album, post.author):
+            entries.append(_viewers(rows, (key.album, album), post_id, post, media, now_ms))
+        elif not hidden_between(rows, album.owner, post.author):
+            entries.append(AlbumViewers("unknown"))
+    return list(dict.fromkeys(entries))
+
+
+def _viewers(rows: Reader, listed: Listed, post_id: int, post: Post, media: int, now_ms: int) -> AlbumViewers:
+    album_id, album = listed
+    owner, author = USERS.get(rows, UserKey(album.owner)), USERS.get(rows, UserKey(post.author))
+    if not (owner and author and post.published) or hidden_between(rows, album.owner, post.author):
+        return AlbumViewers("nobody", album_id, album.title)
+    has_guests = any(
+        find_link(rows, album.owner, link, now_ms) and find_shown(rows, listed, media, GUESTS, link)
+        for link, row in links_of(rows, album.owner)
+        if row.post == album_id
+    )
+    entry = AlbumViewers("post", album_id, album.title, owner.display_name or owner.username, has_guests)
+    if not is_upload(post):
+        return entry
+    present = reach_of(rows, album_id, album)
+    audience = narrowest(album.audience, FOLLOWERS if is_closed(owner) else EVERYONE)
+    if post.author != album.owner and not find_post(rows, post_id, NOBODY):
+        consent = consent_for(rows, album_id, album, media, post.author)
+        audience = narrowest(audience, _audience(consent.reach))
+        entry = entry._replace(is_held_back=is_narrower(rows, consent, album.owner, present))
+    return entry._replace(who="limited" if is_limited(author) else NAMES[audience])
+
+
+def _audience(reach: Reach) -> str:
+    return reach.audience or (FOLLOWERS if reach.is_private else EVERYONE)
