@@ -7,12 +7,14 @@ ordinary posts cost no read.
 from typing import Final
 
 from cluster.partition.commands import Refused
-from node.features.album_access.reaction_rows import album_of_comment
+from node.features.album_access.reaction_rows import album_of_comment, owns_album
 from node.features.album_access.reads import album_partitions, in_albums, open_comment
 from node.runtime.caller import Caller
 from node.social.album_uses import is_upload
 from node.social.audiences import AUDIENCES, EVERYONE, FOLLOWERS, InAlbum
 from node.social.feature_levels import Level
+from node.social.keys import CommentPostKey
+from node.social.records import COMMENT_POSTS
 from node.social.visibility import NOBODY, account_access, remote_among
 from storage.ids import partition_of
 
@@ -74,3 +76,16 @@ async def album_after(refusal: Refused, caller: Caller, post: int, *, comment: i
     if album is None:
         raise refusal
     return album
+
+
+async def own_album_of(caller: Caller, comment: int) -> int | None:
+    """Return the album in which a comment was written, if the caller owns it and sees the comment there."""
+    database = caller.node.database
+    if partition_of(comment) >= caller.node.partitions:
+        return None
+    await database.require_current(partition_of(comment))
+    with database.read() as rows:
+        of = COMMENT_POSTS.get(rows, CommentPostKey(comment))
+    album = await find_album(caller, of.post, comment=comment) if of else None
+    with database.read() as rows:
+        return album.id if album and owns_album(rows, caller.user, album.id) else None

@@ -5,7 +5,8 @@ from typing import Final
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.album_access.reads import in_albums, may_be_shown
-from node.social.album_uses import ALBUM_USES, is_upload
+from node.features.album_access.rows import ALBUMS
+from node.social.album_uses import ALBUM_USES, AlbumKey, is_upload
 from node.social.audiences import COMMENT_AUDIENCES, InAlbum
 from node.social.feature_levels import Level
 from node.social.keys import USER_ROWS, CommentAudienceKey, CommentKey, PostKey
@@ -39,6 +40,18 @@ def require_upload(apply: Apply, post_id: int, user: int, album: InAlbum) -> Pos
     if post is None or not (is_there and may_be_shown(apply, post, user)):
         raise Refused("not_found", f"there is no post {post_id}")
     return post
+
+
+def owns_album(rows: Reader, user: int, album_id: int) -> bool:
+    """Reads the user's partition only, which has all albums of the user."""
+    album = ALBUMS.get(rows, AlbumKey(album_id)) if partition_of(album_id) == partition_of(user) else None
+    return album is not None and album.owner == user
+
+
+def may_own_album(apply: Apply, user: int, album_id: int) -> bool:
+    """If the user and the album share another partition, only the proposer could check the owner."""
+    is_elsewhere = partition_of(user) == partition_of(album_id) != apply.partition
+    return is_elsewhere or owns_album(apply, user, album_id)
 
 
 def album_of_comment(rows: Reader, post_id: int, comment_id: int) -> InAlbum | None:

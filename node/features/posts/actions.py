@@ -12,7 +12,7 @@ import msgspec
 from cluster.partition.commands import Refused
 from node.blobs.receiver import Received, UploadReceiver
 from node.features.accounts import mention_reads
-from node.features.album_access.actions import IN_ALBUM, album_after, find_album
+from node.features.album_access.actions import IN_ALBUM, album_after, find_album, own_album_of
 from node.features.checks.edit_locks import require_unlocked
 from node.features.checks.publishing import allowed_text
 from node.features.media.actions import (
@@ -36,7 +36,14 @@ from node.features.posts.commands import (
     PromisePost,
     RetractPost,
 )
-from node.features.posts.comment_commands import COMMENT_MAX, NEEDS_ALBUM, AddComment, Added, DeleteComment
+from node.features.posts.comment_commands import (
+    COMMENT_MAX,
+    NEEDS_ALBUM,
+    AddComment,
+    Added,
+    DeleteAlbumComment,
+    DeleteComment,
+)
 from node.features.posts.like_commands import Like, Likes, Unlike
 from node.features.posts.preference_commands import Preferences, SetPreferences
 from node.features.posts.recall_commands import ResendPost
@@ -341,9 +348,17 @@ async def _comment_in_album(caller: Caller, checked: AddComment, album: InAlbum 
 
 
 async def delete_comment(caller: Caller, comment: int) -> None:
-    """Delete a comment of the caller, or one below the caller's post."""
-    command = DeleteComment(caller.user, comment)
-    await caller.do(partition_of(comment), command, grows=False, delivered_to=caller.home)
+    """Delete a comment of the caller, one below the caller's post, or one written in the caller's album."""
+    home = partition_of(comment)
+    try:
+        await caller.do(home, DeleteComment(caller.user, comment), grows=False, delivered_to=caller.home)
+    except Refused as refusal:
+        album = await own_album_of(caller, comment) if refusal.code in ("not_found", "forbidden") else None
+        if album is None:
+            raise
+        caller.node.database.require_level(Level.VERSION_1_2)
+        command = DeleteAlbumComment(caller.user, comment, album)
+        await caller.do(home, command, step=IN_ALBUM, grows=False, delivered_to=caller.home)
 
 
 # --- mentions ------------------------------------------------------------------------------------------

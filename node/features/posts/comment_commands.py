@@ -16,6 +16,7 @@ from node.features.accounts.mention_rows import forget_mentions
 from node.features.album_access.reaction_rows import (
     album_of_comment,
     comment_for,
+    may_own_album,
     note_reaction,
     require_upload,
 )
@@ -113,6 +114,15 @@ class DeleteComment(msgspec.Struct, array_like=True, frozen=True, tag=171):
 
     actor: int
     comment: int
+
+
+class DeleteAlbumComment(msgspec.Struct, array_like=True, frozen=True, tag=2850):
+    """Sent to the comment's partition by the owner of the album in which it was written. Refused
+    `not_found`."""
+
+    actor: int
+    comment: int
+    album: int
 
 
 class CommentMade(msgspec.Struct, array_like=True, frozen=True, tag=170):
@@ -242,6 +252,15 @@ def delete_comment(apply: Apply, command: DeleteComment) -> None:
     delete_and_notify(apply, of.post, post, command.comment, comment)
 
 
+def delete_album_comment(apply: Apply, command: DeleteAlbumComment) -> None:
+    actor, album = command.actor, InAlbum(command.album, ME)
+    of = COMMENT_POSTS.get(apply, CommentPostKey(command.comment))
+    comment = comment_for(apply, of.post, command.comment, actor, album) if of else None
+    if of is None or comment is None or not may_own_album(apply, actor, album.id):
+        raise Refused("not_found", f"there is no comment {command.comment}")
+    delete_and_notify(apply, of.post, require_upload(apply, of.post, actor, album), command.comment, comment)
+
+
 def delete_and_notify(apply: Apply, post_id: int, post: Post, comment_id: int, comment: Comment) -> None:
     """Delete a comment from its post, and notify its author's partition."""
     legal_copies.keep_comment(apply, post_id, post.author, comment_id, comment)
@@ -361,7 +380,11 @@ def delete_comments_piece(apply: Apply, author: int, limit: int) -> bool:
 
 
 _Functions = dict[type, Callable[..., Any]]
-COMMANDS: Final[_Functions] = {AddComment: add_comment, DeleteComment: delete_comment}
+COMMANDS: Final[_Functions] = {
+    AddComment: add_comment,
+    DeleteComment: delete_comment,
+    DeleteAlbumComment: delete_album_comment,
+}
 MESSAGES: Final[_Functions] = {
     CommentMade: comment_made,
     CommentGone: comment_gone,

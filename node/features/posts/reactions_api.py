@@ -153,8 +153,9 @@ def replies_to(
 
 
 @routes.add(
-    "DELETE", "/v1/comments/<id:comment_id>", "Delete a comment, as its author or the post's author",
-    answers={204: None}, problems=("not_found", "forbidden"),
+    "DELETE", "/v1/comments/<id:comment_id>",
+    "Delete a comment, as its author, the post's author, or the owner of the album in which it was written",
+    answers={204: None}, problems=("not_found", "forbidden", "conflict"),
 )  # fmt: skip
 async def delete_comment(caller: Caller, comment_id: int) -> Response:
     await actions.delete_comment(caller, comment_id)

@@ -13,6 +13,7 @@ import msgspec
 from cluster.row_cache.exactness import exactness
 from cluster.row_cache.read_ahead import first_rows
 from node.features.accounts.mention_reads import FindUser, in_comment, no_user
+from node.features.album_access.reaction_rows import owns_album
 from node.features.album_access.reads import closed_comments, require_open_post
 from node.features.posts import draft_commands
 from node.features.posts.comment_mark_rows import COMMENT_LIKES_GIVEN, CommentLikeGivenKey
@@ -104,6 +105,7 @@ class CommentView(msgspec.Struct, frozen=True, omit_defaults=True):
     unlinked_mentions: tuple[str, ...] = ()  # names in the text that belong to somebody else by now
     photos: tuple[MessagePhoto, ...] = ()  # only from other servers; the text may then be empty
     album_id: str | None = None  # on an upload: the album whose viewers read it
+    in_my_album: bool = False  # somebody else wrote it in an album of yours, so you may delete it
 
 
 class LikeState(msgspec.Struct, frozen=True):
@@ -277,7 +279,8 @@ def with_marks(
     restricted = {key.comment: row for key, row in kept.items()}
     for key, comment in zip(keys, comments, strict=True):
         if (row := restricted.get(key.comment)) and row.album:
-            comment = msgspec.structs.replace(comment, album_id=str(row.album.id))
+            is_mine = _is_member(viewer) and row.writer != viewer and owns_album(rows, viewer, row.album.id)
+            comment = msgspec.structs.replace(comment, album_id=str(row.album.id), in_my_album=is_mine)
         elif row:
             comment = msgspec.structs.replace(comment, audience=NAMES[row.audience])
         if key.comment in liked:

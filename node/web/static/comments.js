@@ -23,7 +23,7 @@ class PostComments extends HTMLElement {
     this.list = this.querySelector(".said-list");
     this.cursor = this.dataset.cursor;
     this.more = this.querySelector(".more");
-    this.more.addEventListener("click", (event) => {
+    this.more?.addEventListener("click", (event) => {
       event.preventDefault(); // without scripts, it is a link to a page
       this.earlier();
     });
@@ -201,7 +201,7 @@ class PostComments extends HTMLElement {
   }
 
   drop(row) {
-    const next = row.nextElementSibling ?? row.previousElementSibling ?? this.querySelector("h2");
+    const next = row.nextElementSibling ?? row.previousElementSibling ?? this.querySelector("h2") ?? this;
     next.tabIndex = -1;
     conceal(row, true, next);
     row.remove();
@@ -210,6 +210,8 @@ class PostComments extends HTMLElement {
 
   count(by) {
     const talk = document.querySelector(`#post-${this.dataset.post} .talk`);
+    // The page of replies does not show the post.
+    if (!talk) return;
     const count = Math.max(0, Number(talk.textContent) + by);
     talk.querySelector(".count").textContent = count;
     talk.setAttribute("aria-label", t("comments", { count }));

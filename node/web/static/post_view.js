@@ -181,7 +181,7 @@ export function threadView({ comment, replies, has_more_replies: more }, author)
 }
 
 export function commentView(comment, author) {
-  const mine = me.id && (me.id === comment.user.id || me.id === author);
+  const mine = me.id && (me.id === comment.user.id || me.id === author || comment.in_my_album);
   const acts = me.id && comment.id !== "0";
   return h(
     "li",
