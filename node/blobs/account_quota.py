@@ -11,9 +11,8 @@ from cluster.routing.footprint import own_footprint
 from node.runtime.database import Database
 from node.social.blob_references import blob_partition
 from node.social.feature_levels import Level
-from node.social.keys import UserKey
-from node.social.records import BLOB_REFERENCES, USERS
-from node.social.space_claims import ClaimSpace, WithinQuota, check_quota, claimed_bytes
+from node.social.records import BLOB_REFERENCES
+from node.social.space_claims import ClaimSpace, WithinQuota, check_quota, claimed_bytes, quota_of
 from storage.ids import partition_of
 from storage.rows import Reader
 
@@ -33,8 +32,7 @@ class AccountQuota:
     def limit(self, owner: int) -> int:
         """Return the account's own quota, or else that of the settings; 0 for no limit."""
         with self._database.read() as rows:
-            account = USERS.get(rows, UserKey(owner))
-        return (account.more.quota_bytes if account and account.more else 0) or self._bytes_max
+            return quota_of(rows, owner, self._bytes_max)
 
     async def claim(self, owner: int, sizes: Mapping[bytes, int]) -> None:
         """Claim space for blobs before they are stored. Raises Refused `quota_reached`, and the router's

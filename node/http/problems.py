@@ -12,6 +12,9 @@ from node.runtime.problems import CODES, Problem
 from storage.ids import IdError, parse_id
 
 WANT: Final = re.compile(r"^(\w+): want ")  # in rejections by the state machine, whose words are stored
+STORAGE_PAGE: Final = "/settings/storage"
+STORED_ADVICE: Final = "; delete some of them"  # ends the rejections for an account's full quota
+QUOTA_ADVICE: Final = f"; see what takes the space at {STORAGE_PAGE}, or with GET /v1/users/me/storage"
 MEDIA_TYPE: Final = "application/problem+json"
 RETRY_AFTER_S: Final = "1"  # of a 503 that names no other time
 TYPE_PREFIX: Final = "/docs#problem-"  # RFC 9457 §3.1.1: an address that documents the problem
@@ -72,6 +75,8 @@ def refusal(code: str, detail: str = "") -> Problem:
     if code not in CODES:
         log.error("rejection_without_problem_code", code=code)
         return Problem("internal")
+    if code == "quota_reached":
+        detail = detail.replace(STORED_ADVICE, QUOTA_ADVICE)
     return Problem(code, WANT.sub(r"\1: expected ", detail))
 
 

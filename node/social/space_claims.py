@@ -12,8 +12,8 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.social.keys import USER_ROWS, CountsKey
-from node.social.records import COUNTS
+from node.social.keys import USER_ROWS, CountsKey, UserKey
+from node.social.records import COUNTS, USERS
 from storage.keys import Hash, Id, Key
 from storage.records import Codec
 from storage.rows import Reader, Table
@@ -67,6 +67,12 @@ UNFINISHED_UPLOADS: Final = Table(UnfinishedUploadsKey, Codec(UnfinishedUploads)
 
 def unfinished_uploads(rows: Reader, owner: int) -> UnfinishedUploads:
     return UNFINISHED_UPLOADS.get(rows, UnfinishedUploadsKey(owner)) or UnfinishedUploads(0, 0)
+
+
+def quota_of(rows: Reader, owner: int, usual_bytes: int) -> int:
+    """Return the account's own quota, or else the usual one; 0 for no limit."""
+    account = USERS.get(rows, UserKey(owner))
+    return (account.more.quota_bytes if account and account.more else 0) or usual_bytes
 
 
 def check_quota(rows: Reader, owner: int, size: int, bytes_max: int, now_ms: int) -> None:

@@ -14,6 +14,7 @@ from cluster.row_cache.exactness import exactness
 from node.http.bodies import VISITOR_BYTES_MAX, read_whole
 from node.http.conditions import SAFE
 from node.http.cookies import Cookies
+from node.http.problems import STORAGE_PAGE
 from node.http.request import Request, Response, empty
 from node.runtime.caller import is_admin, is_moderator
 from node.runtime.node import ReadNode
@@ -265,6 +266,9 @@ class Web:
                 heading, detail = t("problem"), t(problem.code)
             case "new_account_limit":
                 heading, detail = t("problem"), t("problem_new_account")
+            case "quota_reached" if STORAGE_PAGE in problem.detail:  # topics and events have other quotas
+                heading, detail = t("problem"), t("problem_quota")
+                values.update(back=STORAGE_PAGE, action=t("space_title"))
             case "rate_limited":
                 heading, detail = t("rate_limited"), ""
             case _:

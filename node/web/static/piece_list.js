@@ -1,6 +1,8 @@
 // The photos and videos in a form for posts: adding, sorting and removing them. compose.js finds the elements, and posts them.
 
+import { href } from "./addresses.js";
 import { announce } from "./announce.js";
+import { h } from "./dom.js";
 import * as draft from "./draft.js";
 import { chooseFocus } from "./focus.js";
 import { choosePeople } from "./people_tags.js";
@@ -61,6 +63,7 @@ export class PieceList extends HTMLElement {
     const why = t("upload_failed", { name: piece.name, why: problemText(error) });
     if (error.code === "unsupported_media") piece.refuse(why);
     else piece.blame(why);
+    if (error.code === "quota_reached") piece.wrong.replaceChildren(h("a", { href: href("/settings/storage"), target: "_blank" }, h("u", {}, why)));
     return why;
   }
 

@@ -1,0 +1,15 @@
+"""The route that shows what takes the caller's space."""
+
+from node.features.quotas.reads import AccountSpace
+from node.features.quotas.views import view_space
+from node.http.request import Response, render
+from node.http.routes import Routes
+from node.runtime.node import ReadNode
+from storage.rows import Reader
+
+routes = Routes("media")
+
+
+@routes.add("GET", "/v1/users/me/storage", "What takes your space", answers={200: AccountSpace})
+def own_space(node: ReadNode, rows: Reader, viewer: int) -> Response:
+    return render(view_space(node, rows, viewer))
