@@ -62,3 +62,25 @@ async def test_an_upload_with_an_audience_is_an_ordinary_post(node):
         await node.settled()
         texts = await entries(browser, page)
         assert "Download" in texts and any(text.startswith("Unpin") for text in texts)
+
+
+async def test_the_forms_of_an_owner_and_a_moderator_take_effect(node):
+    ada, ben, cem = [await node.sign_up(name) for name in ("ada", "ben", "cem")]
+    await node.admin.post(f"/v1/admin/accounts/{cem.id}/role", json={"role": "moderator"})
+    album = await new_album(ada, ben, cem)
+    first, photo = await upload(ben, album, 0), await upload(ben, album, 200)
+    page, post = f"{album[3:]}/{photo['id']}", photo["post_id"]
+    async with Visitor(node) as owner, Visitor(node) as moderator:
+        await owner.sign_in("ada")
+        await moderator.sign_in("cem")
+        assert "Report" in await entries(moderator, page) & await entries(moderator, f"/p/{post}")
+        await owner.send(page, page, do="cover")
+        await owner.send(f"/p/{post}/save", f"/p/{post}/save", into="")
+        assert (await owner.send(f"/p/{post}/report", f"/p/{post}/report", category="spam")).is_success
+        assert (await ada.call("GET", album))["cover"]["id"] == photo["id"]
+        assert post in (await owner.get("/saved")).text
+        await owner.send(page, page, do="remove")
+        removal = f"/admin/remove/post/{first['post_id']}"
+        await moderator.send(removal, removal, reason="Spam")
+        await node.settled()
+        assert (await cem.call("GET", f"{album}/photos"))["photos"] == []
