@@ -5,7 +5,6 @@ is that of the posts alone. If the posts have ended, its first part is empty.
 """
 
 from bisect import bisect_right
-from collections.abc import Sequence
 from datetime import datetime
 from functools import partial
 from itertools import islice, takewhile
@@ -39,7 +38,7 @@ class _TimedPost(msgspec.Struct, frozen=True):
     reason: _Reason | None = None
 
 
-_decode_time: Final = msgspec.json.Decoder(_TimedPost).decode
+_decode_times: Final = msgspec.json.Decoder(list[_TimedPost]).decode
 
 
 class PageCards(NamedTuple):
@@ -66,10 +65,10 @@ class CardPager:
     def expect(self, rows: Reader) -> None:
         """Ask for the rows of the next cards before the posts are known, so that both share their rounds."""
         if exactness.attempt:
-            self.read(rows, (), None)
+            self.read(rows, b"[]", None)
 
-    def read(self, rows: Reader, posts: Sequence[bytes], posts_cursor: str | None) -> PageCards:
-        """Return the cards for a page with these posts (their JSON), after which `posts_cursor` follows."""
+    def read(self, rows: Reader, posts: bytes, posts_cursor: str | None) -> PageCards:
+        """Return the cards for a page with these posts (a JSON array), after which `posts_cursor` follows."""
         derived, viewer = self._node.hot.values_for(rows), self._viewer
         candidates = self._of_site(rows)
         if not candidates:
@@ -86,8 +85,7 @@ class CardPager:
             view = partial(view_card, self._node, entry, viewer)
             stamp = signed_until(now_ms())
             if card := derived.get(rows, ("card", entry.id, viewer), view, stamp, lambda _: _CARD_BYTES):
-                older = (position for position, at_ms in times.items() if at_ms <= time_of(entry.id))
-                cards.append(msgspec.structs.replace(card, position=next(older, len(posts))))
+                cards.append(msgspec.structs.replace(card, position=_position(times, time_of(entry.id))))
         passed = chosen if len(chosen) == CARDS_MAX else due
         after = passed[-1].id if passed else self._after
         if after != ID_MAX and (posts_cursor or (left and left[-1].id < after)):
@@ -101,13 +99,18 @@ class CardPager:
         return home_candidates(rows, self._of_site(rows), self._viewer)
 
 
-def _times_ms(posts: Sequence[bytes]) -> dict[int, int]:
+def _times_ms(posts: bytes) -> dict[int, int]:
     """Return the times of posts by their positions. That of a repost says nothing about its place."""
     return {
         position: round(1000 * post.published_at.timestamp())
-        for position, post in enumerate(map(_decode_time, posts))
+        for position, post in enumerate(_decode_times(posts))
         if post.reason is None or post.reason.type != "repost"
     }
+
+
+def _position(times: dict[int, int], card_ms: int) -> int:
+    """Return the position after the newer posts with which the page begins."""
+    return 1 + max(takewhile(lambda position: times[position] > card_ms, times), default=-1)
 
 
 def _size_of(candidates: list[Candidate]) -> int:

@@ -14,6 +14,7 @@ from node.features.discovery.search_tables import ONLY_AUTHOR, place_named
 from node.features.discovery.site_index import SiteIndex, index_query
 from node.features.discovery.tag_posts import Place
 from node.features.discovery.tag_views import indexed_page
+from node.features.posts.views import post_array
 from node.http.pagination import ListCursors
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -47,7 +48,8 @@ async def page_with_cards(
     if pager.has_posts:
         after, find = cursors.position(pager.posts_cursor, Place), partial(_merged, place=None)
         posts, last = await indexed_page(node, viewer, find, after, limit, pager.expect)
-    return posts, await node.database.with_rows(lambda rows: pager.read(rows, posts, cursors.next(last)))
+    read_cards = partial(pager.read, posts=post_array(posts), posts_cursor=cursors.next(last))
+    return posts, await node.database.with_rows(read_cards)
 
 
 async def _merged(

@@ -66,7 +66,7 @@ def feed(node: ReadNode, rows: Reader, viewer: int, query: FeedQuery) -> Respons
     if query.cards:
         home = read_with_cards(node, rows, viewer, query.cursor, limit, is_ranked=query.order == RANKED)
         page = home.page
-        on_request["cards"], cursor, _ = home.pager.read(rows, split_posts(page.posts), home.cursor)
+        on_request["cards"], cursor, _ = home.between
     elif query.order == RANKED:
         page, cursor = ranked_page(node, rows, viewer, query.cursor, limit)
     else:

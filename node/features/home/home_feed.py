@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from markupsafe import escape
 
-from node.features.album_cards.paging import CardPager
+from node.features.album_cards.paging import CardPager, PageCards
 from node.features.discovery import reader_commands
 from node.features.discovery.explore_views import FoundPerson, view_people
 from node.features.discovery.explorer import Explorer
@@ -28,8 +28,7 @@ NO_POSTS: Final = Page(b"[]", 0, None)
 
 class HomeFeed(NamedTuple):
     page: Page
-    cursor: str | None  # of the next posts
-    pager: CardPager
+    between: PageCards  # with the cursor of the next page
     is_ranked: bool
     is_first: bool
 
@@ -40,20 +39,25 @@ def read_home(node: ReadNode, rows: Reader, request: Request, limit: int) -> Hom
     viewer, cursor = request.viewer, request.query.get("cursor")
     is_ranked = reader_commands.read(rows, viewer).is_ranked
     try:
-        return read_with_cards(node, rows, viewer, cursor, limit, is_ranked=is_ranked)
+        home = read_with_cards(node, rows, viewer, cursor, limit, is_ranked=is_ranked)
     except Problem:
-        return read_with_cards(node, rows, viewer, None, limit, is_ranked=is_ranked)
+        home = read_with_cards(node, rows, viewer, None, limit, is_ranked=is_ranked)
+    # On the first page, cards take the places of posts, so that its first photo loads as early.
+    cards = home.between.cards
+    if home.is_first and home.page.count + len(cards) > limit:
+        return read_with_cards(node, rows, viewer, None, limit - len(cards), is_ranked=is_ranked)
+    return home
 
 
 def read_with_cards(
     node: ReadNode, rows: Reader, viewer: int, cursor: str | None, limit: int, *, is_ranked: bool
 ) -> HomeFeed:
-    """Return a page of posts, and the pager of its cards. Raises Problem invalid_cursor."""
+    """Return a page of posts, and its cards. Raises Problem invalid_cursor."""
     pager = CardPager(node, viewer, cursor, is_home=True)
     pager.expect(rows)
     read = ranked_page if is_ranked else newest_page
-    posts = read(node, rows, viewer, pager.posts_cursor, limit) if pager.has_posts else (NO_POSTS, None)
-    return HomeFeed(*posts, pager, is_ranked, cursor is None)
+    page, after = read(node, rows, viewer, pager.posts_cursor, limit) if pager.has_posts else (NO_POSTS, None)
+    return HomeFeed(page, pager.read(rows, page.posts, after), is_ranked, cursor is None)
 
 
 def explained(web: Web, posts: Sequence[bytes], words: Words) -> list[Piece]:

@@ -86,7 +86,7 @@ def home(node: ReadNode, web: Web, request: Request, rows: Reader, newest_author
     home = read_home(node, rows, request, FEED_LIMIT)
     top, stories = (above or _above_posts(node, rows, request.viewer)) if home.is_first else (None, ())
     raws = with_first_comments(node, rows, request.viewer, home.page.posts)
-    cards, cursor, asks_for_cards = home.pager.read(rows, raws, home.cursor)
+    cards, cursor, asks_for_cards = home.between
     is_empty = home.is_first and not home.page.count and not cards
     newest = newest_authors.read(rows) if is_empty else []
     words = web.words(request)

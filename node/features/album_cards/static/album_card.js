@@ -18,6 +18,9 @@ import { t } from "./words.js";
 /** @param {User} user */
 const nameOf = (user) => user.display_name || user.username;
 
+/** @param {Photo} photo */
+const creditOf = ({ user, guest }) => (guest === null ? nameOf(user) : t("albums_guest_credit", { name: guest }).trim());
+
 /**
  * @param {Photo} photo
  * @param {string} album The album's path.
@@ -25,8 +28,7 @@ const nameOf = (user) => user.display_name || user.username;
  */
 function photoView(photo, album, isLarge) {
   const { webp: src, width, height } = photo.files[isLarge ? 2 : 1];
-  const name = photo.guest === null ? nameOf(photo.user) : t("albums_guest_credit", { name: photo.guest }).trim();
-  const alt = photo.alt || t(photo.is_video ? "film_of" : "photo_of", { name, count: 1 });
+  const alt = photo.alt || t(photo.is_video ? "film_of" : "photo_of", { name: creditOf(photo), count: 1 });
   return h(
     "a",
     { href: href(`${album}/${photo.id}`), "data-post": photo.post_id, class: photo.sensitive && "covered" },
@@ -44,6 +46,7 @@ function cardView({ id, album_id, title, owner, created_at, photos }) {
     h("strong", { dir: "auto" }, title),
     h("span", { class: "handle" }, t("albums_card_new", { name: nameOf(owner) })),
   );
+  const credits = [...new Set(photos.map(creditOf))].flatMap((name) => [h("bdi", {}, name), " · "]);
   const pictures = photos.map((photo, number) => photoView(photo, album, !number && photos.length % 2 === 1));
   return h(
     "article",
@@ -55,7 +58,7 @@ function cardView({ id, album_id, title, owner, created_at, photos }) {
       h("span", { class: "when" }, agoView(created_at)),
     ),
     h("div", { class: "frame" }, pictures),
-    h("p", { class: "caption" }, h("a", { class: "link", href: href(album) }, t("albums_show"))),
+    h("p", { class: "caption" }, credits, h("a", { class: "mention", href: href(album) }, t("albums_show"))),
   );
 }
 

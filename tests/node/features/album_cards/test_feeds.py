@@ -5,6 +5,7 @@ import re
 import pytest
 
 from node.features.album_cards import paging
+from node.features.home import pages as home_pages
 from tests.node.features.albums.test_uploads import new_album, send
 from tests.node.features.discovery.test_search import until
 from tests.node.node_fixture import picture
@@ -92,3 +93,15 @@ async def test_pages_have_each_post_and_card_once(node, monkeypatch):
             shown += re.findall(r">([CP][0-9]+)<", html)
             pages = re.findall(r'older" href="([^"]+)', html)
         assert shown == texts[::-1]
+
+
+async def test_a_new_card_comes_before_reposts_and_takes_the_place_of_a_post(node, monkeypatch):
+    monkeypatch.setattr(home_pages, "FEED_LIMIT", 2)
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    reposted = await ben.post_photo(caption="P1")
+    await ada.post_photo(caption="P2")
+    await ada.call("PUT", f"/v1/posts/{reposted['id']}/repost")
+    await send(ada, await new_album(ada, title="C3"), 1)
+    await node.settled()
+    assert await entries(ada, "/v1/feed") == ["C3", "P1", "P2"]
+    assert re.findall(r">([CP][0-9])<", (await ada.ask("GET", "/")).text) == ["C3", "P1"]
