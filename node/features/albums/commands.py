@@ -160,8 +160,8 @@ class MoveAlbumPhoto(msgspec.Struct, array_like=True, frozen=True, tag=1406):
 
 
 class CreateAlbumPost(msgspec.Struct, array_like=True, frozen=True, tag=1407):
-    """Makes a post for a stored photo that is `Reference`d under `provisional`. It is in no feed, and outside
-    of albums only its author sees it. Returns the post and its medium, also if the file was sent before."""
+    """Makes a post for a stored photo that is `Reference`d under `provisional`. Outside of albums, only its
+    author sees it. Returns the post and its medium, also if the file was sent before."""
 
     author: int
     hash: bytes
