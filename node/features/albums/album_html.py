@@ -5,14 +5,18 @@ from typing import Any, Final
 from node.features.album_access.reads import Listed
 from node.features.albums import reads
 from node.features.albums.consent_reads import awaits_consent
+from node.features.albums.photographers import media_by, survey_album
 from node.features.albums.views import view_photo
 from node.http.request import Request
 from node.runtime.node import ReadNode
+from node.social.people import short_users
+from node.social.visibility import GUESTS, NOBODY
 from node.web.lists import list_of
 from storage.rows import Reader
 
 PAGE_PHOTOS: Final = 90
 FIRST_PHOTOS: Final = 24  # of the first page, which with its scripts stays below 60 KB
+SELECTABLE_PHOTOS: Final = 300  # of a page; without scripts, a selection ends with its page
 
 
 def wall_values(
@@ -27,12 +31,23 @@ def wall_values(
 ) -> dict[str, Any]:
     """Return the page of photos that the request asks for. `link` is that of a guest, with `may_download`."""
     cursors, after = list_of(node, request, f"album/{listed[0]}", tuple[int, int])
-    photos, last = reads.photos_page(
-        rows, listed, viewer, after, PAGE_PHOTOS if after else FIRST_PHOTOS, link
+    by = request.query.get("by", "")
+    photographers, downloadable = survey_album(
+        node, rows, listed, viewer, link, by, may_download=may_download and viewer != NOBODY
     )
+    members = short_users(rows, (user for user in photographers if user != GUESTS), node.avatar_url).values()
+    select = request.query.get("select") if downloadable != "none" else None
+    limit = SELECTABLE_PHOTOS if select else PAGE_PHOTOS if after else FIRST_PHOTOS
+    only = media_by(node, rows, listed[0], by)
+    photos, last = reads.photos_page(rows, listed, viewer, after, limit, link, only)
     return {
         "photos": [view_photo(node, rows, photo, viewer) for photo in photos],
-        "has_download": may_download and reads.has_download(rows, listed, viewer, link),
+        "photographers": sorted(members, key=lambda user: (user.display_name or user.username).casefold()),
+        "has_guest_photos": GUESTS in photographers,
+        "by": by,
+        "select": select,
+        "may_download": may_download,
+        "downloadable": downloadable,
         "awaits_consent": after is None and awaits_consent(rows, listed, viewer, link),
         "cursor": cursors.next(last),
     }

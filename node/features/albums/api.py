@@ -9,6 +9,7 @@ from node.features.album_access.rows import require_album
 from node.features.albums import actions, consent_actions, reads
 from node.features.albums.api_parts import ALBUM, ALBUMS, CONTRIBUTOR, OWN, PHOTO, IdText, render_album
 from node.features.albums.commands import TEXT_MAX, TITLE_MAX, AlbumChoices
+from node.features.albums.photographers import By, media_by
 from node.features.albums.views import (
     AlbumPhotoView,
     AlbumSlide,
@@ -66,6 +67,14 @@ class FullSizeAgreement(Body, frozen=True):
 
 class ListingAgreement(Body, frozen=True):
     agreed: bool
+
+
+class AlbumPhotosQuery(PageQuery, frozen=True):
+    by: By = ""
+
+
+class AlbumSlideQuery(Body, frozen=True, forbid_unknown_fields=False):  # Version 1.1 ignored any query.
+    by: By = ""
 
 
 class AlbumList(msgspec.Struct, frozen=True):
@@ -206,14 +215,15 @@ async def agree_to_album_listing(caller: Caller, body: ListingAgreement, album_i
 
 # --- photos --------------------------------------------------------------------------------------------
 @routes.add(
-    "GET", f"{ALBUM}/photos", "The photos of an album, in its order", query=PageQuery,
-    answers={200: AlbumPhotos}, sign_in="optional", problems=("not_found", "invalid_cursor"),
+    "GET", f"{ALBUM}/photos", "The photos of an album, in its order", query=AlbumPhotosQuery,
+    answers={200: AlbumPhotos}, sign_in="optional", problems=("not_found", "invalid_cursor", "invalid_field"),
 )  # fmt: skip
-def list_album_photos(node: ReadNode, rows: Reader, viewer: int, page: Page, album_id: int) -> Response:
+def list_album_photos(
+    node: ReadNode, rows: Reader, viewer: int, query: AlbumPhotosQuery, page: Page, album_id: int
+) -> Response:
     listed = album_id, require_album(rows, album_id, viewer)
-    photos, last = reads.photos_page(
-        rows, listed, viewer, page.open(f"album/{album_id}", tuple[int, int]), page.limit
-    )
+    after, only = page.open(f"album/{album_id}", tuple[int, int]), media_by(node, rows, album_id, query.by)
+    photos, last = reads.photos_page(rows, listed, viewer, after, page.limit, only=only)
     return render(
         AlbumPhotos(tuple(view_photo(node, rows, photo, viewer) for photo in photos), page.seal(last))
     )
@@ -221,7 +231,10 @@ def list_album_photos(node: ReadNode, rows: Reader, viewer: int, page: Page, alb
 
 @routes.add(
     "GET", PHOTO, "A photo of an album, with its neighbours", answers={200: AlbumSlide}, sign_in="optional",
-    problems=("not_found",),
+    query=AlbumSlideQuery, problems=("not_found", "invalid_field"),
 )  # fmt: skip
-def get_album_photo(node: ReadNode, rows: Reader, viewer: int, album_id: int, media_id: int) -> Response:
-    return render(view_slide(node, rows, (album_id, require_album(rows, album_id, viewer)), media_id, viewer))
+def get_album_photo(
+    node: ReadNode, rows: Reader, viewer: int, query: AlbumSlideQuery, album_id: int, media_id: int
+) -> Response:
+    listed = album_id, require_album(rows, album_id, viewer)
+    return render(view_slide(node, rows, listed, media_id, viewer, by=query.by))

@@ -1,7 +1,7 @@
 """Reads albums and their photos for a viewer; pure."""
 
 import heapq
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Container, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -157,11 +157,15 @@ def count_held_back(rows: Reader, listed: Listed, user: int) -> int:
     return sum(is_narrower(rows, consent, album.owner, present) for consent in consents)
 
 
+def downloader(viewer: int, author: int, owner: int) -> int:
+    """Return the reader whose right to download counts. A guest link speaks for its maker alone."""
+    return NOBODY if viewer == GUESTS and author != owner else viewer
+
+
 def is_downloadable(rows: Reader, shown: Shown, viewer: int) -> bool:
-    """Return whether the author lets the viewer download the photo. A guest's link must allow that too, and
-    speaks for its maker alone."""
+    """Return whether the author lets the viewer download the photo. A guest's link must allow that too."""
     author = shown.post.author
-    reader = NOBODY if viewer == GUESTS and author != shown.owner else viewer
+    reader = downloader(viewer, author, shown.owner)
     return viewer != NOBODY and shown.is_full_size and may_download(rows, author, reader, shown.post)
 
 
@@ -182,13 +186,6 @@ def upload_details(rows: Reader, post_id: int, media: int) -> AlbumPhotoMore | N
     return None if guest is None else AlbumPhotoMore(is_full_size=True, guest=guest)
 
 
-def has_download(rows: Reader, listed: Listed, viewer: int, link: int) -> bool:
-    """Return whether the viewer may download any of the first PHOTOS_READ_MAX photos."""
-    order = shown_order(rows, listed) if viewer != NOBODY else []
-    photos = _seen(rows, listed, order, range(len(order)), viewer, link)
-    return any(photo.shown and is_downloadable(rows, photo.shown, viewer) for photo in photos)
-
-
 def count_reduced(rows: Reader, album_id: int, user: int) -> int:
     """Return how many uploads of the user the album shows in at most 1080 pixels."""
     own = [photo for _, photo in ALBUM_PHOTOS.scan(rows, album_id) if photo.by == user]
@@ -204,13 +201,25 @@ def shown_order(rows: Reader, listed: Listed) -> list[int]:
 
 
 def _seen(
-    rows: Reader, listed: Listed, order: Sequence[int], indexes: Iterable[int], viewer: int, link: int
+    rows: Reader,
+    listed: Listed,
+    order: Sequence[int],
+    indexes: Iterable[int],
+    viewer: int,
+    link: int,
+    only: Container[int] | None = None,
 ) -> Iterator[SeenPhoto]:
-    for index in islice(indexes, PHOTOS_READ_MAX):
+    """`only` has the media of one photographer. These are read to the end, and without the owner's
+    placeholders, because a cursor or a placeholder would tell whose photos are hidden."""
+    if only is None:
+        indexes = islice(indexes, PHOTOS_READ_MAX)
+    else:
+        indexes = (index for index in indexes if order[index] in only)
+    for index in indexes:
         shown = find_shown(rows, listed, order[index], viewer, link)
         if shown is not None and shown.post.status != FAILED:
             yield SeenPhoto(order[index], index + 1, shown)
-        elif viewer == listed[1].owner and not _has_failed(rows, listed[0], order[index]):
+        elif only is None and viewer == listed[1].owner and not _has_failed(rows, listed[0], order[index]):
             yield SeenPhoto(order[index], index + 1, None)
 
 
@@ -221,25 +230,34 @@ def _has_failed(rows: Reader, album_id: int, media: int) -> bool:
 
 
 def photos_page(
-    rows: Reader, listed: Listed, viewer: int, after: PhotoCursor | None, limit: int, link: int = 0
+    rows: Reader,
+    listed: Listed,
+    viewer: int,
+    after: PhotoCursor | None,
+    limit: int,
+    link: int = 0,
+    only: Container[int] | None = None,
 ) -> tuple[list[SeenPhoto], PhotoCursor | None]:
     order, start = shown_order(rows, listed), 0
     if after is not None:
         start = order.index(after[0]) + 1 if after[0] in order else after[1] - 1
-    page = list(islice(_seen(rows, listed, order, range(start, len(order)), viewer, link), limit))
+    photos = _seen(rows, listed, order, range(start, len(order)), viewer, link, only)
+    page = list(islice(photos, limit))
+    if only is not None and next(photos, None) is None:
+        return page, None
     end = page[-1].position if len(page) == limit else start + PHOTOS_READ_MAX
     return page, (order[end - 1], end) if end < len(order) else None
 
 
 def photo_with_neighbours(
-    rows: Reader, listed: Listed, media: int, viewer: int, link: int = 0
+    rows: Reader, listed: Listed, media: int, viewer: int, link: int = 0, only: Container[int] | None = None
 ) -> tuple[SeenPhoto, int, int]:
     """Return a photo, and the media before and after it; 0 at an end. Raises Refused `not_found`."""
     order = shown_order(rows, listed)
     at = [order.index(media)] if media in order else []
     for photo in _seen(rows, listed, order, at, viewer, link):
-        before = next(_seen(rows, listed, order, range(at[0] - 1, -1, -1), viewer, link), None)
-        after = next(_seen(rows, listed, order, range(at[0] + 1, len(order)), viewer, link), None)
+        before = next(_seen(rows, listed, order, range(at[0] - 1, -1, -1), viewer, link, only), None)
+        after = next(_seen(rows, listed, order, range(at[0] + 1, len(order)), viewer, link, only), None)
         return photo, before.media if before else 0, after.media if after else 0
     raise Refused("not_found", f"the album has no photo {media}")
 

@@ -49,7 +49,7 @@ def album_page(
 ) -> Response:
     listed = album_id, require_album(rows, album_id, viewer)
     album, wall = view_album(node, rows, album_id, viewer), wall_values(node, request, rows, listed, viewer)
-    shown = [album.owner, *(album.contributors or ()), *(photo.user for photo in wall["photos"])]
+    shown = [album.owner, *(album.contributors or ()), *wall["photographers"]]
     return web.page(
         request, "album.html", rows=rows, album=album, at=f"{ALBUMS}/{album_id}", **wall,
         indexable=web.is_indexable(request, shown, rows), may_list=node.database.level >= Level.VERSION_1_2,

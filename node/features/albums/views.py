@@ -11,6 +11,7 @@ from node.features.album_access.consent_rows import reach_of, version_of
 from node.features.album_access.reads import Listed, Shown
 from node.features.album_access.rows import count_waiting, has_photos, may_add, require_album
 from node.features.albums.consent_reads import count_unlisted
+from node.features.albums.photographers import media_by
 from node.features.albums.reads import (
     SeenPhoto,
     count_held_back,
@@ -76,6 +77,7 @@ class AlbumSlide(msgspec.Struct, frozen=True):
     photo: AlbumPhotoView
     previous_id: str | None
     next_id: str | None
+    by: str = ""  # the photographer to whom the neighbours are limited
 
 
 class ReachView(msgspec.Struct, frozen=True):
@@ -173,12 +175,13 @@ def _larger_files(
 
 
 def view_slide(
-    node: ReadNode, rows: Reader, listed: Listed, media: int, viewer: int, link: int = 0
+    node: ReadNode, rows: Reader, listed: Listed, media: int, viewer: int, link: int = 0, *, by: str = ""
 ) -> AlbumSlide:
     """`link` is that of a guest. Raises Refused `not_found`."""
-    photo, *neighbours = photo_with_neighbours(rows, listed, media, viewer, link)
+    only = media_by(node, rows, listed[0], by)
+    photo, *neighbours = photo_with_neighbours(rows, listed, media, viewer, link, only)
     before, after = (str(other) if other else None for other in neighbours)
-    return AlbumSlide(view_photo(node, rows, photo, viewer), before, after)
+    return AlbumSlide(view_photo(node, rows, photo, viewer), before, after, by)
 
 
 def view_albums(node: ReadNode, rows: Reader, albums: Iterable[Listed], viewer: int) -> tuple[AlbumView, ...]:

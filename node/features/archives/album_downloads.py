@@ -1,4 +1,4 @@
-"""Sends the photos of an album as one ZIP file, in their full size, as far as their authors allow it.
+"""Sends the photos of an album in their full size, as far as their authors allow it: one, or a ZIP file.
 
 Large files are made on request. While some are missing, each is made shortly before it is sent, so the
 download begins at once, but has no known length. Later downloads have one, and can be continued.
@@ -6,8 +6,9 @@ download begins at once, but has no known length. Later downloads have one, and 
 
 import re
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Mapping
 from datetime import UTC, datetime
+from functools import partial
 from itertools import islice
 from pathlib import PurePosixPath
 from typing import Final
@@ -15,19 +16,29 @@ from typing import Final
 import trio
 from blake3 import blake3
 
+from node.blobs.opening import open_blob
 from node.features.album_access.reads import Listed, Shown, find_shown
+from node.features.albums.photographers import media_by
 from node.features.albums.reads import file_name, is_downloadable, shown_order
-from node.features.archives.bundle import Bundle, BundledFile
+from node.features.archives.bundle import Bundle, BundledFile, StoredFile
 from node.features.archives.bundle_checksums import Checksums
-from node.features.archives.bundle_responses import BundleBody, require_all_restored, send_items, zip_headers
+from node.features.archives.bundle_responses import (
+    BundleBody,
+    attachment_headers,
+    require_all_restored,
+    send_items,
+    zip_headers,
+)
 from node.features.archives.downloads import DownloadItem, bundled, missing_file
 from node.features.media.derived_files import DerivedFiles
 from node.features.media.derived_queue import Photo
 from node.features.video.plain_files import PlainFiles
+from node.http.part_files import answer_parts
 from node.http.request import Request, Response
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.text_input import cleaned_name, without_middle
+from node.social import blob_references
 from node.social import media as media_rows
 from node.social.records import Media
 from node.social.visibility import offers_originals
@@ -43,26 +54,83 @@ _UNSAFE: Final = re.compile(r'[<>:"/\\|?*%]+')  # Windows forbids these, and bro
 
 
 async def send_album(
-    node: Node, request: Request, checksums: Checksums, listed: Listed, viewer: int, link: int = 0
+    node: Node,
+    request: Request,
+    checksums: Checksums,
+    listed: Listed,
+    viewer: int,
+    link: int = 0,
+    *,
+    by: str = "",
+    selected: Collection[int] = (),
 ) -> Response:
-    """The caller has checked that the viewer sees the album, and that a guest's `link` allows downloads.
-    Raises Problem forbidden if no author does."""
+    """Send the `selected` media, those `by` one photographer, or all. A selection of one is sent as its file.
+
+    The caller has checked that the viewer sees the album, and that a guest's `link` allows downloads. Raises
+    Problem forbidden if no author does, and not_found if the viewer sees nothing of the selection."""
+    with node.database.read() as rows:
+        only = selected or media_by(node, rows, listed[0], by)
 
     def read() -> tuple[list[DownloadItem], int]:
         with node.database.read() as rows:
-            photos = (find_shown(rows, listed, media, viewer, link) for media in shown_order(rows, listed))
+            order = enumerate(shown_order(rows, listed), 1)
+            positions = {media: position for position, media in order if only is None or media in only}
+            photos = (find_shown(rows, listed, media, viewer, link) for media in positions)
             seen = [shown for shown in photos if shown and shown.medium.variants]
-            return album_items(rows, seen, viewer), len(seen)
+            return album_items(rows, seen, viewer, positions if only else None), len(seen)
 
     items, seen = await trio.to_thread.run_sync(read)
+    if selected and not seen:
+        raise Problem("not_found", "the album has no such photo")
+    if len(selected) == 1 and items:
+        return await _send_file(node, request, items[0], viewer)
     name = (_safe(listed[1].title) or str(listed[0])) + (
         f" ({len(items)} of {seen})" if len(items) < seen else ""
     )
     return await send_full_sizes(node, request, checksums, items, viewer, name)
 
 
-def album_items(rows: Reader, photos: Iterable[Shown], viewer: int) -> list[DownloadItem]:
-    """Return the photos that the viewer may download, with names that sort in their order."""
+async def _send_file(node: Node, request: Request, item: DownloadItem, viewer: int) -> Response:
+    """Send the bytes that a ZIP file would have of this photo or video."""
+    if tracks := _tracks(item, viewer):
+        headers = dict(attachment_headers(f"{item.name}.mp4", "video/mp4"))
+        return await node.get(PlainFiles).answer(request, tracks, headers)
+    if request.method != "HEAD" and (item.photo.owner == viewer or missing_file(item, viewer)):
+        await require_all_restored(node, [item.medium.original], viewer)
+    file = await _make_file(node, item, viewer)
+    with node.database.read() as rows:
+        blob = blob_references.served(rows, file.blob) if file else None
+    if file is None or blob is None:
+        raise Problem("not_found", "the photo was deleted")
+    headers, parts = dict(attachment_headers(file.name, blob.type)), StoredFile(file)
+    return await answer_parts(request, parts, partial(open_blob, node), etag=file.blob.hex(), headers=headers)
+
+
+async def _make_file(node: Node, item: DownloadItem, viewer: int) -> BundledFile | None:
+    """Wait until the viewer's file is made. Returns None if the photo was deleted meanwhile."""
+    derived, current = node.get(DerivedFiles), _current(node, item)
+    with trio.move_on_after(MADE_WITHIN_S):
+        for _ in range(TRIES_MAX):
+            if current and (file := missing_file(current, viewer)) and derived.request(item.photo, file):
+                await derived.wait(item.photo, file, MADE_WITHIN_S)
+                current = _current(node, item)
+    if current and missing_file(current, viewer):
+        current = current._replace(name=f"{item.name}-reduced")
+    with node.database.read() as rows:
+        return next(bundled(rows, [current] if current else [], viewer), None)
+
+
+def _current(node: Node, item: DownloadItem) -> DownloadItem | None:
+    with node.database.read() as rows:
+        medium = media_rows.get(rows, *item.photo)
+    return item._replace(medium=medium) if medium else None
+
+
+def album_items(
+    rows: Reader, photos: Iterable[Shown], viewer: int, positions: Mapping[int, int] | None = None
+) -> list[DownloadItem]:
+    """Return the photos that the viewer may download, with names that sort in their order. A part of an album
+    is numbered by its `positions`, so that the names of two downloads differ."""
     items: dict[int, DownloadItem] = {}
     for shown in photos:
         photo = Photo(shown.post.author, shown.medium.media)
@@ -70,7 +138,7 @@ def album_items(rows: Reader, photos: Iterable[Shown], viewer: int) -> list[Down
         if medium is not None and photo.media not in items and (photo.owner == viewer or _has_file(medium)):
             guest = shown.photo.guest
             author = shown.author.username if guest is None else _safe(f"guest {guest}", AUTHOR_BYTES_MAX)
-            start = f"{len(items) + 1:04}-{author}"
+            start = f"{positions[photo.media] if positions else len(items) + 1:04}-{author}"
             stem = _safe(PurePosixPath(file_name(shown, viewer)).stem, NAME_BYTES_MAX - len(start.encode()))
             name = f"{start}-{stem}" if stem else start
             items[photo.media] = DownloadItem(name, photo, medium, offers_originals(shown.post), True)
@@ -83,17 +151,24 @@ def _has_file(medium: Media) -> bool:
     return video is None or bool(video.plain or video.renditions)
 
 
-async def _with_video(node: Node, item: DownloadItem, viewer: int) -> DownloadItem:
-    """Join the largest size of a video and its sound, unless the viewer gets a stored file."""
+def _tracks(item: DownloadItem, viewer: int) -> list[bytes]:
+    """Return the blobs of a video's largest size and its sound, unless the viewer gets a stored file."""
     video = item.medium.more.video if item.medium.more else None
     if video is None or video.plain or item.photo.owner == viewer:
-        return item
+        return []
     largest = max(video.renditions, key=lambda size: size.width * size.height).blob
-    plain = await node.get(PlainFiles).find([largest, video.sound] if video.sound else [largest])
+    return [largest, video.sound] if video.sound else [largest]
+
+
+async def _with_video(node: Node, item: DownloadItem, viewer: int) -> DownloadItem:
+    """Join the tracks of a video, if it needs that."""
+    if not (tracks := _tracks(item, viewer)):
+        return item
+    plain = await node.get(PlainFiles).find(tracks)
     joined = BundledFile(
         name=f"{item.name}.mp4",
         at=datetime.fromtimestamp(item.medium.created_ms / 1000, UTC),
-        blob=blake3(largest + video.sound + plain.head).digest(),
+        blob=blake3(b"".join(tracks) + plain.head).digest(),
         size=plain.size,
         parts=(),
         head=plain.head,
@@ -160,21 +235,9 @@ class GrowingBody:
 
     async def _next_file(self) -> Bundle:
         """Return a bundle of the next photo. It is empty if the photo was deleted meanwhile."""
-        derived, item = self._node.get(DerivedFiles), self._current(self._waiting.popleft())
+        item = self._waiting.popleft()
         for later in islice(self._waiting, MADE_AHEAD - 1):
-            if file := missing_file(later, self._viewer):
-                derived.request(later.photo, file)
-        with trio.move_on_after(MADE_WITHIN_S):
-            for _ in range(TRIES_MAX):
-                if item and (file := missing_file(item, self._viewer)) and derived.request(item.photo, file):
-                    await derived.wait(item.photo, file, MADE_WITHIN_S)
-                    item = self._current(item)
-        if item and missing_file(item, self._viewer):
-            item = item._replace(name=f"{item.name}-reduced")
-        with self._node.database.read() as rows:
-            return Bundle(bundled(rows, [item] if item else [], self._viewer))
-
-    def _current(self, item: DownloadItem) -> DownloadItem | None:
-        with self._node.database.read() as rows:
-            medium = media_rows.get(rows, *item.photo)
-        return item._replace(medium=medium) if medium else None
+            if name := missing_file(later, self._viewer):
+                self._node.get(DerivedFiles).request(later.photo, name)
+        file = await _make_file(self._node, item, self._viewer)
+        return Bundle([file] if file else [])

@@ -32,6 +32,19 @@ class BundledFile(NamedTuple):
         return self.ranges or (Span(digest, 0, size) for digest, size in self.parts)
 
 
+class StoredFile(NamedTuple):
+    """A file without a `head`, sent by itself. Unlike in a `PartList`, its only part may have any size."""
+
+    file: BundledFile
+
+    @property
+    def size(self) -> int:
+        return self.file.size
+
+    def spans(self, start: int, length: int) -> Iterator[Span]:
+        return _spans(self.file.spans(), start, length)
+
+
 class Made(NamedTuple):
     """`length` bytes from `start` of what is made of checksums: the header of a file, or the directory, whose
     number follows that of the last file."""

@@ -129,10 +129,14 @@ async def _send(
 
 
 def zip_headers(name: str) -> list[tuple[str, str]]:
+    return attachment_headers(f"{name}.zip", ZIP)
+
+
+def attachment_headers(name: str, media_type: str) -> list[tuple[str, str]]:
     """`name` has no quotation marks, backslashes or control characters."""
-    file = f'filename="{name}.zip"' if name.isascii() else f"filename*=UTF-8''{quote(name)}.zip"
+    file = f'filename="{name}"' if name.isascii() else f"filename*=UTF-8''{quote(name)}"
     return [
-        ("Content-Type", ZIP),
+        ("Content-Type", media_type),
         ("Content-Disposition", f"attachment; {file}"),
         ("Cache-Control", PRIVATE),
         ("Content-Security-Policy", FILE_POLICY),

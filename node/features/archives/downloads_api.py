@@ -1,24 +1,40 @@
-"""Downloads of all photos of a post, an album or a profile, as one ZIP file.
+"""Downloads of all photos of a post, an album or a profile, as one ZIP file, and of one photo of an album.
 
-The file is made while it is sent (`bundle.py`), so it takes no space and little memory.
+The ZIP file is made while it is sent (`bundle.py`), so it takes no space and little memory.
 Browsers and `heliograph download` can continue it.
 """
 
+from typing import Annotated, Final
+
+from msgspec import Meta
+
 from node.features.album_access.reads import in_albums
 from node.features.album_access.rows import require_album
-from node.features.albums.api_parts import ALBUM
+from node.features.albums.api_parts import ALBUM, PHOTO
+from node.features.albums.photographers import By
 from node.features.archives.album_downloads import album_items, send_album, send_full_sizes
 from node.features.archives.bundle_checksums import Checksums
 from node.features.archives.bundle_responses import send_post, send_profile
 from node.features.archives.downloads import POSTS_MAX, ZIP
 from node.features.media.rights_commands import require_download
 from node.features.posts import reads as post_pages
+from node.http.problems import Body, checked_id
 from node.http.request import Request, Response
 from node.http.routes import Routes
 from node.runtime.node import Node
 from node.social.visibility import find_post
 
 routes = Routes("posts")
+
+ANY_FILE: Final = "*/*"
+IDS_CHARACTERS_MAX: Final = 7000  # 350 ids; proxies usually limit a URL to 8 KB
+
+
+class AlbumDownloadQuery(Body, frozen=True, forbid_unknown_fields=False):  # Version 1.1 ignored any query.
+    """`photo_ids` selects up to 350 photos, separated by commas. One id gives its file, not a ZIP file."""
+
+    photo_ids: Annotated[str, Meta(min_length=1, max_length=IDS_CHARACTERS_MAX)] | None = None
+    by: By = ""
 
 
 @routes.add(
@@ -41,14 +57,30 @@ async def download_post(
 
 @routes.add(
     "GET", f"{ALBUM}/download", "The photos of an album that their authors offer, as a ZIP file",
-    answers={200: ZIP, 206: ZIP, 304: None}, problems=("not_found", "forbidden", "range_not_satisfiable"),
+    query=AlbumDownloadQuery, answers={200: ZIP, 206: ZIP, 304: None},
+    problems=("not_found", "forbidden", "invalid_field", "range_not_satisfiable"),
 )  # fmt: skip
 async def download_album(
-    node: Node, request: Request, checksums: Checksums, viewer: int, album_id: int
+    node: Node, request: Request, checksums: Checksums, viewer: int, query: AlbumDownloadQuery, album_id: int
+) -> Response:
+    ids = query.photo_ids.split(",") if query.photo_ids else []
+    selected = {checked_id("photo_ids", text) for text in ids}
+    with node.database.read() as rows:
+        listed = album_id, require_album(rows, album_id, viewer)
+    return await send_album(node, request, checksums, listed, viewer, by=query.by, selected=selected)
+
+
+@routes.add(
+    "GET", f"{PHOTO}/download", "One photo or video of an album as a file, if its author offers it",
+    answers={200: ANY_FILE, 206: ANY_FILE, 304: None},
+    problems=("not_found", "forbidden", "range_not_satisfiable"),
+)  # fmt: skip
+async def download_album_photo(
+    node: Node, request: Request, checksums: Checksums, viewer: int, album_id: int, media_id: int
 ) -> Response:
     with node.database.read() as rows:
         listed = album_id, require_album(rows, album_id, viewer)
-    return await send_album(node, request, checksums, listed, viewer)
+    return await send_album(node, request, checksums, listed, viewer, selected={media_id})
 
 
 @routes.add(

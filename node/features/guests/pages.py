@@ -15,10 +15,12 @@ import msgspec
 from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
 from node.blobs.receiver import TooLarge, UploadReceiver
+from node.features.album_access.reads import Listed
 from node.features.album_access.rows import require_album
 from node.features.albums.album_html import wall_values
 from node.features.albums.views import view_slide
 from node.features.archives.album_downloads import send_album
+from node.features.archives.album_selection import FORM_BYTES_MAX, FORM_FIELDS_MAX, retry_path, selected_media
 from node.features.archives.bundle_checksums import Checksums
 from node.features.archives.bundle_responses import send_post, send_profile
 from node.features.guests import actions
@@ -87,16 +89,9 @@ async def show_shared(node: Node, web: Web, request: Request, token: str) -> Res
     guest = await find_guest(node, token)
     if not is_open(web, request, guest):
         return password_page(web, request, guest)
+    if guest.is_album:
+        return await node.database.with_rows(lambda rows: _album_page(node, web, request, rows, guest))
     with node.database.read() as rows:
-        if guest.is_album:
-            listed, album = shared_album(node, rows, guest)
-            wall = wall_values(
-                node, request, rows, listed, GUESTS, guest.id, may_download=guest.link.may_download
-            )
-            return guest_page(
-                web, request, "album.html", album=album, at=guest.path,
-                guest_may_add=guest.link.may_add, has_sent="sent" in request.query, **wall,
-            )  # fmt: skip
         if guest.link.post:
             return post_page(node, web, request, rows, guest, guest.link.post)
         cursors = ListCursors(node.cursors, f"guests/{guest.user}", GUESTS)
@@ -111,6 +106,15 @@ async def show_shared(node: Node, web: Web, request: Request, token: str) -> Res
         )  # fmt: skip
 
 
+def _album_page(node: Node, web: Web, request: Request, rows: Reader, guest: Guest) -> Response:
+    listed, album = shared_album(node, rows, guest)
+    wall = wall_values(node, request, rows, listed, GUESTS, guest.id, may_download=guest.link.may_download)
+    return guest_page(
+        web, request, "album.html", album=album, at=guest.path, guest_may_add=guest.link.may_add,
+        has_sent="sent" in request.query, **wall,
+    )  # fmt: skip
+
+
 @routes.add(
     "GET", f"{PATH}/<id:post_id>", "A post of a shared profile, or a photo of an album", sign_in="ignored"
 )
@@ -121,8 +125,11 @@ async def show_shared_post(node: Node, web: Web, request: Request, token: str, p
     with node.database.read() as rows:
         if guest.is_album:
             listed, album = shared_album(node, rows, guest)
-            slide = view_slide(node, rows, listed, post_id, GUESTS, guest.id)
-            return guest_page(web, request, "album_photo.html", album=album, at=guest.path, slide=slide)
+            slide = view_slide(node, rows, listed, post_id, GUESTS, guest.id, by=request.query.get("by", ""))
+            return guest_page(
+                web, request, "album_photo.html", album=album, at=guest.path, slide=slide,
+                may_download=guest.link.may_download,
+            )  # fmt: skip
         seen = post_pages.post_page(rows, post_id, GUESTS)
         if guest.link.post or seen.post.author != guest.user:
             raise Problem("not_found")
@@ -138,7 +145,8 @@ async def shared_slide(node: Node, web: Web, request: Request, token: str, media
         raise Problem("not_found")
     with node.database.read() as rows:
         listed = guest.link.post, require_album(rows, guest.link.post, guest.user)
-        return render(view_slide(node, rows, listed, media_id, GUESTS, guest.id))
+        by = request.query.get("by", "")
+        return render(view_slide(node, rows, listed, media_id, GUESTS, guest.id, by=by))
 
 
 def post_page(node: Node, web: Web, request: Request, rows: Reader, guest: Guest, post_id: int) -> Response:
@@ -191,9 +199,8 @@ async def download(node: Node, web: Web, request: Request, checksums: Checksums,
     if not guest.link.may_download:
         raise Problem("not_found")
     if guest.is_album:
-        with node.database.read() as rows:
-            listed, _ = shared_album(node, rows, guest)
-        return await send_album(node, request, checksums, listed, GUESTS, guest.id)
+        listed, by = _downloadable_album(node, guest), request.query.get("by", "")
+        return await send_album(node, request, checksums, listed, GUESTS, guest.id, by=by)
     if guest.link.post:
         return await send_post(node, request, checksums, guest.link.post, GUESTS)
     try:
@@ -203,6 +210,42 @@ async def download(node: Node, web: Web, request: Request, checksums: Checksums,
             raise
         t = web.words(request)
         return web.message(request, t("download_all"), t("download_too_many"), 409, guest.path, t("go_back"))
+
+
+@routes.add(
+    "GET", f"{PATH}/photos/<id:media_id>/download", "One photo of a shared album as a file", sign_in="ignored"
+)
+async def download_shared_photo(
+    node: Node, web: Web, request: Request, checksums: Checksums, token: str, media_id: int
+) -> Response:
+    guest = await find_guest(node, token)
+    if not is_open(web, request, guest):
+        return web.redirect(guest.path)
+    listed = _downloadable_album(node, guest)
+    return await send_album(node, request, checksums, listed, GUESTS, guest.id, selected={media_id})
+
+
+@routes.add(
+    "POST", f"{PATH}/download", "The selected photos of a shared album", sign_in="ignored", limit="reads",
+    works_without_majority=True,
+)  # fmt: skip
+async def download_shared_selection(
+    node: Node, web: Web, request: Request, checksums: Checksums, token: str
+) -> Response:
+    guest = await find_guest(node, token)
+    if not is_open(web, request, guest):
+        return web.redirect(guest.path)
+    listed = _downloadable_album(node, guest)
+    if not (selected := selected_media(await form_fields(request, FORM_BYTES_MAX, FORM_FIELDS_MAX))):
+        return web.redirect(retry_path(guest.path, request))
+    return await send_album(node, request, checksums, listed, GUESTS, guest.id, selected=selected)
+
+
+def _downloadable_album(node: Node, guest: Guest) -> Listed:
+    if not (guest.is_album and guest.link.may_download):
+        raise Problem("not_found")
+    with node.database.read() as rows:
+        return guest.link.post, require_album(rows, guest.link.post, guest.user)
 
 
 async def receive_guest_photos(node: Node, request: Request, caller: Caller, guest: Guest) -> Added:

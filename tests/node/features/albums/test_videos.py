@@ -145,6 +145,10 @@ async def test_the_download_has_a_playable_file_without_private_data(node, tmp_p
         assert file.streams.audio and len(list(file.decode(video=0))) == 5 * seconds
     own = (await ada.ask("GET", f"{album}/download")).content
     assert ZipFile(BytesIO(own)).read("0001-ada-clip.mp4") == clip
+    single = f"{album}/photos/{(await ids(ada, album))[0]}/download"
+    for user, expected in ((ada, clip), (ben, ZipFile(BytesIO(whole)).read("0001-ada.mp4"))):
+        response = await user.ask("GET", single)
+        assert (response.headers["content-type"], response.content) == ("video/mp4", expected)
 
 
 async def test_videos_sort_among_photos(node, tmp_path):

@@ -1,0 +1,57 @@
+"""The filter by photographer in requests, and the cached results of `photographer_reads.py`."""
+
+from typing import Annotated, Final
+
+from msgspec import Meta
+
+from node.features.album_access.reads import Listed
+from node.features.albums.photographer_reads import Contributions, Downloadable, Survey, read_contributions
+from node.runtime.derived_values import DerivedValues
+from node.runtime.node import ReadNode
+from node.runtime.problems import Problem
+from node.social.visibility import GUESTS
+from storage.ids import IdError, parse_id
+from storage.rows import Reader
+
+BY_GUESTS: Final = "guests"
+CONTRIBUTION_BYTES: Final = 150
+
+By = Annotated[str, Meta(max_length=20, description=f"only the photos of this user id, or of `{BY_GUESTS}`")]
+
+
+def media_by(node: ReadNode, rows: Reader, album_id: int, by: str) -> set[int] | None:
+    """Return the media of a photographer, with hidden ones; None for "". Raises Problem invalid_field."""
+    if not by:
+        return None
+    contributions = _contributions(node.hot.values_for(rows), rows, album_id)
+    return {photo.media for photo in contributions.get(_parse(by), ())}
+
+
+def survey_album(
+    node: ReadNode, rows: Reader, listed: Listed, viewer: int, link: int, by: str, *, may_download: bool
+) -> tuple[list[int], Downloadable]:
+    """Return all photographers that the viewer sees, and how many photos within the filter are offered."""
+    derived, chosen = node.hot.values_for(rows), _parse(by) if by else None
+
+    def compute(rows: Reader) -> tuple[list[int], Downloadable]:
+        survey = Survey(rows, listed, _contributions(derived, rows, listed[0]), viewer, link)
+        photographers = survey.photographers()
+        offering = [user for user in photographers if may_download and chosen in (None, user)]
+        return photographers, survey.downloadable(offering)
+
+    name = "album survey", listed[0], viewer, link, chosen, may_download
+    return derived.get(rows, name, compute, stamp=listed[1])
+
+
+def _parse(by: str) -> int:
+    try:
+        return GUESTS if by == BY_GUESTS else parse_id(by)
+    except IdError:
+        raise Problem("invalid_field", f"by: want the id of a user, or {BY_GUESTS}") from None
+
+
+def _contributions(derived: DerivedValues, rows: Reader, album_id: int) -> Contributions:
+    return derived.get(
+        rows, ("album contributions", album_id), lambda rows: read_contributions(rows, album_id),
+        size=lambda contributions: CONTRIBUTION_BYTES * sum(map(len, contributions.values())),
+    )  # fmt: skip
