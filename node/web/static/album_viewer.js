@@ -2,6 +2,7 @@
 // neighbours shortly before it is needed, so signatures are fresh, and a slideshow gains the photos that are added.
 
 import { href } from "./addresses.js";
+import { announce } from "./announce.js";
 import { call, pause } from "./api.js";
 import { conceal, h, icon, me, svg } from "./dom.js";
 import { like, waiting } from "./likes.js";
@@ -18,15 +19,33 @@ const SHARP_WITHIN_MS = 10000; // a slideshow waits so long for the next file
 const STALLED_MS = 15000; // and so long for a video that stands still
 const TURNS_MAX = 10; // that wait for their photos, while a key is held down
 const LARGE = 2; // the largest file that always exists
+const COUNT_EVENTS = ["heliograph-likes", "heliograph-comments"];
 
 const nameOf = ({ user, guest }) => (typeof guest === "string" ? t("albums_guest_credit", { name: guest }).trim() : user.display_name || user.username);
-const pauseIcon = () => svg("svg", { class: "icon", viewBox: "0 0 24 24", "aria-hidden": "true" }, svg("path", { d: "M7 6h3v12H7zM14 6h3v12h-3z" }));
+const photographerOf = ({ user, guest }) => (typeof guest === "string" ? "guests" : user.id);
+const drawn = (d) => svg("svg", { class: "icon", viewBox: "0 0 24 24", "aria-hidden": "true" }, svg("path", { d }));
+const pauseIcon = () => drawn("M7 6h3v12H7zM14 6h3v12h-3z");
+const downloadIcon = () => drawn("M12 4v11m-4.5-4.5L12 15l4.5-4.5M5 19.5h14");
+
+/** Update the tiles of a post. `state` has one count or both, and is null after a refusal. */
+function countOnTiles({ post, state }) {
+  for (const mark of document.querySelectorAll(`.album-wall [data-post="${post}"] [data-counts]`)) {
+    const count = mark.dataset.counts === "likes" ? state?.like_count : state?.comment_count;
+    if (count === undefined) continue;
+    mark.lastChild.textContent = count;
+    mark.setAttribute("aria-label", t(mark.dataset.counts, { count }));
+    mark.hidden = !count;
+  }
+}
+// A response may arrive after the viewer has closed.
+for (const name of COUNT_EVENTS) addEventListener(name, ({ detail }) => countOnTiles(detail));
 
 /** Request a photo, and begin to load the file that fills the screen. */
 async function load(album, id) {
-  const slide = await call("GET", album.slides + id);
+  const slide = await call("GET", album.slides + id + album.query);
   const { photo } = slide;
   if (!photo.files.length) return slide;
+  if (album.by && album.by !== photographerOf(photo)) return slide; // A node of version 1.1 ignores the filter.
   if (photo.video) await import("./video_player.js");
   const { width, height } = photo.files.at(-1);
   const files = photo.files.map((file) => ({ url: file.webp, width: file.width }));
@@ -41,6 +60,7 @@ class AlbumViewer extends Viewer {
   turning = Promise.resolve();
   turns = 0;
   isPlaying = false;
+  panel = null; // of comments, once they were opened
 
   constructor(album) {
     super(document.querySelector("h1").textContent, (by) => this.turn(by));
@@ -51,7 +71,9 @@ class AlbumViewer extends Viewer {
     this.player = button("play", "albums_slideshow", () => this.play(!this.isPlaying));
     this.screen = button("expand", "expand", () => this.fill(!document.fullscreenElement));
     this.heart = Object.assign(button("heart", "like", () => this.like()), { className: "like" });
-    this.talk = h("a", { onclick: (event) => this.showComments(event) });
+    this.talk = h("button", { type: "button", "aria-expanded": "false", onclick: () => (this.hasComments ? this.closeComments() : this.openComments()) });
+    this.details = h("a", { "aria-label": t("albums_details"), title: t("albums_details"), onclick: (event) => this.showPage(event) }, icon("more"));
+    this.download = h("a", { download: true, "aria-label": t("albums_download"), title: t("albums_download") }, downloadIcon());
     this.cover = h("button", { class: "button", type: "button", onclick: () => this.setCovered(false) }, t("sensitive"));
     this.interval = h(
       "select",
@@ -61,8 +83,8 @@ class AlbumViewer extends Viewer {
     this.dialog.classList.add("album-viewer");
     this.dialog.append(
       this.cover,
-      h("header", { role: "none" }, this.status, this.interval, this.player, document.fullscreenEnabled && this.screen),
-      h("footer", { role: "none" }, this.caption, "guest" in album ? [] : [this.heart, this.talk]),
+      h("header", { role: "none" }, this.status, this.interval, this.player, document.fullscreenEnabled && this.screen, "guest" in album ? [] : this.details),
+      h("footer", { role: "none" }, this.caption, "guest" in album ? [] : [this.heart, this.talk], this.download),
     );
     this.dialog.addEventListener("keydown", (event) => this.pressed(event), true);
     for (const name of ["pointermove", "pointerdown"]) this.dialog.addEventListener(name, () => this.wake());
@@ -77,6 +99,11 @@ class AlbumViewer extends Viewer {
 
   pressed(event) {
     if (event.ctrlKey || event.metaKey || event.altKey) return;
+    if (event.key === "Escape" && this.hasComments && !event.isComposing) {
+      event.preventDefault();
+      return this.closeComments();
+    }
+    if (this.panel?.element.contains(event.target)) return;
     const { film } = this;
     if (film && ["+", "="].includes(event.key)) event.preventDefault(); // it would zoom the poster
     if (event.repeat) return;
@@ -95,10 +122,12 @@ class AlbumViewer extends Viewer {
     this.dialog.dataset.shown = photo.id;
     this.status.textContent = t("albums_position", { position: photo.position, all: Math.max(photo.position, this.album.count) });
     this.caption.replaceChildren(h("strong", {}, nameOf(photo)), " ", photo.caption);
-    this.talk.replaceChildren(icon("speech"), photo.comment_count);
-    this.talk.href = href(`${this.album.at}/${photo.id}#comments`);
-    this.talk.ariaLabel = t("comments", { count: photo.comment_count });
-    this.showLikes();
+    this.details.href = href(`${this.album.at}/${photo.id}${this.album.query}`);
+    this.download.href = href(`${this.album.slides}${photo.id}/download`);
+    conceal(this.download, !(photo.may_download && "downloads" in this.album), this.stage);
+    this.showCounts();
+    countOnTiles({ post: photo.post_id, state: photo });
+    this.loadComments();
     this.setCovered(photo.sensitive);
     conceal(this.back, !slide.previous_id, this.stage);
     conceal(this.on, !slide.next_id, this.stage);
@@ -107,11 +136,11 @@ class AlbumViewer extends Viewer {
   }
 
   /** The photo's page takes the place of the viewer in the history. */
-  showComments(event) {
+  showPage(event) {
     if (event.ctrlKey || event.metaKey || event.shiftKey) return;
     event.preventDefault();
     if (this.slide.photo.id === this.album.current) this.dialog.close();
-    else location.replace(this.talk.href);
+    else location.replace(this.details.href);
   }
 
   setCovered(isCovered) {
@@ -148,7 +177,7 @@ class AlbumViewer extends Viewer {
     const from = (slide) => this.find(by < 0 ? slide.previous_id : slide.next_id, by);
     const unlessRemoved = (error) => (error.status === 404 ? null : Promise.reject(error));
     // Without a neighbour, the album may have changed since this slide was requested.
-    return (await from(this.slide).catch(unlessRemoved)) ?? call("GET", this.album.slides + this.slide.photo.id).then(from).catch(unlessRemoved);
+    return (await from(this.slide).catch(unlessRemoved)) ?? call("GET", this.album.slides + this.slide.photo.id + this.album.query).then(from).catch(unlessRemoved);
   }
 
   turn(by, isAutomatic = false) {
@@ -169,9 +198,42 @@ class AlbumViewer extends Viewer {
     });
   }
 
-  // --- likes
-  showLikes() {
-    const { post_id: post, liked_by_me: saved, like_count: count } = this.slide.photo;
+  // --- comments
+  get hasComments() {
+    return Boolean(this.panel?.element.isConnected);
+  }
+
+  async openComments() {
+    this.play(false);
+    const module = await import("./album_comments.js").catch(() => null);
+    if (!module) return announce(t("load_failed"), { wrong: true });
+    await module.styled;
+    this.panel ??= new module.CommentPanel(() => this.closeComments());
+    this.dialog.append(this.panel.element);
+    this.layOutComments(this.panel.element);
+    this.loadComments();
+  }
+
+  closeComments(focused = this.talk) {
+    this.panel.element.remove();
+    this.layOutComments(focused);
+  }
+
+  layOutComments(focused) {
+    this.talk.setAttribute("aria-expanded", this.dialog.classList.toggle("with-comments", this.hasComments));
+    focused.focus();
+    this.wake();
+  }
+
+  loadComments() {
+    if (this.hasComments) this.panel.show(this.slide.photo, this.details.href);
+  }
+
+  // --- counts and likes
+  showCounts() {
+    const { post_id: post, liked_by_me: saved, like_count: count, comment_count: comments } = this.slide.photo;
+    this.talk.replaceChildren(icon("speech"), comments);
+    this.talk.ariaLabel = t("comments", { count: comments });
     const isLiked = waiting(post) ?? saved;
     this.heart.ariaPressed = String(isLiked);
     this.heart.replaceChildren(icon("heart"), count + Number(isLiked) - Number(saved));
@@ -182,16 +244,18 @@ class AlbumViewer extends Viewer {
     if (!me.id) return location.assign(href(`/sign-in?next=${this.album.at}/${photo.id}`));
     this.ahead = null; // it may belong to the same post
     like(photo.post_id, this.heart.ariaPressed !== "true", (state) => dispatchEvent(new CustomEvent("heliograph-likes", { detail: { post: photo.post_id, state } })));
-    this.showLikes();
+    this.showCounts();
   }
 
-  liked({ post, state }) {
+  counted({ post, state }) {
     if (post === this.slide.photo.post_id) Object.assign(this.slide.photo, state);
-    this.showLikes();
+    this.ahead?.slide.then((slide) => slide?.photo.post_id === post && Object.assign(slide.photo, state));
+    this.showCounts();
   }
 
   // --- the slideshow
   play(isPlaying) {
+    if (isPlaying && this.hasComments) this.closeComments(this.stage);
     this.isPlaying = isPlaying;
     this.player.ariaPressed = String(isPlaying);
     this.player.replaceChildren(isPlaying ? pauseIcon() : icon("play"));
@@ -214,6 +278,7 @@ class AlbumViewer extends Viewer {
   wake() {
     clearTimeout(this.idle);
     this.dialog.classList.remove("idle");
+    if (this.hasComments) return;
     if (this.isPlaying || matchMedia("(hover: hover)").matches) this.idle = setTimeout(() => this.dialog.classList.add("idle"), IDLE_MS);
   }
 
@@ -242,14 +307,14 @@ class AlbumViewer extends Viewer {
   }
 }
 
-/** Show an album from one photo on, and resolve with the last one. `album` has the data of `album_data`, and `first`. */
+/** Show an album from one photo on, until the viewer closes. `album` has the data of `album_data`, `first` and `query`. */
 export async function viewAlbum(album, photo, plays) {
   const viewer = new AlbumViewer(album);
   const first = await viewer.find(photo, 1);
-  if (!first) return photo;
+  if (!first) return { last: photo };
   const listeners = new AbortController();
   const { signal } = listeners;
-  addEventListener("heliograph-likes", ({ detail }) => viewer.liked(detail), { signal });
+  for (const name of COUNT_EVENTS) addEventListener(name, ({ detail }) => viewer.counted(detail), { signal });
   document.addEventListener("fullscreenchange", () => viewer.filled(), { signal });
   document.addEventListener("visibilitychange", () => viewer.keepScreenOn(), { signal });
   addEventListener("popstate", () => viewer.dialog.close(), { signal });
@@ -266,5 +331,5 @@ export async function viewAlbum(album, photo, plays) {
     history.back();
     await new Promise((resolve) => addEventListener("popstate", resolve, { once: true }));
   }
-  return viewer.slide.photo.id;
+  return { last: viewer.slide.photo.id, usedComments: viewer.panel !== null };
 }

@@ -9,19 +9,20 @@ import { t } from "./words.js";
 
 const album = document.querySelector("[data-slides]").dataset;
 const wall = document.querySelector(".album-wall");
-const pageOf = (photo) => href(`${album.at}/${photo}`);
+const query = album.by ? `?by=${album.by}` : "";
+const pageOf = (photo) => href(`${album.at}/${photo}${query}`);
 let isOpen = false;
 
-const first = async () => (await loadPage(href(album.at)))?.querySelector("[data-photo]")?.dataset.photo;
+const first = async () => (await loadPage(href(album.at + query)))?.querySelector("[data-photo]")?.dataset.photo;
 
 async function open(photo, plays) {
   if (isOpen) return;
   isOpen = true;
   try {
     const [{ viewAlbum }] = await Promise.all([import("./album_viewer.js"), import(`./words/${document.documentElement.lang}-albums.js`)]);
-    const last = await viewAlbum({ ...album, first }, photo, plays);
+    const { last, usedComments } = await viewAlbum({ ...album, first, query }, photo, plays);
     if (wall) wall.querySelector(`[data-photo="${last}"]`)?.focus();
-    else if (last !== photo) location.assign(pageOf(last));
+    else if (last !== photo || usedComments) location.assign(pageOf(last));
   } catch (error) {
     console.warn("no viewer:", error.message);
     location.assign(pageOf(photo)); // it explains the problem
@@ -55,15 +56,24 @@ addEventListener("load", () => {
 
 // The wall grows by the photos of the next page. If that fails, the link to it stays.
 const more = wall && document.querySelector(".rest a");
-const nearEnd = new IntersectionObserver(async (entries) => {
-  if (!entries.at(-1).isIntersecting) return;
+const nearEnd = new IntersectionObserver((entries) => entries.at(-1).isIntersecting && loadMore(), { rootMargin: "800px" });
+let loading = null;
+
+/** Resolves with whether the next page was added. */
+export const loadMore = () => (loading ??= addPage().finally(() => (loading = null)));
+
+async function addPage() {
   nearEnd.disconnect();
   const page = await loadPage(more.href);
-  if (!page?.querySelector("[data-slides]")) return;
-  wall.append(...page.querySelectorAll(".album-wall > a"));
+  // A node of version 1.1 ignores the filter and the selection.
+  const mode = (of) => `${of.querySelector("[data-slides]").dataset.by} ${!of.querySelector(".album-saving")}`;
+  if (!page?.querySelector("[data-slides]") || mode(page) !== mode(document)) return false;
+  wall.append(...page.querySelectorAll(".album-wall > *"));
   const next = page.querySelector(".rest a");
-  if (!next) return more.remove();
-  more.href = next.href;
-  nearEnd.observe(more);
-}, { rootMargin: "800px" });
+  if (next) {
+    more.href = next.href;
+    nearEnd.observe(more);
+  } else more.remove();
+  return true;
+}
 if (more) nearEnd.observe(more);
