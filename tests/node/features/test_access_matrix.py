@@ -9,8 +9,11 @@ import trio
 
 from cluster.clock import now_ms
 from node.features.weekly_mail import reads as weekly_mail
+from tests.node.features.albums.test_uploads import new_album
+from tests.node.features.albums.test_videos import send_video
 from tests.node.features.federation.peers import actor_of, base_of, federating
 from tests.node.features.mastodon.test_statuses import post as post_status
+from tests.node.features.video.sample_videos import video
 from tests.node.node_fixture import SETTLED_TIMEOUT_S, picture, running
 
 # What vic sees of people after these relations. Before, each of them did the same: posted, commented, liked,
@@ -91,6 +94,7 @@ upload post      x        .      .       x      x       x    x     x      x
 upload comments  x        .      .       x      x       x    x     x      x
 upload likes     x        .      .       x      x       x    x     x      x
 album download   x        .      .       x      x       x    x     x      x
+single download  x        .      .       x      x       x    x     x      x
 search uploads   x        .      .       x      x       x    .     x      x
 cards            .        .      .       x      x       x    .     x      x
 home page cards  .        .      .       x      x       x    .     x      x
@@ -366,6 +370,7 @@ class Cast:
             "upload comments": f"/v1/posts/{upload['post_id']}/comments",
             "upload likes": f"/v1/posts/{upload['post_id']}/likes",
             "album download": f"/v1{album}/download",
+            "single download": f"/v1{album}/photos/{upload['id']}/download",
             "event": f"/v1/booking/events/{self.events[name]}",
             "event page": f"/events/{self.events[name]}",
             "event calendar": f"/v1/booking/events/{self.events[name]}/calendar",
@@ -388,10 +393,31 @@ async def test_each_relation_decides_in_the_same_way_everywhere(tmp_path, starte
     assert {row: cast.named_in(getattr(mail, row)) for row in table(MAILED)} == table(MAILED)
 
 
-async def check_matrix(node):
+@pytest.mark.slow
+async def test_a_video_in_an_album_has_the_rights_of_a_photo(node, tmp_path):
+    cast, clip, paths = await new_cast(node), video(tmp_path / "clip.mp4", (160, 90), 1, 5).read_bytes(), {}
+    for name, author in cast.people.items():
+        album = await new_album(author, title="Clips")
+        sent = await send_video(author, album, clip)
+        slide = f"{album}/photos/{sent['id']}"
+        urls = (await cast.get(slide))["photo"]["video"]  # signed while vic still sees all
+        paths[name] = slide, f"{slide}/download", f"/p/{sent['post_id']}", urls["hls"], urls["dash"]
+    await cast.part()
+    for name in RELATIONS:
+        statuses = {(await cast.vic.ask("GET", path)).status_code for path in paths[name]}
+        assert statuses == {200 if name in table(SEEN)["upload"] else 404}, name
+    assert cast.named_in(await cast.cards("/v1/feed", "Clips")) == table(SEEN)["cards"]
+
+
+async def new_cast(node):
     people = {name: await node.sign_up(f"zz_{name}") for name in RELATIONS}
     cast = Cast(node, await node.sign_up("vic"), await node.sign_up("friend_of_vic"), people)
     await cast.meet()
+    return cast
+
+
+async def check_matrix(node):
+    cast = await new_cast(node)
     await cast.share()
     with trio.fail_after(SETTLED_TIMEOUT_S):  # until the index has followed
         kinds = {"quokka": "posts", "emu": "posts", "galah": "posts", "dingo": "albums", "walk": "events"}
