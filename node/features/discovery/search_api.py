@@ -13,9 +13,10 @@ from node.features.discovery.search_views import MIXED, PAGE, PlaceView, TagView
 from node.features.discovery.text import QUERY_MAX
 from node.features.posts.reads import CommentView
 from node.features.posts.views import PostView
+from node.http.app_scopes import allows
 from node.http.pagination import ListCursors, PageQuery
 from node.http.problems import Body
-from node.http.request import Response, render
+from node.http.request import Request, Response, render
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
@@ -61,10 +62,14 @@ class Suggestions(msgspec.Struct, frozen=True):
     query=SearchQuery, answers={200: SearchResults}, sign_in="optional",
     problems=("invalid_cursor", "unavailable"),
 )  # fmt: skip
-async def search_all(node: Node, caller: Caller, viewer: int, query: SearchQuery) -> Response:
+async def search_all(
+    node: Node, request: Request, caller: Caller, viewer: int, query: SearchQuery
+) -> Response:
     cursors = ListCursors(node.cursors, list_name(query.kind, query.q), viewer)
     after = cursors.position(query.cursor, Rank) if query.kind else None
     limits: Mapping[Kind, int] = {query.kind: query.limit or PAGE} if query.kind else MIXED
+    if request.signed is not None and not allows(request.signed, "read"):  # as for the routes of events
+        limits = {kind: limit for kind, limit in limits.items() if kind != "events"}
     results = await find(node, viewer, query.q, limits, after, resolved=await resolve(caller, query.q))
     shown: dict[str, Any] = {name: getattr(results, name) for name in MIXED}
     shown["posts"] = [msgspec.Raw(post) for post in results.posts]

@@ -10,6 +10,8 @@ from storage.rows import Reader
 routes = Routes("media")
 
 
-@routes.add("GET", "/v1/users/me/storage", "What takes your space", answers={200: AccountSpace})
+@routes.add(
+    "GET", "/v1/users/me/storage", "What takes your space", answers={200: AccountSpace}, scope="read:statuses"
+)
 def own_space(node: ReadNode, rows: Reader, viewer: int) -> Response:
     return render(view_space(node, rows, viewer))

@@ -9,7 +9,9 @@ from node.features.discovery import search
 from tests.node.features.album_cards.test_feeds import pictures
 from tests.node.features.albums.test_uploads import new_album, send
 from tests.node.features.discovery.test_search import until
+from tests.node.features.oauth.apps import App
 from tests.node.node_fixture import running
+from tests.node.web.visitors import Visitor
 
 pytestmark = pytest.mark.slow
 
@@ -94,3 +96,17 @@ async def test_the_index_follows_events_and_is_built_with_them(tmp_path):
     shutil.rmtree(tmp_path / "node" / "cache" / "discovery")
     async with running(tmp_path / "node") as ben.node:
         await finds(ben, "tripod", "Walk <b>")
+
+
+async def test_an_app_finds_events_only_with_the_scope_that_reads_them(node):
+    ada, app = await node.sign_up("ada"), await App.register(node)
+    event = {"title": "Walk", "starts_at": "2037-05-01T10:00:00Z", "seats": 2}
+    await ada.call("POST", "/v1/booking/events", json=event)
+    await finds(ada, "walk", "Walk")
+    async with Visitor(node) as browser:
+        await browser.sign_in("ada")
+        for scope, count in (("read:search", 0), ("read", 1)):
+            headers = {"Authorization": f"Bearer {await app.token(browser, scope)}"}
+            for query in ("q=walk", "q=walk&kind=events"):
+                response = await node.http.get(f"/v1/search?{query}", headers=headers)
+                assert len(response.json()["events"]) == count
