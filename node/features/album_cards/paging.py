@@ -7,10 +7,11 @@ is that of the posts alone. If the posts have ended, its first part is empty.
 from bisect import bisect_right
 from datetime import datetime
 from functools import partial
-from itertools import islice, takewhile
+from itertools import takewhile
 from typing import Final, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.clock import now_ms
 from cluster.row_cache.exactness import exactness
@@ -24,6 +25,7 @@ from storage.rows import Reader
 
 CARDS_MAX: Final = 5  # of a page; further ones move to the next, so that albums do not bury the posts
 READ_MAX: Final = 300  # cards whose albums are checked for one page
+VIEWED_MAX: Final = 20  # and whose photos are
 SEPARATOR: Final = "~"  # no sealed cursor contains it
 _CANDIDATE_BYTES: Final = 400
 _CARD_BYTES: Final = 8000
@@ -79,18 +81,24 @@ class CardPager:
         times = _times_ms(posts) if left else {}
         since_ms = min(times.values(), default=0) if posts_cursor else 0
         due = list(takewhile(lambda entry: time_of(entry.id) >= since_ms, left[:READ_MAX]))
-        chosen = list(islice(in_open_albums(rows, due, viewer), CARDS_MAX))
-        cards = []
-        for entry in chosen:
-            view = partial(view_card, self._node, entry, viewer)
-            stamp = signed_until(now_ms())
-            if card := derived.get(rows, ("card", entry.id, viewer), view, stamp, lambda _: _CARD_BYTES):
-                cards.append(msgspec.structs.replace(card, position=_position(times, time_of(entry.id))))
-        passed = chosen if len(chosen) == CARDS_MAX else due
-        after = passed[-1].id if passed else self._after
+        views, after = self._take(rows, due)
+        cards = [replace(card, position=_position(times, time_of(int(card.id)))) for card in views]
         if after != ID_MAX and (posts_cursor or (left and left[-1].id < after)):
             posts_cursor = f"{posts_cursor or ''}{SEPARATOR}{self._cursors.next(after)}"
         return PageCards(cards, posts_cursor, is_in_use=True)
+
+    def _take(self, rows: Reader, due: list[Candidate]) -> tuple[list[AlbumCard], int]:
+        """Return the first cards that the viewer sees, and the id of the last one that was passed."""
+        derived, viewer, stamp = self._node.hot.values_for(rows), self._viewer, signed_until(now_ms())
+        cards, guesses = list[AlbumCard](), exactness.guesses
+        for count, entry in enumerate(in_open_albums(rows, due, viewer), 1):
+            view = partial(view_card, self._node, entry, viewer)
+            if card := derived.get(rows, ("card", entry.id, viewer), view, stamp, lambda _: _CARD_BYTES):
+                cards.append(card)
+            is_round_full = count % CARDS_MAX == 0 and exactness.guesses > guesses
+            if len(cards) == CARDS_MAX or count == VIEWED_MAX or is_round_full:
+                return cards, entry.id
+        return cards, due[-1].id if due else self._after
 
     def _of_site(self, rows: Reader) -> list[Candidate]:
         return self._node.hot.values_for(rows).get(rows, "site cards", site_candidates, size=_size_of)

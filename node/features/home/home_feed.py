@@ -43,9 +43,9 @@ def read_home(node: ReadNode, rows: Reader, request: Request, limit: int) -> Hom
     except Problem:
         home = read_with_cards(node, rows, viewer, None, limit, is_ranked=is_ranked)
     # On the first page, cards take the places of posts, so that its first photo loads as early.
-    cards = home.between.cards
-    if home.is_first and home.page.count + len(cards) > limit:
-        return read_with_cards(node, rows, viewer, None, limit - len(cards), is_ranked=is_ranked)
+    early = sum(card.position + number < limit - 1 for number, card in enumerate(home.between.cards))
+    if home.is_first and home.page.count + early > limit:
+        return read_with_cards(node, rows, viewer, None, limit - early, is_ranked=is_ranked)
     return home
 
 

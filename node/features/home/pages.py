@@ -87,7 +87,7 @@ def home(node: ReadNode, web: Web, request: Request, rows: Reader, newest_author
     top, stories = (above or _above_posts(node, rows, request.viewer)) if home.is_first else (None, ())
     raws = with_first_comments(node, rows, request.viewer, home.page.posts)
     cards, cursor, asks_for_cards = home.between
-    is_empty = home.is_first and not home.page.count and not cards
+    is_empty = home.is_first and not home.page.count and not cards and not cursor
     newest = newest_authors.read(rows) if is_empty else []
     words = web.words(request)
     html = node.get(PostHtml)
@@ -141,7 +141,7 @@ def album_photo_page(
 ) -> Response:
     listed = album_id, require_album(rows, album_id, viewer)
     slide, [album] = (
-        view_slide(node, rows, listed, media_id, viewer),
+        view_slide(node, rows, listed, media_id, viewer, by=request.query.get("by", "")),
         view_albums(node, rows, [listed], viewer),
     )
     values: dict[str, Any] = {"slide": slide, "album": album, "at": f"{ALBUMS}/{album_id}"}

@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from node.features.album_access.rows import ALBUMS, SITE_ALBUMS, may_see
 from node.features.album_cards.reads import card_photos, home_candidates, in_open_albums, site_candidates
+from node.features.albums.card_commands import DAY_MS
 from node.features.booking.reads import upcoming
 from node.features.booking.reminder_commands import REMINDER
 from node.features.notifications.groups import entries, first_id
@@ -17,7 +18,7 @@ from node.social.album_uses import AlbumKey, is_upload
 from node.social.keys import PostKey, UserKey
 from node.social.records import POSTS, USERS
 from node.social.visibility import account_access
-from storage.ids import ID_MAX
+from storage.ids import ID_MAX, time_of
 from storage.rows import Reader
 
 SHOWN_MAX: Final = 10  # entries of a section; its link leads to the others
@@ -95,14 +96,17 @@ def _albums(rows: Reader, partitions: Sequence[int], user: int, new_ids: range) 
 
 
 def _grown_albums(rows: Reader, user: int, new_ids: range) -> Iterator[NewAlbum]:
-    """Yield the albums that have a new card with photos of others in the user's feed, unless they are new."""
-    new = [entry for entry in home_candidates(rows, site_candidates(rows), user) if entry.id in new_ids]
+    """Yield the albums whose cards in the user's feed have new photos of others, unless they are new."""
+    first_day = time_of(new_ids.start) // DAY_MS  # its card may have grown after the last mail
+    of_feed = home_candidates(rows, site_candidates(rows), user)
+    new = [entry for entry in of_feed if entry.card.day >= first_day]
     named = set[int]()
-    for _, card in in_open_albums(rows, new[:READ_MAX], user):
+    for card_id, card in in_open_albums(rows, new[:READ_MAX], user):
         album = ALBUMS.get(rows, AlbumKey(card.album))
         if album is None or card.album in named or (card.album in new_ids and album.owner != user):
             continue
-        if any(shown.photo.by != user for shown in card_photos(rows, (card.album, album), card.day, user)):
+        photos = card_photos(rows, (card.album, album), card.day, user)
+        if any(max(card_id, shown.post.published) in new_ids for shown in photos if shown.photo.by != user):
             named.add(card.album)
             yield NewAlbum(card.album, album.title)
 

@@ -11,6 +11,7 @@ const HELP = [
 ];
 
 // A cookie, like the other preferences of this device, which stay after signing out.
+const POSTS = "photo-post, .day-card";
 const OFF = "heliograph-keys=off";
 const areOff = () => document.cookie.includes(OFF);
 
@@ -19,7 +20,7 @@ function turn({ target }) {
 }
 
 function current() {
-  return document.activeElement?.closest?.("photo-post") ?? null;
+  return document.activeElement?.closest?.(POSTS) ?? null;
 }
 
 /** The focused post, otherwise the one in the middle of the view. */
@@ -28,7 +29,7 @@ function seen(posts) {
 }
 
 function step(by) {
-  const posts = [...document.querySelectorAll("photo-post")];
+  const posts = [...document.querySelectorAll(POSTS)];
   if (!posts.length) return;
   const here = posts.indexOf(current());
   // Below the last post there are only comments, so only the previous post can be reached.
@@ -58,9 +59,9 @@ function make() {
 }
 
 async function like() {
-  const post = current() ?? seen([...document.querySelectorAll("photo-post")]);
+  const post = current() ?? seen([...document.querySelectorAll(POSTS)]);
   await customElements.whenDefined("photo-post");
-  post?.button.click();
+  post?.button?.click();
 }
 
 const KEYS = {

@@ -30,6 +30,8 @@ def test_a_card_is_the_same_on_the_first_page_and_on_later_ones(visit, people):
         expect(card.locator(".frame img")).to_have_count(3)
         from_server = card.evaluate(DESCRIBE)
         assert not serious_findings(page)
+        page.keyboard.press("j")
+        expect(card).to_be_focused()
         for _ in range(11):
             ada.post()
         page.reload()

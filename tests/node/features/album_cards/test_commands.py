@@ -74,6 +74,11 @@ def test_the_weekly_mail_names_an_album_with_new_cards_once(network, ann, bob, c
     assert titles(cat) == ["Walk"]
     network.now += WEEK_MS
     assert not titles(ann)
+    upload(album, ann)
+    last_mail_ms = network.now = network.now + 1000
+    upload(album, bob)
+    network.now = last_mail_ms + WEEK_MS - 1
+    assert titles(ann) == ["Walk"] and not titles(bob)
 
 
 def test_an_earlier_upload_is_on_a_card_only_while_its_author_agrees(network, ann, bob, cat):

@@ -67,6 +67,15 @@ async def test_a_card_waits_for_the_consent_to_a_wider_audience(node):
     assert await pictures(fan) == [[photo["id"]]]
 
 
+async def test_cards_without_visible_photos_take_no_place(node, monkeypatch):
+    monkeypatch.setattr(paging, "CARDS_MAX", 1)
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    photo = await send(ada, await new_album(ada), 1)
+    await send(ben, await new_album(ada, open=True), 2)
+    await ada.call("POST", f"/v1/users/{ben.id}/mute")
+    assert await pictures(ada) == [[photo["id"]]]
+
+
 async def test_pages_have_each_post_and_card_once(node, monkeypatch):
     monkeypatch.setattr(paging, "CARDS_MAX", 2)
     ada = await node.sign_up("ada")
