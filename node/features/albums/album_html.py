@@ -38,8 +38,12 @@ def wall_values(
     members = short_users(rows, (user for user in photographers if user != GUESTS), node.avatar_url).values()
     select = request.query.get("select") if downloadable != "none" else None
     limit = SELECTABLE_PHOTOS if select else PAGE_PHOTOS if after else FIRST_PHOTOS
-    only = media_by(node, rows, listed[0], by)
+    only = media_by(node, rows, listed, by, viewer, link)
     photos, last = reads.photos_page(rows, listed, viewer, after, limit, link, only)
+    is_awaited = after is None and node.hot.values_for(rows).get(
+        rows, ("awaits consent", listed[0], viewer, link),
+        lambda rows: awaits_consent(rows, listed, viewer, link), stamp=listed[1],
+    )  # fmt: skip
     return {
         "photos": [view_photo(node, rows, photo, viewer) for photo in photos],
         "photographers": sorted(members, key=lambda user: (user.display_name or user.username).casefold()),
@@ -48,6 +52,6 @@ def wall_values(
         "select": select,
         "may_download": may_download,
         "downloadable": downloadable,
-        "awaits_consent": after is None and awaits_consent(rows, listed, viewer, link),
+        "awaits_consent": is_awaited,
         "cursor": cursors.next(last),
     }

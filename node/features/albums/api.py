@@ -222,7 +222,8 @@ def list_album_photos(
     node: ReadNode, rows: Reader, viewer: int, query: AlbumPhotosQuery, page: Page, album_id: int
 ) -> Response:
     listed = album_id, require_album(rows, album_id, viewer)
-    after, only = page.open(f"album/{album_id}", tuple[int, int]), media_by(node, rows, album_id, query.by)
+    after = page.open(f"album/{album_id}", tuple[int, int])
+    only = media_by(node, rows, listed, query.by, viewer)
     photos, last = reads.photos_page(rows, listed, viewer, after, page.limit, only=only)
     return render(
         AlbumPhotos(tuple(view_photo(node, rows, photo, viewer) for photo in photos), page.seal(last))

@@ -19,11 +19,15 @@ CONTRIBUTION_BYTES: Final = 150
 By = Annotated[str, Meta(max_length=20, description=f"only the photos of this user id, or of `{BY_GUESTS}`")]
 
 
-def media_by(node: ReadNode, rows: Reader, album_id: int, by: str) -> set[int] | None:
+def media_by(
+    node: ReadNode, rows: Reader, listed: Listed, by: str, viewer: int, link: int = 0
+) -> set[int] | None:
     """Return the media of a photographer, with hidden ones; None for "". Raises Problem invalid_field."""
     if not by:
         return None
-    contributions = _contributions(node.hot.values_for(rows), rows, album_id)
+    if _parse(by) not in survey_album(node, rows, listed, viewer, link, "", may_download=False)[0]:
+        return set()  # otherwise each request would check thousands of hidden photos
+    contributions = _contributions(node.hot.values_for(rows), rows, listed[0])
     return {photo.media for photo in contributions.get(_parse(by), ())}
 
 

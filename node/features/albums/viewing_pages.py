@@ -12,7 +12,7 @@ from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.caller import Caller
-from node.runtime.node import Node, ReadNode
+from node.runtime.node import ForMainProcess, Node, ReadNode
 from node.social.feature_levels import Level
 from node.web.lists import list_of, user_named
 from node.web.shell import Web
@@ -45,15 +45,22 @@ def user_albums_page(
 
 @routes.add("GET", ALBUM, "An album and its photos", sign_in="optional")
 def album_page(
-    node: Node, web: Web, request: Request, rows: Reader, viewer: int, album_id: int
+    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, album_id: int
 ) -> Response:
     listed = album_id, require_album(rows, album_id, viewer)
     album, wall = view_album(node, rows, album_id, viewer), wall_values(node, request, rows, listed, viewer)
     shown = [album.owner, *(album.contributors or ()), *wall["photographers"]]
     return web.page(
         request, "album.html", rows=rows, album=album, at=f"{ALBUMS}/{album_id}", **wall,
-        indexable=web.is_indexable(request, shown, rows), may_list=node.database.level >= Level.VERSION_1_2,
+        indexable=web.is_indexable(request, shown, rows),
+        may_list=bool(album.reach and album.reach.unlisted) and _has_listings(node),
     )  # fmt: skip
+
+
+def _has_listings(node: ReadNode) -> bool:
+    if not isinstance(node, Node):
+        raise ForMainProcess  # only that knows the cluster's level
+    return node.database.level >= Level.VERSION_1_2
 
 
 @routes.add("POST", f"{ALBUM}/consent", "Show your uploads to all who see the album now", publishes=True)

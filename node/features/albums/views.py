@@ -1,6 +1,7 @@
 """Albums and their photos as the API and the pages show them."""
 
 from collections.abc import Iterable, Iterator
+from functools import partial
 from typing import Literal
 
 import msgspec
@@ -178,7 +179,7 @@ def view_slide(
     node: ReadNode, rows: Reader, listed: Listed, media: int, viewer: int, link: int = 0, *, by: str = ""
 ) -> AlbumSlide:
     """`link` is that of a guest. Raises Refused `not_found`."""
-    only = media_by(node, rows, listed[0], by)
+    only = media_by(node, rows, listed, by, viewer, link)
     photo, *neighbours = photo_with_neighbours(rows, listed, media, viewer, link, only)
     before, after = (str(other) if other else None for other in neighbours)
     return AlbumSlide(view_photo(node, rows, photo, viewer), before, after, by)
@@ -224,7 +225,10 @@ def view_album(node: ReadNode, rows: Reader, album_id: int, viewer: int) -> Albu
     contributors = tuple(users[user] for user in visible)
     view = _view(node, rows, (album_id, album), viewer)
     takes_part = view.may_add or (viewer != NOBODY and has_photos(rows, album_id, viewer))
-    reach = view_reach(rows, (album_id, album), viewer) if takes_part else None
+    reach = None
+    if takes_part:
+        read = partial(view_reach, listed=(album_id, album), viewer=viewer)
+        reach = node.hot.values_for(rows).get(rows, ("album reach", album_id, viewer), read, stamp=album)
     waiting = count_waiting(rows, album_id) if viewer == album.owner else 0
     return msgspec.structs.replace(view, contributors=contributors, reach=reach, waiting_count=waiting)
 

@@ -69,7 +69,7 @@ async def send_album(
     The caller has checked that the viewer sees the album, and that a guest's `link` allows downloads. Raises
     Problem forbidden if no author does, and not_found if the viewer sees nothing of the selection."""
     with node.database.read() as rows:
-        only = selected or media_by(node, rows, listed[0], by)
+        only = selected or media_by(node, rows, listed, by, viewer, link)
 
     def read() -> tuple[list[DownloadItem], int]:
         with node.database.read() as rows:

@@ -26,7 +26,7 @@ from node.social.visibility import find_post
 
 routes = Routes("posts")
 
-ANY_FILE: Final = "*/*"
+ANY_FILE: Final = "application/octet-stream"
 IDS_CHARACTERS_MAX: Final = 7000  # 350 ids; proxies usually limit a URL to 8 KB
 
 

@@ -273,7 +273,7 @@ async def receive_guest_photos(node: Node, request: Request, caller: Caller, gue
                     ended = "too_large"
                     break
                 except Refused as refusal:
-                    ended = refusal.code
+                    ended = "conflict" if refusal.code == "quota_reached" else refusal.code
                     break
             case Field() | FileStart():
                 raise Problem("unknown_field", f"{event.name[:40]}: want name and photo")

@@ -199,6 +199,8 @@ def is_shown(rows: Reader, user: int, notification: Notification) -> Notificatio
     more. The caller has checked the user who acted."""
     if notification.kind == "site_is_copy" and not is_copy(rows):
         return None
+    if notification.kind == "album_consent" and not ALBUMS.has(rows, AlbumKey(notification.subject)):
+        return None
     if notification.kind == "album_photo_removed":  # a former contributor may not learn a later title
         album = ALBUMS.get(rows, AlbumKey(notification.subject))
         if album is None or not may_see(rows, album, user):

@@ -130,6 +130,7 @@ class AlbumUpload extends HTMLElement {
     } catch (error) {
       const isFinal = FINAL.includes(error.code);
       this.refuse([upload, ...(isFinal ? this.waiting.splice(0) : [])].map(({ path }) => path), this.cause(error));
+      if (error.code === "quota_reached") this.querySelector("[data-space]").hidden = false;
       if (upload.raw && !isFinal) {
         this.waiting.unshift({ ...upload, file: upload.raw, path: upload.raw.name, raw: null, line: null, share: 0 });
         this.skipped.raw -= 1;

@@ -43,7 +43,7 @@ REASONS = {
         AlertAdmin.detail ClaimJob.worker DerivedBlob.name EndLinkedPost.reason EndOrder.node,trouble
         FailArchive.reason FailJob.reason FailStep.reason GivenUp.reason HoldOrder.domain,node,challenge
         Letter.subject,text ReportMail.reason Result.message,reason SaveDeliveries.paused ServerStatus.reason
-        Schedule.node,destination,claim,unchecked,last,cause,detail Video.failure
+        Schedule.node,destination,claim,unchecked,last,cause,detail Video.failure,taken
     """,
     "it has a fixed format or one of a few values": """
         AgreeToReach.version AppChoices.alerts,policy AuditEntry.event Choices.date CreateTopic.creators
