@@ -109,7 +109,7 @@ def test_the_old_posts_stay_if_new_ones_cannot_be_loaded(visit, people):
         page = browser.sign_in(ada)
         ada.post(speck(1), caption="New")
         look(page)
-        page.route("**/v1/feed?comments=true", lambda route: route.abort())
+        page.route("**/v1/feed?comments=true*", lambda route: route.abort())
         pill = page.get_by_role("button", name="New posts")
         pill.click()
         expect(page.get_by_text("Couldn’t load more.")).to_be_visible()
