@@ -324,7 +324,8 @@ class _Update:
 
     def _change_upload(self, number: int, post: Post) -> None:
         """Index only the texts that everybody gets who sees the upload in an album."""
-        if (text := text_of(msgspec.structs.replace(post, location=""))).strip():
+        alt = post.media[0].alt if len(post.media) == 1 else ""  # of several, an album may show only one
+        if (text := f"{post.caption}\n{alt}").strip():
             self._put("uploads", number, text, (post.author, post.likes))
         else:
             self._remove("uploads", number)

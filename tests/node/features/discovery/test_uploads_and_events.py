@@ -32,8 +32,8 @@ async def test_a_caption_is_found_by_those_who_see_the_photo(node):
     ada, ben, cem = [await node.sign_up(name) for name in ("ada", "ben", "cem")]
     album = await new_album(ada, audience="me")
     await ada.call("PUT", f"{album}/contributors/{ben.id}"), await cem.follow(ben)
-    photo = await send(ben, album, 1, caption="A heron")
-    await finds(ada, "heron", "A heron"), await finds(ben, "heorn", "A heron")
+    photo = await send(ben, album, 1, caption="A heron", alt="Reeds")
+    await finds(ada, "heron reeds", "A heron"), await finds(ben, "heorn", "A heron")
     await ada.call("PATCH", album, json={"audience": "everyone"})
     assert not await texts(cem, "heron")
     await ben.call("PUT", f"{album}/consent", json={})
