@@ -9,11 +9,15 @@ SHOWN = 6
 
 def free_kinds(*family):
     used = {key_type._codec._constants[: len(family) + 1] for key_type in KEY_TYPES}
-    return " ".join([f"0x{kind:02X}" for kind in range(0x20, 0x100) if (*family, kind) not in used][:SHOWN])
+    return [kind for kind in range(0x20, 0x100) if (*family, kind) not in used]
+
+
+def listed(kinds):
+    return " ".join(f"0x{kind:02X}" for kind in kinds[:SHOWN])
 
 
 if __name__ == "__main__":
     print("tags from:", 1 + max(type_.__struct_config__.tag for union in LEVELLED for type_ in UNIONS[union]))
-    print("kinds in USER_ROWS:", free_kinds(USER_ROWS))
-    print("kinds in POST_ROWS:", free_kinds(POST_ROWS))
-    print("kinds without a family:", free_kinds())
+    print("kinds in USER_ROWS:", listed(free_kinds(USER_ROWS)))
+    print("kinds in POST_ROWS:", listed(free_kinds(POST_ROWS)))
+    print("kinds without a family:", listed(free_kinds()))

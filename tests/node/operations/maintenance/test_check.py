@@ -20,6 +20,7 @@ from storage.memory_rows import MemoryRows
 from storage.shard import Shard
 from tests.cluster.snapshot_fixture import PARTITION, fill, some_notes, spooled
 from tests.node.node_fixture import picture, running
+from tests.storage.free_numbers import free_kinds
 
 
 def silent(_what, _done, _total):
@@ -120,7 +121,7 @@ def test_each_kind_of_damage_is_described(intact, tmp_path):
         FOLLOWERS.delete(rows, FollowerKey(ada, bob))
 
     def unknown_kind(rows):
-        rows.put(partition_of(ada).to_bytes(2, "big") + b"\x6f\x00", b"?")
+        rows.put(partition_of(ada).to_bytes(2, "big") + bytes((free_kinds()[0], 0)), b"?")
 
     def fewer_likes(rows):
         key = PostKey(post)
