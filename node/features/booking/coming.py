@@ -61,7 +61,8 @@ def _next_ms(event: Event, now_ms: int) -> int:
 
 
 def _first(events: Iterable[tuple[int, Event]]) -> tuple[ComingEvent, ...]:
-    return tuple(
-        ComingEvent(str(id), event.terms.title, event.terms.place, rfc3339(event.terms.starts_ms))
-        for id, event in islice(events, SHOWN_MAX)
-    )
+    return tuple(short_event(id, event) for id, event in islice(events, SHOWN_MAX))
+
+
+def short_event(event_id: int, event: Event) -> ComingEvent:
+    return ComingEvent(str(event_id), event.terms.title, event.terms.place, rfc3339(event.terms.starts_ms))

@@ -22,7 +22,7 @@ from node.features.discovery.ranking import Ranked, rank
 from node.features.discovery.trending import Trending
 from node.features.feeds import tag_rule_commands
 from node.features.feeds.merge import Places, place, published_of
-from node.features.feeds.page_builder import LIMIT_MAX, Page
+from node.features.feeds.page_builder import EMPTY_PAGE, LIMIT_MAX, Page
 from node.features.feeds.reader import Feeds, FollowedAuthors
 from node.social.keys import PostKey
 from node.social.records import POSTS
@@ -131,7 +131,7 @@ class RankedFeed:
     ) -> tuple[Page, Position | None]:
         ids, followed = position.rest, self._feeds.followed(rows, viewer)
         if followed is None:
-            return Page(b"[]", 0, None), None
+            return EMPTY_PAGE, None
         places = _Selected(rows, ids, followed)
         page = self._feeds.fill(rows, places, places.tags, followed.viewer, limit, now_ms)
         passed = len(ids) if page.next is None else places.after(page.next)
@@ -146,7 +146,7 @@ class RankedFeed:
     ) -> tuple[Page, Position | None]:
         followed = self._feeds.followed(rows, viewer) if position.before else None
         if followed is None:
-            return Page(b"[]", 0, None), None
+            return EMPTY_PAGE, None
         places, tags = self._feeds.newest(rows, followed, position.before)
         others = _Others(places, position.shown)
         page = self._feeds.fill(rows, others, tags, followed.viewer, limit, now_ms)

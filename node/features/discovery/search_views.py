@@ -15,7 +15,7 @@ from cluster.row_cache.exactness import exactness
 from node.features.album_access.reads import listed_uploads
 from node.features.album_access.rows import ALBUMS, may_see
 from node.features.albums.views import AlbumView, view_albums
-from node.features.booking.coming import ComingEvent
+from node.features.booking.coming import ComingEvent, short_event
 from node.features.booking.reads import is_listed
 from node.features.booking.rows import BOOKING_EVENTS, EventKey
 from node.features.discovery.index import NotReady
@@ -223,9 +223,7 @@ class _Visible:
     def _events(self, matches: Sequence[Match]) -> Mapping[int, ComingEvent]:
         stored = BOOKING_EVENTS.get_many(self._rows, [EventKey(match.id) for match in matches])
         return {
-            match.id: ComingEvent(
-                str(match.id), event.terms.title, event.terms.place, people.rfc3339(event.terms.starts_ms)
-            )
+            match.id: short_event(match.id, event)
             for match in matches
             if (event := stored.get(EventKey(match.id)))
             and is_listed(self._rows, event, self._viewer)

@@ -43,6 +43,9 @@ class Page(msgspec.Struct, frozen=True):
     next: int | None  # `published` of the last place that the page passed; None at the end
 
 
+EMPTY_PAGE: Final = Page(b"[]", 0, None)
+
+
 class Viewer:
     """The reader of a page, with the key prefixes that are needed for each post."""
 

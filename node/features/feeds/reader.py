@@ -22,7 +22,7 @@ from cluster.row_cache.exactness import exactness
 from node.features.album_access.reads import find_open_post, row_for
 from node.features.feeds.cache import PLACES_KEPT, CachedPlaces, CacheStatistics, Entry, FeedCache
 from node.features.feeds.merge import Merge, Places, Timelines, authors_in, pack_keys, place_after
-from node.features.feeds.page_builder import LIMIT_MAX, Page, PageBuilder, Viewer, fill, likes
+from node.features.feeds.page_builder import EMPTY_PAGE, LIMIT_MAX, Page, PageBuilder, Viewer, fill, likes
 from node.features.feeds.reels import Reels
 from node.features.feeds.repost_places import REPOSTED, followed_reposts, site_reposters
 from node.features.feeds.tag_places import TaggedPage, TagPlace, TagPlaces, WithTags
@@ -36,7 +36,6 @@ from node.social.records import COUNTS, POSTS
 from node.social.visibility import find_posts, is_gone, muted
 from storage.rows import Reader
 
-_EMPTY = Page(b"[]", 0, None)
 _USER_BYTES = 100  # of an id in a set
 
 
@@ -153,7 +152,7 @@ class Feeds:
         hot = self.hot.over(rows)
         followed = self.followed(hot, viewer)
         if followed is None:
-            return _EMPTY
+            return EMPTY_PAGE
         # Rows that are only searched do not replace others in the cache.
         reels = Reels(rows, Merge(rows, self._timelines, followed.authors, place_after(published)))
         page = fill(hot, reels, followed.viewer, max(1, min(limit, LIMIT_MAX)), self.renderer, now_ms)
@@ -162,7 +161,7 @@ class Feeds:
     def _merged(self, viewer: int, start: bytes, limit: int, now_ms: int, rows: Reader) -> Page:
         followed = self.followed(rows, viewer)
         if followed is None:
-            return _EMPTY
+            return EMPTY_PAGE
         places: Places = Merge(rows, self._timelines, followed.authors, start)
         if not start and self._cache.miss(viewer):
             held = places.take(self._kept)

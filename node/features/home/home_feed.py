@@ -11,7 +11,7 @@ from node.features.discovery import reader_commands
 from node.features.discovery.explore_views import FoundPerson, view_people
 from node.features.discovery.explorer import Explorer
 from node.features.discovery.feed_orders import newest_page, ranked_page
-from node.features.feeds.page_builder import Page
+from node.features.feeds.page_builder import EMPTY_PAGE, Page
 from node.features.posts.html import PostHtml
 from node.features.posts.views import decode_post
 from node.http.request import Request
@@ -23,7 +23,6 @@ from node.web.shell import Web
 from storage.rows import Reader
 
 FEED_LIMIT: Final = 10  # posts of a page, if the request does not say otherwise
-NO_POSTS: Final = Page(b"[]", 0, None)
 
 
 class HomeFeed(NamedTuple):
@@ -56,7 +55,9 @@ def read_with_cards(
     pager = CardPager(node, viewer, cursor, is_home=True)
     pager.expect(rows)
     read = ranked_page if is_ranked else newest_page
-    page, after = read(node, rows, viewer, pager.posts_cursor, limit) if pager.has_posts else (NO_POSTS, None)
+    page, after = EMPTY_PAGE, None
+    if pager.has_posts:
+        page, after = read(node, rows, viewer, pager.posts_cursor, limit)
     return HomeFeed(page, pager.read(rows, page.posts, after), is_ranked, cursor is None)
 
 

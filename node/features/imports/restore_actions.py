@@ -208,7 +208,7 @@ def _details(item: CollectedPost) -> AlbumPhotoMore | None:
 
 
 def _photo(rows: Reader, caller: Caller, post_id: int, number: int) -> int:
-    """Return the medium at this place in a post of the caller; 0 if there is none that albums take."""
+    """Return the medium at this place in a post of the caller; 0 unless albums accept such a medium."""
     post = find_post(rows, post_id, caller.user)
     if post is None or post.author != caller.user or number >= len(post.media):
         return 0

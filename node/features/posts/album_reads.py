@@ -23,7 +23,7 @@ from storage.rows import Reader
 
 
 class AlbumViewers(NamedTuple):
-    """Who sees the photo in one album. An audience is that of the album's owner, with the contributors.
+    """The photo's viewers in one album. An audience is that of the album's owner, with the contributors.
     `post`: those who also see the post. `unknown`: the author may not see the album, nor its other fields."""
 
     who: AudienceName | Literal["post", "limited", "waiting", "nobody", "unknown"]

@@ -1,4 +1,4 @@
-"""What archives contain of the rows of this feature."""
+"""Declares how archives treat the rows of the weekly mail."""
 
 from collections.abc import Iterator
 from typing import Any

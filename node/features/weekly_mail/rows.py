@@ -1,4 +1,4 @@
-"""Who gets the weekly mail, and when. Members who have not asked for it have no rows."""
+"""Stores the subscriptions to the weekly mail, and their due times. Other members have no rows."""
 
 from typing import Final
 

@@ -56,6 +56,8 @@ async def test_the_filter_finds_the_visible_photos_of_one_photographer(node):
     await ada.call("PUT", f"{album}/contributors/{ben.id}")
     ids = [(await send(user, album, at))["id"] for at, user in enumerate((ada, ben, ben, ben, ada))]
     link = await link_to(ada, album, may_add=True)
+    first_page = await ada.ask("GET", f"{album[3:]}/{ids[0]}?by={ada.id}")
+    assert f'rel="next" href="{album[3:]}/{ids[4]}?by={ada.id}"' in first_page.text
 
     async def listed(by):
         page = await ada.call("GET", f"{album}/photos?by={by}&limit=2")

@@ -17,11 +17,8 @@ async def entries(browser, page):
     """Return the texts in a post's menu, after following each of its links."""
     menu = re.search(r'class="post-menu".*?</details>', (await browser.get(page)).text, re.DOTALL)[0]
     for link in Elements(menu).named("a"):
-        if re.fullmatch(r"/v1/albums/\d+/photos/\d+/download", link["href"]):
-            assert (await browser.get(link["href"].removesuffix("/download"))).json()["photo"]["may_download"]
-        else:
-            kind = (await browser.get(link["href"])).headers["content-type"]
-            assert kind.startswith("image/" if "download" in link else "text/html")
+        kind = (await browser.get(link["href"])).headers["content-type"]
+        assert kind.startswith("image/" if "download" in link else "text/html")
     return set(re.findall(r">([^<>]+)</(?:a|button)>", menu))
 
 

@@ -7,8 +7,9 @@ from tests.node.cluster_fixture import distributed_cluster
 from tests.node.features.album_access.test_reactions import new_album
 from tests.node.features.guests.test_albums import link_to, offer
 from tests.node.features.guests.test_pages import add, shared
+from tests.node.features.oauth.apps import token_of
 from tests.node.node_fixture import large_picture, running
-from tests.node.web.visitors import Visitor
+from tests.node.web.visitors import Visitor, csrf_of
 
 pytestmark = pytest.mark.slow
 
@@ -48,6 +49,12 @@ async def test_a_full_quota_is_explained_to_its_owner_alone(tmp_path, monkeypatc
         await browser.sign_in("ada")
         html = (await browser.get(PAGE)).text
         assert "of 65.0 kB" in html and f"{album[3:]}/waiting" in html and f"/p/{post['id']}" in html
+        form, target = (await browser.get(f"{album[3:]}/add")).text, f"{album[3:]}/upload"
+        refused = await browser.http.post(target, data={"csrf": csrf_of(form, target)}, files=files)
+        assert "<p data-space hidden>" in form and "<p data-space><a" in refused.text
+        for scope, status in (("write:media", 403), ("read:statuses", 200)):
+            headers = {"Authorization": f"Bearer {await token_of(node, 'ada', scope)}"}
+            assert (await node.http.get(ROUTE, headers=headers)).status_code == status
         monkeypatch.setattr(reads, "MEDIA_READ_MAX", 1)
         assert await uses(ada) == {"posts": 1, "waiting": 2, "unused": 1, "not_itemized": 2}
 
