@@ -53,6 +53,9 @@ class UserMore(_More, frozen=True):
     # The posts and comments of such an account that visitors see: "all" | "listed" | "none". Only from
     # level 12 on; until its actor is stored again, it counts as "listed".
     on_web: str = ""
+    # Visitors and other servers do not see the account: "" | "chosen" | "locked" (by an admin). Only from
+    # level 12 on.
+    members_only: str = ""
 
 
 class User(_Record, frozen=True):

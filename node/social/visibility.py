@@ -87,6 +87,11 @@ def is_remote(user: User) -> bool:
     return user.more is not None and bool(user.more.actor)
 
 
+def is_members_only(user: User) -> bool:
+    """Return whether the account does not exist for visitors and other servers."""
+    return user.more is not None and bool(user.more.members_only)
+
+
 def has_chosen_federation(user: User, since_ms: int) -> bool:
     """Return whether the account takes part, on a site that first federated at that time."""
     choice = user.more.federates if user.more else None
