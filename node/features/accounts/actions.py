@@ -6,6 +6,7 @@ from typing import NamedTuple
 from node.features.accounts.commands import AVATAR_KEPT, UpdateProfile
 from node.features.accounts.held_text_rows import HELD_PROFILES, HeldProfileKey
 from node.features.accounts.indexing_commands import SetIndexing, wants_indexing
+from node.features.accounts.members_only_commands import SetMembersOnly, members_only_of
 from node.features.checks.edit_locks import require_unlocked
 from node.features.checks.publishing import allowed_text
 from node.runtime.caller import Caller
@@ -72,4 +73,19 @@ async def choose_indexing(caller: Caller, *, is_allowed: bool) -> None:
         if wants_indexing(rows, caller.user) == is_allowed:
             return
     await caller.do(caller.home, SetIndexing(caller.user, is_allowed), grows=False)
+    await database.require_visible(caller.home)
+
+
+async def choose_members_only(caller: Caller, *, is_on: bool) -> None:
+    """Hide the account from visitors and other servers, or show it to visitors again. Nothing is sent for the
+    present choice, so forms work during an upgrade. Raises Refused `forbidden` if an admin has locked it."""
+    database = caller.node.database
+    await database.require_current(caller.home)
+    with database.read() as rows:
+        if bool(members_only_of(rows, caller.user)) == is_on:
+            return
+    if not is_on:
+        await caller.node.get(BeforeOpening).check(caller)
+    command = SetMembersOnly(caller.user, "set" if is_on else "clear")
+    await caller.do(caller.home, command, retry=None, grows=False, delivered_to=ALL_DESTINATIONS)
     await database.require_visible(caller.home)

@@ -5,8 +5,9 @@ from typing import Annotated, Final
 import msgspec
 
 from node.features.accounts import commands as accounts
-from node.features.accounts.actions import update_profile
+from node.features.accounts.actions import choose_members_only, update_profile
 from node.features.accounts.held_text_rows import is_profile_held
+from node.features.accounts.members_only_commands import LOCKED, members_only_of
 from node.features.accounts.mention_reads import with_unlinked
 from node.features.checks.publishing import CHECKED
 from node.http.problems import Body
@@ -31,32 +32,52 @@ class Profile(Body, frozen=True):
     bio: Annotated[str, msgspec.Meta(max_length=validation.BIO_MAX)] | None = None
     avatar_media_id: str | msgspec.UnsetType | None = msgspec.UNSET  # null removes the avatar
     private: bool | None = None
+    members_only: bool | None = None
 
 
-class ChangedUser(UserView, frozen=True):
+class OwnUser(UserView, frozen=True):
+    members_only: bool = False  # the account does not exist for visitors and other servers
+    members_only_locked: bool = False  # by an admin
+
+
+class ChangedUser(OwnUser, frozen=True):
     # Only there, and true, if a moderator must read the new name or description first.
     texts_in_review: bool | msgspec.UnsetType = msgspec.UNSET
 
 
-@routes.add("GET", "/v1/users/me", "The signed-in user's account", answers={200: UserView})
+@routes.add("GET", "/v1/users/me", "The signed-in user's account", answers={200: OwnUser})
 def me(node: ReadNode, rows: Reader, viewer: int) -> Response:
-    return render(
-        with_unlinked(rows, node.find_user, people.user_view(rows, viewer, viewer, node.avatar_url))
-    )
+    return render(_own_user(node, rows, viewer))
 
 
 @routes.add(
     "PATCH", "/v1/users/me", "Change the profile", body=Profile, answers={200: ChangedUser},
-    problems=("invalid_field", "conflict", "invalid_media", "in_review", "edit_locked", *CHECKED),
+    problems=(
+        "invalid_field", "conflict", "invalid_media", "in_review", "edit_locked", "forbidden", *CHECKED,
+    ),
 )  # fmt: skip
 async def change_profile(node: Node, caller: Caller, viewer: int, body: Profile) -> Response:
+    # With this order, the account is never more public than both before and after the request.
+    avatar = avatar_of(body)
+    if body.members_only:
+        await choose_members_only(caller, is_on=True)
     await update_profile(
-        caller, display_name=body.display_name, bio=body.bio, avatar=avatar_of(body), private=body.private
+        caller, display_name=body.display_name, bio=body.bio, avatar=avatar, private=body.private
     )
+    if body.members_only is False:
+        await choose_members_only(caller, is_on=False)
     with node.database.read() as rows:
-        view = with_unlinked(rows, node.find_user, people.user_view(rows, viewer, viewer, node.avatar_url))
+        view = _own_user(node, rows, viewer)
         is_held = is_profile_held(rows, viewer)
     return render(ChangedUser(**msgspec.structs.asdict(view), texts_in_review=is_held or msgspec.UNSET))
+
+
+def _own_user(node: ReadNode, rows: Reader, viewer: int) -> OwnUser:
+    view = with_unlinked(rows, node.find_user, people.user_view(rows, viewer, viewer, node.avatar_url))
+    choice = members_only_of(rows, viewer)
+    return OwnUser(
+        **msgspec.structs.asdict(view), members_only=bool(choice), members_only_locked=choice == LOCKED
+    )
 
 
 def avatar_of(profile: Profile) -> int:

@@ -43,7 +43,14 @@ from node.social.records import (
     UserMore,
 )
 from node.social.stored_notifications import StoredKind, notify
-from node.social.visibility import is_closed, is_known_abroad, is_remote, require_active_user, require_local
+from node.social.visibility import (
+    is_closed,
+    is_known_abroad,
+    is_members_only,
+    is_remote,
+    require_active_user,
+    require_local,
+)
 from storage.rows import PRESENT, Reader
 
 ROLES: Final = ("user", "moderator", "admin")
@@ -245,12 +252,12 @@ def put(apply: Apply, user: int, before: User, after: User) -> None:
         legal_copies.keep_profile(apply, user, after, SINCE)
     if _profile(after) != _profile(before):
         changes.announce(apply, changes.ProfileChanged(user))
-    if (is_closed(after), after.state) == (is_closed(before), before.state):
+    if _access(after) == _access(before):
         return
     if is_known_abroad(after):
         changes.for_servers(apply, "profile", user)
     directory = DirectoryKey(apply.partition, user)
-    if media.has_public_posts(after) and not is_remote(after):
+    if after.state == "active" and not is_closed(after) and not is_remote(after):
         DIRECTORY.put(apply, directory, PRESENT)
     else:
         DIRECTORY.delete(apply, directory)
@@ -261,6 +268,10 @@ def put(apply: Apply, user: int, before: User, after: User) -> None:
     if before.private and not after.private:
         opening_rows.note_opening(apply, user)
         follows.became_public(apply, user)
+
+
+def _access(account: User) -> tuple[object, ...]:
+    return is_closed(account), is_members_only(account), account.state
 
 
 def _profile(account: User) -> tuple[object, ...]:

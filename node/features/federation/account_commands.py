@@ -14,6 +14,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts import commands as accounts
+from node.features.accounts.members_only_commands import LeaveFederation
 from node.features.federation.actor_commands import MOVE_INTERVAL_MS
 from node.features.federation.rows import (
     LOCAL_ACTORS,
@@ -31,9 +32,15 @@ from node.social import changes
 from node.social.feature_levels import Level
 from node.social.keys import FollowerKey, FollowingKey, PostKey, UserKey
 from node.social.media import replace
-from node.social.records import COMMENTS_MADE, FOLLOWERS, FOLLOWING, POSTS, TIMELINES, USERS, UserMore
+from node.social.records import COMMENTS_MADE, FOLLOWERS, FOLLOWING, POSTS, TIMELINES, USERS, User, UserMore
 from node.social.state_machine import encode
-from node.social.visibility import has_chosen_federation, is_known_abroad, is_remote, require_active_user
+from node.social.visibility import (
+    has_chosen_federation,
+    is_known_abroad,
+    is_members_only,
+    is_remote,
+    require_active_user,
+)
 from storage.ids import partition_of
 
 ALIASES_MAX: Final = 5
@@ -42,7 +49,7 @@ FOLLOWS_PER_PIECE: Final = 100
 
 
 class ChooseFederation(msgspec.Struct, array_like=True, frozen=True, tag=1990):
-    """None leaves a choice as it is. Refused `unauthenticated`, `invalid_field`."""
+    """None leaves a choice as it is. Refused `unauthenticated`, `invalid_field`, `conflict`."""
 
     user: int
     federates: bool | None
@@ -108,6 +115,8 @@ class LeavePredecessor(msgspec.Struct, array_like=True, frozen=True, tag=1994):
 def choose_federation(apply: Apply, command: ChooseFederation) -> None:
     user = command.user
     account, actor = require_active_user(apply, user), local_actor(apply, user)
+    if command.federates:
+        _refuse_members_only(account)
     if command.aliases is not None and command.aliases != actor.aliases:
         if len(command.aliases) > ALIASES_MAX:
             raise Refused("invalid_field", f"aliases: want at most {ALIASES_MAX}")
@@ -118,6 +127,16 @@ def choose_federation(apply: Apply, command: ChooseFederation) -> None:
         accounts.put(apply, user, account, replace(account, more=more))
         if is_known_abroad(account) and not command.federates:
             _leave(apply, user)
+
+
+def _refuse_members_only(account: User) -> None:
+    if is_members_only(account):
+        raise Refused("conflict", "this account is for members only, so it cannot federate or move")
+
+
+def leave_federation(apply: Apply, work: LeaveFederation) -> None:
+    if not is_known_abroad(USERS.get(apply, UserKey(work.user))):
+        _leave(apply, work.user)
 
 
 def _leave(apply: Apply, user: int) -> None:
@@ -169,8 +188,9 @@ def leave_if_remote(apply: Apply, _: int, message: LeaveIfRemote) -> None:
 
 def move_account(apply: Apply, command: MoveAccount) -> None:
     user = command.user
-    require_active_user(apply, user)
-    actor = local_actor(apply, user)
+    account, actor = require_active_user(apply, user), local_actor(apply, user)
+    if command.target:
+        _refuse_members_only(account)
     if command.target == actor.moved_to:
         return
     if command.target and actor.moved_ms + MOVE_INTERVAL_MS > apply.now and actor.moved_ms:
@@ -225,5 +245,6 @@ MESSAGES: Final[_Functions] = {
 WORK: Final[_Functions] = {
     EndRemoteFollowers: end_remote_followers,
     EndRemoteFollowing: end_remote_following,
+    LeaveFederation: leave_federation,
     MoveFollowers: move_followers,
 }

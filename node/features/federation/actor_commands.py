@@ -243,6 +243,7 @@ def _note_choice(apply: Apply, user: int) -> None:
         account is not None
         and account.state == "active"
         and (more := account.more or UserMore()).federates is None
+        and not more.members_only
     ):
         accounts.put(apply, user, account, replace(account, more=replace(more, federates=True)))
 
