@@ -109,8 +109,11 @@ class AdminClient:
         return self.get(f"/v1/admin/accounts/by-name/{quote(bare, safe='')}", dict)
 
     def post(self, path: str, kind: type[T], body: Any = None) -> T:
+        return self.call("POST", path, kind, body)
+
+    def call(self, method: str, path: str, kind: type[T], body: Any = None) -> T:
         content = msgspec.json.encode({} if body is None else body)
-        return self._ask("POST", path, kind, content=content, headers={"Content-Type": "application/json"})
+        return self._ask(method, path, kind, content=content, headers={"Content-Type": "application/json"})
 
     def send(self, method: str, path: str, kind: type[T], content: bytes, content_type: str) -> T:
         """Send a file. Reading it may take the node minutes."""

@@ -9,6 +9,7 @@ FEATURES: Final = (
     "checks",
     "follows",
     "accounts",
+    "member_groups",
     "album_access",
     "video",
     "media",

@@ -23,6 +23,7 @@ _PARTS: Final[dict[str, tuple[str, dict[str, str | None]]]] = {
     "events": (_WHOLE, {}),
     "explore": ("statuses", {"/order$": "accounts"}),
     "follows": ("follows", {"/blocks?$": "blocks", "/mutes?$": "mutes"}),
+    "groups": (_WHOLE, {"/admin/": None}),
     "media": ("media", {"^/media/": "statuses"}),
     "messages": ("conversations", {"/settings/": "accounts", "/messages": "statuses"}),
     "notifications": ("notifications", {"/push": None}),

@@ -63,6 +63,7 @@ CODES: Final[dict[str, Kind]] = {
     "edit_locked": Kind(409, "Cannot be edited now"),
     "sold_out": Kind(409, "Sold out"),
     "not_open": Kind(409, "Not open yet"),
+    "group_name_taken": Kind(409, "Group name already taken"),
     "username_taken": Kind(409, "Username already taken"),
     "request_in_progress": Kind(409, "Request already in progress"),
     "upload_mismatch": Kind(409, "Upload has different content"),

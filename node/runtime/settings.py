@@ -29,6 +29,7 @@ LATER_PATHS = (
     "places",
     "events",
     "explore",
+    "groups",
     "live",
     "messages",
     "nodeinfo",

@@ -1,6 +1,9 @@
 """The audiences of posts: who of the people who may see the posts of an account sees a certain one.
 
 Each audience contains the next one. `visibility.py` decides who belongs to them.
+
+Albums and events can also be for a group. Such an audience neither contains another one nor is part of one,
+apart from EVERYONE and ME. `member_groups/reads.py` decides who belongs to it.
 """
 
 from typing import Final, Literal
@@ -10,6 +13,7 @@ import msgspec
 from cluster.partition.commands import Refused
 from node.social.keys import CommentAudienceKey
 from node.social.records import Post
+from storage.ids import ID_MAX
 from storage.records import GrownCodec
 from storage.rows import Table
 
@@ -18,6 +22,7 @@ FOLLOWERS: Final = "followers"
 CLOSE: Final = "close"  # the close friends of the author, who are followers
 ME: Final = "me"
 AUDIENCES: Final = (EVERYONE, FOLLOWERS, CLOSE, ME)
+GROUP: Final = "group:"  # followed by the group's id. Only from level 12 on
 
 AudienceName = Literal["everyone", "followers", "close_friends", "me"]  # in the API
 NAMES: Final[dict[str, AudienceName]] = {
@@ -48,8 +53,33 @@ def audience_of(post: Post) -> str:
     return post.more.audience if post.more else EVERYONE
 
 
+def group_audience(group_id: int) -> str:
+    return f"{GROUP}{group_id}"
+
+
+def group_of(audience: str) -> int:
+    """Return the id of the audience's group, or 0."""
+    digits = audience[len(GROUP) :] if audience.startswith(GROUP) else ""
+    is_number = digits.isascii() and digits.isdecimal() and len(digits) < 20 and digits[0] != "0"
+    return int(digits) if is_number and int(digits) <= ID_MAX else 0
+
+
+def without_group(audience: str) -> str:
+    """Return the audience for clients that do not know groups."""
+    return ME if group_of(audience) else audience
+
+
 def narrowest(*audiences: str) -> str:
-    return max(audiences, key=AUDIENCES.index)
+    """Return the widest audience that is a part of all these."""
+    restricted = {*audiences} - {EVERYONE}
+    if restricted <= {*AUDIENCES}:
+        return max(audiences, key=AUDIENCES.index)
+    return restricted.pop() if len(restricted) == 1 else ME
+
+
+def is_wider(audience: str, than: str) -> bool:
+    """Return whether the audience may have somebody whom the other one lacks."""
+    return narrowest(audience, than) != audience
 
 
 def restriction_name(audience: str) -> AudienceName | None:

@@ -40,7 +40,7 @@ LaterKind = Literal[  # only from Level.STRICT on
     "backup_failed", "certificate_failed", "bucket_failed", "cdn_failed", "original_ready",
 ]  # fmt: skip
 # These kinds exist from Level.VERSION_1_2 on, and are impersonal and replacing.
-Version12Kind = Literal["album_consent", "event_reminder"]
+Version12Kind = Literal["album_consent", "event_reminder", "membership_requested", "membership_granted"]
 StoredKind = Literal[
     "accepted",
     "mention",

@@ -52,9 +52,14 @@ def allowed_text(node: Node, text: str) -> str:
 
 
 async def use_allowance(
-    caller: Caller, kind: str, texts: Iterable[MarkedText] = (), passed: Iterable[MarkedText] = ()
+    caller: Caller,
+    kind: str,
+    texts: Iterable[MarkedText] = (),
+    passed: Iterable[MarkedText] = (),
+    *,
+    times: int = 1,
 ) -> None:
-    """Count what the caller is about to do, if the account is new: one post, comment or follow, and the links
+    """Count what the caller is about to do, if the account is new: posts, comments or follows, and the links
     that `texts` add to those in `passed`. An empty `kind` counts only links. Raises Refused
     new_account_limit."""
     node, viewer = caller.node, caller.user
@@ -73,7 +78,7 @@ async def use_allowance(
         newcomers.FOLLOWS: settings.new_account_follows,
         newcomers.LINKS: settings.new_account_links,
     }
-    counts = {kind: 1, newcomers.LINKS: links}
+    counts = {kind: times, newcomers.LINKS: links}
     uses = tuple(Use(name, count, limits[name]) for name, count in counts.items() if name and count)
     if uses:
         command = UseAllowance(viewer, new_ms, uses)

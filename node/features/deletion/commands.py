@@ -37,6 +37,7 @@ from node.features.follows.edges import Left, Revoked
 from node.features.imports import linked_post_commands
 from node.features.mail import address_commands, queue_commands
 from node.features.media import resumable_upload_commands
+from node.features.member_groups import commands as member_groups
 from node.features.messages import commands as conversations
 from node.features.moderation import case_commands, decision_commands, removal_commands, report_commands
 from node.features.notifications import marker_commands, setting_commands
@@ -173,6 +174,7 @@ def delete_account(apply: Apply, command: DeleteAccount) -> None:
     setting_commands.clear(apply, user)
     marker_commands.clear(apply, user)
     weekly_mail.clear(apply, user)
+    member_groups.clear(apply, user)
     offsets.forget_groups_of(apply, user)
     apply.add_work(encode(Deleting(user, _FIRST)))
 

@@ -69,6 +69,8 @@ PAGES: Final = {
     **dict.fromkeys(("seats_booked", "seats_returned"), "/events/{}/manage"),
     **dict.fromkeys(("album_invited", "album_photos", "album_photo_removed", "album_consent"), "/albums/{}"),
     **dict.fromkeys(("first_message", "message_request", "group_added", PRIVATE_REPLY), "/messages/{}"),
+    "membership_granted": "/groups/{}",
+    "membership_requested": "/groups/{}/members",
     "album_guest_photos": "/albums/{}/waiting",
     **dict.fromkeys(("role_moderator", "urgent_report", "new_reports"), "/admin/queue"),
     "new_applications": "/admin/applications",

@@ -23,7 +23,8 @@ from storage.rows import Reader
 
 SHOWN_MAX: Final = 10  # entries of a section; its link leads to the others
 READ_MAX: Final = 300  # the newest albums, and the next events, among which these are found
-TITLED: Final = ("album_", "event_", "seats_", "draw_")  # prefixes of notifications whose text is a title
+# The text of a notification with one of these prefixes is a title.
+TITLED: Final = ("album_", "event_", "seats_", "draw_", "membership_")
 
 
 class Unread(NamedTuple):

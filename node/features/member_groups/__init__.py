@@ -1,0 +1,1 @@
+"""Groups of members, such as classes and sections."""

@@ -1,0 +1,180 @@
+"""The use cases of groups. Each action returns when its result can be read, and raises Problem or Refused."""
+
+from collections.abc import Sequence
+from typing import Any
+
+import msgspec
+
+from node.features.checks.publishing import use_allowance
+from node.features.member_groups.commands import (
+    ADDED_MAX,
+    ADMIN,
+    AddToMemberGroup,
+    ChangeMemberGroup,
+    CreateMemberGroup,
+    DeleteMemberGroup,
+    GroupChoices,
+    JoinMemberGroup,
+    RemoveFromMemberGroup,
+    SetGroupMakers,
+)
+from node.features.member_groups.rows import (
+    Makers,
+    MemberGroup,
+    checked_name,
+    folded_name,
+    joined_or_requested,
+    require_group,
+)
+from node.features.member_groups.sharing_commands import SendRoll
+from node.runtime.caller import Caller, is_admin, is_moderator
+from node.runtime.database import ALL_DESTINATIONS
+from node.runtime.problems import Problem
+from node.social import newcomers
+from node.social.audiences import group_of
+from node.social.keys import SITE_PARTITION, UserKey
+from node.social.people import usernames
+from node.social.records import USERS
+from node.social.visibility import account_access, is_limited, require_local, user_not_found
+from storage.ids import partition_of
+
+
+def maker_of(caller: Caller) -> Makers:
+    if caller.is_operator or is_admin(caller.signed):
+        return "admins"
+    return "moderators" if is_moderator(caller.signed) else "members"
+
+
+async def set_makers(caller: Caller, makers: Makers) -> None:
+    caller.require_admin()
+    await _send(caller, SetGroupMakers(makers))
+    await caller.audit("set_group_makers", makers)
+
+
+async def create_group(caller: Caller, choices: GroupChoices, *, leads: bool = True) -> int:
+    """Make a group that the caller `leads`. Admins can also make one without members."""
+    leader = caller.user if leads else ADMIN
+    if leader == ADMIN:
+        caller.require_admin()
+    _require_unlimited(caller)
+    choices = _with_name(choices, choices.name or "")
+    command = CreateMemberGroup(leader, maker_of(caller), choices)
+    group_id = await caller.do(SITE_PARTITION, command, int, step=f"group {choices.folded_name}")
+    await caller.node.database.require_visible(SITE_PARTITION)
+    if leader == ADMIN:
+        await caller.audit("create_member_group", choices.name or "")
+    return group_id
+
+
+async def change_group(caller: Caller, group_id: int, choices: GroupChoices) -> None:
+    actor, group = await _require_leader(caller, group_id)
+    if choices.name is not None:
+        choices = _with_name(choices, choices.name)
+    stored = GroupChoices(name=group.name, description=group.description)
+    await _send(caller, ChangeMemberGroup(actor, group_id, choices), checked=stored)
+    if actor == ADMIN:
+        await caller.audit("change_member_group", group.name)
+
+
+def _with_name(choices: GroupChoices, name: str) -> GroupChoices:
+    return msgspec.structs.replace(choices, name=checked_name(name), folded_name=folded_name(name))
+
+
+async def delete_group(caller: Caller, group_id: int) -> None:
+    actor, group = await _require_leader(caller, group_id)
+    await _send(caller, DeleteMemberGroup(actor, group_id), grows=False)
+    if actor == ADMIN:
+        await caller.audit("delete_member_group", group.name)
+
+
+async def join_group(caller: Caller, group_id: int) -> None:
+    """Join, or request to. For a new account, that counts like a follow."""
+    caller.require_accepted_texts()
+    await use_allowance(caller, newcomers.FOLLOWS)
+    await _send(caller, JoinMemberGroup(caller.user, group_id))
+
+
+async def add_members(
+    caller: Caller, group_id: int, user_ids: Sequence[int], *, lead: bool | None = None
+) -> None:
+    """Add people or accept their requests; `lead` also decides whether they are leaders. A refusal keeps the
+    earlier batches of ADDED_MAX people."""
+    actor, group = await _require_leader(caller, group_id)
+    await _require_addable(caller, actor, group_id, user_ids)
+    for start in range(0, len(user_ids), ADDED_MAX):
+        batch = tuple(user_ids[start : start + ADDED_MAX])
+        await _send(caller, AddToMemberGroup(actor, group_id, batch, lead), step=f"{group_id} {batch[0]}")
+        if actor == ADMIN:
+            await _audit_members(caller, "add_group_leaders" if lead else "add_group_members", group, batch)
+
+
+async def _require_addable(caller: Caller, actor: int, group_id: int, user_ids: Sequence[int]) -> None:
+    """Leaders add only people whom they see. For a new account, each counts like a follow."""
+    database = caller.node.database
+    for partition in {partition_of(user) for user in user_ids} & set(range(caller.node.partitions)):
+        await database.require_current(partition)
+    with database.read() as rows:
+        outsiders = [user for user in user_ids if group_id not in joined_or_requested(rows, user)]
+        accounts = USERS.get_many(rows, [UserKey(user) for user in outsiders])
+        for user in outsiders:
+            account = accounts.get(UserKey(user))
+            is_hidden = actor != ADMIN and not account_access(rows, user, actor).account
+            if account is None or account.state == "deleted" or is_hidden:
+                raise user_not_found(user)
+        require_local(rows, outsiders, "in a group")
+    if outsiders and actor != ADMIN:
+        caller.require_accepted_texts()
+        _require_unlimited(caller)
+        await use_allowance(caller, newcomers.FOLLOWS, times=len(outsiders))
+
+
+async def remove_member(caller: Caller, group_id: int, user: int) -> None:
+    """Remove a member or reject a request. People can always end their own."""
+    if user == caller.user:
+        await _send(caller, RemoveFromMemberGroup(user, group_id, user), grows=False)
+        return
+    actor, group = await _require_leader(caller, group_id)
+    await _send(caller, RemoveFromMemberGroup(actor, group_id, user), grows=False)
+    if actor == ADMIN:
+        await _audit_members(caller, "remove_group_member", group, [user])
+
+
+async def before_sharing(caller: Caller, audience: str | None) -> None:
+    """Call this before an album or event of the caller gets a new audience, which may be a group."""
+    if group_id := group_of(audience or ""):
+        await _send(caller, SendRoll(caller.user, group_id), retry=None)
+
+
+async def _require_leader(caller: Caller, group_id: int) -> tuple[int, MemberGroup]:
+    """Return the actor for a command that needs a leader or an admin, and the group."""
+    await caller.node.database.require_current(SITE_PARTITION)
+    with caller.node.database.read() as rows:
+        group = require_group(rows, group_id)
+    require_management(caller, group)
+    return caller.user if caller.user in group.leaders else ADMIN, group
+
+
+def require_management(caller: Caller, group: MemberGroup) -> None:
+    """Raises Problem forbidden, or another problem of `Caller.require_admin`."""
+    if caller.user not in group.leaders:
+        if maker_of(caller) != "admins":
+            raise Problem("forbidden", "only the group's leaders and admins can do this")
+        caller.require_admin()
+
+
+def _require_unlimited(caller: Caller) -> None:
+    with caller.node.database.read() as rows:
+        account = USERS.get(rows, UserKey(caller.user))
+    if account is not None and is_limited(account):
+        raise Problem("forbidden", "your account is limited, so you cannot make groups or add people")
+
+
+async def _audit_members(caller: Caller, event: str, group: MemberGroup, users: Sequence[int]) -> None:
+    with caller.node.database.read() as rows:
+        names = usernames(rows, set(users))
+    await caller.audit(event, group.name, " ".join(sorted(names.values())))
+
+
+async def _send(caller: Caller, command: msgspec.Struct, **options: Any) -> None:
+    await caller.do(SITE_PARTITION, command, delivered_to=ALL_DESTINATIONS, **options)
+    await caller.node.database.require_visible(SITE_PARTITION)

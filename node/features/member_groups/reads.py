@@ -1,0 +1,87 @@
+"""Reads groups and their members, and decides who is in the audience of an album or event; pure."""
+
+from itertools import islice
+from typing import Literal
+
+from node.features.member_groups.rows import (
+    ARCHIVED_GROUPS,
+    GROUP_NAMES,
+    JOIN_REQUESTS,
+    MEMBERSHIPS,
+    SITE,
+    ArchivedGroupKey,
+    GroupNameKey,
+    JoinRequestKey,
+    MemberGroup,
+    MembershipKey,
+    find_group,
+    is_member,
+    joined_or_requested,
+    require_group,
+)
+from node.social.audiences import group_of
+from node.social.keys import UserKey
+from node.social.records import USERS
+from node.social.visibility import Access, audiences, is_limited
+from storage.rows import Reader
+
+GroupRole = Literal["leader", "member", "requested"]
+ListedGroup = tuple[int, MemberGroup]
+GroupCursor = tuple[int, str]  # the id and the folded name
+
+
+def belongs_to(rows: Reader, audience: str, owner: int, viewer: int) -> bool:
+    """Return whether the viewer is in an audience of the owner, which may be a group."""
+    if group_id := group_of(audience):
+        return viewer == owner or is_member(rows, group_id, viewer)
+    return not audience or audience in audiences(rows, owner, viewer)
+
+
+def is_shared_with(rows: Reader, audience: str, owner: int, viewer: int, access: Access) -> bool:
+    """Return whether an album or event is for a viewer with this access to its owner. A group's members need
+    not follow a private owner, unless moderators limited that account."""
+    if not access.posts:
+        account = USERS.get(rows, UserKey(owner)) if access.account and group_of(audience) else None
+        if account is None or is_limited(account):
+            return False
+    return belongs_to(rows, audience, owner, viewer)
+
+
+def role_in(rows: Reader, group_id: int, group: MemberGroup, user: int) -> GroupRole | None:
+    if is_member(rows, group_id, user):
+        return "leader" if user in group.leaders else "member"
+    return "requested" if JOIN_REQUESTS.has(rows, JoinRequestKey(group_id, user)) else None
+
+
+def own_groups(rows: Reader, user: int) -> list[ListedGroup]:
+    """Return the groups that the user belongs to or has requested to join, by name; archived ones last."""
+    ids = joined_or_requested(rows, user)
+    groups = [(group_id, group) for group_id in ids if (group := find_group(rows, group_id))]
+    return sorted(groups, key=lambda listed: (listed[1].is_archived, listed[1].folded_name))
+
+
+def site_groups(
+    rows: Reader, after: GroupCursor | None, limit: int, *, archived: bool = False
+) -> tuple[list[ListedGroup], GroupCursor | None]:
+    """Return groups by name, or the archived ones, newest first."""
+    if archived:
+        older = ARCHIVED_GROUPS.scan(rows, SITE, beyond=ArchivedGroupKey(SITE, after[0]) if after else None)
+        ids = [key.group for key, _ in islice(older, limit + 1)]
+    else:
+        named = GROUP_NAMES.scan(rows, SITE, beyond=GroupNameKey(SITE, after[1]) if after else None)
+        ids = [group_id for _, group_id in islice(named, limit + 1)]
+    page = [(group_id, require_group(rows, group_id)) for group_id in ids[:limit]]
+    return page, (page[-1][0], page[-1][1].folded_name) if ids[limit:] else None
+
+
+def people_page(
+    rows: Reader, group_id: int, after: int | None, limit: int, *, requests: bool = False
+) -> tuple[dict[int, int], int | None]:
+    """Return members or applicants with the times at which they came, and where the next page begins."""
+    if requests:
+        waiting = JOIN_REQUESTS.scan(rows, group_id, beyond=JoinRequestKey(group_id, after or 0))
+        people = [(key.user, row.since_ms) for key, row in islice(waiting, limit + 1)]
+    else:
+        members = MEMBERSHIPS.scan(rows, group_id, beyond=MembershipKey(group_id, after or 0))
+        people = [(key.user, row.since_ms) for key, row in islice(members, limit + 1)]
+    return dict(people[:limit]), people[limit - 1][0] if people[limit:] else None
