@@ -11,7 +11,14 @@ from node.features.album_access.reaction_rows import album_of_comment, owns_albu
 from node.features.album_access.reads import album_partitions, in_albums, open_comment
 from node.runtime.caller import Caller
 from node.social.album_uses import is_upload
-from node.social.audiences import AUDIENCES, EVERYONE, FOLLOWERS, InAlbum
+from node.social.audiences import (
+    AUDIENCES,
+    EVERYONE,
+    FOLLOWERS,
+    ME,
+    InAlbum,
+    without_group,
+)
 from node.social.feature_levels import Level
 from node.social.keys import CommentPostKey
 from node.social.records import COMMENT_POSTS
@@ -45,7 +52,11 @@ async def find_album(caller: Caller, post: int, *, album: int = 0, comment: int 
         ]
     if albums:
         database.require_level(Level.VERSION_1_1)
-    return max(albums, key=lambda within: AUDIENCES.index(within.audience), default=None)
+    return max(albums, key=_narrowness, default=None)
+
+
+def _narrowness(album: InAlbum) -> tuple[int, bool]:
+    return AUDIENCES.index(without_group(album.audience)), album.audience == ME
 
 
 async def album_viewers(caller: Caller, post: int, users: set[int]) -> tuple[int, ...]:

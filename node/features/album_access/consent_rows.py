@@ -13,13 +13,21 @@ from blake3 import blake3
 
 from node.features.accounts.opening_rows import last_opening
 from node.features.album_access.rows import Album
+from node.features.member_groups.reads import belongs_to
 from node.social.album_uses import ALBUM_ROWS
-from node.social.audiences import AUDIENCES, EVERYONE, FOLLOWERS, ME
+from node.social.audiences import (
+    EVERYONE,
+    FOLLOWERS,
+    ME,
+    group_of,
+    is_wider,
+    without_group,
+)
 from node.social.guest_links import links_of
 from node.social.keys import FollowerKey, UserKey
 from node.social.records import FOLLOWERS as FOLLOWER_EDGES
 from node.social.records import USERS
-from node.social.visibility import GUESTS, NOBODY, audiences
+from node.social.visibility import GUESTS, NOBODY
 from storage.keys import U64, Id, Key
 from storage.records import Codec
 from storage.rows import Present, Reader, Table
@@ -116,9 +124,9 @@ def includes(rows: Reader, consent: Consent, owner: int, viewer: int, link: int)
         return True
     if viewer in (GUESTS, NOBODY):
         return 0 < link <= reach.newest_link
-    if (reach.audience or FOLLOWERS) not in audiences(rows, owner, viewer):
+    if not belongs_to(rows, _audience(reach), owner, viewer):
         return False
-    if not reach.is_private or last_opening(rows, owner) < consent.id:
+    if not reach.is_private or group_of(reach.audience) or last_opening(rows, owner) < consent.id:
         return True
     # Since then, anybody could become a follower.
     edge = FOLLOWER_EDGES.get(rows, FollowerKey(owner, viewer))
@@ -132,11 +140,12 @@ def is_narrower(rows: Reader, consent: Consent, owner: int, present: Reach) -> b
         return False
     if present.newest_link > given.newest_link or not {*present.contributors} <= {*given.contributors}:
         return True
-    if is_public(present) or _rank(present) < _rank(given):
+    if is_public(present) or is_wider(_audience(present), _audience(given)):
         return True
-    return given.is_private and present.audience != ME and last_opening(rows, owner) > consent.id
+    is_for_followers = without_group(present.audience) != ME
+    return given.is_private and is_for_followers and last_opening(rows, owner) > consent.id
 
 
-def _rank(reach: Reach) -> int:
+def _audience(reach: Reach) -> str:
     """Everyone who sees a private account is a follower."""
-    return AUDIENCES.index(reach.audience or FOLLOWERS)
+    return reach.audience or FOLLOWERS

@@ -29,8 +29,11 @@ from node.features.album_access.rows import (
     AlbumPhotoKey,
     may_see,
 )
+from node.features.member_groups.reads import belongs_to
 from node.social.album_uses import ALBUM_USES, AlbumKey, AlbumUseKey, guest_of, is_upload
-from node.social.audiences import COMMENT_AUDIENCES
+from node.social.audiences import (
+    COMMENT_AUDIENCES,
+)
 from node.social.guest_links import find_link, links_of
 from node.social.hiding import REVIEW
 from node.social.keys import CommentAudienceKey, CommentKey, PostKey, UserKey
@@ -40,7 +43,6 @@ from node.social.visibility import (
     NOBODY,
     SERVERS,
     account_access,
-    audiences,
     find_post,
     hidden_between,
     is_gone,
@@ -234,7 +236,7 @@ def closed_comments(rows: Reader, post_id: int, comment_ids: Iterable[int], view
         if kept.writer == viewer or (
             kept.album
             and (album := albums.get(kept.album.id))
-            and (viewer in album.contributors or kept.album.audience in audiences(rows, album.owner, viewer))
+            and (viewer in album.contributors or belongs_to(rows, kept.album.audience, album.owner, viewer))
         ):
             withheld.remove(key.comment)
     return withheld

@@ -7,10 +7,12 @@ from typing import Final
 import msgspec
 
 from cluster.partition.commands import Refused
+from node.features.member_groups.reads import is_shared_with
+from node.features.member_groups.rows import is_member
 from node.social.album_uses import ALBUM_ROWS, AlbumKey
-from node.social.audiences import EVERYONE
+from node.social.audiences import EVERYONE, group_of
 from node.social.published_texts import Published
-from node.social.visibility import NOBODY, account_access, audiences
+from node.social.visibility import NOBODY, account_access
 from storage.keys import U16, U64, Descending, Id, Key
 from storage.records import Codec, GrownCodec
 from storage.rows import Present, Reader, Table
@@ -57,7 +59,7 @@ class Album(msgspec.Struct, frozen=True, omit_defaults=True):
     owner: int
     title: str
     text: str = ""
-    audience: str = EVERYONE  # of the owner (`audiences.py`); contributors always see it
+    audience: str = EVERYONE  # of the owner (`audiences.py`), or a group; contributors always see it
     contributors: tuple[int, ...] = ()
     is_open: bool = False  # every member who sees it may add photos
     newest_first: bool = False  # its order is shown in reverse
@@ -132,15 +134,17 @@ def count_waiting(rows: Reader, album: int) -> int:
 
 
 def may_see(rows: Reader, album: Album, viewer: int) -> bool:
-    """Return whether the viewer may open the album. Reads the owner's rows only."""
+    """Return whether the viewer may open the album. Apply functions of its partition may call this."""
     access = account_access(rows, album.owner, viewer)
     if viewer in album.contributors:
         return access.account
-    return access.posts and (not album.audience or album.audience in audiences(rows, album.owner, viewer))
+    return is_shared_with(rows, album.audience, album.owner, viewer, access)
 
 
-def may_add(album: Album, viewer: int) -> bool:
+def may_add(rows: Reader, album: Album, viewer: int) -> bool:
     """Return whether the viewer, who may see the album, may add photos."""
+    if group_id := group_of(album.audience):  # An owner who left the group must not get its new photos.
+        return is_member(rows, group_id, album.owner)
     return viewer == album.owner or viewer in album.contributors or (album.is_open and viewer != NOBODY)
 
 
@@ -163,7 +167,9 @@ def require_own_album(rows: Reader, album_id: int, user: int) -> Album:
 def require_open_album(rows: Reader, album_id: int, user: int) -> Album:
     """Return an album to which the user may add photos. Raises Refused `not_found`, `forbidden`."""
     album = require_album(rows, album_id, user)
-    if not may_add(album, user):
+    if not may_add(rows, album, user):
+        if group_of(album.audience):
+            raise Refused("forbidden", "this album takes no photos, because its owner has left its group")
         raise Refused("forbidden", "only contributors can add photos to this album; ask its owner")
     return album
 

@@ -10,6 +10,7 @@ from node.features.album_access.reads import Listed, Shown, find_shown, is_liste
 from node.features.album_access.rows import ALBUMS, USER_ALBUMS, may_see
 from node.features.albums.card_commands import CARDS, SITE, SITE_CARDS, CardKey, CardPhoto, SiteCard
 from node.features.follows import following_index
+from node.features.member_groups.rows import GROUP_ALBUMS, groups_of
 from node.social.album_uses import AlbumKey, is_upload
 from node.social.keys import PostKey
 from node.social.records import POSTS
@@ -17,7 +18,7 @@ from node.social.visibility import account_access, audiences, muted
 from storage.rows import Reader
 
 SITE_CARDS_MAX: Final = 2000  # a node keeps these in memory; feeds have no older ones
-INVITATIONS_READ_MAX: Final = 1000  # the newest albums of a reader
+INVITATIONS_READ_MAX: Final = 1000  # the newest albums of a reader, or of a group
 BATCH_CARDS: Final = 30  # whose albums are fetched in one round
 BATCH_PHOTOS: Final = 8  # the same for the photos of a card
 PICTURES_MAX: Final = 4  # on a card
@@ -34,9 +35,12 @@ def site_candidates(rows: Reader) -> list[Candidate]:
 
 
 def home_candidates(rows: Reader, of_site: Sequence[Candidate], viewer: int) -> list[Candidate]:
-    """Return the cards of albums whose owner the viewer follows, or to which the viewer contributes."""
+    """Return the cards of albums of followed people and of the viewer's groups, and those to which the viewer
+    contributes."""
     followed = set(following_index.read(rows, viewer))
     joined = {key.album for key, _ in islice(USER_ALBUMS.scan(rows, viewer), INVITATIONS_READ_MAX)}
+    for group_id in groups_of(rows, viewer):
+        joined |= {key.album for key, _ in islice(GROUP_ALBUMS.scan(rows, group_id), INVITATIONS_READ_MAX)}
     joined |= {card.album for _, card in of_site if viewer in card.authors}
     return [entry for entry in of_site if entry.card.owner in followed or entry.card.album in joined]
 

@@ -30,35 +30,58 @@ from node.features.albums.reads import own_albums, upload_details, uploads_of_ot
 from node.features.albums.upload_commands import AddAlbumUpload
 from node.features.albums.upload_types import VIDEO_REFUSALS
 from node.features.checks.publishing import allowed_text, use_allowance
+from node.features.member_groups.actions import chosen_audience
 from node.images.probe import VIDEO
 from node.runtime.caller import Caller
+from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import newcomers
 from node.social.album_uses import is_upload
-from node.social.audiences import AUDIENCES, EVERYONE, FOLLOWERS
+from node.social.audiences import (
+    AUDIENCES,
+    EVERYONE,
+    FOLLOWERS,
+)
 from node.social.feature_levels import Level
-from node.social.keys import UserKey
+from node.social.keys import SITE_PARTITION, UserKey
 from node.social.records import USERS, Post
 from node.social.visibility import account_access, require_local, require_own_post, user_not_found
 from storage.ids import partition_of
 
 
-async def create_album(caller: Caller, choices: AlbumChoices) -> int:
-    album_id = await caller.do(caller.home, CreateAlbum(caller.user, choices), int)
+async def create_album(caller: Caller, choices: AlbumChoices, group_id: int | None = None) -> int:
+    audience = await chosen_audience(caller, choices.audience, group_id)
+    choices = msgspec.structs.replace(choices, audience=audience)
+    album_id = await caller.do(
+        caller.home, CreateAlbum(caller.user, choices), int, delivered_to=ALL_DESTINATIONS
+    )
     await caller.node.database.require_visible(caller.home)
     return album_id
 
 
-async def change_album(caller: Caller, album_id: int, choices: AlbumChoices) -> None:
+async def change_album(
+    caller: Caller, album_id: int, choices: AlbumChoices, group_id: int | None = None
+) -> None:
+    """`group_id` is 0 for no group. With None, a group's album stays with its group."""
     caller.require_accepted_texts()
+    if choices.audience is not None or group_id is not None:
+        await caller.node.database.require_current(caller.home)
+        with caller.node.database.read() as rows:
+            present = require_own_album(rows, album_id, caller.user).audience
+        audience = await chosen_audience(caller, choices.audience, group_id, present)
+        choices = msgspec.structs.replace(choices, audience=audience)
     narrower = AUDIENCES[AUDIENCES.index(choices.audience) + 1 :] if choices.audience in AUDIENCES else ()
     await before_widening(caller, album_id, lambda album: album.audience in narrower)
-    await send_to_album(caller, album_id, ChangeAlbum(caller.user, album_id, choices))
+    await send_to_album(
+        caller, album_id, ChangeAlbum(caller.user, album_id, choices), delivered_to=SITE_PARTITION
+    )
 
 
 async def delete_album(caller: Caller, album_id: int) -> None:
-    await send_to_album(caller, album_id, DeleteAlbum(caller.user, album_id), grows=False)
+    await send_to_album(
+        caller, album_id, DeleteAlbum(caller.user, album_id), grows=False, delivered_to=SITE_PARTITION
+    )
 
 
 async def take_down_album(caller: Caller, album_id: int) -> None:

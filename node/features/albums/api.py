@@ -21,6 +21,10 @@ from node.features.albums.views import (
     view_slide,
 )
 from node.features.checks.publishing import CHECKED
+from node.features.member_groups.audience_views import (
+    GroupId,
+    parse_group_id,
+)
 from node.http.admin_routes import AdminRoutes
 from node.http.pagination import Page, PageQuery
 from node.http.problems import Body, checked_id
@@ -28,7 +32,10 @@ from node.http.request import Response, empty, render
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import ReadNode
-from node.social.audiences import BY_NAME, AudienceName
+from node.social.audiences import (
+    BY_NAME,
+    AudienceName,
+)
 from node.social.visibility import account_access, user_not_found
 from storage.rows import Reader
 
@@ -46,6 +53,7 @@ class AlbumOptions(Body, frozen=True, kw_only=True):
     open: bool | None = None  # every member who sees the album may add photos
     order: Order | None = None
     event_id: IdText | None = None  # an event of yours that shows the album; "" for none
+    group_id: GroupId | None = None
 
 
 class NewAlbum(AlbumOptions, frozen=True):
@@ -127,10 +135,11 @@ def list_user_albums(node: ReadNode, rows: Reader, viewer: int, page: Page, user
 
 @routes.add(
     "POST", ALBUMS, "Make an album", body=NewAlbum, answers={201: AlbumView},
-    problems=("invalid_field", "conflict", "not_found", *CHECKED), idempotent_by_key=True, publishes=True,
+    problems=(*OWN, "invalid_field", "conflict", *CHECKED), idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def create_album(caller: Caller, body: NewAlbum) -> Response:
-    return render_album(caller, await actions.create_album(caller, _choices(body)), 201)
+    album_id = await actions.create_album(caller, _choices(body), parse_group_id(body.group_id))
+    return render_album(caller, album_id, 201)
 
 
 @routes.add("GET", ALBUM, "An album", answers={200: AlbumView}, sign_in="optional", problems=("not_found",))
@@ -143,7 +152,7 @@ def get_album(node: ReadNode, rows: Reader, viewer: int, album_id: int) -> Respo
     problems=(*OWN, "invalid_field", "conflict", *CHECKED), publishes=True,
 )  # fmt: skip
 async def change_album(caller: Caller, body: AlbumChange, album_id: int) -> Response:
-    await actions.change_album(caller, album_id, _choices(body))
+    await actions.change_album(caller, album_id, _choices(body), parse_group_id(body.group_id))
     return render_album(caller, album_id)
 
 

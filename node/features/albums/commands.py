@@ -57,11 +57,18 @@ from node.features.album_access.rows import (
 from node.features.albums.card_commands import add_to_card, delete_cards_piece, remove_from_cards
 from node.features.albums.consent_request_commands import end_request, request_consent
 from node.features.media.upload_commands import store
+from node.features.member_groups.sharing_commands import note_audience
 from node.features.posts.choices import new_more
 from node.features.posts.commands import begin_deletion
 from node.social import findings, grids, guest_links, mentions, newcomers, publication
 from node.social.album_uses import ALBUM_USES, UPLOAD_MARK, AlbumKey, AlbumPhotoGone, AlbumUseKey, is_upload
-from node.social.audiences import AUDIENCES, ME, checked_audience
+from node.social.audiences import (
+    ME,
+    checked_audience,
+    group_of,
+    is_wider,
+    without_group,
+)
 from node.social.feature_levels import Level
 from node.social.keys import CountsKey, ImportKey, PostKey
 from node.social.media import check_text, has_room
@@ -251,11 +258,12 @@ def _change(apply: Apply, album_id: int, before: Album, choices: AlbumChoices) -
     if is_blank(album.title) or len(album.title) > TITLE_MAX or has_control(album.title):
         raise Refused("invalid_field", f"title: want one line with 1 to {TITLE_MAX} characters")
     check_text("text", album.text, TEXT_MAX)
-    checked_audience(album.audience)
+    checked_audience(without_group(album.audience) if apply.level >= Level.VERSION_1_2 else album.audience)
     if album.audience != before.audience:
+        note_audience(apply, "album", album_id, album.owner, before.audience, album.audience)
         _keep_earlier_consent(apply, album_id, before)
-    if AUDIENCES.index(album.audience) < AUDIENCES.index(before.audience):
-        request_consent(apply, album_id)
+        if group_of(album.audience) or is_wider(album.audience, before.audience):
+            request_consent(apply, album_id)
     if choices.cover and not ALBUM_PHOTOS.has(apply, AlbumPhotoKey(album_id, choices.cover)):
         raise Refused("invalid_field", f"cover_id: the album has no photo {choices.cover}")
     if album.event != before.event:
@@ -284,6 +292,7 @@ def delete_album(apply: Apply, command: DeleteAlbum) -> None:
 
 def _end(apply: Apply, album_id: int, album: Album) -> None:
     ALBUMS.delete(apply, AlbumKey(album_id))
+    note_audience(apply, "album", album_id, album.owner, album.audience, ME)
     forget_mentions(apply, album_id)
     ALBUM_ORDERS.delete(apply, AlbumOrderKey(album_id))
     USER_ALBUMS.delete(apply, UserAlbumKey(album.owner, album_id))

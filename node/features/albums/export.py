@@ -17,7 +17,7 @@ from node.features.album_access.rows import (
 from node.features.albums.card_commands import CARDS, SITE_CARDS
 from node.features.albums.reads import file_name, shown_order
 from node.social.album_uses import ALBUM_USES, AlbumKey
-from node.social.audiences import NAMES
+from node.social.audiences import NAMES, without_group
 from node.social.sections import exclude, is_visible, link, section, username_of
 from storage.rows import Reader
 
@@ -37,7 +37,7 @@ def albums(rows: Reader, user: int) -> Iterator[Any]:
             "title": album.title,
             "text": album.text,
             "owner": username_of(rows, album.owner),
-            "audience": NAMES[album.audience] if album.owner == user else None,
+            "audience": NAMES[without_group(album.audience)] if album.owner == user else None,
             "contributors": [
                 username_of(rows, other) for other in album.contributors if is_visible(rows, other, user)
             ],

@@ -9,6 +9,10 @@ from node.features.albums.commands import PHOTOS_MAX, TEXT_MAX, TITLE_MAX, Album
 from node.features.albums.consent_reads import count_restricted
 from node.features.albums.page_parts import ALBUM, ALBUMS, explain
 from node.features.albums.views import view_album
+from node.features.member_groups.audience_views import (
+    form_audience,
+    group_choices,
+)
 from node.http.problems import checked_id
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
@@ -16,7 +20,7 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social.audiences import BY_NAME, ME
+from node.social.audiences import BY_NAME, ME, group_of
 from node.web.lists import user_named
 from node.web.shell import Web
 
@@ -26,19 +30,25 @@ routes = Routes(WEB)
 
 
 @routes.add("GET", f"{ALBUMS}/new", "Make an album: the form")
-def new_album_form(web: Web, request: Request) -> Response:
-    fields = {name: request.query.get(name, "")[:TITLE_MAX] for name in ("title", "event")}
-    return web.page(request, "album_form.html", album=None, fields=fields, error="", **LIMITS)
+def new_album_form(node: Node, web: Web, request: Request) -> Response:
+    names = ("title", "event", "audience")
+    fields = {name: text[:TITLE_MAX] for name in names if (text := request.query.get(name))}
+    return _new_page(node, web, request, fields)
+
+
+def _new_page(node: Node, web: Web, request: Request, fields: dict[str, str], error: str = "") -> Response:
+    with node.database.read() as rows:
+        shown = {"fields": fields, "error": error, "groups": group_choices(rows, request.viewer), **LIMITS}
+    return web.page(request, "album_form.html", 422 if error else 200, album=None, **shown)
 
 
 @routes.add("POST", f"{ALBUMS}/new", "Make an album", publishes=True)
 async def new_album(caller: Caller, web: Web, request: Request) -> Response:
     fields = await web.session_form(request, f"{ALBUMS}/new", "albums_new", bytes_max=FORM_BYTES_MAX)
     try:
-        album_id = await actions.create_album(caller, _choices(fields))
+        album_id = await actions.create_album(caller, _choices(fields), group_of(fields.get("audience", "")))
     except (Refused, Problem) as refusal:
-        error = explain(web, request, refusal)
-        return web.page(request, "album_form.html", 422, album=None, fields=fields, error=error, **LIMITS)
+        return _new_page(caller.node, web, request, fields, explain(web, request, refusal))
     return web.redirect(f"{ALBUMS}/{album_id}")
 
 
@@ -63,10 +73,14 @@ def _edit_page(node: Node, web: Web, request: Request, album_id: int, **values: 
     with node.database.read() as rows:
         restricted = count_restricted(rows, (album_id, require_own_album(rows, album_id, request.viewer)))
         album = view_album(node, rows, album_id, request.viewer)
-    fields = {"title": album.title, "text": album.text, "audience": album.audience, "order": album.order}
+        groups = group_choices(rows, request.viewer, album.group_id)
+    audience = form_audience(album.audience, album.group_id)
+    fields = {"title": album.title, "text": album.text, "audience": audience, "order": album.order}
     shown = {"fields": fields | ({"open": "on"} if album.open else {}), "error": "", **LIMITS, **values}
     status = 422 if values else 200
-    return web.page(request, "album_form.html", status, album=album, restricted=restricted, **shown)
+    return web.page(
+        request, "album_form.html", status, album=album, restricted=restricted, groups=groups, **shown
+    )
 
 
 @routes.add("POST", f"{ALBUM}/edit", "Change an album", publishes=True)
@@ -74,7 +88,7 @@ async def edit_album(node: Node, caller: Caller, web: Web, request: Request, alb
     page = f"{ALBUMS}/{album_id}"
     fields = await web.session_form(request, f"{page}/edit", "albums_edit", bytes_max=FORM_BYTES_MAX)
     try:
-        await actions.change_album(caller, album_id, _choices(fields))
+        await actions.change_album(caller, album_id, _choices(fields), group_of(fields.get("audience", "")))
     except (Refused, Problem) as refusal:
         return _edit_page(node, web, request, album_id, fields=fields, error=explain(web, request, refusal))
     return web.redirect(page)

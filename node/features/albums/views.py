@@ -23,11 +23,21 @@ from node.features.albums.reads import (
     photo_with_neighbours,
 )
 from node.features.feeds.tag_rule_commands import SENSITIVE, rule_of
+from node.features.member_groups.audience_views import (
+    group_fields,
+)
 from node.features.posts.video_views import VideoView
 from node.features.posts.views import Renderer
 from node.images.probe import VIDEO
 from node.runtime.node import ReadNode
-from node.social.audiences import EVERYONE, FOLLOWERS, NAMES, AudienceName
+from node.social.audiences import (
+    EVERYONE,
+    FOLLOWERS,
+    NAMES,
+    AudienceName,
+    group_of,
+    without_group,
+)
 from node.social.guest_links import links_of
 from node.social.keys import LikeGivenKey
 from node.social.media import FAILED
@@ -91,6 +101,7 @@ class ReachView(msgspec.Struct, frozen=True):
     reduced: int = 0  # your earlier uploads that have at most 1080 pixels and no download until you agree
     guest_downloads: bool = False  # a link lets guests download photos, as far as their authors allow
     unlisted: int = 0  # your earlier uploads that feeds, mails and the search leave out until you agree
+    group: bool = False  # the present and later members of the album's group see it; `audience` is then "me"
 
 
 class AlbumView(msgspec.Struct, frozen=True):
@@ -110,6 +121,8 @@ class AlbumView(msgspec.Struct, frozen=True):
     reach: ReachView | None = None  # for those who may add photos or have added some; not in lists
     unlinked_mentions: tuple[str, ...] = ()  # names in the text that belong to somebody else by now
     waiting_count: int = 0  # uploads of guests; only for its owner, and not in lists
+    group_id: str | None = None  # its members see the album and add photos; `audience` is then "me"
+    group_name: str | None = None
 
 
 def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> AlbumPhotoView:
@@ -206,14 +219,15 @@ def _view(node: ReadNode, rows: Reader, listed: Listed, viewer: int) -> AlbumVie
         title=album.title,
         text=album.text,
         unlinked_mentions=mention_reads.in_description(rows, node.find_user, album_id, album.text),
-        audience=NAMES[album.audience] if is_own else None,
+        audience=NAMES[without_group(album.audience)] if is_own else None,
         open=album.is_open,
         order="newest_first" if album.newest_first else "oldest_first",
         photo_count=album.photos,
         cover=view_photo(node, rows, cover, viewer) if cover else None,
         event_id=str(album.event) if album.event and is_own else None,
-        may_add=viewer != GUESTS and may_add(album, viewer),
+        may_add=viewer != GUESTS and may_add(rows, album, viewer),
         created_at=rfc3339(time_of(album_id)),
+        **group_fields(rows, album.audience, viewer),
     )
 
 
@@ -235,11 +249,12 @@ def view_album(node: ReadNode, rows: Reader, album_id: int, viewer: int) -> Albu
 
 def view_reach(rows: Reader, listed: Listed, viewer: int) -> ReachView:
     reach = reach_of(rows, *listed)
-    audience = reach.audience or (FOLLOWERS if reach.is_private else EVERYONE)
+    audience = without_group(reach.audience) or (FOLLOWERS if reach.is_private else EVERYONE)
     held_back = 0 if viewer == listed[1].owner else count_held_back(rows, listed, viewer)
     reduced = count_reduced(rows, listed[0], viewer)
     unlisted = count_unlisted(rows, listed[0], viewer)
     downloads = any(row.post == listed[0] and row.may_download for _, row in links_of(rows, listed[1].owner))
     return ReachView(
-        NAMES[audience], bool(reach.newest_link), version_of(reach), held_back, reduced, downloads, unlisted
-    )
+        NAMES[audience], bool(reach.newest_link), version_of(reach), held_back, reduced, downloads, unlisted,
+        group=bool(group_of(reach.audience)),
+    )  # fmt: skip

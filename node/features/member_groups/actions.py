@@ -31,7 +31,7 @@ from node.runtime.caller import Caller, is_admin, is_moderator
 from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.problems import Problem
 from node.social import newcomers
-from node.social.audiences import group_of
+from node.social.audiences import ME, group_audience, group_of
 from node.social.keys import SITE_PARTITION, UserKey
 from node.social.people import usernames
 from node.social.records import USERS
@@ -139,10 +139,29 @@ async def remove_member(caller: Caller, group_id: int, user: int) -> None:
         await _audit_members(caller, "remove_group_member", group, [user])
 
 
-async def before_sharing(caller: Caller, audience: str | None) -> None:
-    """Call this before an album or event of the caller gets a new audience, which may be a group."""
-    if group_id := group_of(audience or ""):
-        await _send(caller, SendRoll(caller.user, group_id), retry=None)
+async def before_sharing(caller: Caller, group_id: int) -> None:
+    """Call this before an album or event of the caller is given to a group."""
+    await _send(caller, SendRoll(caller.user, group_id), retry=None)
+
+
+async def chosen_audience(
+    caller: Caller, audience: str | None, group_id: int | None, present: str = "", *, shown_as: str = ME
+) -> str | None:
+    """Return the new audience of the caller's album or event, or None if it keeps the `present` one.
+
+    `group_id` is 0 for no group, and None from clients that may not know groups. These see a group's audience
+    `shown_as` another one, and may send that back."""
+    if group_id:
+        if group_id != group_of(present):
+            await before_sharing(caller, group_id)
+        return group_audience(group_id)
+    if not group_of(present):
+        return audience
+    if group_id == 0:
+        return ME if audience is None else audience
+    if audience not in (None, shown_as):
+        raise Problem("conflict", 'audience: this is for a group; to end that, also send "group_id": ""')
+    return None
 
 
 async def _require_leader(caller: Caller, group_id: int) -> tuple[int, MemberGroup]:

@@ -116,7 +116,8 @@ def get_member_group(caller: Caller, group_id: int) -> Response:
 
 @routes.add(
     "PATCH", GROUP, "Change, rename or archive a group", body=MemberGroupChange, publishes=True,
-    answers={200: MemberGroupView}, problems=(*LED, "invalid_field", "group_name_taken", "conflict", *CHECKED),
+    answers={200: MemberGroupView},
+    problems=(*LED, "invalid_field", "group_name_taken", "conflict", *CHECKED),
 )  # fmt: skip
 async def change_member_group(caller: Caller, body: MemberGroupChange, group_id: int) -> Response:
     choices = GroupChoices(

@@ -16,16 +16,17 @@ from node.features.member_groups.rows import (
     ARCHIVED_GROUPS,
     GROUP_ALBUMS,
     GROUP_EVENTS,
-    GROUP_NAMES,
+    GROUP_PEOPLE,
     GROUP_POLICIES,
     HAS_GROUPS,
     JOIN_REQUESTS,
     MEMBER_GROUPS,
-    MEMBERSHIPS,
+    NAMED_GROUPS,
     SITE,
     USER_GROUPS,
     ArchivedGroupKey,
-    GroupNameKey,
+    GroupPerson,
+    GroupPersonKey,
     GroupPolicy,
     GroupPolicyKey,
     HasGroupsKey,
@@ -34,8 +35,7 @@ from node.features.member_groups.rows import (
     Makers,
     MemberGroup,
     MemberGroupKey,
-    Membership,
-    MembershipKey,
+    NamedGroupKey,
     UserGroupsKey,
     find_group,
     group_policy,
@@ -186,13 +186,13 @@ def _put_choices(apply: Apply, group_id: int, before: MemberGroup, choices: Grou
     given = {name: value for name, value in msgspec.structs.asdict(choices).items() if value is not None}
     group = replace(before, **given)
     check_text("description", group.description, DESCRIPTION_MAX)
-    name_key = GroupNameKey(SITE, group.folded_name)
+    name_key = NamedGroupKey(SITE, group.folded_name)
     if group.is_archived:
         ARCHIVED_GROUPS.put(apply, ArchivedGroupKey(SITE, group_id), PRESENT)
-    elif GROUP_NAMES.has(apply, name_key):
+    elif NAMED_GROUPS.has(apply, name_key):
         raise Refused("group_name_taken", f"another group is named {group.name}; rename or archive it first")
     else:
-        GROUP_NAMES.put(apply, name_key, group_id)
+        NAMED_GROUPS.put(apply, name_key, group_id)
     MEMBER_GROUPS.put(apply, MemberGroupKey(group_id), group)
     return group
 
@@ -201,7 +201,7 @@ def _unlist(apply: Apply, group_id: int, group: MemberGroup) -> None:
     if group.is_archived:
         ARCHIVED_GROUPS.delete(apply, ArchivedGroupKey(SITE, group_id))
     else:
-        GROUP_NAMES.delete(apply, GroupNameKey(SITE, group.folded_name))
+        NAMED_GROUPS.delete(apply, NamedGroupKey(SITE, group.folded_name))
 
 
 def delete_group(apply: Apply, command: DeleteMemberGroup) -> None:
@@ -217,7 +217,7 @@ def delete_group(apply: Apply, command: DeleteMemberGroup) -> None:
 
 
 def empty_group(apply: Apply, work: EmptyMemberGroup) -> EmptyMemberGroup | None:
-    members = (key.user for key, _ in MEMBERSHIPS.scan(apply, work.group))
+    members = (key.user for key, _ in GROUP_PEOPLE.scan(apply, work.group))
     applicants = (key.user for key, _ in JOIN_REQUESTS.scan(apply, work.group))
     users = list(islice(chain(members, applicants), DELETED_AT_ONCE))
     for user in users:
@@ -247,7 +247,7 @@ def join_group(apply: Apply, command: JoinMemberGroup) -> None:
     if group.requests >= MEMBERS_MAX:
         raise Refused("conflict", f"{MEMBERS_MAX} people wait to join this group; try again later")
     _note_group(apply, group_id, user)
-    JOIN_REQUESTS.put(apply, JoinRequestKey(group_id, user), Membership(apply.now))
+    JOIN_REQUESTS.put(apply, JoinRequestKey(group_id, user), GroupPerson(apply.now))
     MEMBER_GROUPS.put(apply, MemberGroupKey(group_id), replace(group, requests=group.requests + 1))
     for leader in group.leaders:
         notify(apply, leader, "membership_requested", by=user, subject=group_id, text=group.name)
@@ -281,7 +281,7 @@ def _add(apply: Apply, group_id: int, group: MemberGroup, users: Sequence[int]) 
             group = replace(group, requests=group.requests - 1)
         else:
             _note_group(apply, group_id, user)
-        MEMBERSHIPS.put(apply, MembershipKey(group_id, user), Membership(apply.now))
+        GROUP_PEOPLE.put(apply, GroupPersonKey(group_id, user), GroupPerson(apply.now))
     MEMBER_GROUPS.put(apply, MemberGroupKey(group_id), replace(group, members=group.members + len(users)))
 
 
@@ -310,7 +310,7 @@ def _remove(apply: Apply, group_id: int, user: int) -> None:
     else:
         USER_GROUPS.delete(apply, UserGroupsKey(SITE, user))
     group, was_member = find_group(apply, group_id), is_member(apply, group_id, user)
-    apply.delete((MembershipKey if was_member else JoinRequestKey)(group_id, user).encode())
+    apply.delete((GroupPersonKey if was_member else JoinRequestKey)(group_id, user).encode())
     if group is None:
         return
     if was_member:

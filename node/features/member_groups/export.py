@@ -9,13 +9,13 @@ from node.social.sections import exclude, section
 from storage.rows import Reader
 
 
-@section("groups", tables.MEMBER_GROUPS, tables.MEMBERSHIPS, tables.JOIN_REQUESTS, own=True)
+@section("groups", tables.MEMBER_GROUPS, tables.GROUP_PEOPLE, tables.JOIN_REQUESTS, own=True)
 def groups(rows: Reader, user: int) -> Iterator[Any]:
     for group_id, group in own_groups(rows, user):
         role = role_in(rows, group_id, group, user)
         yield {"name": group.name, "description": group.description, "role": role}
 
 
-exclude("indexes of groups", tables.GROUP_NAMES, tables.ARCHIVED_GROUPS, tables.USER_GROUPS, tables.ROLLS)
+exclude("indexes of groups", tables.NAMED_GROUPS, tables.ARCHIVED_GROUPS, tables.USER_GROUPS, tables.ROLLS)
 exclude("indexes of groups", tables.GROUP_ALBUMS, tables.GROUP_EVENTS, tables.HAS_GROUPS)
 exclude("a setting of the site", tables.GROUP_POLICIES)

@@ -5,15 +5,15 @@ from typing import Literal
 
 from node.features.member_groups.rows import (
     ARCHIVED_GROUPS,
-    GROUP_NAMES,
+    GROUP_PEOPLE,
     JOIN_REQUESTS,
-    MEMBERSHIPS,
+    NAMED_GROUPS,
     SITE,
     ArchivedGroupKey,
-    GroupNameKey,
+    GroupPersonKey,
     JoinRequestKey,
     MemberGroup,
-    MembershipKey,
+    NamedGroupKey,
     find_group,
     is_member,
     joined_or_requested,
@@ -68,7 +68,7 @@ def site_groups(
         older = ARCHIVED_GROUPS.scan(rows, SITE, beyond=ArchivedGroupKey(SITE, after[0]) if after else None)
         ids = [key.group for key, _ in islice(older, limit + 1)]
     else:
-        named = GROUP_NAMES.scan(rows, SITE, beyond=GroupNameKey(SITE, after[1]) if after else None)
+        named = NAMED_GROUPS.scan(rows, SITE, beyond=NamedGroupKey(SITE, after[1]) if after else None)
         ids = [group_id for _, group_id in islice(named, limit + 1)]
     page = [(group_id, require_group(rows, group_id)) for group_id in ids[:limit]]
     return page, (page[-1][0], page[-1][1].folded_name) if ids[limit:] else None
@@ -82,6 +82,6 @@ def people_page(
         waiting = JOIN_REQUESTS.scan(rows, group_id, beyond=JoinRequestKey(group_id, after or 0))
         people = [(key.user, row.since_ms) for key, row in islice(waiting, limit + 1)]
     else:
-        members = MEMBERSHIPS.scan(rows, group_id, beyond=MembershipKey(group_id, after or 0))
+        members = GROUP_PEOPLE.scan(rows, group_id, beyond=GroupPersonKey(group_id, after or 0))
         people = [(key.user, row.since_ms) for key, row in islice(members, limit + 1)]
     return dict(people[:limit]), people[limit - 1][0] if people[limit:] else None

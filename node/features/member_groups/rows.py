@@ -18,7 +18,7 @@ from storage.keys import U16, U64, Descending, Id, Key, Text
 from storage.records import Codec
 from storage.rows import Present, Reader, Table
 
-GROUP_ROWS: Final = 0x5A  # partition | 0x5A | group or SITE | kind | …
+MEMBER_GROUP_ROWS: Final = 0x5A  # partition | 0x5A | group or SITE | kind | …
 SITE: Final = 0  # an id in the site's partition
 NAME_MAX: Final = 60  # characters
 FOLDED_MAX: Final = 120  # the same, in a key; folding can make a name longer
@@ -28,50 +28,50 @@ Joining = Literal["open", "on_request", "managed"]  # the most open first
 Makers = Literal["admins", "moderators", "members"]  # each includes those before it
 
 
-class MemberGroupKey(Key, kind=0x01, family=GROUP_ROWS):
+class MemberGroupKey(Key, kind=0x01, family=MEMBER_GROUP_ROWS):
     group: Id
 
 
-class MembershipKey(Key, kind=0x02, family=GROUP_ROWS):
-    group: Id
-    user: U64
-
-
-class JoinRequestKey(Key, kind=0x03, family=GROUP_ROWS):
+class GroupPersonKey(Key, kind=0x02, family=MEMBER_GROUP_ROWS):
     group: Id
     user: U64
 
 
-class GroupAlbumKey(Key, kind=0x04, family=GROUP_ROWS):
+class JoinRequestKey(Key, kind=0x03, family=MEMBER_GROUP_ROWS):
+    group: Id
+    user: U64
+
+
+class GroupAlbumKey(Key, kind=0x04, family=MEMBER_GROUP_ROWS):
     group: Id
     album: Descending
 
 
-class GroupEventKey(Key, kind=0x05, family=GROUP_ROWS):
+class GroupEventKey(Key, kind=0x05, family=MEMBER_GROUP_ROWS):
     group: Id
     event: Descending
 
 
-class GroupNameKey(Key, kind=0x06, family=GROUP_ROWS):
+class NamedGroupKey(Key, kind=0x06, family=MEMBER_GROUP_ROWS):
     """The groups that are not archived, by their folded names."""
 
     site: Id
     name: Text
 
 
-class ArchivedGroupKey(Key, kind=0x07, family=GROUP_ROWS):
+class ArchivedGroupKey(Key, kind=0x07, family=MEMBER_GROUP_ROWS):
     site: Id
     group: Descending
 
 
-class UserGroupsKey(Key, kind=0x08, family=GROUP_ROWS):
+class UserGroupsKey(Key, kind=0x08, family=MEMBER_GROUP_ROWS):
     """The groups that a user belongs to, or has requested to join."""
 
     site: Id
     user: U64
 
 
-class GroupPolicyKey(Key, kind=0x09, family=GROUP_ROWS):
+class GroupPolicyKey(Key, kind=0x09, family=MEMBER_GROUP_ROWS):
     site: Id
 
 
@@ -99,7 +99,7 @@ class MemberGroup(msgspec.Struct, frozen=True, omit_defaults=True):
     rolls: tuple[int, ...] = ()  # the partitions that keep one
 
 
-class Membership(msgspec.Struct, frozen=True, omit_defaults=True):
+class GroupPerson(msgspec.Struct, frozen=True, omit_defaults=True):
     since_ms: int
 
 
@@ -109,11 +109,11 @@ class GroupPolicy(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 MEMBER_GROUPS: Final = Table(MemberGroupKey, Codec(MemberGroup))
-MEMBERSHIPS: Final = Table(MembershipKey, Codec(Membership))
-JOIN_REQUESTS: Final = Table(JoinRequestKey, Codec(Membership))
+GROUP_PEOPLE: Final = Table(GroupPersonKey, Codec(GroupPerson))
+JOIN_REQUESTS: Final = Table(JoinRequestKey, Codec(GroupPerson))
 GROUP_ALBUMS: Final = Table(GroupAlbumKey, Codec(Present))
 GROUP_EVENTS: Final = Table(GroupEventKey, Codec(Present))
-GROUP_NAMES: Final = Table(GroupNameKey, Codec(int))
+NAMED_GROUPS: Final = Table(NamedGroupKey, Codec(int))
 ARCHIVED_GROUPS: Final = Table(ArchivedGroupKey, Codec(Present))
 USER_GROUPS: Final = Table(UserGroupsKey, Codec(tuple[int, ...]))
 GROUP_POLICIES: Final = Table(GroupPolicyKey, Codec(GroupPolicy))
@@ -125,7 +125,7 @@ def is_member(rows: Reader, group_id: int, user: int) -> bool:
     """Apply functions of other partitions get the answer of their roll, which follows a moment later."""
     if isinstance(rows, Apply) and rows.partition != SITE_PARTITION:
         return user in (ROLLS.get(rows, RollKey(rows.partition, group_id, user % ROLL_PARTS)) or ())
-    return partition_of(group_id) == SITE_PARTITION and MEMBERSHIPS.has(rows, MembershipKey(group_id, user))
+    return partition_of(group_id) == SITE_PARTITION and GROUP_PEOPLE.has(rows, GroupPersonKey(group_id, user))
 
 
 def joined_or_requested(rows: Reader, user: int) -> tuple[int, ...]:
@@ -137,7 +137,7 @@ def groups_of(rows: Reader, user: int) -> list[int]:
 
 
 def member_ids(rows: Reader, group_id: int) -> list[int]:
-    return [key.user for key, _ in MEMBERSHIPS.scan(rows, group_id)]
+    return [key.user for key, _ in GROUP_PEOPLE.scan(rows, group_id)]
 
 
 def find_group(rows: Reader, group_id: int) -> MemberGroup | None:
@@ -155,7 +155,7 @@ def require_group(rows: Reader, group_id: int) -> MemberGroup:
 
 def find_named(rows: Reader, name: str) -> int | None:
     """Return the group with this name that is not archived."""
-    return GROUP_NAMES.get(rows, GroupNameKey(SITE, folded_name(name)))
+    return NAMED_GROUPS.get(rows, NamedGroupKey(SITE, folded_name(name)))
 
 
 def group_policy(rows: Reader) -> GroupPolicy:

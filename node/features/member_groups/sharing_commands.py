@@ -31,6 +31,8 @@ from storage.ids import partition_of
 from storage.rows import PRESENT, Table
 
 ROLLS_MAX: Final = 512  # of a group, so that one apply can send to all; a site usually has 256 partitions
+ARCHIVED: Final = "the group is archived, so it takes no new members, albums or events"
+NOT_A_MEMBER: Final = "only members of a group can share albums and events with it"
 
 SharedKind = Literal["album", "event"]
 _LISTS: Final[dict[SharedKind, tuple[Table[Any, Any], type[GroupAlbumKey | GroupEventKey]]]] = {
@@ -66,12 +68,12 @@ class SharedWithGroup(msgspec.Struct, array_like=True, frozen=True, tag=2854):
 
 def require_not_archived(group: MemberGroup) -> None:
     if group.is_archived:
-        raise Refused("conflict", "the group is archived, so it takes no new members, albums or events")
+        raise Refused("conflict", ARCHIVED)
 
 
 def _require_member(apply: Apply, group_id: int, user: int) -> None:
     if not is_member(apply, group_id, user):
-        raise Refused("forbidden", "only members of a group can share albums and events with it")
+        raise Refused("forbidden", NOT_A_MEMBER)
 
 
 def send_roll(apply: Apply, command: SendRoll) -> None:

@@ -13,8 +13,17 @@ from node.features.album_access.rows import (
     WaitingPhotoKey,
     may_see,
 )
+from node.features.member_groups.rows import find_group
 from node.social.album_uses import ALBUM_USES, AlbumKey, is_upload
-from node.social.audiences import EVERYONE, FOLLOWERS, NAMES, AudienceName, narrowest
+from node.social.audiences import (
+    EVERYONE,
+    FOLLOWERS,
+    NAMES,
+    AudienceName,
+    group_of,
+    is_wider,
+    without_group,
+)
 from node.social.guest_links import find_link, links_of
 from node.social.keys import UserKey
 from node.social.records import USERS, Post
@@ -26,12 +35,13 @@ class AlbumViewers(NamedTuple):
     """The photo's viewers in one album. An audience is that of the album's owner, with the contributors.
     `post`: those who also see the post. `unknown`: the author may not see the album, nor its other fields."""
 
-    who: AudienceName | Literal["post", "limited", "waiting", "nobody", "unknown"]
+    who: AudienceName | Literal["group", "post", "limited", "waiting", "nobody", "unknown"]
     id: int = 0
     title: str = ""
     owner_name: str = ""
     has_guests: bool = False
     is_held_back: bool = False  # from some viewers of the album, until the author agrees
+    group_name: str = ""
 
     @property
     def is_shown(self) -> bool:
@@ -69,12 +79,18 @@ def _viewers(rows: Reader, listed: Listed, post_id: int, post: Post, media: int,
     if not is_upload(post):
         return entry
     present = reach_of(rows, album_id, album)
-    audience = narrowest(album.audience, FOLLOWERS if is_closed(owner) else EVERYONE)
+    audience = album.audience or (FOLLOWERS if is_closed(owner) else EVERYONE)
     if post.author != album.owner and not find_post(rows, post_id, NOBODY):
         consent = consent_for(rows, album_id, album, media, post.author)
-        audience = narrowest(audience, _audience(consent.reach))
+        given = _audience(consent.reach)
+        # If the two only overlap, the one that the author chose is the limit.
+        audience = given if is_wider(audience, given) else audience
         entry = entry._replace(is_held_back=is_narrower(rows, consent, album.owner, present))
-    return entry._replace(who="limited" if is_limited(author) else NAMES[audience])
+    if is_limited(author):
+        return entry._replace(who="limited")
+    if group_of(audience) and (group := find_group(rows, group_of(audience))):
+        return entry._replace(who="group", group_name=group.name)
+    return entry._replace(who=NAMES[without_group(audience)])
 
 
 def _audience(reach: Reach) -> str:
