@@ -14,8 +14,11 @@ from node.features.booking.event_commands import ChangeEvent, CreateEvent, EndEv
 from node.features.booking.reads import find_own, plan_rows
 from node.features.booking.rows import Sale, Terms
 from node.features.booking.tickets import TicketCodes
+from node.features.member_groups.actions import before_sharing, chosen_audience
 from node.runtime.caller import Caller
+from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.problems import Problem
+from node.social.audiences import CLOSE, group_of
 from node.social.feature_levels import Level
 from node.social.visibility import find_post
 from storage.ids import partition_of
@@ -29,10 +32,12 @@ async def create_event(caller: Caller, terms: Terms, seats: Seats, ends_ms: int)
     _check_post(caller, terms.post)
     if ends_ms:
         caller.node.database.require_level(Level.VERSION_1_1)
+    if group_id := group_of(terms.audience):
+        await before_sharing(caller, group_id)
     nonce = urandom(NONCE_BYTES)
     secret_hash = sha256(draw_secret(caller.node.signer, nonce)).digest()
     command = CreateEvent(caller.user, terms, seats, nonce, secret_hash, in_feeds=True, ends_ms=ends_ms)
-    event_id = await caller.do(caller.home, command, int)
+    event_id = await caller.do(caller.home, command, int, delivered_to=ALL_DESTINATIONS if group_id else None)
     await caller.node.database.require_visible(caller.home)
     return event_id
 
@@ -41,7 +46,7 @@ async def change_event(
     caller: Caller, event_id: int, changes: Mapping[str, Any], seats: Seats | None, ends_ms: int | None
 ) -> None:
     """Replace some fields of an event's `Terms`, and its seats unless they are None. An `ends_ms` of 0
-    removes the end, and None keeps the duration."""
+    removes the end, and None keeps the duration. `changes` can also have a `group_id`, 0 for no group."""
     caller.require_accepted_texts()
     if ends_ms:
         caller.node.database.require_level(Level.VERSION_1_1)
@@ -57,11 +62,15 @@ async def block_seats(caller: Caller, event_id: int, seats: Seats | None) -> Non
 async def _change(
     caller: Caller, event_id: int, changes: Mapping[str, Any], seats: Seats | None, ends_ms: int | None
 ) -> None:
+    await caller.node.database.require_current(caller.home)  # The command replaces all terms.
     with caller.node.database.read() as rows:
         event, _ = find_own(rows, event_id, caller.user)
         plan = plan_rows(rows, event_id) if seats else ()
     stored = ChangeEvent(caller.user, event_id, event.terms, Seats(plan=plan))
-    before = event.terms
+    before, changes = event.terms, dict(changes)
+    choice = changes.pop("audience", None), changes.pop("group_id", None)
+    if (audience := await chosen_audience(caller, *choice, before.audience, shown_as=CLOSE)) is not None:
+        changes["audience"] = audience
     terms = msgspec.structs.replace(before, **changes)
     if "closes_ms" not in changes and before.closes_ms == before.starts_ms:
         terms = msgspec.structs.replace(terms, closes_ms=terms.starts_ms)  # booking still ends at the start

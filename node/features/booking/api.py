@@ -121,7 +121,7 @@ def event_calendar(web: Web, request: Request, rows: Reader, viewer: int, event_
 # --- the organiser -------------------------------------------------------------------------------------
 @routes.add(
     "POST", API_EVENTS, "Create an event that people can book", body=NewEvent, answers={201: EventView},
-    problems=("invalid_field", *CHECKED, "conflict", "not_found"), idempotent_by_key=True,
+    problems=("invalid_field", *CHECKED, "conflict", "not_found", "forbidden"), idempotent_by_key=True,
     publishes=True,
 )  # fmt: skip
 async def create_booking_event(node: Node, caller: Caller, body: NewEvent) -> Response:
@@ -132,7 +132,7 @@ async def create_booking_event(node: Node, caller: Caller, body: NewEvent) -> Re
 
 @routes.add(
     "PATCH", PATH, "Change an event", body=EventChange, answers={200: EventView},
-    problems=("invalid_field", *CHECKED, "conflict", "not_found"), publishes=True,
+    problems=("invalid_field", *CHECKED, "conflict", "not_found", "forbidden"), publishes=True,
 )  # fmt: skip
 async def change_booking_event(node: Node, caller: Caller, body: EventChange, event_id: int) -> Response:
     await actions.change_event(caller, event_id, *parse_event_change(body))

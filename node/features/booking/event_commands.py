@@ -66,8 +66,9 @@ from node.features.booking.rows import (
     find_cancelled,
 )
 from node.features.booking.seating import PLACES_MAX, check_plan, place_count, unusable
+from node.features.member_groups.sharing_commands import note_audience
 from node.social import stored_notifications
-from node.social.audiences import AUDIENCES, ME
+from node.social.audiences import AUDIENCES, ME, group_of
 from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION, CountsKey
 from node.social.people import TIME_MS_MAX
@@ -180,7 +181,7 @@ def create_event(apply: Apply, command: CreateEvent) -> int:
     organiser, terms, seats = command.organiser, command.terms, command.seats
     if not COUNTS.has(apply, CountsKey(organiser)):
         raise Refused("unauthenticated", "the account was deleted")
-    _check(terms)
+    _check(terms, apply.level)
     if sum(1 for _ in islice(OWN_EVENTS.scan(apply, organiser), EVENTS_MAX)) == EVENTS_MAX:
         raise Refused("conflict", f"you have {EVENTS_MAX} events; delete old ones first")
     event_id = apply.mint()
@@ -189,6 +190,7 @@ def create_event(apply: Apply, command: CreateEvent) -> int:
         _check_end(terms, command.ends_ms)
         event = replace(event, calendar=CalendarEntry(command.ends_ms, 0, apply.now))
     BOOKING_EVENTS.put(apply, EventKey(event_id), event)
+    note_audience(apply, "event", event_id, organiser, ME, terms.audience)
     bind_mentions(apply, event_id, "", event.terms.text)
     OWN_EVENTS.put(apply, OwnEventKey(organiser, event_id), PRESENT)
     office = BoxOffice(apply, event_id, event, Sale(0))
@@ -204,7 +206,7 @@ def create_event(apply: Apply, command: CreateEvent) -> int:
 def change_event(apply: Apply, command: ChangeEvent) -> None:
     office = open_own(apply, command.organiser, command.event)
     event, terms = office.event, command.terms
-    _check(terms)
+    _check(terms, apply.level)
     if terms.sale != event.terms.sale and (office.sale.entered or office.sale.next_booking > 1):
         raise Refused("conflict", "sale: people have booked already")
     if command.seats is not None:
@@ -213,6 +215,7 @@ def change_event(apply: Apply, command: ChangeEvent) -> None:
         office.note_limit(terms.per_account)
     after = _changed(apply, event, terms, command.ends_ms)
     BOOKING_EVENTS.put(apply, EventKey(command.event), after)
+    note_audience(apply, "event", command.event, event.organiser, event.terms.audience, terms.audience)
     bind_mentions(apply, command.event, event.terms.text, terms.text)
     _list(apply, command.event, event, after, is_drawn=office.sale.draw != ENTERING)
     if command.in_feeds:
@@ -300,6 +303,7 @@ def end(apply: Apply, event_id: int, event: Event, message: str = "") -> None:
     sale = SALES.get(apply, SaleKey(event_id))
     is_drawn = sale is not None and sale.draw != ENTERING
     BOOKING_EVENTS.delete(apply, EventKey(event_id))
+    note_audience(apply, "event", event_id, event.organiser, event.terms.audience, ME)
     forget_mentions(apply, event_id)
     OWN_EVENTS.delete(apply, OwnEventKey(event.organiser, event_id))
     _list(apply, event_id, event, None, is_drawn=is_drawn)
@@ -374,7 +378,7 @@ def _draw_due(apply: Apply, event_id: int, event: Event | None) -> DrawDueKey | 
 
 
 # --- checks --------------------------------------------------------------------------------------------
-def _check(terms: Terms) -> None:
+def _check(terms: Terms, level: int) -> None:
     """Raises Refused `invalid_field`."""
     texts = (
         ("title", terms.title, TITLE_MAX),
@@ -390,6 +394,7 @@ def _check(terms: Terms) -> None:
     for name, at_ms in times:
         if not 0 <= at_ms <= TIME_MS_MAX:  # nobody could format it, so it would break the lists of events
             raise Refused("invalid_field", f"{name}: want a time before the year 10000")
+    is_for_group = level >= Level.VERSION_1_2 and group_of(terms.audience)
     wrong = {
         "title: want a title": not terms.title.strip(),
         "opens_at: want a time before closes_at": terms.opens_ms >= terms.closes_ms,
@@ -398,8 +403,8 @@ def _check(terms: Terms) -> None:
         and not HOLD_MS_MIN <= terms.hold_ms <= HOLD_MS_MAX,
         "offer_s: want a minute to a week": not HOLD_MS_MIN <= terms.offer_ms <= HOLD_MS_MAX,
         f"sale: want {FIRST_COME} or {DRAW}": terms.sale not in (FIRST_COME, DRAW),
-        "audience: want everyone, followers or close_friends": terms.audience not in AUDIENCES
-        or terms.audience == ME,
+        "audience: want everyone, followers or close_friends": not is_for_group
+        and (terms.audience not in AUDIENCES or terms.audience == ME),
     }
     for detail, is_wrong in wrong.items():
         if is_wrong:

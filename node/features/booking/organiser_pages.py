@@ -38,6 +38,11 @@ from node.features.booking.views import (
     view_waiting,
 )
 from node.features.feeds.post_lists import posts_of
+from node.features.member_groups.audience_views import (
+    form_audience,
+    group_choices,
+)
+from node.features.member_groups.sharing_commands import ARCHIVED, NOT_A_MEMBER
 from node.features.posts.reads import grid_page
 from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response
@@ -46,6 +51,7 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.social.audiences import group_of
 from node.social.feature_levels import Level
 from node.web.lists import list_of
 from node.web.shell import Web
@@ -67,7 +73,8 @@ routes = Routes(WEB)
 # --- creating and changing -----------------------------------------------------------------------------
 @routes.add("GET", NEW, "A new event: the form")
 def new_event_form(node: Node, web: Web, request: Request, rows: Reader) -> Response:
-    return form_page(node, web, request, rows, {"sale": "first_come", "kind": "count"})
+    fields = {"sale": "first_come", "kind": "count", "audience": request.query.get("audience", "everyone")}
+    return form_page(node, web, request, rows, fields)
 
 
 def form_page(
@@ -87,6 +94,7 @@ def form_page(
         request, "booking_form.html", 422 if error else 200, rows=rows, event=event, fields=fields,
         error=error, holds=HOLDS_S, offers=OFFERS_S, title_max=TITLE_MAX, text_max=TEXT_MAX,
         place_max=VENUE_MAX, rows_max=ROWS_MAX, row_max=ROW_PLACES_MAX, seats_max=SEATS_MAX,
+        groups=group_choices(rows, viewer, event.group_id if event else None),
         can_end=node.database.level >= Level.VERSION_1_1,
         posts=[post for post in posts if post.published_at and post.media and post.media[0].urls],
     )  # fmt: skip
@@ -113,6 +121,7 @@ def edit_event_form(
     event = view_event(node, rows, viewer, event_id)
     fields = {
         **{name: str(value) for name, value in msgspec.to_builtins(event).items() if value is not None},
+        "audience": form_audience(event.audience, event.group_id),
         "kind": "plan" if event.has_plan else "count",
     }
     return form_page(node, web, request, rows, fields, event=event)
@@ -141,6 +150,8 @@ def read_form(fields: dict[str, str]) -> dict[str, Any]:
     values["text"] = fields.get("text", "").replace("\r\n", "\n").strip()
     values["post_id"] = fields.get("post_id") or None
     values |= {name: fields[name] for name in ("sale", "audience") if fields.get(name)}
+    if "audience" in values:
+        values["group_id"] = str(group_of(values.pop("audience"))) if group_of(fields["audience"]) else ""
     values |= {
         name: number(fields, name) for name in ("per_account", "hold_s", "offer_s") if fields.get(name)
     }
@@ -181,6 +192,8 @@ def read_time(fields: dict[str, str], name: str) -> datetime:
 def explain(web: Web, request: Request, wrong: Exception) -> str:
     """Return what is wrong with a form, in the reader's language. Raises what forms cannot cause."""
     t = web.words(request)
+    if isinstance(wrong, Refused) and wrong.detail in (ARCHIVED, NOT_A_MEMBER):
+        return t("groups_cannot_share")
     if isinstance(wrong, Problem | Refused) and wrong.code not in ("invalid_field", "conflict"):
         if wrong.code == "new_account_limit":
             return t("problem_new_account")

@@ -14,13 +14,17 @@ from node.features.booking.rows import PlanRow, Terms
 from node.features.booking.seat_actions import Granted, NoSeats, NotServed, Wish, reserve_seats
 from node.features.booking.seating import LABEL_MAX, PLACES_MAX, ROW_PLACES_MAX, ROWS_MAX
 from node.features.booking.views import SaleName
+from node.features.member_groups.audience_views import (
+    GroupId,
+    parse_group_id,
+)
 from node.http.moments import Moment, moment_ms
 from node.http.problem_mapping import problem_of
 from node.http.problems import Body, checked_id
 from node.http.request import Request
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
-from node.social.audiences import BY_NAME
+from node.social.audiences import BY_NAME, group_audience
 
 API_EVENTS: Final = "/v1/booking/events"
 SEATS_MAX: Final = 10_000
@@ -74,6 +78,7 @@ class NewEvent(Body, frozen=True):
     sale: SaleName = "first_come"
     audience: EventAudience = "everyone"  # who sees the event and may book
     post_id: str | None = None  # a post with photos
+    group_id: GroupId | None = None
 
 
 class EventChange(Body, frozen=True):
@@ -94,6 +99,7 @@ class EventChange(Body, frozen=True):
     sale: SaleName | None = None
     audience: EventAudience | None = None
     post_id: str | msgspec.UnsetType | None = msgspec.UNSET  # null removes it
+    group_id: GroupId | None = None
 
 
 class WantedSeats(Body, frozen=True):
@@ -135,6 +141,7 @@ def parse_new_event(body: NewEvent) -> tuple[Terms, Seats, int]:
     usual_closes_ms = ends_ms if starts_ms <= now_ms() < ends_ms else starts_ms
     closes_ms = moment_ms("closes_at", body.closes_at) if body.closes_at else usual_closes_ms
     check_not_over("closes_at" if body.closes_at else "starts_at", closes_ms)  # names the field that was sent
+    group_id = parse_group_id(body.group_id)
     terms = Terms(
         title=body.title.strip(),
         text=body.text,
@@ -146,7 +153,7 @@ def parse_new_event(body: NewEvent) -> tuple[Terms, Seats, int]:
         hold_ms=body.hold_s * 1000,
         offer_ms=body.offer_s * 1000,
         sale=body.sale,
-        audience=BY_NAME[body.audience],
+        audience=group_audience(group_id) if group_id else BY_NAME[body.audience],
         post=_post_id(body.post_id),
     )
     seats = seats_of(body.seats, body.plan)
@@ -168,6 +175,7 @@ def parse_event_change(body: EventChange) -> tuple[dict[str, Any], Seats | None,
         "offer_ms": None if body.offer_s is None else body.offer_s * 1000,
         "sale": body.sale,
         "audience": None if body.audience is None else BY_NAME[body.audience],
+        "group_id": parse_group_id(body.group_id),
         "post": None if body.post_id is msgspec.UNSET else _post_id(body.post_id),
     }
     changes = {name: value for name, value in fields.items() if value is not None}

@@ -14,9 +14,10 @@ from typing import Annotated, Final
 import msgspec
 
 from cluster.partition.commands import Refused
+from node.features.member_groups.reads import is_shared_with
 from node.social.keys import USER_ROWS
 from node.social.published_texts import Published, PublishedProse, TextMark
-from node.social.visibility import account_access, audiences
+from node.social.visibility import account_access
 from storage.keys import U16, U64, Descending, Id, Key
 from storage.records import Codec, GrownCodec
 from storage.rows import Present, Reader, Table
@@ -185,7 +186,7 @@ class Terms(msgspec.Struct, array_like=True, frozen=True):
     hold_ms: int  # how long a reservation lasts; 0: seats are booked at once
     offer_ms: int  # how long people from the waiting list have
     sale: str  # FIRST_COME | DRAW
-    audience: str  # one of `audiences.AUDIENCES`: who sees the event and may book
+    audience: str  # one of `audiences.AUDIENCES`, or a group: who sees the event and may book
     post: int  # with photos of it; 0: none
 
 
@@ -348,13 +349,11 @@ BOOKED_EVENTS: Final = Table(BookedEventKey, Codec(Present))
 
 # --- what follows from them ----------------------------------------------------------------------------
 def may_book(rows: Reader, event: Event, user: int) -> bool:
-    """Return whether the user may see the event and book seats. Reads the organiser's rows only."""
+    """Return whether the user may see the event and book seats. Apply functions may call this."""
     if user == event.organiser:
         return True
-    if not account_access(rows, event.organiser, user).posts:
-        return False
-    audience = event.terms.audience
-    return not audience or audience in audiences(rows, event.organiser, user)
+    access = account_access(rows, event.organiser, user)
+    return is_shared_with(rows, event.terms.audience, event.organiser, user, access)
 
 
 def find_cancelled(rows: Reader, event_id: int, viewer: int) -> Event | None:

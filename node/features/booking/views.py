@@ -32,10 +32,18 @@ from node.features.booking.rows import (
 )
 from node.features.booking.service import BookingService
 from node.features.booking.tickets import TicketCodes
+from node.features.member_groups.audience_views import (
+    group_fields,
+)
 from node.features.posts.views import Renderer
 from node.http.request import Response, render
 from node.runtime.node import Node, ReadNode
-from node.social.audiences import NAMES, AudienceName
+from node.social.audiences import (
+    CLOSE,
+    NAMES,
+    AudienceName,
+    group_of,
+)
 from node.social.people import ShortUser, rfc3339, short_users
 from node.social.visibility import find_post
 from storage.rows import Reader
@@ -92,6 +100,8 @@ class EventView(msgspec.Struct, frozen=True):
     plan: tuple[SeatRow, ...] | None = None  # not in lists
     album_id: str | None = None  # if it has an album that you may see
     unlinked_mentions: tuple[str, ...] = ()  # names in the text that belong to somebody else by now
+    group_id: str | None = None  # only its members see the event; `audience` is then "close_friends"
+    group_name: str | None = None
 
 
 class ReservationView(msgspec.Struct, frozen=True):
@@ -207,12 +217,13 @@ def _view(
         offer_s=terms.offer_ms // 1000,
         sale="draw" if terms.sale == DRAW else "first_come",
         draw=draw if terms.sale == DRAW else None,
-        audience=NAMES[terms.audience],
+        audience=NAMES[CLOSE if group_of(terms.audience) else terms.audience],
         post_id=str(terms.post) if post else None,
         photo_url=photo_url,
         album_id=str(album[0]) if album else None,
         has_plan=bool(sale.rows),
         plan=_plan(rows, id, sale) if with_plan and sale.rows else None,
+        **group_fields(rows, terms.audience, viewer),
     )
 
 
