@@ -177,6 +177,28 @@ def role(target: Target, username: str | None, user_id: str | None, role: str, a
         print_account(client.post(f"/v1/admin/accounts/{user['id']}/role", dict, {"role": role}), as_json)
 
 
+@account.command("members-only")
+@click.argument("action", type=click.Choice(("set", "lock", "unlock")))
+@click.argument("usernames", nargs=-1, required=True, metavar="USERNAME...")
+@target_options
+@json_option
+def members_only(target: Target, action: str, usernames: tuple[str, ...], as_json: bool) -> None:
+    """Hide accounts from visitors and other servers. With --json: {accounts}.
+
+    After `set`, their owners can undo it; after `lock`, they cannot. `unlock` leaves the accounts hidden.
+    Follows to and from other servers end, and these servers may keep profiles and older posts.
+    """
+    with admin(target) as client:
+        user_ids = [client.account_named(username)["id"] for username in usernames]
+        accounts = [client.post(f"{PATH}/{user}/members-only", dict, {"action": action}) for user in user_ids]
+    if as_json:
+        print_json({"accounts": accounts})
+        return
+    keys = ("members_only", "members_only_locked")
+    rows = [(account["username"], *("yes" if account[key] else "no" for key in keys)) for account in accounts]
+    print_table(("username", "members only", "locked"), rows, empty="no account was named")
+
+
 @account.command("password")
 @named
 @password_option

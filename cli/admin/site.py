@@ -25,6 +25,7 @@ PATH: Final = "/v1/admin/site"
 PAGE_MAX: Final = 100  # entries per page of the API
 READERS: Final = ("everyone", "members")
 SEARCH_ENGINES: Final = ("allowed", "refused")
+NEW_ACCOUNTS: Final = ("public", "members-only")
 FEDERATION_MODES: Final = ("off", "allow-list", "open")
 MODES: Final = ("open", "invitation", "approval", "closed")
 COLOURS: Final = ("sun", "sea", "wood")
@@ -63,6 +64,11 @@ def show(target: Target, as_json: bool) -> None:
     "--search-engines",
     type=click.Choice(SEARCH_ENGINES),
     help="Whether search engines may list public pages.",
+)
+@click.option(
+    "--new-accounts",
+    type=click.Choice(NEW_ACCOUNTS),
+    help="Whether visitors and other servers see new accounts. Their owners can change it.",
 )
 @click.option("--question", help="What people are asked if moderators approve new accounts.")
 @click.option(
@@ -113,6 +119,7 @@ def change(
     sign_up: str | None,
     readers: str | None,
     search_engines: str | None,
+    new_accounts: str | None,
     federation: str | None,
     question: str | None,
     invitations_each: int | None,
@@ -137,6 +144,7 @@ def change(
         "sign_up": sign_up,
         "readers": readers,
         "search_engines": search_engines,
+        "new_accounts": new_accounts,
         "federation": federation,
         "question": question,
         "invitations_each": invitations_each,
@@ -188,6 +196,7 @@ def _print_site(site: dict[str, Any], as_json: bool) -> None:
                 "sign-up": site["sign_up"],
                 "readers": site.get("readers", "everyone"),
                 "search engines": site.get("search_engines", SEARCH_ENGINES[0]),
+                "new accounts": site.get("new_accounts", NEW_ACCOUNTS[0]),
                 "federation": site.get("federation", FEDERATION_MODES[0]),
                 **({"question": site["question"]} if site.get("question") else {}),
                 "invitations each": site.get("invitations_each", 0),

@@ -60,6 +60,11 @@ ALLOWED: Final = "allowed"
 REFUSED: Final = "refused"
 SEARCH_ENGINES: Final[tuple[SearchEngines, ...]] = (ALLOWED, REFUSED)
 
+NewAccounts = Literal["public", "members-only"]
+PUBLIC: Final = "public"
+MEMBERS_ONLY: Final = "members-only"
+NEW_ACCOUNTS: Final[tuple[NewAccounts, ...]] = (PUBLIC, MEMBERS_ONLY)
+
 FederationMode = Literal["off", "allow-list", "open"]
 OFF: Final = "off"
 ALLOW_LIST: Final = "allow-list"
@@ -70,6 +75,7 @@ _RULES: Final = "site.rules"  # from versions that had no other texts
 _SIGN_UP: Final = "site.sign_up"
 _READERS: Final = "site.readers"
 _SEARCH_ENGINES: Final = "site.search_engines"
+_NEW_ACCOUNTS: Final = "site.new_accounts"
 _FEDERATION: Final = "site.federation"
 _FEDERATION_URL: Final = "site.federation_url"
 _FEDERATION_SINCE: Final = "site.federation_since_ms"
@@ -118,6 +124,7 @@ class SiteView(msgspec.Struct, frozen=True):
     dark_logo: str = ""  # replaces `logo` in the dark theme
     logo_only: bool = False  # whether the header shows a logo without the name
     accent: str = ""  # `#rrggbb` as it was chosen, which pages adjust to each theme; replaces `colours`
+    new_accounts: NewAccounts = PUBLIC  # how accounts begin; their owners can change it
 
     @property
     def is_indexed(self) -> bool:
@@ -146,6 +153,7 @@ class SiteChanges(msgspec.Struct, frozen=True):
     log_days: int | None = None
     decisions_days: int | None = None
     search_engines: str | None = None
+    new_accounts: str | None = None
     federation: str | None = None
     federation_url: str | None = None  # the action sets these three
     federation_since_ms: int | None = None
@@ -187,6 +195,7 @@ def view_of(rows: Reader) -> tuple[SiteView, bool]:
         log_days=int(setting(_LOG_DAYS) or 0),
         decisions_days=int(setting(_DECISIONS_DAYS) or 0),
         search_engines=ALLOWED if setting(_SEARCH_ENGINES) in ("", ALLOWED) else REFUSED,
+        new_accounts=PUBLIC if setting(_NEW_ACCOUNTS) in ("", PUBLIC) else MEMBERS_ONLY,
         federation=next((mode for mode in FEDERATION_MODES if mode == setting(_FEDERATION)), OFF),
         federation_url=setting(_FEDERATION_URL),
         federation_since_ms=int(setting(_FEDERATION_SINCE) or 0),
@@ -260,7 +269,7 @@ class Site(SiteReader):
     async def change(self, changes: SiteChanges, by: int = 0) -> None:
         """Raises Refused `invalid_field` or `conflict`, and then changes nothing."""
         await self._database.require_current(META_PARTITION, SITE_PARTITION)
-        if changes.dark_logo or changes.logo_only or changes.accent:
+        if changes.dark_logo or changes.logo_only or changes.accent or changes.new_accounts == MEMBERS_ONLY:
             self._database.require_level(Level.VERSION_1_2)
         settings = self._changed(checked_settings(changes))
         rules = None if changes.rules is None else check_site_rules(changes.rules)
@@ -302,6 +311,7 @@ def checked_settings(changes: SiteChanges) -> dict[str, str]:
     if changes.name is not None:
         settings[_NAME] = check_site_name(changes.name)
     for setting, value, known in (
+        (_NEW_ACCOUNTS, changes.new_accounts, NEW_ACCOUNTS),  # before sign-up opens
         (_SIGN_UP, changes.sign_up, MODES),
         (_COLOURS, changes.colours, COLOURS),
         (_FRONT_PAGE, changes.front_page, FRONT_PAGES),

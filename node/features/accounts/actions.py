@@ -84,8 +84,6 @@ async def choose_members_only(caller: Caller, *, is_on: bool) -> None:
     with database.read() as rows:
         if bool(members_only_of(rows, caller.user)) == is_on:
             return
-    if not is_on:
-        await caller.node.get(BeforeOpening).check(caller)
     command = SetMembersOnly(caller.user, "set" if is_on else "clear")
     await caller.do(caller.home, command, retry=None, grows=False, delivered_to=ALL_DESTINATIONS)
     await database.require_visible(caller.home)

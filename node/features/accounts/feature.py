@@ -1,6 +1,13 @@
 """Installs the routes of profiles and of the directory, and the release of old usernames."""
 
-from node.features.accounts import api, directory_api, indexing_pages, username_api, username_pages
+from node.features.accounts import (
+    api,
+    directory_api,
+    indexing_pages,
+    members_only_pages,
+    username_api,
+    username_pages,
+)
 from node.features.accounts.commands import SweepNames, has_rested_names
 from node.features.accounts.directory import DirectoryHead
 from node.features.installation import App, ReadApp
@@ -19,4 +26,4 @@ def install(app: App) -> None:
     node.database.holdings.row_listeners.add(head.clear, (DirectoryKey.KIND,))
     node.database.holdings.reset_listeners.append(head.clear)
     app.expire(has_rested_names, SweepNames())
-    app.serve(indexing_pages.routes, username_api.routes, username_pages.routes)
+    app.serve(indexing_pages.routes, members_only_pages.routes, username_api.routes, username_pages.routes)

@@ -30,7 +30,12 @@ from node.features.sign_up.imported_account_commands import ClaimAccount
 from node.features.sign_up.invitation_commands import Held
 from node.features.sign_up.invitations import SiteInvitations
 from node.features.sign_up.invited import FoundInvitation, partition_of_link, read_invitation
-from node.features.sign_up.new_account_commands import Application, CreateAccount, Invited
+from node.features.sign_up.new_account_commands import (
+    Application,
+    CreateAccount,
+    CreateMembersOnlyAccount,
+    Invited,
+)
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -40,6 +45,7 @@ from node.runtime.site_settings import (
     APPROVAL,
     CLOSED,
     INVITATION,
+    MEMBERS_ONLY,
     SiteChanges,
     SiteView,
     check_site_name,
@@ -222,7 +228,7 @@ class SignUps:
         elif invitation is not None:
             signed_up = await self._create_invited(caller, home, command, checked, invitation)
         else:
-            create = CreateAccount(command, checked.accepted_texts, None, application)
+            create = with_default(node, CreateAccount(command, checked.accepted_texts, None, application))
             signed_up = await caller.do(home, create, SignedUp, by=SIGN_UP_SCOPE, step=SignUp.__name__)
         node.audit.note(
             "sign_ups", "apply" if application else "sign_up", actor=signed_up.user,
@@ -258,7 +264,7 @@ class SignUps:
             await database.do(invitation_home, invitation_commands.HoldInvitation(id, attempt), Held)
         ).result
         invited = Invited(id, attempt, held.until_ms, held.role, invitation.row.by if invitation.row else 0)
-        create = CreateAccount(command, checked.accepted_texts, invited, None)
+        create = with_default(self._node, CreateAccount(command, checked.accepted_texts, invited, None))
         step = invitation_commands.SignUpInvited.__name__
         try:
             return await caller.do(home, create, SignedUp, by=SIGN_UP_SCOPE, step=step)
@@ -291,6 +297,11 @@ class SignUps:
 TEXTS_NOT_ACCEPTED: Final = (
     "this site asks everybody to accept its texts: GET /v1/site names them, and the `texts_version` to accept"
 )
+
+
+def with_default(node: Node, command: CreateAccount) -> CreateAccount | CreateMembersOnlyAccount:
+    """Return the command that the site's setting for new accounts requires. Call `current_view` first."""
+    return CreateMembersOnlyAccount(command) if node.site.view().new_accounts == MEMBERS_ONLY else command
 
 
 def _address_limits(caller: Caller) -> list[tuple[str, str]]:

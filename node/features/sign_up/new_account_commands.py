@@ -14,6 +14,7 @@ from cluster.partition.commands import Refused
 from node.features.accounts import commands as accounts
 from node.features.accounts import waiting_account_commands
 from node.features.accounts.commands import SignedUp, SignUp
+from node.features.accounts.members_only_commands import SetMembersOnly, set_members_only
 from node.features.sign_up.invitation_commands import InvitationUsed
 from node.social import moderator_news, site_texts
 from node.social.records import UserMore, Waiting
@@ -48,6 +49,12 @@ class CreateAccount(msgspec.Struct, array_like=True, frozen=True, tag=370):
     application: Application | None  # if moderators must approve the account
 
 
+class CreateMembersOnlyAccount(msgspec.Struct, array_like=True, frozen=True, tag=2881):
+    """Works like `CreateAccount`. It is one command, so that the account is never public."""
+
+    account: CreateAccount
+
+
 def create_account(apply: Apply, command: CreateAccount) -> SignedUp:
     invited, application = command.invited, command.application
     more = UserMore(accepted_terms=command.accepted_texts)
@@ -77,5 +84,14 @@ def create_account(apply: Apply, command: CreateAccount) -> SignedUp:
     return signed_up
 
 
+def create_members_only_account(apply: Apply, command: CreateMembersOnlyAccount) -> SignedUp:
+    signed_up = create_account(apply, command.account)
+    set_members_only(apply, SetMembersOnly(signed_up.user))
+    return signed_up
+
+
 _Functions = dict[type, Callable[..., Any]]
-COMMANDS: Final[_Functions] = {CreateAccount: create_account}
+COMMANDS: Final[_Functions] = {
+    CreateAccount: create_account,
+    CreateMembersOnlyAccount: create_members_only_account,
+}

@@ -7,6 +7,7 @@ import msgspec
 
 from cluster.partition.commands import Refused
 from node.features.accounts.commands import SetRole, SignedUp, SignUp
+from node.features.accounts.members_only_commands import AdminStep, SetMembersOnly
 from node.features.accounts.session_commands import ResetPassword
 from node.features.deletion.commands import DeleteAccount
 from node.features.mail.mailer import Mailer
@@ -14,8 +15,11 @@ from node.features.media.actions import limit_downloads
 from node.features.quotas.commands import SetQuota
 from node.features.sign_in.new_passwords import check_password
 from node.features.sign_in.passwords import Passwords
+from node.features.sign_up.actions import with_default
 from node.features.sign_up.invitations import SiteInvitations
+from node.features.sign_up.new_account_commands import CreateAccount
 from node.runtime.caller import Caller
+from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.problems import Problem
 from node.social import people, validation
 from node.social.keys import UserKey
@@ -33,10 +37,12 @@ async def create_account(caller: Caller, username: str, display_name: str, passw
         validation.check_new_username(username, node.engine.level)
     except Refused as refusal:  # before the password is hashed, which is expensive
         raise Problem("invalid_username", refusal.detail) from None
-    await check_password(password, username, display_name, node.site.view().name)
-    command = SignUp(username, display_name, await node.get(Passwords).hash(password), b"", 0)
+    await check_password(password, username, display_name, (await node.site.current_view()).name)
+    sign_up = SignUp(username, display_name, await node.get(Passwords).hash(password), b"", 0)
+    home = node.partition_of_name(username)
+    command = with_default(node, CreateAccount(sign_up, 0, None, None))
     # Admins may give out the names that they forbid to others, such as "support".
-    user = (await caller.do(node.partition_of_name(username), command, SignedUp, checked=command)).user
+    user = (await caller.do(home, command, SignedUp, checked=command, step=SignUp.__name__)).user
     await limit_downloads(node, user)
     if role != "user":
         await _set_role(caller, user, role)
@@ -74,6 +80,14 @@ async def set_quota(caller: Caller, user: int, bytes_max: int) -> None:
     caller.require_admin()
     await _change(caller, user, SetQuota(user, bytes_max))
     await caller.audit("give_quota", _subject(caller, user), str(bytes_max))
+
+
+async def restrict_to_members(caller: Caller, user: int, step: AdminStep) -> None:
+    """Make an account for members only, also lock that, or unlock it. No step makes it public."""
+    caller.require_admin()
+    command = SetMembersOnly(user, step)
+    await caller.do(partition_of(user), command, grows=False, delivered_to=ALL_DESTINATIONS)
+    await caller.audit("give_members_only", _subject(caller, user), step)
 
 
 async def _set_role(caller: Caller, user: int, role: str) -> None:

@@ -4,6 +4,7 @@ from typing import Annotated, Final, Literal
 
 import msgspec
 
+from node.features.accounts.members_only_commands import AdminStep
 from node.features.moderation import suspension_actions
 from node.features.moderation.decision_messages import REASON_MAX
 from node.features.site import account_actions, roster
@@ -47,6 +48,10 @@ class GivenRole(Body, frozen=True):
 
 class GivenQuota(Body, frozen=True):
     bytes: Annotated[int, msgspec.Meta(ge=0, le=1 << 60)]  # 0: the setting `media.account_bytes_max` applies
+
+
+class GivenMembersOnly(Body, frozen=True):
+    action: AdminStep = "set"  # "lock" also sets it; "unlock" leaves it set
 
 
 class AccountsQuery(Body, frozen=True):
@@ -157,6 +162,16 @@ async def give_role(node: Node, caller: Caller, body: GivenRole, user_id: int) -
 )  # fmt: skip
 async def give_quota(node: Node, caller: Caller, body: GivenQuota, user_id: int) -> Response:
     await account_actions.set_quota(caller, user_id, body.bytes)
+    return await show(node, user_id)
+
+
+@routes.add(
+    "POST", "/v1/admin/accounts/<id:user_id>/members-only",
+    "Hide an account from visitors and other servers, and lock or unlock that", body=GivenMembersOnly,
+    answers={200: Account}, problems=("not_found", "conflict", "invalid_field"),
+)  # fmt: skip
+async def give_members_only(node: Node, caller: Caller, body: GivenMembersOnly, user_id: int) -> Response:
+    await account_actions.restrict_to_members(caller, user_id, body.action)
     return await show(node, user_id)
 
 

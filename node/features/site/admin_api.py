@@ -30,6 +30,7 @@ from node.runtime.site_settings import (
     Colours,
     FederationMode,
     FrontPage,
+    NewAccounts,
     Readers,
     SearchEngines,
     SignUpMode,
@@ -69,6 +70,7 @@ class SiteChange(Body, frozen=True):
     log_days: KeptDays | None = None
     decisions_days: KeptDays | None = None
     search_engines: SearchEngines | None = None
+    new_accounts: NewAccounts | None = None
     federation: FederationMode | None = None
 
 

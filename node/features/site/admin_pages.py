@@ -17,7 +17,8 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.runtime.site_settings import MODES, NAME_MAX, QUESTION_MAX, READERS, SiteChanges
+from node.runtime.site_settings import MEMBERS_ONLY, MODES, NAME_MAX, QUESTION_MAX, READERS, SiteChanges
+from node.social.feature_levels import Level
 from node.social.validation import INVITATIONS_EACH_MAX
 from node.web.admin_shell import DONE, SITE, STALE, admin_page, error_text
 from node.web.shell import Web
@@ -41,7 +42,7 @@ def site_page(web: Web, request: Request, fields: dict[str, str], error: str = "
     present = {
         "name": site.name, "sign_up": site.sign_up, "question": site.question,
         "invitations_each": site.invitations_each, "readers": site.readers,
-        "search_engines": site.search_engines,
+        "search_engines": site.search_engines, "new_accounts": site.new_accounts,
     }  # fmt: skip
     return admin_page(
         web, request, "admin_site.html", error, fields={**present, **fields}, modes=MODES, name_max=NAME_MAX,
@@ -56,12 +57,14 @@ async def save_site(web: Web, request: Request, caller: Caller) -> Response:
     changes = SiteChanges(
         name=fields.get("name"), rules=fields.get("rules"), sign_up=fields.get("sign_up"),
         question=fields.get("question"), readers=fields.get("readers"),
-        search_engines=fields.get("search_engines"),
+        search_engines=fields.get("search_engines"), new_accounts=fields.get("new_accounts"),
         invitations_each=int(each) if each.isascii() and each.isdecimal() and len(each) < 4 else None,
     )  # fmt: skip
     try:
         await change_settings(caller, changes)
     except Refused as refusal:
+        if changes.new_accounts == MEMBERS_ONLY and caller.node.database.level < Level.VERSION_1_2:
+            return site_page(web, request, fields, web.words(request)("members_only_upgrade"))
         return site_page(web, request, fields, error_text(web, request, refusal))
     return web.redirect(f"{SITE}?{DONE}")
 

@@ -4,6 +4,7 @@ import re
 from typing import Final, get_args
 
 from cluster.partition.commands import Refused
+from node.features.accounts.members_only_commands import AdminStep
 from node.features.moderation import suspension_actions
 from node.features.moderation.case_commands import case_of
 from node.features.moderation.decision_messages import REASON_MAX
@@ -27,6 +28,7 @@ PAGE: Final = 50
 NAME_MAX: Final = 60
 GIGABYTE: Final = 10**9
 _GIGABYTES: Final = re.compile(r"([0-9]{1,6}(?:\.[0-9]{1,3})?) ?(?:GB)?", re.IGNORECASE)
+_STEPS: Final[dict[str, AdminStep]] = {f"{step}_members_only": step for step in get_args(AdminStep)}
 
 routes = Routes(WEB)
 
@@ -93,6 +95,8 @@ async def change_member(node: Node, web: Web, request: Request, caller: Caller, 
             await suspension_actions.suspend_account(caller, user_id, reason)
         elif wish == "unsuspend":
             await suspension_actions.unsuspend_account(caller, user_id)
+        elif wish in _STEPS:
+            await account_actions.restrict_to_members(caller, user_id, _STEPS[wish])
         else:
             if role != member.role:
                 await account_actions.change_role(caller, user_id, role)

@@ -5,6 +5,7 @@ from typing import Final, Literal
 import msgspec
 
 from cluster.clock import now_ms
+from node.features.accounts.members_only_commands import LOCKED
 from node.features.moderation.decision_messages import shown_reason
 from node.features.moderation.suspension_commands import find_suspension
 from node.features.sign_up.views import inviter_of
@@ -17,7 +18,7 @@ from node.social.keys import SITE_PARTITION, TimelineHeadKey, UserKey
 from node.social.people import rfc3339, usernames
 from node.social.records import SESSIONS, TIMELINE_HEADS, USERS
 from node.social.site_texts import SiteText
-from node.social.visibility import is_limited, user_not_found
+from node.social.visibility import is_limited, is_members_only, user_not_found
 from storage.ids import IdError, parse_id
 from storage.rows import Reader
 
@@ -79,6 +80,8 @@ class Account(msgspec.Struct, frozen=True):
     limited: bool  # by moderators: only accepted followers see its posts, and no list contains it
     quota_bytes: int = 0  # its own; 0: the setting `media.account_bytes_max` applies
     suspension_reason: str = ""  # empty if it is not suspended, or none was given
+    members_only: bool = False  # it does not exist for visitors and other servers
+    members_only_locked: bool = False  # its owner cannot change that
 
 
 def read_text(rows: Reader, name: str) -> SiteTextView:
@@ -163,4 +166,6 @@ def read_account(rows: Reader, user: int) -> Account:
         limited=is_limited(account),
         quota_bytes=account.more.quota_bytes if account.more else 0,
         suspension_reason=shown_reason(suspension[1].reason) if suspension else "",
+        members_only=is_members_only(account),
+        members_only_locked=account.more is not None and account.more.members_only == LOCKED,
     )
