@@ -96,6 +96,7 @@ OLDER_NODE: Final = (
 )
 SETTINGS: Final = {
     "private": "your account is private now, because not everybody could see the old one",
+    "members_only": "your account is for members only now, like the old one",
     "federation": "your account stays away from other servers, like the old one",
     "blocks": "you block the people here who have names that you blocked there",
     "mutes": "you have muted the people here who have names that you muted there",

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from node.features.accounts import held_text_rows
+from node.features.accounts.members_only_commands import LOCKED
 from node.features.accounts.mention_rows import MENTION_TIMES, NAME_TIMES
 from node.features.accounts.opening_rows import OPENINGS
 from node.features.accounts.push_subscription_commands import PUSH_KEYS
@@ -42,6 +43,8 @@ def account(rows: Reader, user: int) -> Iterator[Any]:
         "downloads": more.downloads,
         "keep_credits": more.keeps_credits,
         "search_engines": not more.refuses_indexing,
+        "members_only": bool(more.members_only),
+        "members_only_locked": more.members_only == LOCKED,
         "accepted_terms": more.accepted_terms,
         "created_at": rfc3339(row.created_ms),
         "password_changed_at": rfc3339(credential.changed_ms) if credential else None,
@@ -57,7 +60,8 @@ def account_settings(rows: Reader, user: int) -> Iterator[Any]:
         "downloads": more.downloads,
         "keep_credits": more.keeps_credits,
         "search_engines": not more.refuses_indexing,
-        "federates": more.federates is not False,
+        "federates": more.federates is not False and not more.members_only,
+        "members_only": bool(more.members_only),
     }
 
 

@@ -290,7 +290,10 @@ class _Building:
                     yield self._packed(post.all_comments, packed)
             self.posts += len(batch.posts)
             members_only = self._builder.site().readers == MEMBERS
-            collected += [msgspec.structs.replace(post, members_only=members_only) for post in batch.posts]
+            collected += [
+                msgspec.structs.replace(post, members_only=members_only or post.account_members_only)
+                for post in batch.posts
+            ]
             if collected and (place is None or len(collected) >= documents.POSTS_PER_DOCUMENT):
                 name = f"posts/{len(self._documents) + 1:04}.json"
                 self._documents.append(name)

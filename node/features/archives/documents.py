@@ -42,7 +42,7 @@ from node.social.records import (
 )
 from node.social.story_rows import every_story
 from node.social.validation import IMPORT_MARK_BYTES
-from node.social.visibility import NOBODY, is_closed, is_gone, may_federate
+from node.social.visibility import NOBODY, is_closed, is_gone, is_members_only, may_federate
 from storage.ids import ID_MAX, time_of
 from storage.rows import Reader
 
@@ -117,8 +117,9 @@ class ArchivedPost(msgspec.Struct, frozen=True):
     hidden: bool = False  # by moderators, or until they have seen it
     # What else kept people from seeing it. Each post has these, because documents can be imported one by one.
     private: bool = False  # only accepted followers saw the account's posts
-    members_only: bool = False  # visitors saw nothing of the site
+    members_only: bool = False  # visitors saw nothing of the site, or of the account
     federates: bool = True  # False: the account kept away from other servers
+    account_members_only: bool = False  # versions that do not know this make the account private instead
     all_show_facts: tuple[str, ...] = ()  # in place of `show_facts`, if that leaves some out
 
 
@@ -261,6 +262,7 @@ def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, lis
         hidden=is_hidden(post),
         private=author is None or is_closed(author),
         federates=may_federate(author),
+        account_members_only=author is not None and is_members_only(author),
     )
     return archived, files
 

@@ -63,7 +63,7 @@ from node.social.hashtags import hashtags
 from node.social.keys import UserKey
 from node.social.records import USERS, PhotoEdit, PhotoFacts
 from node.social.validation import IMPORT_MARK_BYTES
-from node.social.visibility import is_closed, may_federate
+from node.social.visibility import is_closed, is_members_only, may_federate
 
 HEX_KEY: Final = f"^[0-9a-f]{{{2 * IMPORT_MARK_BYTES}}}$"
 PICTURE_TIMEOUT_S: Final = 30.0  # to fetch and to process it; the client waits
@@ -259,12 +259,14 @@ async def create_post(caller: Caller, post: ImportedPost) -> imports.Imported:
 
 async def _narrowed(caller: Caller, post: ImportedPost) -> ImportedPost:
     """Return the post, restricted as far as the account lacks a restriction that the old one had."""
-    if not post.choices.private and post.choices.federates:
+    if not (post.choices.private or post.choices.members_only) and post.choices.federates:
         return post
     await caller.node.database.require_current(caller.home)
     with caller.node.database.read() as rows:
         account = USERS.get(rows, UserKey(caller.user))
     if post.choices.private and not (account and is_closed(account)):
+        post = msgspec.structs.replace(post, draft=True, publish_at=None)
+    if post.choices.members_only and not (account and is_members_only(account)):
         post = msgspec.structs.replace(post, draft=True, publish_at=None)
     if not post.choices.federates and may_federate(account):
         post = msgspec.structs.replace(post, local_only=True)

@@ -110,6 +110,7 @@ def plan_import(
     profile = max(profiles, key=lambda candidate: bool(candidate.display_name or candidate.bio), default=None)
     settings = [entry.settings for entry in profiles]
     settings.append(PlannedSettings(private=any(post.choices.private for post in posts)))
+    settings.append(PlannedSettings(members_only=any(post.choices.members_only for post in posts)))
     collections = [entry for entry in entries if isinstance(entry, PlannedCollection)]
     if chosen == "me":  # nothing is shown, so the account may stay public
         settings = [replace(entry, private=False) for entry in settings]
@@ -170,7 +171,7 @@ def _guarded(node: Node, post: PlannedPost, *, restores: bool, is_closed: bool) 
     elif post.unguarded is not None:
         notes = tuple(note for note in post.notes if note != NOT_CROPPED)
         post = replace(post, draft=post.unguarded.draft, publish_at=post.unguarded.publish_at, notes=notes)
-    if not restores and post.choices.private and not is_closed:
+    if not restores and (post.choices.members_only or (post.choices.private and not is_closed)):
         post = replace(post, draft=True, publish_at=None)
     return replace(
         post, unguarded=None, local_only=post.local_only or not (restores or post.choices.federates)

@@ -10,7 +10,7 @@ from typing import Final, get_args
 import msgspec
 
 from cluster.partition.commands import Refused
-from node.features.accounts.actions import choose_indexing, update_profile
+from node.features.accounts.actions import choose_indexing, choose_members_only, update_profile
 from node.features.accounts.mention_reads import names_in
 from node.features.album_access.consent_rows import reach_of
 from node.features.album_access.reads import Listed
@@ -71,6 +71,9 @@ async def take_settings(caller: Caller, settings: PlannedSettings) -> tuple[list
     if settings.private and not account.private:
         await update_profile(caller, private=True)
         taken.append("private")
+    if settings.members_only and not more.members_only:
+        await choose_members_only(caller, is_on=True)
+        taken.append("members_only")
     if not settings.federates and more.federates is None and database.level >= Level.CONSENT:
         await caller.do(caller.home, KeepFromServers(caller.user))
         taken.append("federation")

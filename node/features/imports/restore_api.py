@@ -16,7 +16,7 @@ routes = Routes("imports")
 
 
 class TakenSettings(msgspec.Struct, frozen=True):
-    taken: tuple[str, ...]  # of "private", "federation", "blocks" and "mutes": what others will notice
+    taken: tuple[str, ...]  # what others notice: "private", "members_only", "federation", "blocks", "mutes"
     skipped: tuple[SkippedItem, ...]  # the accounts and hashtags that were left out
 
 

@@ -46,7 +46,7 @@ from node.social.validation import IMPORT_MARK_BYTES
 _KEY: Final = re.compile(f"[0-9a-f]{{{2 * IMPORT_MARK_BYTES}}}")
 _SETTINGS: Final = (
     "audience", "license", "show_facts", "original_download", "downloads", "keep_credits", "search_engines",
-    "federates", "read_receipts",
+    "federates", "read_receipts", "members_only",
 )  # fmt: skip
 _FOR_AUTHOR: Final = {"audience": "me", "hidden": True}
 
@@ -141,8 +141,9 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
                 archived.private,
                 archived.federates,
                 bool(shows) and any(file.facts is not None for file in files),
+                members_only=archived.account_members_only,
             ),
-            members_only=archived.members_only,
+            members_only=archived.members_only and not archived.account_members_only,
             unguarded=unguarded,
             needs_privacy_of="" if has_flag(item, "private") else SOURCE,
         )

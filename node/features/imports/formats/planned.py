@@ -89,6 +89,7 @@ class PostChoices(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
     private: bool = False  # it becomes a draft unless the account is private
     federates: bool = True  # False: it is local-only unless the account has opted out
     has_facts: bool = False  # it shows the `facts` of its files, or none if the client does not send them
+    members_only: bool = False  # it becomes a draft unless the account is for members only
 
 
 NO_CHOICES: Final = PostChoices()
@@ -189,6 +190,7 @@ class PlannedSettings(msgspec.Struct, frozen=True, omit_defaults=True, forbid_un
     blocked: Names = ()
     muted: Names = ()
     hashtags: Names = ()  # that the person follows
+    members_only: bool = False
 
 
 NO_SETTINGS: Final = PlannedSettings()

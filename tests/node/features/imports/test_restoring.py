@@ -72,7 +72,7 @@ FIELDS = {
         **dict.fromkeys(("invited_by", "invitation", "accepted_terms", "quota_bytes"), MODERATED),
         **dict.fromkeys(("actor", "standing", "on_web"), "only of other servers"),
         "limited": "private", "downloads": "downloads", "keeps_credits": "keep_credits",
-        "refuses_indexing": "search_engines", "federates": "federates",
+        "refuses_indexing": "search_engines", "federates": "federates", "members_only": "members_only",
     },
 }  # fmt: skip
 CROP = PhotoEdit(turns=1, crop=(0, 0, 5000, 10_000))
