@@ -15,7 +15,7 @@ from node.social.keys import UserKey
 from node.social.photo_sizes import RemoteName
 from node.social.records import USERS
 from node.social.text_links import Mention, find_links
-from node.social.visibility import find_post, has_chosen_federation, is_remote
+from node.social.visibility import find_post, has_chosen_federation, is_members_only, is_remote
 from storage.ids import partition_of
 from storage.rows import Reader
 
@@ -25,6 +25,7 @@ OPT_IN: Final = (
     "other servers do not know your account: opt in at /settings/federation, "
     "or set federates with PATCH /v1/users/me/federation"
 )
+STAYS_HERE: Final = "your account is for members only, so it cannot reach other servers"
 
 log = get_logger("federation")
 
@@ -107,9 +108,11 @@ def require_opt_in(caller: Caller, *, user: int = 0, post: int = 0) -> None:
         return
     with node.database.read() as rows:
         own = USERS.get(rows, UserKey(caller.user))
-        if own is None or is_remote(own) or has_chosen_federation(own, site.federation_since_ms):
+        if own is None or is_remote(own):
+            return
+        if has_chosen_federation(own, site.federation_since_ms) and not is_members_only(own):
             return
         shown = find_post(rows, post, caller.user) if post else None
         other = USERS.get(rows, UserKey(shown.author if shown else user))
     if other is not None and other.state == "active" and is_remote(other):
-        raise Problem("conflict", OPT_IN)
+        raise Problem("conflict", STAYS_HERE if is_members_only(own) else OPT_IN)

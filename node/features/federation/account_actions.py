@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from node.features.accounts.members_only_commands import members_only_of
 from node.features.federation import policy
 from node.features.federation.account_commands import ChooseFederation, MoveAccount
 from node.features.federation.actor_actions import Actors
@@ -16,7 +17,7 @@ from node.features.sign_in.session_actions import Sessions
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.runtime.remote_lookup import OPT_IN
+from node.runtime.remote_lookup import OPT_IN, STAYS_HERE
 from storage.ids import partition_of
 
 
@@ -51,7 +52,7 @@ class Accounts:
         site = node.site.view()
         with node.database.read() as rows:
             if policy.federating(rows, site, caller.user) is None:
-                raise Problem("conflict", OPT_IN)
+                raise Problem("conflict", STAYS_HERE if members_only_of(rows, caller.user) else OPT_IN)
         addresses, (successor, url) = policy.addresses_of(site), await self._find(caller, "target", target)
         aliases, moved_to = await self._current(successor, url)
         if addresses.actor(caller.user) not in aliases:

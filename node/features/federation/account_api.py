@@ -44,7 +44,7 @@ async def show_federation(node: Node, activation: Activation, viewer: int) -> Re
 
 @routes.add(
     "PATCH", PATH, "Opt in or out, and name the accounts that may move to yours", body=FederationChoices,
-    answers={200: OwnFederation}, problems=("not_found", "invalid_field"), needs_session=True,
+    answers={200: OwnFederation}, problems=("not_found", "invalid_field", "conflict"), needs_session=True,
 )  # fmt: skip
 async def choose_federation(
     node: Node, activation: Activation, caller: Caller, body: FederationChoices

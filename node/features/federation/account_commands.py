@@ -217,7 +217,7 @@ def author_moved(apply: Apply, _: int, message: AuthorMoved) -> None:
     account, move = USERS.get(apply, UserKey(message.viewer)), message.move
     if account is None or account.state != "active" or is_remote(account):
         return
-    if not move.since_ms or has_chosen_federation(account, move.since_ms):
+    if not move.since_ms or (has_chosen_federation(account, move.since_ms) and not is_members_only(account)):
         apply.send(partition_of(move.successor), encode(FollowSuccessor(message.viewer, move)))
 
 

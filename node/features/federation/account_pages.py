@@ -23,6 +23,7 @@ PAGE: Final = "/settings/federation"
 WHY: Final = {  # by the form and the problem's code
     ("add_alias", "not_found"): "fediverse_unknown",
     ("add_alias", "invalid_field"): "fediverse_aliases_full",
+    ("join", "conflict"): "members_only_on",
     ("move", "not_found"): "fediverse_unknown",
     ("move", "unavailable"): "fediverse_unknown",
     ("move", "invalid_field"): "fediverse_no_alias",

@@ -7,6 +7,7 @@ from node.features.federation.rows import local_actor
 from node.runtime.node import Node
 from node.social.keys import UserKey
 from node.social.records import USERS
+from node.social.visibility import is_members_only
 
 
 class OwnFederation(msgspec.Struct, frozen=True):
@@ -16,6 +17,7 @@ class OwnFederation(msgspec.Struct, frozen=True):
     aliases: tuple[str, ...]  # ids of the actors that may move to this one
     moved_to: str | None
     name_refused: bool  # by Mastodon, because it begins or ends with a dot
+    members_only: bool = False  # the account cannot opt in meanwhile
 
 
 class PostFederation(msgspec.Struct, frozen=True):
@@ -37,4 +39,5 @@ def own_federation(node: Node, user: int) -> OwnFederation:
         actor.aliases,
         actor.moved_to or None,
         name != name.strip("."),
+        account is not None and is_members_only(account),
     )

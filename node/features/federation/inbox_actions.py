@@ -13,6 +13,7 @@ import trio
 
 from cluster.clock import now_s
 from cluster.partition.commands import Refused
+from node.features.accounts.members_only_commands import members_only_of
 from node.features.blocks.commands import BlockUser
 from node.features.checks.publishing import use_allowance
 from node.features.comments.actions import like_comment
@@ -316,9 +317,12 @@ class Inbox:
         await incoming.caller.do(partition_of(author), command)
 
     async def _refuse(self, incoming: Incoming, author: int) -> None:
-        """Have a `Reject` sent, unless it would reveal an account that never took part."""
+        """Have a `Reject` sent, unless it would reveal an account that never took part or is for members
+        only."""
         database, follow = self._node.database, parsing.id_of(incoming.json)
         with database.read() as rows:
+            if members_only_of(rows, author):
+                return
             is_known = local_actor(rows, author).sealed_key or policy.federating(
                 rows, self._node.site.view(), author
             )

@@ -23,6 +23,7 @@ from msgspec.structs import replace
 
 from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
+from node.features.accounts.members_only_commands import members_only_of
 from node.features.checks.publishing import use_allowance
 from node.features.federation import parsing, policy
 from node.features.federation.actor_actions import Actors, Remote
@@ -88,12 +89,13 @@ from node.social.conversation_rows import POST as ATTACHED_POST
 from node.social.feature_levels import Level
 from node.social.findings import Review
 from node.social.hashtags import hashtags
-from node.social.keys import CommentPostKey, PostKey, UserKey
+from node.social.keys import CommentKey, CommentPostKey, PostKey, UserKey
 from node.social.mark_rows import Approved, Switches
 from node.social.mentions import MENTIONS_MAX
 from node.social.newcomers import COMMENTS
 from node.social.published_texts import PublishedProse, marked_texts
 from node.social.records import COMMENT_POSTS, FOLLOW_REQUESTS, POSTS, USERS
+from node.social.records import COMMENTS as COMMENT_ROWS
 from node.social.validation import DAY_MS, is_blank
 from node.social.visibility import addressed_comment, audiences, find_post, is_limited, withheld_comments
 from storage.ids import partition_of
@@ -168,6 +170,9 @@ class Notes:
                 remote_account(rows, post.author) is None
                 and policy.reach_of(rows, self._node.site.view(), post_id, post) is None
             ):
+                return Resolved()
+            comment = COMMENT_ROWS.get(rows, CommentKey(post_id, own.id)) if of else None
+            if comment is not None and members_only_of(rows, comment.author):
                 return Resolved()
         return Resolved(post=post_id, comment=own.id if of else 0)
 

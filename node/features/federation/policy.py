@@ -12,7 +12,14 @@ from node.runtime.site_settings import ALLOW_LIST, MEMBERS, OFF, SiteView
 from node.social.audiences import EVERYONE, FOLLOWERS, audience_of
 from node.social.keys import SITE_PARTITION, UserKey
 from node.social.records import USERS, Post, User
-from node.social.visibility import has_chosen_federation, is_closed, is_gone, is_remote, story_of
+from node.social.visibility import (
+    has_chosen_federation,
+    is_closed,
+    is_gone,
+    is_members_only,
+    is_remote,
+    story_of,
+)
 from storage.rows import Reader
 
 ALLOW: Final = "allow"
@@ -70,7 +77,7 @@ def standing_of(rule: ServerRule) -> str:
 
 
 def has_opted_in(site: SiteView, account: User) -> bool:
-    return has_chosen_federation(account, site.federation_since_ms)
+    return not is_members_only(account) and has_chosen_federation(account, site.federation_since_ms)
 
 
 def federating(rows: Reader, site: SiteView, user: int) -> User | None:
