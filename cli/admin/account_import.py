@@ -2,6 +2,7 @@
 
 from pathlib import Path
 from typing import Any, Final
+from urllib.parse import urlencode
 
 import click
 
@@ -24,11 +25,24 @@ TREE_MAX: Final = 1000  # people in a tree of invitations
     "--days", type=click.IntRange(1, 365), default=90, show_default=True, help="Days until the links expire."
 )
 @click.option("--table", type=click.Path(path_type=Path), help="Also write the links to this CSV file.")
+@click.option(
+    "--members-only",
+    type=click.Choice(("set", "lock")),
+    help="Hide the accounts from visitors and other servers. With `lock`, their owners cannot undo it.",
+)
+@click.option("--group-column", metavar="HEADING", help="Add the people to the groups in this column.")
+@click.option(
+    "--confirm",
+    multiple=True,
+    metavar="LINE:USERNAME",
+    help="Confirm that an account that matches only by name is the person of this line. Can be repeated.",
+)
 @target_options
 @json_option
 def import_list(
-    target: Target, file: Path, create: bool, days: int, table: Path | None, as_json: bool
-) -> None:
+    target: Target, file: Path, create: bool, days: int, table: Path | None, members_only: str | None,
+    group_column: str | None, confirm: tuple[str, ...], as_json: bool,
+) -> None:  # fmt: skip
     """Create accounts for the people of a CSV file, with a link and a one-time password for each.
 
     The file needs headings such as "first name" and "last name", or "Vorname" and "Nachname". People of an
@@ -42,14 +56,21 @@ def import_list(
         raise Failure(f"{file} cannot be read: {error.strerror}") from None
     with admin(target) as client:
         query = f"?create={'true' if create else 'false'}&days={days}"
+        choices = {"members_only": members_only, "group_column": group_column, "confirm": ",".join(confirm)}
+        query += "".join(f"&{urlencode({name: value})}" for name, value in choices.items() if value)
         report: dict[str, Any] = client.send("POST", IMPORT + query, dict, data, "text/csv")
     if table is not None:
         _write(table, report["people"])
     if as_json:
         print_json(report)
-        return
+    else:
+        _print_report(report, group_column or "")
+
+
+def _print_report(report: dict[str, Any], group_column: str) -> None:
+    create = report["created"]
     for column in report["columns"]:
-        if column["heading"] and not column["meaning"]:
+        if column["heading"].casefold() not in ("", group_column.casefold()) and not column["meaning"]:
             note(f"the column “{column['heading']}” is not used")
     for problem in report["problems"]:
         note(f"line {problem['line']}: {problem['detail']}")
@@ -62,11 +83,35 @@ def import_list(
     ]
     columns = ("username", "name", "group", "account", *(("one-time password", "link") if create else ()))
     print_table(columns, rows, empty="nobody was found")
+    _print_choices(report)
     new = sum(person["state"] == "new" for person in report["people"])
     if create:
         note(f"{new} accounts were created, {len(rows) - new} exist already")
     else:
         note(f"read as {report['encoding']}; {new} accounts are new: --create creates them")
+
+
+def _print_choices(report: dict[str, Any]) -> None:
+    """Older nodes send none of these fields."""
+    rows = [
+        (
+            *(group["name"], "new" if group["new"] else "exists", group["joining"]),
+            *(", ".join(group["leaders"]), group["members"], group["added"]),
+        )
+        for group in report.get("groups", ())
+    ]
+    if rows:
+        click.echo()
+        print_table(("group", "state", "joining", "leaders", "members", "added"), rows, empty="")
+    for match in report.get("matches", ()):
+        if not match["confirmed"]:
+            line, username = match["line"], match["username"]
+            note(
+                f"line {line}: {username} matches {match['display_name']} only by name, and is neither added "
+                f"nor hidden; if they are the same person, add --confirm {line}:{username}"
+            )
+    if count := report.get("public_names"):
+        note(f"{count} names will be public once these people have signed in; --members-only hides them")
 
 
 def _write(table: Path, people: list[dict[str, Any]]) -> None:

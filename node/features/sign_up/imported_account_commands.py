@@ -18,6 +18,7 @@ from cluster.partition.commands import Refused
 from node.features.accounts import commands as accounts
 from node.features.accounts import session_commands, waiting_account_commands
 from node.features.accounts.commands import SignedUp, SignUp
+from node.features.accounts.members_only_commands import AdminStep, SetMembersOnly, set_members_only
 from node.social import site_texts, validation
 from node.social.keys import USER_ROWS, CredentialKey, NameKey
 from node.social.media import check_text
@@ -57,6 +58,13 @@ class ImportAccount(msgspec.Struct, array_like=True, frozen=True, tag=375):
     group: str
     by: int  # the admin; 0: the operator
     until_ms: int  # the account is deleted then, unless its owner has chosen a password
+
+
+class ImportMembersOnlyAccount(msgspec.Struct, array_like=True, frozen=True, tag=2882):
+    """Works like `ImportAccount`. It is one command, so that no link ever leads to a public account."""
+
+    account: ImportAccount
+    step: AdminStep
 
 
 class ImportedAccount(msgspec.Struct, array_like=True, frozen=True):
@@ -99,6 +107,12 @@ def import_account(apply: Apply, command: ImportAccount) -> ImportedAccount:
     return ImportedAccount(user, NEW)
 
 
+def import_members_only_account(apply: Apply, command: ImportMembersOnlyAccount) -> ImportedAccount:
+    imported = import_account(apply, command.account)
+    set_members_only(apply, SetMembersOnly(imported.user, command.step))
+    return imported
+
+
 def _extend(apply: Apply, user: int, until_ms: int) -> str:
     """Let an account from an earlier import wait longer. Returns its state."""
     waiting = waiting_account_commands.find(apply, user)
@@ -138,4 +152,8 @@ def find(rows: Reader, user: int) -> Imported | None:
 
 
 _Functions = dict[type, Callable[..., Any]]
-COMMANDS: Final[_Functions] = {ImportAccount: import_account, ClaimAccount: claim_account}
+COMMANDS: Final[_Functions] = {
+    ImportAccount: import_account,
+    ImportMembersOnlyAccount: import_members_only_account,
+    ClaimAccount: claim_account,
+}

@@ -6,6 +6,7 @@ Commands are sent a few at a time, so that others notice nothing of 2,000 new ac
 """
 
 import unicodedata
+from collections import Counter
 from itertools import islice
 from typing import Final
 
@@ -15,6 +16,7 @@ import trio
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.features.accounts import waiting_account_commands
+from node.features.accounts.members_only_commands import AdminStep, SetMembersOnly
 from node.features.media.actions import limit_downloads
 from node.features.sign_up import imported_account_commands
 from node.features.sign_up.imported_account_commands import (
@@ -24,8 +26,9 @@ from node.features.sign_up.imported_account_commands import (
     WAITING,
     ImportAccount,
     ImportedAccount,
+    ImportMembersOnlyAccount,
 )
-from node.features.sign_up.lists.reading import PeopleList, Person, read_people
+from node.features.sign_up.lists.reading import PeopleList, Person, is_only_a_name, read_people
 from node.features.sign_up.lists.usernames import proposals
 from node.runtime.caller import Caller
 from node.runtime.node import Node
@@ -49,14 +52,16 @@ class Planned(msgspec.Struct, frozen=True):
     person: Person
     username: str
     state: str
-    digest: bytes  # what is stored to recognise the person
+    digest: bytes  # what is stored to recognise the person; empty for a namesake whom the admin confirmed
     user: int = 0
     namesake: str = ""  # the username of somebody with the same name, who may be the same person
+    is_doubtful: bool = False  # only a name connects the person to `user`
+    members_only: AdminStep | None = None
 
 
-async def read_list(data: bytes) -> PeopleList:
+async def read_list(data: bytes, group_column: str) -> PeopleList:
     """Raises NotAList."""
-    return await trio.to_thread.run_sync(read_people, data)
+    return await trio.to_thread.run_sync(read_people, data, group_column)
 
 
 async def plan_accounts(node: Node, listed: PeopleList) -> list[Planned]:
@@ -108,7 +113,8 @@ def _compared(name: str) -> str:
 def _plan_one(node: Node, rows: Reader, person: Person, taken: set[str], matched_users: set[int]) -> Planned:
     """`taken` and `matched_users`: usernames and accounts of others in the same list. An empty username means
     that none is free."""
-    digest, *others = _digests(node, person)
+    identities = _identities(node, person)
+    digest = next(iter(identities))
     namesake = ""
     names = (
         [person.username]
@@ -120,9 +126,12 @@ def _plan_one(node: Node, rows: Reader, person: Person, taken: set[str], matched
         user = people.user_named(rows, home, username)
         if user is not None:
             known = imported_account_commands.find(rows, user)
-            if known is not None and known.person in (digest, *others) and user not in matched_users:
+            if known is not None and known.person in identities and user not in matched_users:
                 is_waiting = waiting_account_commands.find(rows, user) is not None
-                return Planned(person, username, WAITING if is_waiting else JOINED, known.person, user)
+                return Planned(
+                    person, username, WAITING if is_waiting else JOINED, known.person, user,
+                    is_doubtful=is_only_a_name(identities[known.person]),
+                )  # fmt: skip
             account = USERS.get(rows, UserKey(user))
             if account is not None and account.display_name.casefold() == person.display_name.casefold():
                 namesake = namesake or username
@@ -151,13 +160,20 @@ async def create_accounts(caller: Caller, planned: list[Planned], days: int) -> 
                 nursery.start_soon(create_one, at, entry)
     await node.database.require_visible(*{partition_of(plan.user) for plan in done if plan.user})
     count = sum(plan.state == NEW and plan.user != 0 for plan in done)
-    await caller.audit("import_accounts", str(count))
+    steps = Counter(plan.members_only for plan in done if plan.user and plan.members_only)
+    detail = ", ".join(f"members-only {step}: {number}" for step, number in steps.items())
+    await caller.audit("import_accounts", str(count), detail)
     return done
 
 
 async def _create_one(node: Node, by: int, plan: Planned, until_ms: int) -> Planned:
     person = plan.person
-    command = ImportAccount(plan.username, person.display_name, plan.digest, person.group, by, until_ms)
+    if not plan.digest:
+        if plan.members_only:
+            await node.database.do(partition_of(plan.user), SetMembersOnly(plan.user, plan.members_only))
+        return plan
+    plain = ImportAccount(plan.username, person.display_name, plan.digest, person.group, by, until_ms)
+    command = ImportMembersOnlyAccount(plain, plan.members_only) if plan.members_only else plain
     try:
         home = node.partition_of_name(plan.username)
         account = (await node.database.do(home, command, ImportedAccount)).result
@@ -167,11 +183,11 @@ async def _create_one(node: Node, by: int, plan: Planned, until_ms: int) -> Plan
         return Planned(person, "", NEW, plan.digest)  # somebody else took the name a moment ago
     if plan.state == NEW:
         await limit_downloads(node, account.user)
-    return Planned(person, plan.username, account.state, plan.digest, account.user)
+    return msgspec.structs.replace(plan, state=account.state, user=account.user, namesake="")
 
 
-def _digests(node: Node, person: Person) -> list[bytes]:
-    """Return what is stored to recognise the person, and what may have been stored of an earlier list. The
+def _identities(node: Node, person: Person) -> dict[bytes, str]:
+    """Return the person's identities by their digests: the one to store, then those of earlier lists. The
     digests are keyed, because lists have numbers and addresses."""
     identities = (person.identity, *person.other_identities)
-    return [node.signer.secret("imported person", identity)[:PERSON_BYTES] for identity in identities]
+    return {node.signer.secret("imported person", text)[:PERSON_BYTES]: text for text in identities}

@@ -1,7 +1,6 @@
 """The people of imported lists with their links, and what is wrong with a list."""
 
 import re
-from collections.abc import Iterable
 from functools import cache
 from typing import Final
 
@@ -13,6 +12,7 @@ from node.features.sign_in.waiting_accounts import one_time_password, personal_t
 from node.features.sign_up import imported_account_commands
 from node.features.sign_up.imported_account_commands import JOINED, WAITING
 from node.features.sign_up.list_actions import PLANNED_AT_ONCE, Planned
+from node.features.sign_up.list_choice_actions import ImportedGroup, ListPlan, NameMatch
 from node.features.sign_up.lists.errors import Finding
 from node.features.sign_up.lists.reading import PeopleList, Person
 from node.runtime.node import Node
@@ -51,13 +51,14 @@ class ImportResult(msgspec.Struct, frozen=True):
     columns: tuple[Column, ...]
     people: tuple[ImportedPerson, ...]
     problems: tuple[ImportProblem, ...]
+    groups: tuple[ImportedGroup, ...]
+    matches: tuple[NameMatch, ...]  # `confirm` accepts them
+    public_names: int  # people whom visitors or other servers see once they have signed in
 
 
-async def import_result(
-    node: Node, listed: PeopleList, planned: list[Planned], *, created: bool
-) -> ImportResult:
+async def import_result(node: Node, listed: PeopleList, planned: ListPlan, *, created: bool) -> ImportResult:
     words = english()
-    shown = await _views(node, node.urls.own, [plan for plan in planned if plan.username])
+    shown = await _views(node, node.urls.own, [plan for plan in planned.people if plan.username])
     problems = findings_of(listed, planned)
     return ImportResult(
         created=created,
@@ -67,21 +68,29 @@ async def import_result(
         problems=tuple(
             ImportProblem(finding.line, finding.code, explain(finding, words)) for finding in problems
         ),
+        groups=tuple(planned.groups),
+        matches=tuple(planned.matches),
+        public_names=planned.public_names,
     )
 
 
-def findings_of(listed: PeopleList, planned: Iterable[Planned]) -> list[Finding]:
+def findings_of(listed: PeopleList, planned: ListPlan) -> list[Finding]:
     """Return the findings for an admin, in the order of the lines. They include people who get no account
     because their username belongs to somebody else, and people who may have one already."""
-    findings = list(listed.findings)
-    for plan in planned:
+    findings = [*listed.findings, *planned.findings]
+    matched_lines = {match.line for match in planned.matches}
+    for plan in planned.people:
         person = plan.person
-        if not plan.username:
+        if not plan.username and plan.namesake:
+            values = {"name": person.display_name, "username": plan.namesake}
+            findings.append(Finding(person.line, "namesake_in_group", values, is_skipped=True))
+        elif not plan.username:
             values = {"name": person.username or person.display_name}
             findings.append(Finding(person.line, "name_taken", values, is_skipped=True))
         elif plan.namesake:
             values = {"name": person.display_name, "username": plan.namesake}
-            findings.append(Finding(person.line, "namesake", values))
+            code = "namesake_to_confirm" if person.line in matched_lines else "namesake"
+            findings.append(Finding(person.line, code, values))
     return sorted(findings, key=lambda finding: finding.line)
 
 

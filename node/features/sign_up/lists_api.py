@@ -1,11 +1,13 @@
 """The routes that create accounts for the people of a list, and show their links."""
 
+import re
 from typing import Annotated, Final
 
 import msgspec
 from msgspec import Meta
 
-from node.features.sign_up.list_actions import DAYS, create_accounts, plan_accounts, read_list
+from node.features.sign_up.list_actions import DAYS, read_list
+from node.features.sign_up.list_choice_actions import Hiding, ListChoices, carry_out, plan_list
 from node.features.sign_up.list_views import (
     ImportedPerson,
     ImportResult,
@@ -15,7 +17,7 @@ from node.features.sign_up.list_views import (
     not_joined,
 )
 from node.features.sign_up.lists.errors import NotAList
-from node.features.sign_up.lists.reading import BYTES_MAX
+from node.features.sign_up.lists.reading import BYTES_MAX, CELL_MAX
 from node.http.admin_routes import AdminRoutes
 from node.http.bodies import read_whole
 from node.http.problems import Body
@@ -25,6 +27,7 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 
 DAYS_MAX: Final = 365
+CONFIRM_MAX: Final = 16_000  # characters; the head of a request has no room for more
 
 routes = AdminRoutes("account_import")
 
@@ -32,6 +35,9 @@ routes = AdminRoutes("account_import")
 class ImportQuery(Body, frozen=True):
     create: bool = False  # otherwise, the response only shows what would be created
     days: Annotated[int, Meta(ge=1, le=DAYS_MAX)] = DAYS
+    members_only: Hiding = ""  # empty: the site's default for new accounts, and no change for the others
+    group_column: Annotated[str, Meta(max_length=CELL_MAX)] = ""  # the heading of the column with groups
+    confirm: Annotated[str, Meta(max_length=CONFIRM_MAX)] = ""  # of the `matches`: LINE:USERNAME,…
 
 
 class NotJoined(msgspec.Struct, frozen=True):
@@ -45,14 +51,17 @@ class NotJoined(msgspec.Struct, frozen=True):
 )  # fmt: skip
 async def import_accounts(node: Node, request: Request, caller: Caller, query: ImportQuery) -> Response:
     try:
-        listed = await read_list(await read_whole(request, BYTES_MAX))
+        listed = await read_list(await read_whole(request, BYTES_MAX), query.group_column)
     except NotAList as error:
         finding = error.finding
         where = f"line {finding.line}: " if finding.line else ""
         raise Problem("invalid_field", where + explain(finding, english())) from None
-    planned = await plan_accounts(node, listed)
+    confirmed = frozenset(query.confirm.lower().replace(",", " ").split())
+    if wrong := sorted(text for text in confirmed if not re.fullmatch(r"[0-9]+:[\w.]+", text)):
+        raise Problem("invalid_field", f"confirm: want LINE:USERNAME, such as 2:anna, not {wrong[0][:40]!r}")
+    planned = await plan_list(node, listed, ListChoices(query.members_only, query.group_column, confirmed))
     if query.create:
-        planned = await create_accounts(caller, planned, query.days)
+        planned = await carry_out(caller, planned, query.days)
     caller.note.is_change = False  # a preview is not logged, and the action logs an import
     return render(await import_result(node, listed, planned, created=query.create))
 

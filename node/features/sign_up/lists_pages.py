@@ -3,12 +3,15 @@
 The server keeps nothing between the preview and the import: the preview's form contains the list.
 """
 
-from typing import Final
+from typing import Final, get_args
 
 import trio
+from blake3 import blake3
 
+from cluster.partition.commands import Refused
 from node.features.sign_up.imported_account_commands import JOINED, NEW
-from node.features.sign_up.list_actions import DAYS, create_accounts, plan_accounts, read_list
+from node.features.sign_up.list_actions import DAYS, read_list
+from node.features.sign_up.list_choice_actions import Hiding, ListChoices, ListPlan, carry_out, plan_list
 from node.features.sign_up.list_views import (
     ImportedPerson,
     explain,
@@ -17,8 +20,9 @@ from node.features.sign_up.list_views import (
     users_not_joined,
 )
 from node.features.sign_up.lists.errors import Finding, NotAList
-from node.features.sign_up.lists.reading import BYTES_MAX
+from node.features.sign_up.lists.reading import BYTES_MAX, PEOPLE_MAX
 from node.features.sign_up.lists.writing import write_table
+from node.http.bodies import FORM_PARTS_MAX
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
@@ -57,27 +61,51 @@ def choice_page(node: Node, web: Web, request: Request, wrong: Finding | None = 
 @routes.add("POST", IMPORT, "Check a list, or create the accounts", admins_only=True)
 async def import_list(node: Node, web: Web, request: Request, caller: Caller) -> Response:
     fields, files = await session_upload(
-        web, request, *STALE, files=("list",), bytes_max=FORM_BYTES_MAX + BYTES_MAX
-    )
-    data = files.get("list", b"")
+        web, request, *STALE, files=("list",), bytes_max=FORM_BYTES_MAX + BYTES_MAX,
+        parts_max=FORM_PARTS_MAX + PEOPLE_MAX,
+    )  # fmt: skip
+    choices, t = _choices(fields), web.words(request)
     try:
-        listed = await read_list(data)
+        listed = await read_list(files.get("list", b""), choices.group_column)
+        planned = await plan_list(node, listed, choices)
     except NotAList as error:
         return choice_page(node, web, request, error.finding)
-    planned = await plan_accounts(node, listed)
-    if fields.get("do") == "create":
-        await create_accounts(caller, planned, DAYS)
+    except Refused as refusal:
+        if refusal.code != "conflict":
+            raise
+        return choice_page(node, web, request, Finding(0, "needs_upgrade"))
+    previewed, creates = _version(planned), fields.get("do") == "create"
+    if creates and fields.get("previewed", "") == previewed:
+        if remarks := [explain(finding, t) for finding in (await carry_out(caller, planned, DAYS)).findings]:
+            return admin_page(web, request, "admin_import_unfilled.html", remarks=remarks)
         return web.redirect(LINKS)
-    t = web.words(request)
     findings = findings_of(listed, planned)
-    named = [plan for plan in planned if plan.username]
+    named = [plan for plan in planned.people if plan.username]
     return admin_page(
         web, request, "admin_import_preview.html", people=named, headings=listed.headings,
         encoding=fields.get("encoding", listed.encoding), text=listed.text,
+        plan=planned, choices=choices, previewed=previewed, is_outdated=creates,
         left_out=[(finding.line, explain(finding, t)) for finding in findings if finding.is_skipped],
         remarks=[(finding.line, explain(finding, t)) for finding in findings if not finding.is_skipped],
         new=sum(plan.state == NEW for plan in named), joined=sum(plan.state == JOINED for plan in named),
     )  # fmt: skip
+
+
+def _choices(fields: dict[str, str]) -> ListChoices:
+    hiding: Hiding = next((known for known in get_args(Hiding) if known == fields.get("members_only")), "")
+    confirmed = frozenset(
+        f"{name.removeprefix('confirm_')}:{username.lower()}"
+        for name, username in fields.items()
+        if name.startswith("confirm_")
+    )
+    return ListChoices(hiding, fields.get("group_column", ""), confirmed)
+
+
+def _version(plan: ListPlan) -> str:
+    """Return a text that changes with the groups and matches, so that the admin sees them first."""
+    groups = [(group.name, group.id, group.joining, group.leaders) for group in plan.groups]
+    matches = [(match.line, match.username) for match in plan.matches]
+    return blake3(repr((groups, matches)).encode()).hexdigest() if groups or matches else ""
 
 
 @routes.add("GET", LINKS, "The links of people who have not signed in yet, to print", admins_only=True)

@@ -110,3 +110,19 @@ def test_the_site_has_texts_colours_and_a_logo(operator, data, tmp_path):
     assert site["logo"] and (site["dark_logo"], site["logo_only"], site["accent"]) == ("", False, "")
     operator.type("site", "logo", "--remove", "--data", data)
     assert json.loads(operator.type("site", "show", "--json", "--data", data).stdout)["logo"] == ""
+
+
+def test_a_list_fills_groups_with_accounts_for_members_only(operator, data, tmp_path):
+    (tmp_path / "crew.csv").write_text("Name;Boot & Crew\nIda Berg;Möwe\n")
+    words = ("account", "import", tmp_path / "crew.csv")
+    assert "will be public" in operator.type(*words, "--create", "--data", data).stderr
+    words += ("--group-column", "boot & crew", "--members-only", "lock")
+    seen = operator.type(*words, "--data", data)
+    assert "Möwe" in seen.stdout and "--confirm 2:ida.berg" in seen.stderr and "not used" not in seen.stderr
+    assert operator.ask(*words, "--create", "--confirm", "2:ida.berg")["groups"][0]["added"] == 1
+    operator.type("account", "members-only", "unlock", "ida.berg", "nobody", "--data", data, code=3)
+    assert operator.ask("account", "show", "ida.berg")["members_only_locked"]
+    unlocked = operator.type("account", "members-only", "unlock", "ida.berg", "--data", data)
+    assert unlocked.stdout.split()[-3:] == ["ida.berg", "yes", "no"]
+    for choice in ("members-only", "public"):
+        assert operator.ask("site", "set", "--new-accounts", choice)["new_accounts"] == choice

@@ -89,6 +89,7 @@ class Person(msgspec.Struct, frozen=True):
     group: str
     identity: str  # what the same person has in the next list
     other_identities: tuple[str, ...] = ()  # what earlier lists may have had, with other columns
+    member_groups: tuple[str, ...] = ()  # from the column that the admin has chosen
 
 
 class PeopleList(msgspec.Struct, frozen=True):
@@ -105,8 +106,8 @@ class _Row(msgspec.Struct, frozen=True):
     width: int  # with them
 
 
-def read_people(data: bytes) -> PeopleList:
-    """Raises NotAList."""
+def read_people(data: bytes, group_column: str = "") -> PeopleList:
+    """`group_column` is the heading of the columns with `member_groups`. Raises NotAList."""
     reading = decode_table(data)
     text = reading.text.replace("\r\n", "\n").replace("\r", "\n")
     if not text.strip():
@@ -124,12 +125,14 @@ def read_people(data: bytes) -> PeopleList:
         findings.append(Finding(line, "doubtful_letters", {"name": word, "other": other}))
     headings = tuple(zip(rows[at].cells, layout.meanings, strict=True))
     findings += _check_whole_names(rows[at], rows[at + 1 : at + SAMPLE_ROWS], layout)
+    chosen = _columns_named(rows[at], group_column) if group_column else []
     for row in rows[at + 1 :]:
         if row.cells == rows[at].cells:
             continue  # the headings again, after a page break
         parsed = _person(row, layout, rows[at].width)
         if isinstance(parsed, Person):
-            people.append(parsed)
+            names = tuple(cell for number, cell in enumerate(row.cells) if cell and number in chosen)
+            people.append(msgspec.structs.replace(parsed, member_groups=names))
             if LOST.search(parsed.display_name):
                 findings.append(Finding(parsed.line, "lost_letters", {"name": parsed.display_name}))
             if ROUNDED.fullmatch(number := layout.cell(row.cells, columns.ID)):
@@ -182,6 +185,16 @@ def _find_headings(rows: Sequence[_Row]) -> tuple[Columns, int]:
     return max(
         with_people, key=lambda candidate: (candidate[0].known, -candidate[1]), default=(Columns(()), 0)
     )
+
+
+def _columns_named(headings: _Row, heading: str) -> list[int]:
+    """Raises NotAList if there is none."""
+    chosen = _clean(heading).casefold()
+    numbers = [number for number, cell in enumerate(headings.cells) if cell and cell.casefold() == chosen]
+    if not numbers:
+        found = ", ".join(filter(None, headings.cells))[:200]
+        raise NotAList("no_such_column", headings.line, name=heading[:60], found=found)
+    return numbers
 
 
 # --- people ----------------------------------------------------------------------------------------------
@@ -255,6 +268,10 @@ def _identities(number: str, username: str, email: str, name: str, group: str) -
     return list(dict.fromkeys(identities))
 
 
+def is_only_a_name(identity: str) -> bool:
+    return identity.startswith(f"{columns.FULL}:")
+
+
 def _split(full: str, is_last_first: bool) -> tuple[str, str]:
     """First and last name of a full one; a single name is the first."""
     words = full.split()
@@ -291,13 +308,17 @@ def _distinct(people: list[Person]) -> tuple[list[Person], list[Finding]]:
     usernames: set[str] = set()
     findings: list[Finding] = []
     for one in people:
-        if one.identity.startswith(f"{columns.FULL}:") and len(groups[one.identity]) > 1:
+        if is_only_a_name(one.identity) and len(groups[one.identity]) > 1:
             one = msgspec.structs.replace(one, identity=f"{one.identity}\n{one.group}")
         if names[one.display_name.casefold()] > 1:  # a name alone would mix them up
             by_id = tuple(other for other in one.other_identities if other.startswith(f"{columns.ID}:"))
             one = msgspec.structs.replace(one, other_identities=by_id)
         key = one.identity, one.display_name.casefold() if one.identity.startswith(f"{columns.ID}:") else ""
         if (before := kept.setdefault(key, one)) is not one:
+            further = tuple(name for name in one.member_groups if name not in before.member_groups)
+            if further and not is_only_a_name(one.identity) and one.display_name == before.display_name:
+                kept[key] = msgspec.structs.replace(before, member_groups=before.member_groups + further)
+                continue  # the list has a line for each group of a person
             values = {"name": one.display_name, "line": str(before.line)}
             findings.append(Finding(one.line, "repeated", values, is_skipped=True))
         elif one.username and validation.folded(one.username) in usernames:
