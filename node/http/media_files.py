@@ -25,6 +25,7 @@ from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.runtime.tokens import Signer, TokenError
 from node.social import blob_references
+from node.social.avatars import opens_avatar
 from node.social.media import SIGNED_S, VIDEO_SECONDS_MAX
 from node.social.records import BLOB_REFERENCES, Blob
 from node.social.visibility import allows_indexing
@@ -65,6 +66,7 @@ class ViewQuery(Body, frozen=True):
     expires: int | None = None
     signature: str | None = None
     passing: int | None = None  # of a story or message: devices keep no copy for offline use (`sw.js`)
+    avatar: str | None = None  # in place of a signature, for the avatar of an account for members only
 
 
 _NO_QUERY: Final = ViewQuery()
@@ -127,7 +129,11 @@ def resolve(
         query = parse_query(ViewQuery, arguments) if arguments else _NO_QUERY
     except Problem:
         raise Problem("not_found") from None
-    if not served.public:
+    if not served.public and query.avatar:
+        with node.database.read() as rows:
+            if not opens_avatar(rows, digest, query.avatar):
+                raise Problem("not_found")
+    elif not served.public:
         check_signature(node.signer, name, query)
         with node.database.read() as rows:
             if is_withheld(rows, digest, query.viewer or 0, is_moderator=query.viewer == MODERATORS):

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, TypeVar
 from urllib.parse import urlsplit
 
@@ -24,7 +24,7 @@ from node.runtime.rate_limits import Limits, Proxies
 from node.runtime.settings import Settings
 from node.runtime.site_settings import Site, SiteReader
 from node.runtime.tokens import Keyring, Signer, TokenVerifier
-from node.social import people, validation
+from node.social import avatars, people, validation
 from node.social.people import AvatarUrl
 from storage.blob_cache import BlobCache, CacheReader
 from storage.blobs import Blobs
@@ -78,9 +78,8 @@ class ReadNode:
 
     @cached_property
     def avatar_url(self) -> AvatarUrl:
-        """Avatars are public, even those of private accounts."""
-        start = self.settings.http.files_url
-        return lambda _, avatar: f"{start}{avatar.jpeg.hex()}.jpeg"
+        http = self.settings.http
+        return partial(avatars.avatar_url, http.public_url.rstrip("/") + "/media/", http.files_url)
 
 
 @dataclass(frozen=True)

@@ -54,7 +54,7 @@ from node.social.records import (
     User,
 )
 from node.social.state_machine import encode
-from node.social.visibility import is_closed
+from node.social.visibility import has_signed_files, is_members_only
 from storage.ids import partition_of
 from storage.rows import Reader
 
@@ -115,12 +115,12 @@ def check_text(name: str, text: str, limit: int) -> None:
 
 def has_public_posts(user: User | None) -> bool:
     """Return whether everybody may see the posts of the account."""
-    return user is not None and user.state == "active" and not is_closed(user)
+    return user is not None and user.state == "active" and not has_signed_files(user)
 
 
 def has_public_avatar(user: User | None) -> bool:
     """Return whether everybody may see the account's avatar; true for private accounts too."""
-    return user is not None and user.state == "active"
+    return user is not None and user.state == "active" and not is_members_only(user)
 
 
 def get(rows: Reader, owner: int, media: int) -> Media | None:

@@ -44,7 +44,6 @@ from node.social.records import (
     SESSIONS,
     TIMELINE_HEADS,
     USERS,
-    Avatar,
     Counts,
     Credential,
     FollowingEdge,
@@ -52,10 +51,10 @@ from node.social.records import (
     User,
 )
 from node.social.validation import folded
-from node.social.visibility import is_closed, is_remote, listed, user_not_found
+from node.social.visibility import STRANGERS, existing, is_closed, is_remote, listed, user_not_found
 from storage.rows import Reader
 
-AvatarUrl = Callable[[int, Avatar], str]  # (user id, avatar) → its URL
+AvatarUrl = Callable[[User], str | None]  # returns the URL of an account's avatar
 
 NOBODY: Final = visibility.NOBODY
 TIME_MS_MAX: Final = 253_402_300_799_999  # the end of the year 9999
@@ -227,20 +226,20 @@ def user_views(
     users, guesses = list(users), exactness.guesses
     by_key = USERS.get_many(rows, [UserKey(user) for user in users])  # any order: shard by shard
     accounts = {key.user: account for key, account in by_key.items()}
-    shown = listed(rows, accounts, viewer) if lists else accounts.keys()
-    alive = [user for user in users if user in shown and accounts[user].state == "active"]
+    shown = listed(rows, accounts, viewer) if lists else existing(accounts, viewer)
+    alive = [user for user in users if user in shown]
     blocked: set[int] = set()
     mine: dict[FollowingKey, FollowingEdge] = {}
     to_me: set[int] = set()
     my_mutes: set[int] = set()
     my_friends: set[int] = set()
-    if viewer != NOBODY:
+    if viewer not in STRANGERS:
         blocked = {key.user for key in BLOCKS.get_many(rows, [BlockKey(user, viewer) for user in alive])}
     # While accounts are being fetched, the same round gets the other rows of all.
     seen = [user for user in alive if user not in blocked] if exactness.guesses == guesses else users
     numbers = COUNTS.get_many(rows, [CountsKey(user) for user in seen])
     heads = TIMELINE_HEADS.get_many(rows, [TimelineHeadKey(user) for user in seen])
-    if viewer != NOBODY:
+    if viewer not in STRANGERS:
         mine = FOLLOWING.get_many(rows, [FollowingKey(viewer, user) for user in seen])
         followers = FOLLOWERS.get_many(rows, [FollowerKey(viewer, user) for user in seen])
         to_me = {key.viewer for key in followers}
@@ -294,7 +293,7 @@ def _view(
         username=account.username,
         display_name=account.display_name,
         bio=account.bio,
-        avatar_url=avatar_url(user, account.avatar) if account.avatar else None,
+        avatar_url=avatar_url(account) if account.avatar else None,
         private=private,
         role=account.role,
         follower_count=numbers.followers,
@@ -319,7 +318,7 @@ def short_users(rows: Reader, users: Iterable[int], avatar_url: AvatarUrl) -> di
             str(key.user),
             account.username,
             account.display_name,
-            avatar_url(key.user, account.avatar) if account.avatar else None,
+            avatar_url(account) if account.avatar else None,
         )
         for key, account in accounts.items()
         if account.state == "active"

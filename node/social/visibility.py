@@ -10,6 +10,10 @@ a viewer, the result is the same as if it did not exist. `viewer` is NOBODY for 
 A comment is visible to those who see its post and belong to the audience for which it was written, so opening
 a post or an account does not open its comments (`withheld_comments`).
 
+An account for members only is hidden from NOBODY and SERVERS. So code that computes something once for all
+members reads as ANY_MEMBER. The owner's partition cannot tell that a viewer is a remote account, so
+`federation/` keeps those away, as from any account that does not federate.
+
 Visitors see only those posts and comments of a remote account that its server shows on the web.
 
 Muted people are visible, but feeds, notifications and suggestions leave them out (`muted`).
@@ -64,6 +68,10 @@ NOBODY: Final = 0  # in place of a viewer's id
 GUESTS: Final = (1 << 63) - 2
 # In place of a viewer's id: other servers that got the files of a post for followers.
 SERVERS: Final = GUESTS - 1
+# In place of a viewer's id: sees what visitors see, and also the accounts for members only. It has no rows.
+ANY_MEMBER: Final = GUESTS - 2
+STRANGERS: Final = (NOBODY, ANY_MEMBER)  # they follow and block nobody
+OUTSIDERS: Final = (NOBODY, SERVERS)  # for them, accounts for members only do not exist
 REMOVED: Final = "removed"  # `PostMore.hidden` of a post that will be deleted
 
 
@@ -90,6 +98,18 @@ def is_remote(user: User) -> bool:
 def is_members_only(user: User) -> bool:
     """Return whether the account does not exist for visitors and other servers."""
     return user.more is not None and bool(user.more.members_only)
+
+
+def members_only_period(user: User | None) -> range:
+    """Return the ids that were minted while the account was for members only, if that has ended. What others
+    added to its posts and albums then stays hidden from visitors."""
+    period = user.more.members_only_period if user and user.more and not user.more.members_only else None
+    return range(*period or (0,))
+
+
+def members_only_among(rows: Reader, users: Iterable[int]) -> set[int]:
+    accounts = USERS.get_many(rows, [UserKey(user) for user in users])
+    return {key.user for key, account in accounts.items() if is_members_only(account)}
 
 
 def has_chosen_federation(user: User, since_ms: int) -> bool:
@@ -120,21 +140,36 @@ def is_closed(user: User) -> bool:
     return user.private or is_limited(user)
 
 
+def has_signed_files(user: User) -> bool:
+    """Return whether visitors see no post of the account, so that the URLs of all its photos are signed."""
+    return user.private or (user.more is not None and (is_limited(user) or is_members_only(user)))
+
+
 def allows_indexing(rows: Reader, owner: int) -> bool:
     """Return whether search engines may list what visitors see of the account, if the site allows them."""
     user = USERS.get(rows, UserKey(owner))
-    if user is None or user.state != "active" or is_closed(user) or is_remote(user):
+    if user is None or user.state != "active" or has_signed_files(user) or is_remote(user):
         return False
     return user.more is None or not user.more.refuses_indexing
 
 
+def existing(accounts: Mapping[int, User], viewer: int) -> set[int]:
+    """Return those of the accounts that are active, and exist for the viewer. The caller checks blocks."""
+    is_outsider = viewer in OUTSIDERS
+    return {
+        user
+        for user, account in accounts.items()
+        if account.state == "active" and not (is_outsider and account.more and is_members_only(account))
+    }
+
+
 def listed(rows: Reader, accounts: Mapping[int, User], viewer: int) -> set[int]:
     """Return the active ones of these accounts that lists show to the viewer. The caller checks blocks."""
-    active = {user for user, account in accounts.items() if account.state == "active"}
+    active = existing(accounts, viewer)
     limited = {user for user in active if user != viewer and is_limited(accounts[user])}
     if not limited:
         return active
-    edges = [FollowerKey(user, viewer) for user in limited] if viewer != NOBODY else []
+    edges = [FollowerKey(user, viewer) for user in limited] if viewer not in STRANGERS else []
     return active - limited | {key.author for key in FOLLOWERS.get_many(rows, edges)}
 
 
@@ -149,18 +184,18 @@ def account_access(rows: Reader, owner: int, viewer: int) -> Access:
         return _HIDDEN
     if owner == viewer:
         return Access(account=True, posts=True)
-    if hidden_between(rows, owner, viewer):
+    if (viewer in OUTSIDERS and user.more and is_members_only(user)) or hidden_between(rows, owner, viewer):
         return _HIDDEN
     if viewer in (GUESTS, SERVERS):
         return Access(account=True, posts=viewer == SERVERS or not is_limited(user))
     closed = is_closed(user)
-    follows = closed and viewer != NOBODY and FOLLOWERS.has(rows, FollowerKey(owner, viewer))
+    follows = closed and viewer not in STRANGERS and FOLLOWERS.has(rows, FollowerKey(owner, viewer))
     return Access(account=True, posts=not closed or follows)
 
 
 def hidden_between(rows: Reader, owner: int, viewer: int) -> bool:
     """Return whether one of the two blocks the other, according to the owner's partition."""
-    return viewer != NOBODY and BLOCKS.has(rows, BlockKey(owner, viewer))
+    return viewer not in STRANGERS and BLOCKS.has(rows, BlockKey(owner, viewer))
 
 
 def require_access(rows: Reader, owner: int, viewer: int) -> None:
@@ -176,7 +211,7 @@ def require_access(rows: Reader, owner: int, viewer: int) -> None:
 def muted(rows: Reader, viewer: int, users: Iterable[int]) -> set[int]:
     """Return those of the users whom the viewer muted. Feeds, notifications and everything that suggests
     something leave them out."""
-    if viewer in (NOBODY, GUESTS):
+    if viewer in (NOBODY, GUESTS, ANY_MEMBER):
         return set()
     return {key.other for key in MUTES.get_many(rows, [MuteKey(viewer, user) for user in users])}
 
@@ -201,7 +236,7 @@ def is_remote_post(post: Post) -> bool:
 
 def is_for_members(rows: Reader, post_id: int, post: Post, viewer: int) -> bool:
     """Return whether the viewer is a visitor, and the post's own server hides it from the web."""
-    if viewer not in (NOBODY, GUESTS) or not is_remote_post(post):
+    if viewer not in (NOBODY, GUESTS, ANY_MEMBER) or not is_remote_post(post):
         return False
     switches = SWITCHES.get(rows, SwitchesKey(post_id))
     author = USERS.get(rows, UserKey(post.author))
@@ -262,7 +297,7 @@ def withheld_comments(rows: Reader, post_id: int, comment_ids: Iterable[int], vi
     """Return those of a post's comments that were written neither for the viewer nor by the viewer. The
     caller checks the post, and the accounts of the writers."""
     comments = list(comment_ids)
-    withheld = _comments_for_members(rows, post_id, comments) if viewer in (NOBODY, GUESTS) else set()
+    withheld = comments_for_members(rows, post_id, comments) if viewer in (NOBODY, GUESTS) else set()
     kept = COMMENT_AUDIENCES.get_many(rows, [CommentAudienceKey(post_id, comment) for comment in comments])
     if not kept:
         return withheld
@@ -273,16 +308,29 @@ def withheld_comments(rows: Reader, post_id: int, comment_ids: Iterable[int], vi
     }
 
 
-def _comments_for_members(rows: Reader, post_id: int, comment_ids: list[int]) -> set[int]:
+def comments_for_members(rows: Reader, post_id: int, comment_ids: list[int]) -> set[int]:
+    """Return the comments that visitors do not see, because of their writers or of the post's author."""
+    post = POSTS.get(rows, PostKey(post_id)) if comment_ids else None
     comments = COMMENTS.get_many(rows, [CommentKey(post_id, comment) for comment in comment_ids])
-    accounts = USERS.get_many(rows, [UserKey(row.author) for row in comments.values()])
+    if post is None:
+        return set()
+    accounts = USERS.get_many(
+        rows, [UserKey(post.author), *(UserKey(row.author) for row in comments.values())]
+    )
+    period = members_only_period(accounts.get(UserKey(post.author)))
+    hidden = {key.user for key, account in accounts.items() if is_members_only(account)}
+    among_members = {
+        key.comment
+        for key, row in comments.items()
+        if row.author in hidden or (key.comment in period and row.author != post.author)
+    }
     writers = {
         CommentMarksKey(post_id, key.comment): writer
         for key, row in comments.items()
         if _hides_from_web(writer := accounts.get(UserKey(row.author)), is_unlisted=True)
     }
     marks = COMMENT_MARKS.get_many(rows, list(writers)) if writers else {}
-    return {
+    return among_members | {
         key.comment
         for key, writer in writers.items()
         if _hides_from_web(writer, is_unlisted=key in marks and marks[key].is_unlisted)
@@ -356,7 +404,7 @@ def audiences(rows: Reader, author: int, viewer: int) -> tuple[str, ...]:
         return AUDIENCES
     if viewer in (GUESTS, SERVERS):
         return AUDIENCES[:2]
-    if viewer == NOBODY or not FOLLOWERS.has(rows, FollowerKey(author, viewer)):
+    if viewer in STRANGERS or not FOLLOWERS.has(rows, FollowerKey(author, viewer)):
         return AUDIENCES[:1]
     return AUDIENCES[:3] if CLOSE_FRIENDS.has(rows, CloseFriendKey(author, viewer)) else AUDIENCES[:2]
 
@@ -370,6 +418,11 @@ def is_addressed(rows: Reader, post: Post, viewer: int) -> bool:
 def is_public(post: Post, author: User) -> bool:
     """Return whether everybody may see the post of this active account. Otherwise, the URLs of its files must
     be signed."""
+    return bool(post.published) and not audience_of(post) and not has_signed_files(author)
+
+
+def is_for_all_members(post: Post, author: User) -> bool:
+    """Return whether every member may see the post of this active account."""
     return bool(post.published) and not audience_of(post) and not is_closed(author)
 
 

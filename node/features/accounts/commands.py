@@ -244,6 +244,7 @@ def put(apply: Apply, user: int, before: User, after: User) -> None:
     """Write a changed account, and update the rows that depend on it."""
     if after == before:
         return
+    after = opening_rows.note_members_only(apply, user, before, after)
     USERS.put(apply, UserKey(user), after)
     mention_rows.bind_mentions(apply, user, before.bio, after.bio)
     if after.state == "deleted":

@@ -1,12 +1,16 @@
-"""When a private account last became public. What others gave to its albums before is not opened with it."""
+"""When a private account last became public, and when an account was for members only. What others gave to it
+before is not opened with it."""
 
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
 from node.social.feature_levels import Level
+from node.social.records import User
 from node.social.state_machine import encode
+from node.social.visibility import is_members_only
 from storage.keys import Id, Key
 from storage.records import Codec
 from storage.rows import Reader, Table
@@ -35,6 +39,19 @@ def note_opening(apply: Apply, user: int) -> None:
         OPENINGS.put(apply, OpeningKey(user), apply.mint())
     if apply.level >= Level.VERSION_1_2:
         apply.add_work(encode(AccountOpened(user)))
+
+
+def note_members_only(apply: Apply, user: int, before: User, after: User) -> User:
+    """Return the account with its `members_only_period`. Several periods merge with the time between them."""
+    if after.more is None or after.state == "deleted" or is_members_only(before) == is_members_only(after):
+        return after
+    period = after.more.members_only_period
+    if is_members_only(after):
+        period = period or (apply.mint(), 0)
+    else:
+        period = period[0] if period else 0, apply.mint()
+        apply.add_work(encode(AccountOpened(user)))
+    return replace(after, more=replace(after.more, members_only_period=period))
 
 
 def clear(apply: Apply, user: int) -> None:

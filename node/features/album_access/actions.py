@@ -22,7 +22,7 @@ from node.social.audiences import (
 from node.social.feature_levels import Level
 from node.social.keys import CommentPostKey
 from node.social.records import COMMENT_POSTS
-from node.social.visibility import NOBODY, account_access, remote_among
+from node.social.visibility import ANY_MEMBER, account_access, remote_among
 from storage.ids import partition_of
 
 IN_ALBUM: Final = "in album"  # the `step` of the second command
@@ -45,7 +45,8 @@ async def find_album(caller: Caller, post: int, *, album: int = 0, comment: int 
         albums = [
             InAlbum(
                 album_id,
-                row.audience or (EVERYONE if account_access(rows, row.owner, NOBODY).posts else FOLLOWERS),
+                row.audience
+                or (EVERYONE if account_access(rows, row.owner, ANY_MEMBER).posts else FOLLOWERS),
             )
             for (album_id, row), shown in in_albums(rows, post, user)
             if is_upload(shown.post) and album in (0, album_id)

@@ -27,7 +27,7 @@ from node.social.guest_links import links_of
 from node.social.keys import FollowerKey, UserKey
 from node.social.records import FOLLOWERS as FOLLOWER_EDGES
 from node.social.records import USERS
-from node.social.visibility import GUESTS, NOBODY
+from node.social.visibility import GUESTS, NOBODY, members_only_period
 from storage.keys import U64, Id, Key
 from storage.records import Codec
 from storage.rows import Present, Reader, Table
@@ -120,6 +120,8 @@ def is_public(reach: Reach) -> bool:
 def includes(rows: Reader, consent: Consent, owner: int, viewer: int, link: int) -> bool:
     """Return whether the consent covers the viewer. `link` is that of a guest."""
     reach = consent.reach
+    if viewer == NOBODY and _is_for_members(rows, consent, owner):
+        return False
     if is_public(reach) or viewer == owner or viewer in reach.contributors:
         return True
     if viewer in (GUESTS, NOBODY):
@@ -137,13 +139,18 @@ def is_narrower(rows: Reader, consent: Consent, owner: int, present: Reach) -> b
     """Return whether somebody in the present reach may be outside of the consent."""
     given = consent.reach
     if is_public(given):
-        return False
+        return is_public(present) and _is_for_members(rows, consent, owner)
     if present.newest_link > given.newest_link or not {*present.contributors} <= {*given.contributors}:
         return True
     if is_public(present) or is_wider(_audience(present), _audience(given)):
         return True
     is_for_followers = without_group(present.audience) != ME
     return given.is_private and is_for_followers and last_opening(rows, owner) > consent.id
+
+
+def _is_for_members(rows: Reader, consent: Consent, owner: int) -> bool:
+    """Return whether the owner's account was for members only at the time, and is not any more."""
+    return consent.id in members_only_period(USERS.get(rows, UserKey(owner)))
 
 
 def _audience(reach: Reach) -> str:

@@ -39,14 +39,17 @@ from node.social.hiding import REVIEW
 from node.social.keys import CommentAudienceKey, CommentKey, PostKey, UserKey
 from node.social.records import COMMENTS, POSTS, USERS, Comment, Post, PostMedia, PostMore, User
 from node.social.visibility import (
+    ANY_MEMBER,
     GUESTS,
     NOBODY,
     SERVERS,
     account_access,
+    comments_for_members,
     find_post,
     hidden_between,
     is_gone,
     is_limited,
+    members_only_period,
     muted,
     withheld_comments,
 )
@@ -84,7 +87,9 @@ def find_shown(rows: Reader, within: Listed, media: int, viewer: int, link: int 
         return None
     is_full_size = viewer != GUESTS or 0 < album.full_links_from <= link
     # A guest link opens only the posts of its maker.
-    if not find_post(rows, photo.post, NOBODY if viewer == GUESTS and photo.by != album.owner else viewer):
+    if not find_post(
+        rows, photo.post, ANY_MEMBER if viewer == GUESTS and photo.by != album.owner else viewer
+    ):
         if not may_be_shown(rows, post, viewer):
             return None
         if photo.by != album.owner:
@@ -237,9 +242,18 @@ def closed_comments(rows: Reader, post_id: int, comment_ids: Iterable[int], view
             kept.album
             and (album := albums.get(kept.album.id))
             and (viewer in album.contributors or belongs_to(rows, kept.album.audience, album.owner, viewer))
+            and not (viewer == NOBODY and _was_among_members(rows, key.comment, kept.writer, album.owner))
         ):
             withheld.remove(key.comment)
+    if viewer == NOBODY:  # no album opens these
+        withheld |= comments_for_members(rows, post_id, [key.comment for key in keys])
     return withheld
+
+
+def _was_among_members(rows: Reader, comment_id: int, writer: int, owner: int) -> bool:
+    """Return whether somebody else wrote a comment while the album's owner was for members only. The ids are
+    from two partitions, so the period's ends are only as exact as their leaders' clocks."""
+    return writer != owner and comment_id in members_only_period(USERS.get(rows, UserKey(owner)))
 
 
 def open_comment(rows: Reader, post_id: int, comment_id: int, viewer: int) -> Comment | None:

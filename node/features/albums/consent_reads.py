@@ -18,9 +18,9 @@ from node.features.album_access.consent_rows import (
 from node.features.album_access.reads import Listed, is_listed, may_be_shown
 from node.features.album_access.rows import ALBUM_PHOTOS, AlbumPhoto
 from node.features.albums.reads import needs_consent
-from node.social.keys import PostKey
-from node.social.records import POSTS
-from node.social.visibility import GUESTS, NOBODY, find_post, hidden_between
+from node.social.keys import PostKey, UserKey
+from node.social.records import POSTS, USERS
+from node.social.visibility import ANY_MEMBER, GUESTS, find_post, hidden_between, members_only_period
 from storage.rows import Reader
 
 
@@ -44,7 +44,7 @@ def awaits_consent(rows: Reader, listed: Listed, viewer: int, link: int = 0) -> 
         (post := POSTS.get(rows, PostKey(photo.post)))
         and may_be_shown(rows, post, viewer)
         and not hidden_between(rows, owner, photo.by)
-        and not find_post(rows, photo.post, NOBODY if viewer == GUESTS else viewer)
+        and not find_post(rows, photo.post, ANY_MEMBER if viewer == GUESTS else viewer)
         for photo in _of_others(rows, listed, lambda given: not includes(rows, given, owner, viewer, link))
     )
 
@@ -63,7 +63,9 @@ def count_unlisted(rows: Reader, album_id: int, user: int) -> int:
 
 def _was_widened(rows: Reader, listed: Listed) -> bool:
     """Return False if the album's reach has not grown since it got photos, which spares reading them."""
-    return last_opening(rows, listed[1].owner) > listed[0] or GIVEN.has(rows, GivenKey(listed[0], EARLIER))
+    owner = listed[1].owner
+    opening = max(last_opening(rows, owner), members_only_period(USERS.get(rows, UserKey(owner))).stop)
+    return opening > listed[0] or GIVEN.has(rows, GivenKey(listed[0], EARLIER))
 
 
 def _of_others(rows: Reader, listed: Listed, is_meant: Callable[[Consent], bool]) -> Iterator[AlbumPhoto]:

@@ -9,7 +9,7 @@ from node.features.albums.photographer_reads import Contributions, Downloadable,
 from node.runtime.derived_values import DerivedValues
 from node.runtime.node import ReadNode
 from node.runtime.problems import Problem
-from node.social.visibility import GUESTS
+from node.social.visibility import GUESTS, members_only_among
 from storage.ids import IdError, parse_id
 from storage.rows import Reader
 
@@ -34,14 +34,18 @@ def media_by(
 def survey_album(
     node: ReadNode, rows: Reader, listed: Listed, viewer: int, link: int, by: str, *, may_download: bool
 ) -> tuple[list[int], Downloadable]:
-    """Return all photographers that the viewer sees, and how many photos within the filter are offered."""
+    """Return the photographers named to the viewer, and how many photos within the filter are offered."""
     derived, chosen = node.hot.values_for(rows), _parse(by) if by else None
 
     def compute(rows: Reader) -> tuple[list[int], Downloadable]:
         survey = Survey(rows, listed, _contributions(derived, rows, listed[0]), viewer, link)
         photographers = survey.photographers()
-        offering = [user for user in photographers if may_download and chosen in (None, user)]
-        return photographers, survey.downloadable(offering)
+        unnamed = (
+            members_only_among(rows, {*photographers} - {GUESTS, listed[1].owner}) if viewer == GUESTS else ()
+        )
+        named = [user for user in photographers if user not in unnamed]
+        offering = photographers if chosen is None else [user for user in named if user == chosen]
+        return named, survey.downloadable(offering if may_download else [])
 
     name = "album survey", listed[0], viewer, link, chosen, may_download
     return derived.get(rows, name, compute, stamp=listed[1])

@@ -34,9 +34,11 @@ from node.social.keys import PostKey, UserKey
 from node.social.media import FAILED
 from node.social.records import POSTS, USERS, Post
 from node.social.visibility import (
+    ANY_MEMBER,
     GUESTS,
     NOBODY,
     find_post,
+    is_members_only,
     muted,
 )
 from storage.ids import partition_of
@@ -121,7 +123,7 @@ def is_hidden_upload(rows: Reader, post_id: int, viewer: int) -> bool:
         post is None
         or not is_upload(post)
         or find_post(rows, post_id, viewer)
-        or find_post(rows, post_id, NOBODY)
+        or find_post(rows, post_id, ANY_MEMBER)
     ):
         return False
     for key, _ in list(islice(ALBUM_USES.scan(rows, post_id), READ_MAX)):
@@ -137,7 +139,7 @@ def is_hidden_upload(rows: Reader, post_id: int, viewer: int) -> bool:
 def needs_consent(rows: Reader, post_id: int) -> bool:
     """Return whether the post is an upload that is not public by itself. Reads the author's rows only."""
     post = POSTS.get(rows, PostKey(post_id))
-    return post is not None and is_upload(post) and not find_post(rows, post_id, NOBODY)
+    return post is not None and is_upload(post) and not find_post(rows, post_id, ANY_MEMBER)
 
 
 def uploads_of_others(rows: Reader, listed: Listed, by: int = 0) -> Iterator[int]:
@@ -169,6 +171,12 @@ def is_downloadable(rows: Reader, shown: Shown, viewer: int) -> bool:
     return viewer != NOBODY and shown.is_full_size and may_download(rows, author, reader, shown.post)
 
 
+def is_credited(shown: Shown, viewer: int) -> bool:
+    """Return whether the viewer may learn the author of a photo. Guests learn of an account for members only
+    just if it made their link, as the album's owner."""
+    return viewer != GUESTS or shown.post.author == shown.owner or not is_members_only(shown.author)
+
+
 def file_name(shown: Shown, viewer: int) -> str:
     """Return the name of an uploaded file, which only its author and the album's owner get."""
     more = shown.photo.more
@@ -191,7 +199,7 @@ def count_reduced(rows: Reader, album_id: int, user: int) -> int:
     own = [photo for _, photo in ALBUM_PHOTOS.scan(rows, album_id) if photo.by == user]
     keys = [PostKey(photo.post) for photo in own if not has_full_size(rows, album_id, photo)]
     return sum(
-        is_upload(post) and not find_post(rows, key.post, NOBODY)
+        is_upload(post) and not find_post(rows, key.post, ANY_MEMBER)
         for key, post in POSTS.get_many(rows, keys).items()
     )
 

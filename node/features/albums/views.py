@@ -19,6 +19,7 @@ from node.features.albums.reads import (
     count_reduced,
     file_name,
     find_cover,
+    is_credited,
     is_downloadable,
     photo_with_neighbours,
 )
@@ -65,7 +66,7 @@ class AlbumPhotoView(msgspec.Struct, frozen=True):
     id: str  # of the medium
     position: int  # in the album, from 1
     state: Literal["shown", "processing", "failed", "hidden"]
-    user: ShortUser | None = None
+    user: ShortUser | None = None  # guests do not get a contributor who is for members only
     post_id: str | None = None
     opens_post: bool = False  # you may see the post outside of the album, too
     caption: str = ""
@@ -152,7 +153,7 @@ def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> A
         id=str(photo.media),
         position=photo.position,
         state="shown" if files else "failed" if post.status == FAILED else "processing",
-        user=renderer.short_user(post.author, author),
+        user=renderer.short_user(post.author, author) if is_credited(photo.shown, viewer) else None,
         post_id=str(post_id),
         opens_post=viewer != GUESTS and find_post(rows, post_id, viewer) is not None,
         caption=post.caption,

@@ -19,7 +19,7 @@ from blake3 import blake3
 from node.blobs.opening import open_blob
 from node.features.album_access.reads import Listed, Shown, find_shown
 from node.features.albums.photographers import media_by
-from node.features.albums.reads import file_name, is_downloadable, shown_order
+from node.features.albums.reads import file_name, is_credited, is_downloadable, shown_order
 from node.features.archives.bundle import Bundle, BundledFile, StoredFile
 from node.features.archives.bundle_checksums import Checksums
 from node.features.archives.bundle_responses import (
@@ -138,7 +138,8 @@ def album_items(
         if medium is not None and photo.media not in items and (photo.owner == viewer or _has_file(medium)):
             guest = shown.photo.guest
             author = shown.author.username if guest is None else _safe(f"guest {guest}", AUTHOR_BYTES_MAX)
-            start = f"{positions[photo.media] if positions else len(items) + 1:04}-{author}"
+            start = f"{positions[photo.media] if positions else len(items) + 1:04}"
+            start += f"-{author}" if guest is not None or is_credited(shown, viewer) else ""
             stem = _safe(PurePosixPath(file_name(shown, viewer)).stem, NAME_BYTES_MAX - len(start.encode()))
             name = f"{start}-{stem}" if stem else start
             items[photo.media] = DownloadItem(name, photo, medium, offers_originals(shown.post), True)

@@ -6,7 +6,7 @@ from typing import Any
 from node.social import records
 from node.social.people import rfc3339
 from node.social.sections import is_visible, section, username_of
-from node.social.visibility import NOBODY
+from node.social.visibility import ANY_MEMBER
 from storage.rows import Reader
 
 
@@ -14,5 +14,5 @@ from storage.rows import Reader
 def blocks(rows: Reader, user: int) -> Iterator[Any]:
     """Only those that the person made: who blocks them is a fact about others."""
     for key, block in records.BLOCKS.scan(rows, user):
-        if block.by_user and is_visible(rows, key.other, NOBODY):
+        if block.by_user and is_visible(rows, key.other, ANY_MEMBER):
             yield {"username": username_of(rows, key.other), "since": rfc3339(block.since_ms)}

@@ -50,7 +50,7 @@ class Cards:
                 id=str(key.user),
                 username=account.username,
                 display_name=account.display_name,
-                avatar_url=web.node.avatar_url(key.user, account.avatar) if account.avatar else None,
+                avatar_url=web.node.avatar_url(account) if account.avatar else None,
                 private=is_closed(account),
                 followed_by_me=key.user in circle.followed,
             )

@@ -38,7 +38,7 @@ from node.social.records import (
     USERS,
     Post,
 )
-from node.social.visibility import NOBODY, find_posts, hidden_between, is_remote, remote_among
+from node.social.visibility import ANY_MEMBER, NOBODY, find_posts, hidden_between, is_remote, remote_among
 from storage.keys import after
 from storage.rows import Reader
 
@@ -317,6 +317,7 @@ def choose_people(
 ) -> list[Suggestion]:
     """Return the first of the ranked people who may be suggested, with photos that everybody may see."""
     unwanted = unsuggested_hashtags(rows)
+    stranger = NOBODY if circle.viewer == NOBODY else ANY_MEMBER
     chosen: list[Suggestion] = []
     guessed: list[Suggestion] = []  # the caller goes on with them, so that one round fetches their rows
     for user in ranked.users:
@@ -325,7 +326,7 @@ def choose_people(
         if hidden_between(rows, user, circle.viewer) or _requested(rows, circle, [user]):
             continue
         guesses = exactness.guesses
-        public = shared.get(rows, ("photos", user), partial(_photos, user), size=_size_of)
+        public = shared.get(rows, ("photos", user, stranger), partial(_photos, user, stranger), size=_size_of)
         photos = [post for post, hashtags in public if unwanted.isdisjoint(hashtags)][:PHOTOS_MAX]
         if not photos and exactness.guesses == guesses:
             continue
@@ -341,13 +342,13 @@ def choose_people(
     return chosen + guessed
 
 
-def _photos(user: int, rows: Reader) -> list[tuple[int, tuple[str, ...]]]:
+def _photos(user: int, stranger: int, rows: Reader) -> list[tuple[int, tuple[str, ...]]]:
     """Return the newest posts of a local account that are public and not sensitive, with their hashtags."""
     account = USERS.get(rows, UserKey(user))
     if account is not None and is_remote(account):
         return []
     newest = [post for _, post in islice(grids.profile_places(rows, user, grids.TOP, own=False), PHOTOS_READ)]
-    posts = find_posts(rows, newest, NOBODY)
+    posts = find_posts(rows, newest, stranger)
     return [
         (post_id, post.hashtags)
         for post_id in newest

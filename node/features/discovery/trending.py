@@ -14,7 +14,7 @@ import msgspec
 
 from node.features.discovery.popularity import PERIODS, Reputations, measure, popularity_of
 from node.features.feeds import tag_rule_commands
-from node.social.visibility import NOBODY, find_post
+from node.social.visibility import ANY_MEMBER, find_post
 from storage.rows import Reader
 
 CANDIDATES_MAX: Final = 150  # of each period
@@ -24,7 +24,7 @@ AUTHORS_MIN: Final = 2  # of a hashtag in trends
 
 
 class Trend(NamedTuple):
-    """A post that everybody may see."""
+    """A post that every member may see."""
 
     post: int
     author: int
@@ -69,7 +69,7 @@ def measure_posts(
     measured: dict[str, list[Trend]] = {period: [] for period in PERIODS}
     for post_id in post_ids:
         pause()
-        post = find_post(rows, post_id, NOBODY)
+        post = find_post(rows, post_id, ANY_MEMBER)
         if post is None or not post.published or not unwanted.isdisjoint(post.hashtags):
             continue
         ranks = measure(rows, post_id, post, now_ms, reputations)[3:]

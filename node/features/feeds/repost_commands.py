@@ -20,7 +20,7 @@ from node.social.visibility import (
     account_access,
     audiences,
     hidden_between,
-    is_public,
+    is_for_all_members,
     may_federate,
     require_active_user,
 )
@@ -116,7 +116,11 @@ def may_repost(rows: Reader, post_id: int, post: Post, user: int) -> bool:
     if post.author == user or switches_for(rows, post_id, post.author, user).reposts_off:
         return False
     author = USERS.get(rows, UserKey(post.author))
-    return author is not None and is_public(post, author) and not hidden_between(rows, post.author, user)
+    return (
+        author is not None
+        and is_for_all_members(post, author)
+        and not hidden_between(rows, post.author, user)
+    )
 
 
 def repost(apply: Apply, command: Repost) -> None:

@@ -36,7 +36,7 @@ from node.social.records import (
     USERS,
     EdgeEnd,
 )
-from node.social.visibility import listed, require_access
+from node.social.visibility import ANY_MEMBER, listed, members_only_among, require_access
 from storage.keys import Key
 from storage.rows import Reader, Table
 
@@ -117,7 +117,7 @@ def count_follow_requests(rows: Reader, user: int, at_most: int) -> int:
 def blocks(rows: Reader, user: int, after: int | None, limit: int, avatar_url: AvatarUrl) -> PeoplePage:
     """Users whom the user blocks. Only for that user. It is the only list that shows blocked users."""
     beyond = None if after is None else BlockListKey(user, after)
-    return _page(rows, _entries(rows, BLOCK_LIST, user, beyond), 0, limit, avatar_url, lists=False)
+    return _page(rows, _entries(rows, BLOCK_LIST, user, beyond), ANY_MEMBER, limit, avatar_url, lists=False)
 
 
 def close_friends(
@@ -174,12 +174,18 @@ def directory_head(rows: Reader, partitions: int) -> list[int]:
     return [entry.user for entry in islice(_directory(rows, partitions, None), HEAD_MAX)]
 
 
-def latest_authors(rows: Reader, partitions: int, count: int) -> list[int]:
+def latest_authors(rows: Reader, partitions: int, count: int, *, for_visitors: bool = False) -> list[int]:
     """Return the owners of the newest public accounts, ordered by their latest post."""
     newcomers = [entry.user for entry in islice(_directory(rows, partitions, None), ENTRIES_READ_MAX)]
     heads = TIMELINE_HEADS.get_many(rows, [TimelineHeadKey(user) for user in newcomers])
-    latest = heapq.nlargest(count, ((head.published, key.author) for key, head in heads.items()))
-    return [author for _, author in latest]
+    latest = [
+        author
+        for _, author in sorted(((head.published, key.author) for key, head in heads.items()), reverse=True)
+    ]
+    if for_visitors and members_only_among(rows, latest[:count]):  # most sites spare reading all accounts
+        hidden = members_only_among(rows, latest)
+        latest = [author for author in latest if author not in hidden]
+    return latest[:count]
 
 
 def _entries(rows: Reader, table: Table[Any, EdgeEnd], owner: int, beyond: Key | None) -> Iterator[_Entry]:

@@ -10,7 +10,7 @@ from node.features.moderation.report_commands import REPORTS, ReportKey
 from node.social.keys import BlockKey, FollowerKey, FollowRequestKey, MuteKey
 from node.social.people import NOBODY, AvatarUrl, UserView, user_view, user_views
 from node.social.records import BLOCKS, FOLLOW_REQUESTS, FOLLOWERS, MUTES
-from node.social.visibility import account_access
+from node.social.visibility import ANY_MEMBER, account_access
 from storage.rows import Reader
 
 FOLLOWS_CHECKED_MAX: Final = 2000  # for the familiar followers of one request: a few milliseconds
@@ -81,7 +81,7 @@ def profile(rows: Reader, user: int, viewer: int, avatar_url: AvatarUrl) -> User
     """Return an account, also one that the viewer blocks: apps unblock it on its profile. Raises Refused
     `not_found`."""
     block = BLOCKS.get(rows, BlockKey(viewer, user)) if viewer != NOBODY else None
-    return user_view(rows, user, NOBODY if block and block.by_user else viewer, avatar_url)
+    return user_view(rows, user, ANY_MEMBER if block and block.by_user else viewer, avatar_url)
 
 
 def user_at(address: str, base: str) -> str:

@@ -17,7 +17,7 @@ from node.social.hashtags import Hashtag
 from node.social.mentions import MENTIONS_MAX
 from node.social.people import NOBODY, UserView, user_views, usernames
 from node.social.text_links import Address, Mention
-from node.social.visibility import account_access, allows_indexing
+from node.social.visibility import ANY_MEMBER, account_access, allows_indexing
 from node.web.linked_text import REL, links_of
 from storage.rows import Reader
 
@@ -32,6 +32,7 @@ class AccountRendering:
         self.rows = rows
         self.viewer = viewer
         self.base = base
+        self._stranger = NOBODY if viewer == NOBODY else ANY_MEMBER  # whose cached values the reader shares
         self._derived = node.hot.for_apps
         self._is_site_indexed = node.site.view().is_indexed
         self._authors: dict[int, bytes] = {}
@@ -70,7 +71,7 @@ class AccountRendering:
     def author(self, user: int) -> bytes:
         """Return an account for a status, as JSON; empty if it is not active. The caller checks blocks."""
         if user not in self._authors:
-            viewer = user if user == self.viewer else NOBODY
+            viewer = user if user == self.viewer else self._stranger
 
             def encode(rows: Reader) -> bytes:
                 views = user_views(rows, [user], viewer, self.node.avatar_url, lists=False)

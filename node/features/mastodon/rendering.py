@@ -43,6 +43,8 @@ from node.social.people import NOBODY, rfc3339
 from node.social.publication import is_imported
 from node.social.records import COMMENTS, POSTS, USERS, Comment, Media, Post, ShownMore
 from node.social.visibility import (
+    ANY_MEMBER,
+    STRANGERS,
     addressed_comment,
     comment_audience,
     find_post,
@@ -133,7 +135,7 @@ class Rendering(AccountRendering):
 
     def encoded(self, post_id: int) -> EncodedPost:
         """Return the cached part of a post that the reader may see."""
-        post, viewer = self._cached(post_id, NOBODY), self.viewer
+        post, viewer = self._cached(post_id, self._stranger), self.viewer
         if post.start and not (
             post.mentioned and any(hidden_between(self.rows, user, viewer) for user in post.mentioned)
         ):
@@ -154,7 +156,7 @@ class Rendering(AccountRendering):
         status_id, is_open = status_id_of(post_id, post), is_public(post, author)
         switches = switches_of(rows, post_id)
         visibility = _visibility(bool(audience_of(post)) or is_closed(author), switches.is_unlisted)
-        if viewer == NOBODY and not is_open:
+        if viewer in STRANGERS and not is_open:
             return EncodedPost(status_id, post.author, visibility, (), b"")
         warning, text = split_caption(rows, post_id, post)
         rules = [tag_rule_commands.rule_of(rows, tag) for tag in post.hashtags]
@@ -215,7 +217,7 @@ class Rendering(AccountRendering):
         if minted is None:
             return None
         url = f"{self.base}/p/{post_id}"
-        is_private = not shows_repost(self.rows, user, post_id, NOBODY)
+        is_private = not shows_repost(self.rows, user, post_id, ANY_MEMBER)
         visibility = _visibility(is_private, repost_reach(self.rows, user, post_id) == UNLISTED)
         repost = Status(
             id=str(minted), uri=f"{url}#repost-{minted}", url=url, created_at=rfc3339(time_of(minted)),
@@ -246,7 +248,7 @@ class Rendering(AccountRendering):
         origin = self.origin(self.rows, comment_id, url)
         unlinked = mention_reads.in_comment(self.rows, self.node.find_user, post_id, comment_id, comment.text)
         like = CommentLikeGivenKey(self.viewer, comment_id)
-        of_post = self._cached(post_id, NOBODY).visibility
+        of_post = self._cached(post_id, self._stranger).visibility
         photos = comment_photos(self.rows, post_id, comment_id, comment.author) if marks.photos else {}
         is_restricted = of_post == "private" or bool(comment_audience(self.rows, post_id, comment_id))
         if is_restricted and (album := album_of_comment(self.rows, post_id, comment_id)):
@@ -279,7 +281,7 @@ class Rendering(AccountRendering):
                 comment = COMMENTS.get(self.rows, CommentKey(post_id, earlier))
                 if comment and comment.author == links.answered and self.visible_comment(post_id, earlier):
                     return Answered(earlier, comment.author)
-        post = self._cached(post_id, NOBODY)
+        post = self._cached(post_id, self._stranger)
         return Answered(post.id, post.author)
 
 

@@ -38,7 +38,7 @@ from node.social import media
 from node.social.audiences import EVERYONE
 from node.social.conversation_rows import marks_of
 from node.social.feature_levels import Level
-from node.social.visibility import NOBODY, account_access, muted
+from node.social.visibility import ANY_MEMBER, account_access, muted
 from storage.ids import partition_of
 from storage.rows import Reader
 
@@ -326,7 +326,7 @@ async def unfavourite(caller: Caller, request: Request, status_id: int) -> Respo
 async def reblog(caller: Caller, request: Request, parameters: NewStatus, status_id: int) -> Response:
     post_id = await _post(caller, request, status_id, "reposted")
     with caller.node.database.read() as rows:
-        is_open = account_access(rows, caller.user, NOBODY).posts
+        is_open = account_access(rows, caller.user, ANY_MEMBER).posts
     if parameters.visibility == "direct" or (parameters.visibility == "private" and is_open):
         raise not_offered("Everybody who sees your posts sees your reposts. Repost publicly, or not at all.")
     is_unlisted = is_open and replies.keeps_unlisted(caller, parameters.visibility)

@@ -240,7 +240,7 @@ class AppStreams:
             post, account = POSTS.get(rows, PostKey(post_id)), USERS.get(rows, UserKey(author))
             if post is None or account is None or not post.published:
                 return
-            if visibility.is_public(post, account) and not visibility.is_remote(account):
+            if visibility.is_for_all_members(post, account) and not visibility.is_remote(account):
                 tags = (
                     tag
                     for tag in post.hashtags

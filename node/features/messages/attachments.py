@@ -14,7 +14,7 @@ from node.social.conversation_rows import POST, STORY, Attachment
 from node.social.keys import UserKey
 from node.social.people import ShortUser, short_users
 from node.social.records import USERS
-from node.social.visibility import find_post, find_story, is_closed
+from node.social.visibility import find_post, find_story, has_signed_files
 from storage.rows import Reader
 
 TEXT_MAX: Final = 100  # characters of a caption
@@ -40,7 +40,9 @@ def preview_post(node: ReadNode, rows: Reader, viewer: int, post_id: int) -> Att
     author = USERS.get(rows, UserKey(post.author)) if post else None
     if post is None or author is None:
         return None
-    url = node.get(Renderer).thumbnail_url(post, viewer, is_closed(author) or not post.published, now_ms())
+    url = node.get(Renderer).thumbnail_url(
+        post, viewer, has_signed_files(author) or not post.published, now_ms()
+    )
     user = short_users(rows, [post.author], node.avatar_url)[post.author]
     return AttachedView(POST, str(post_id), user, cut(post.caption, TEXT_MAX), url)
 

@@ -42,7 +42,7 @@ from node.social.visibility import (
     find_post,
     find_story,
     is_closed,
-    is_public,
+    is_for_all_members,
     require_active_user,
 )
 from storage.ids import partition_of
@@ -220,7 +220,7 @@ def reportable_author(rows: Reader, kind: str, subject: int, by: int) -> int | N
         if post is None or user is None:
             return None
         # Who sees an album is known only in its partition, so the caller has checked that.
-        if not (is_public(post, user) or (kind == POST and post.published and is_upload(post))):
+        if not (is_for_all_members(post, user) or (kind == POST and post.published and is_upload(post))):
             return None
         if not _may_report(rows, post.author, by):
             return None

@@ -321,7 +321,7 @@ class Moderated:
             username=account.username,
             display_name=account.display_name,
             bio=account.bio,
-            avatar_url=self._node.avatar_url(user, account.avatar)
+            avatar_url=self._node.avatar_url(account)
             if account.avatar and not is_suspended(self._rows, user)
             else None,
             role=account.role,

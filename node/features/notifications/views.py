@@ -12,7 +12,7 @@ from node.features.posts.views import Renderer
 from node.social.keys import PostKey, UserKey
 from node.social.people import ShortUser, rfc3339, short_users
 from node.social.records import POSTS, USERS
-from node.social.visibility import is_closed
+from node.social.visibility import has_signed_files
 from storage.ids import time_of
 from storage.rows import Reader
 
@@ -59,7 +59,7 @@ def _views(
     )
     authors, now = USERS.get_many(rows, {UserKey(post.author) for post in posts.values()}), now_ms()
     thumbnails = {
-        key.post: renderer.thumbnail_url(post, user, is_closed(authors[UserKey(post.author)]), now)
+        key.post: renderer.thumbnail_url(post, user, has_signed_files(authors[UserKey(post.author)]), now)
         for key, post in posts.items()
     }
     return tuple(

@@ -27,7 +27,14 @@ from node.social.audiences import (
 from node.social.guest_links import find_link, links_of
 from node.social.keys import UserKey
 from node.social.records import USERS, Post
-from node.social.visibility import GUESTS, NOBODY, find_post, hidden_between, is_closed, is_limited
+from node.social.visibility import (
+    ANY_MEMBER,
+    GUESTS,
+    find_post,
+    hidden_between,
+    is_closed,
+    is_limited,
+)
 from storage.rows import Reader
 
 
@@ -80,7 +87,7 @@ def _viewers(rows: Reader, listed: Listed, post_id: int, post: Post, media: int,
         return entry
     present = reach_of(rows, album_id, album)
     audience = album.audience or (FOLLOWERS if is_closed(owner) else EVERYONE)
-    if post.author != album.owner and not find_post(rows, post_id, NOBODY):
+    if post.author != album.owner and not find_post(rows, post_id, ANY_MEMBER):
         consent = consent_for(rows, album_id, album, media, post.author)
         given = _audience(consent.reach)
         # If the two only overlap, the one that the author chose is the limit.

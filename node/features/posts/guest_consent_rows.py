@@ -15,7 +15,7 @@ from node.social.guest_photos import GUEST_PHOTOS, GuestPhoto, GuestPhotoKey, ph
 from node.social.keys import FollowerKey, UserKey
 from node.social.media import replace
 from node.social.records import FOLLOWERS, USERS, Post
-from node.social.visibility import GUESTS, NOBODY
+from node.social.visibility import ANY_MEMBER, GUESTS, NOBODY, STRANGERS, members_only_period
 from storage.rows import Reader
 
 FOR_EVERYONE: Final = "everyone"
@@ -30,12 +30,14 @@ def reach_of(rows: Reader, post: Post) -> str:
 
 def is_given_for(rows: Reader, author: int, media: int, photo: GuestPhoto, viewer: int) -> bool:
     """Return whether the photo was added for this viewer of the author's post."""
+    if viewer == NOBODY and media in members_only_period(USERS.get(rows, UserKey(author))):
+        return False
     if photo.reach == FOR_EVERYONE or viewer in (author, GUESTS):
         return True
     is_opened = last_opening(rows, author) > media  # since then, anybody could become a follower
     if not photo.reach and not is_opened:
         return True
-    edge = None if viewer == NOBODY else FOLLOWERS.get(rows, FollowerKey(author, viewer))
+    edge = None if viewer in STRANGERS else FOLLOWERS.get(rows, FollowerKey(author, viewer))
     return edge is not None and (not is_opened or edge.version < media)
 
 
@@ -43,6 +45,6 @@ def keep_earlier_reach(apply: Apply, post_id: int, post: Post) -> None:
     """Call this with a post as it is before its audience changes."""
     for media, photo in photos_of(apply, post_id) if apply.level >= Level.CONSENT else ():
         if not photo.reach:
-            is_open = is_given_for(apply, post.author, media, photo, NOBODY)
+            is_open = is_given_for(apply, post.author, media, photo, ANY_MEMBER)
             reach = reach_of(apply, post) if is_open else FOR_FOLLOWERS
             GUEST_PHOTOS.put(apply, GuestPhotoKey(post_id, media), replace(photo, reach=reach))

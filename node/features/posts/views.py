@@ -14,6 +14,7 @@ expiry times of signatures are rounded, so that a browser gets the same URL for 
 """
 
 from collections.abc import Callable, Iterable
+from functools import partial
 from itertools import chain, repeat
 from typing import Any, Final, TypedDict, Unpack
 
@@ -28,6 +29,7 @@ from node.features.posts.video_views import VideoView, view_video
 from node.features.video.playlists import PLAYLISTS
 from node.images.probe import JXL, RAW_TYPES, TIFF_RAW_TYPES
 from node.runtime.byte_cache import ByteCache
+from node.social import avatars
 from node.social.audiences import NAMES, AudienceName, audience_of
 from node.social.keys import FollowerKey, PostKey, UserKey
 from node.social.media import ORIGINAL, signed_until
@@ -38,14 +40,13 @@ from node.social.records import (
     POSTS,
     USERS,
     VARIANTS,
-    Avatar,
     Post,
     PostMedia,
     ShownMore,
     User,
     Video,
 )
-from node.social.visibility import is_closed, offers_originals
+from node.social.visibility import has_signed_files, offers_originals
 from storage.ids import time_of
 from storage.rows import Reader
 
@@ -191,7 +192,7 @@ class Author:
         self.value: bytes | None = None  # of the user's row, from which the rest was made
         self.user_json = b""  # JSON of a ShortUser
         self.active = False
-        self.private = False  # or limited: its media need signed URLs
+        self.private = False  # or limited, or for members only: its media need signed URLs
 
     def update(self, value: bytes | None, renderer: "Renderer") -> None:
         """Update the rendered user from the current row. Raises RecordDamaged."""
@@ -202,7 +203,7 @@ class Author:
         else:
             user = USERS.codec.decode(self.user_key, value)
             self.user_json = _encode(renderer.short_user(self.id, user))
-            self.active, self.private = user.state == "active", is_closed(user)
+            self.active, self.private = user.state == "active", has_signed_files(user)
         self.value = value
 
 
@@ -263,17 +264,14 @@ class Renderer:
         self._find_user = find_user
         self._media_url = public_url.rstrip("/") + "/media/"
         self._files_url = files_url or self._media_url
+        self.avatar_url = partial(avatars.avatar_url, self._media_url, self._files_url)
         self.posts: ByteCache[Rendered] = ByteCache(posts_bytes)
         self.authors = Authors(authors_bytes)
 
     # --- users -----------------------------------------------------------------------------------------
     def short_user(self, user_id: int, user: User) -> ShortUser:
-        avatar = self.avatar_url(user_id, user.avatar) if user.avatar else None
+        avatar = self.avatar_url(user) if user.avatar else None
         return ShortUser(str(user_id), user.username, user.display_name, avatar)
-
-    def avatar_url(self, user_id: int, avatar: Avatar) -> str:
-        """Avatars are public, even those of private accounts."""
-        return f"{self._files_url}{avatar.jpeg.hex()}.jpeg"
 
     # --- posts -----------------------------------------------------------------------------------------
     def pieces(
@@ -345,7 +343,7 @@ class Renderer:
     def view(self, post_id: int, post: Post, user: User, viewer: int, liked: bool, now_ms: int) -> PostView:
         """Return the post as a struct; the bytes of the other methods are its encoding."""
         short = self.short_user(post.author, user)
-        return self._view(post_id, post, short, liked, viewer, is_closed(user), signed_until(now_ms))
+        return self._view(post_id, post, short, liked, viewer, has_signed_files(user), signed_until(now_ms))
 
     def _view(
         self, post_id: int, post: Post, user: ShortUser, liked: bool, viewer: int, private: bool, until_s: int

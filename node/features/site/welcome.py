@@ -33,18 +33,18 @@ class NewestAuthors:
 
     def __init__(self, partitions: int) -> None:
         self._partitions = partitions
-        self._found: list[int] = []
-        self._until = 0.0
+        self._cached: dict[bool, tuple[list[int], float]] = {}  # by `for_visitors`, with their expiry
 
-    def read(self, rows: Reader) -> list[int]:
+    def read(self, rows: Reader, *, for_visitors: bool = False) -> list[int]:
         began = monotonic()
-        if began >= self._until:
-            authors = listings.latest_authors(rows, self._partitions, NEWEST_SHOWN)
+        authors, until = self._cached.get(for_visitors, ([], 0.0))
+        if began >= until:
+            authors = listings.latest_authors(rows, self._partitions, NEWEST_SHOWN, for_visitors=for_visitors)
             if exactness.is_guess:
                 return authors
-            self._found, ended = authors, monotonic()
-            self._until = ended + (ended - began) * KEPT_TIMES
-        return self._found
+            ended = monotonic()
+            self._cached[for_visitors] = authors, ended + (ended - began) * KEPT_TIMES
+        return authors
 
 
 def welcome(
@@ -84,7 +84,7 @@ def welcome(
 def newest_posts(node: ReadNode, web: Web, rows: Reader, newest_authors: NewestAuthors) -> list[PostView]:
     posts: list[PostView] = []
     is_indexed = node.site.view().is_indexed
-    for author in newest_authors.read(rows):
+    for author in newest_authors.read(rows, for_visitors=True):
         if is_indexed and not visibility.allows_indexing(rows, author):
             continue  # otherwise, one author's choice would take the front page out of search engines
         if visibility.account_access(rows, author, NOBODY).posts:

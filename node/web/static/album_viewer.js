@@ -21,8 +21,8 @@ const TURNS_MAX = 10; // that wait for their photos, while a key is held down
 const LARGE = 2; // the largest file that always exists
 const COUNT_EVENTS = ["heliograph-likes", "heliograph-comments"];
 
-const nameOf = ({ user, guest }) => (typeof guest === "string" ? t("albums_guest_credit", { name: guest }).trim() : user.display_name || user.username);
-const photographerOf = ({ user, guest }) => (typeof guest === "string" ? "guests" : user.id);
+const nameOf = ({ user, guest }) => (typeof guest === "string" ? t("albums_guest_credit", { name: guest }).trim() : user?.display_name || user?.username || "");
+const photographerOf = ({ user, guest }) => (typeof guest === "string" ? "guests" : user?.id);
 const drawn = (d) => svg("svg", { class: "icon", viewBox: "0 0 24 24", "aria-hidden": "true" }, svg("path", { d }));
 const pauseIcon = () => drawn("M7 6h3v12H7zM14 6h3v12h-3z");
 const downloadIcon = () => drawn("M12 4v11m-4.5-4.5L12 15l4.5-4.5M5 19.5h14");
@@ -50,7 +50,7 @@ async function load(album, id) {
   const { width, height } = photo.files.at(-1);
   const files = photo.files.map((file) => ({ url: file.webp, width: file.width }));
   const image = h("img", { src: fileFor(files, Math.min(innerWidth, (innerHeight * width) / height)).url });
-  const picture = { files, width, height, alt: photo.alt || t(photo.video ? "film_of" : "photo_of", { name: nameOf(photo), count: 1 }) };
+  const picture = { files, width, height, alt: photo.alt || t(photo.video ? "film_of" : "photo_of", { name: nameOf(photo) || t("albums_by_member"), count: 1 }) };
   return { ...slide, image, picture };
 }
 

@@ -21,8 +21,8 @@ PARTITIONS = 8
 DAY_MS = 24 * 3600 * 1000
 
 
-def avatar_url(user, avatar):
-    return f"/media/{avatar.webp.hex()}.webp"
+def avatar_url(account):
+    return f"/media/{account.avatar.webp.hex()}.webp"
 
 
 class SocialNetwork(Partitions):

@@ -189,7 +189,7 @@ def test_only_the_owners_media_can_become_the_avatar(network):
     network.run(user, UpdateProfile(user, avatar_media=media))
     found = account(network, user).avatar
     assert (found.media, found.webp, found.jpeg) == (media, bytes([0]) * 32, bytes([4]) * 32)
-    assert user_view(network.rows, user, 0, avatar_url).avatar_url == avatar_url(user, found)
+    assert user_view(network.rows, user, 0, avatar_url).avatar_url == avatar_url(account(network, user))
     network.run(user, UpdateProfile(user, bio="kept"))
     assert account(network, user).avatar == found
     network.run(user, UpdateProfile(user, avatar_media=AVATAR_NONE))
