@@ -9,7 +9,7 @@ from itertools import chain
 import msgspec
 
 from node.features.album_cards.paging import CardPager, PageCards
-from node.features.discovery.scope import ALL, Scope
+from node.features.discovery.scope import ALL, Scope, public
 from node.features.discovery.search_tables import ONLY_AUTHOR, place_named
 from node.features.discovery.site_index import SiteIndex, index_query
 from node.features.discovery.tag_posts import Place
@@ -69,10 +69,11 @@ def _newest(
     scope: Scope = ALL,
 ) -> list[Place]:
     there = "" if place is None else "AND place = (SELECT id FROM search_places WHERE name = :place)"
+    is_public = public("search_posts", for_visitors=not follows)
     beyond = "AND (published, id) < (:key, :post)" if after else ""
     query = f"""
         SELECT published, id FROM search_posts
-        WHERE (public OR author IN (SELECT value FROM json_each(:follows))) AND closed != {ONLY_AUTHOR}
+        WHERE ({is_public} OR author IN (SELECT value FROM json_each(:follows))) AND closed != {ONLY_AUTHOR}
         {there} {beyond} AND {scope.has("id")}
         ORDER BY published DESC, id DESC LIMIT :limit
     """

@@ -16,6 +16,11 @@ def partition_in(column: str) -> str:
     return f"({column} >> {SEQUENCE_BITS} & {PARTITIONS_MAX - 1})"
 
 
+def public(row: str, *, for_visitors: bool) -> str:
+    """Return the condition that a row of `search_posts` is for all members, or also for visitors."""
+    return f"({row}.public AND {row}.author NOT IN search_members_only)" if for_visitors else f"{row}.public"
+
+
 class Scope(NamedTuple):
     """The partitions that a query is about. The methods that return text make SQL."""
 
@@ -28,12 +33,14 @@ class Scope(NamedTuple):
         """Return the condition that an id belongs to the partitions."""
         return "true" if self.partitions is None else f"{partition_in(column)} IN ({self._listed()})"
 
-    def posts(self, kind: str, row: str) -> str:
+    def posts(self, kind: str, row: str, *, for_visitors: bool = False) -> str:
         """Return the number of public posts of a row of `search_tags` or `search_places`."""
-        if self.partitions is None:
-            return f"{row}.posts"
-        where = f"number = {row}.id AND +partition IN ({self._listed()})"
-        return f"(SELECT coalesce(sum(posts), 0) FROM shares_{kind} WHERE {where})"
+        posts = f"{row}.posts" if self.partitions is None else self._sum(f"shares_{kind}", row)
+        return f"({posts} - {self._sum(f'search_members_{kind}', row)})" if for_visitors else posts
+
+    def _sum(self, table: str, row: str) -> str:
+        within = "" if self.partitions is None else f"AND +partition IN ({self._listed()})"
+        return f"(SELECT coalesce(sum(posts), 0) FROM {table} WHERE number = {row}.id {within})"
 
     def _listed(self) -> str:
         return ",".join(map(str, sorted(self.partitions or ())))

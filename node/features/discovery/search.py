@@ -22,7 +22,7 @@ from blake3 import blake3
 from msgspec.structs import astuple, replace
 
 from node.features.discovery.read_connection import ReadConnection
-from node.features.discovery.scope import ALL, Scope
+from node.features.discovery.scope import ALL, Scope, public
 from node.features.discovery.text import (
     Term,
     correctable,
@@ -113,13 +113,21 @@ _TABLES: Final[dict[Kind, _Table]] = {
     "events": _Table("o.starts", "o.owner", f"({_OF_OWNER})"),
     "uploads": _Table("o.likes", "o.author", "true", guard="0"),
 }  # fmt: skip
+_ON_WEB: Final = public("o", for_visitors=True)
+_FOR_VISITORS: Final[dict[Kind, _Table]] = {
+    **_TABLES,
+    "posts": _TABLES["posts"]._replace(shown=_ON_WEB, guard=f"iif({_ON_WEB}, 0, o.author)"),
+    **{
+        kind: _TABLES[kind]._replace(shown=f"{ALL.posts(kind, 'o', for_visitors=True)} > 0") for kind in NAMED
+    },
+}
 
 
 def search(
     tables: sqlite3.Connection, kinds: Sequence[Kind], text: str, follows: Collection[int]
 ) -> dict[Kind, list[Match]]:
     """Return the matches of each kind, the best first. `follows`: whose posts the reader may see, even if
-    others may not; with the reader."""
+    others may not; with the reader, so it is empty only for visitors."""
     searches = searches_of(text)
     if not searches:
         return {kind: [] for kind in kinds}
@@ -210,6 +218,7 @@ class IndexSearch:
         self._tables = tables
         self._run = tables.execute
         self._follows = follows
+        self._kinds = _TABLES if follows else _FOR_VISITORS
         self._splits: dict[str, list[str]] = {}  # by form
         self._values = {"follows": msgspec.json.encode(sorted(follows)).decode()}
 
@@ -220,11 +229,14 @@ class IndexSearch:
             candidates += self.popular(kind, searches)
         matches = ranked(kind, searches, candidates, self._follows, is_corrected)
         if kind == "places":
-            return [replace(hit, examples=self.examples(hit.name)) for hit in matches]
+            return [
+                replace(hit, examples=self.examples(hit.name, for_visitors=not self._follows))
+                for hit in matches
+            ]
         return matches
 
     def newest(self, kind: Kind, searches: Searches) -> list[Candidate]:
-        table = _TABLES[kind]
+        table = self._kinds[kind]
         source = f"""
             FROM search_{kind}_words AS w CROSS JOIN search_{kind} AS o ON o.id = w.rowid {table.join}
             WHERE w.words MATCH :match AND {self._within(kind, "w.rowid")}
@@ -247,14 +259,18 @@ class IndexSearch:
 
     def _columns(self, kind: Kind) -> str:
         """Return the expression for a Candidate."""
-        table = _TABLES[kind]
-        popularity = self._scope.posts(kind, "o") if kind in NAMED else table.popularity
+        table = self._kinds[kind]
+        popularity = (
+            self._scope.posts(kind, "o", for_visitors=not self._follows)
+            if kind in NAMED
+            else table.popularity
+        )
         words = "w.words" if table.is_name else "''"
         return f"json_array(o.id, {popularity}, {table.owner}, {table.more}, {words})"
 
     def _guarded(self, kind: Kind) -> str:
         """Return the column `found` with a guard and its Candidate."""
-        return f"json_array({_TABLES[kind].guard}, {self._columns(kind)}) AS found"
+        return f"json_array({self._kinds[kind].guard}, {self._columns(kind)}) AS found"
 
     def _shown(self, guarded: Iterable[tuple[int, Candidate]]) -> list[Candidate]:
         return [candidate for guard, candidate in guarded if not guard or guard in self._follows]
@@ -293,10 +309,11 @@ class IndexSearch:
         forms = list(split_beginning(start, completions))
         return forms if len(completions) < COMPLETIONS_MAX and len(forms) <= FORMS_MAX else [form]
 
-    def examples(self, place: str) -> tuple[int, ...]:
+    def examples(self, place: str, *, for_visitors: bool = False) -> tuple[int, ...]:
         """Return the newest public posts. Any order but that of the index would read all of the place."""
         find = f"""
-            SELECT id FROM search_posts WHERE place = (SELECT id FROM search_places WHERE name = ?) AND public
+            SELECT id FROM search_posts WHERE place = (SELECT id FROM search_places WHERE name = ?)
+            AND {public("search_posts", for_visitors=for_visitors)}
             AND {self._scope.has("id")} ORDER BY published DESC LIMIT {EXAMPLES_MAX}
         """
         return tuple([id for (id,) in self._run(find, (place,))])
@@ -316,7 +333,7 @@ class IndexSearch:
 
     def popular(self, kind: Kind, searches: Searches) -> list[Candidate]:
         """Matches among the most popular objects, and among people whom the reader follows."""
-        table = _TABLES[kind]
+        table = self._kinds[kind]
         alternatives = searches if table.is_name else searches[:1]
         values: dict[str, str] = {}
 

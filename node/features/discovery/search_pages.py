@@ -25,6 +25,7 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller, is_moderator
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.social.visibility import NOBODY
 from node.web.admin_shell import DONE, admin_page, error_text
 from node.web.lists import list_of
 from node.web.shell import Web
@@ -60,7 +61,9 @@ async def explore(
 async def start_page(node: Node, web: Web, html: PostHtml, request: Request) -> Response:
     """Explore without a search: photos, and on the first page people."""
     explorer, viewer, words = node.get(Explorer), request.viewer, web.words(request)
-    popular = await from_index(tag_posts.popular_tags(node.get(SiteIndex), 2 * POPULAR_TAGS))
+    popular = await from_index(
+        tag_posts.popular_tags(node.get(SiteIndex), 2 * POPULAR_TAGS, for_visitors=viewer == NOBODY)
+    )
     circle, candidates = await explorer.circle(viewer), await explorer.candidates()
     pages = PostPages(node, circle, candidates)
     try:

@@ -1,8 +1,9 @@
 """The tables of the search: the words of people, posts, comments, albums and events, and hashtags and places.
 
-Each row is derived from the present rows of its object. `public` means that everybody may see a post; it only
-saves looking at posts that a reader will probably not see, and is never what decides about access. Hashtags
-and places count public posts, so that numbers reveal nothing about others.
+Each row is derived from the present rows of its object. `public` means that all members may see a post; it
+only saves looking at posts that a reader will probably not see, and is never what decides about access.
+Hashtags and places count public posts, so that numbers reveal nothing about others. The posts of accounts for
+members only are counted once more, and subtracted for visitors.
 
 Words have tables of their own, so that the others stay small: a search compares thousands of their rows.
 """
@@ -19,7 +20,7 @@ from blake3 import blake3
 from node.features.album_access.rows import ALBUMS, SITE_ALBUMS
 from node.features.booking.rows import BOOKING_EVENTS, UPCOMING_EVENTS, Event, EventKey
 from node.features.discovery.index_part import Batch, note_deleted_words
-from node.features.discovery.scope import Scope
+from node.features.discovery.scope import Scope, partition_in
 from node.features.discovery.text import TYPO_LETTERS_MIN, WORD_MAX, folded, words
 from node.social.album_uses import AlbumKey, is_upload
 from node.social.audiences import ME, audience_of
@@ -27,7 +28,7 @@ from node.social.grids import is_album_only
 from node.social.keys import CommentKey, CommentPostKey, CountsKey, PostKey, RemoteObjectKey, UserKey
 from node.social.publication import is_imported
 from node.social.records import COMMENT_POSTS, COMMENTS, COUNTS, POSTS, USERS, Post, PostMore, User
-from node.social.visibility import is_closed, is_gone, is_remote
+from node.social.visibility import is_closed, is_gone, is_members_only, is_remote
 from storage.ids import EPOCH_MS, SEQUENCE_MAX, compose, partition_of
 from storage.rows import Reader
 
@@ -70,6 +71,14 @@ CREATE TABLE search_places(
     id INTEGER PRIMARY KEY, name TEXT NOT NULL UNIQUE, posts INTEGER NOT NULL
 );
 CREATE INDEX search_places_posts ON search_places(posts);
+-- Accounts for members only that are not closed, and how many of their public posts have a hashtag or place.
+CREATE TABLE search_members_only(id INTEGER PRIMARY KEY);
+CREATE TABLE search_members_tags(
+    number INTEGER, partition INTEGER, posts INTEGER NOT NULL, PRIMARY KEY(number, partition)
+) WITHOUT ROWID;
+CREATE TABLE search_members_places(
+    number INTEGER, partition INTEGER, posts INTEGER NOT NULL, PRIMARY KEY(number, partition)
+) WITHOUT ROWID;
 CREATE TABLE search_albums(
     id INTEGER PRIMARY KEY,
     home INTEGER NOT NULL,  -- its partition
@@ -132,7 +141,7 @@ class _Added(NamedTuple):
 
 class SearchTables:
     name: Final = "search"
-    format: Final = 10
+    format: Final = 11
     schema: Final = _SCHEMA + "".join(map(_WORDS.format, KINDS))
 
     def objects(self, tables: sqlite3.Connection, scope: Scope, limit: int) -> Batch:
@@ -239,11 +248,31 @@ class _Update:
         elif old is not None:
             self._replace_words("people", user, old[1], None)
             self._run("DELETE FROM search_people WHERE id = ?", (user,))
+        is_for_members = not closed and account is not None and is_members_only(account)
+        if old is not None and not is_for_members and self._among("search_members_only", [user]):
+            self._count_for_members("author", [user], -1)
+            self._run("DELETE FROM search_members_only WHERE id = ?", (user,))
         if closed != (old is None or bool(old[0])):
             self._publish_posts(user, is_public=not closed)
+        if (
+            is_for_members
+            and self._run("INSERT OR IGNORE INTO search_members_only VALUES (?)", (user,)).rowcount
+        ):
+            self._count_for_members("author", [user], 1)
         if account is None or account.state == "deleted":  # the change streams do not name its posts
             for (post,) in self._run("SELECT id FROM search_posts WHERE author = ?", (user,)).fetchall():
                 self._remove_post(post)
+
+    def _count_for_members(self, column: str, ids: list[int], by: int) -> None:
+        """Count or discount the public posts with these ids or authors, if they are for members only."""
+        for what, join in (("tag", "CROSS JOIN search_tagged ON post = p.id"), ("place", "")):
+            change = f"""
+                INSERT INTO search_members_{what}s SELECT {what}, {partition_in("p.id")}, ? * count(*)
+                FROM json_each(?) CROSS JOIN search_posts AS p ON p.{column} = value {join}
+                WHERE public AND +author IN search_members_only AND +{what} IS NOT NULL GROUP BY 1, 2
+                ON CONFLICT DO UPDATE SET posts = posts + excluded.posts
+            """
+            self._run(change, (by, msgspec.json.encode(ids).decode()))
 
     def _find_post(self, number: int) -> Post | None:
         """None also if the post or its author is being deleted."""
@@ -370,6 +399,7 @@ class _Update:
             for number, post, _, public, place in added
         ]
         self._run_many("INSERT OR REPLACE INTO search_posts VALUES (?, ?, ?, ?, ?, ?, ?, ?)", posts)
+        self._count_for_members("id", [new.number for new in added], 1)
         texts = [(new.number, new.words) for new in added if new.words is not None]
         self._run_many("INSERT INTO search_posts_words(rowid, words) VALUES (?, ?)", texts)
         self._counts.update(chain.from_iterable(set(text.split(" ")) for _, text in texts))
@@ -406,6 +436,7 @@ class _Update:
         """Remove the post from its hashtags and its place. Those without posts are removed, too."""
         if old.public:
             self._count_public(old.words, is_public=False)
+            self._count_for_members("id", [number], -1)
         tags = self._run("SELECT tag FROM search_tagged WHERE post = ?", (number,)).fetchall()
         self._run("DELETE FROM search_tagged WHERE post = ?", (number,))
         self._run("UPDATE search_posts SET place = NULL WHERE id = ?", (number,))
@@ -420,6 +451,7 @@ class _Update:
         self._run(f"UPDATE search_{kind} SET posts = posts - ? WHERE id = ?", (public, number))
         if self._run(is_used, (number,)).fetchone() is None:
             self._remove(kind, number)
+            self._run(f"DELETE FROM search_members_{kind} WHERE number = ?", (number,))
 
     # --- comments --------------------------------------------------------------------------------------
     def comments(self, batch: Batch) -> None:

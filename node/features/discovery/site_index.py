@@ -26,6 +26,7 @@ from node.features.discovery.index import DiscoveryIndex, NotReady
 from node.features.discovery.scope import ALL, Scope
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
+from node.social.feature_levels import Level
 
 log = get_logger("discovery")
 
@@ -76,9 +77,12 @@ class SiteIndex:
         """Whether this node's index answers alone."""
         return not self._holdings.is_distributed or len(self.local.complete()) == self._node.partitions
 
-    async def gather(self, query: "partial[T]") -> list[T]:
+    async def gather(self, query: "partial[T]", *, for_visitors: bool = False) -> list[T]:
         """Return the results of a query with keyword arguments, for scopes that cover all partitions. Raises
-        NotReady, NoHolder."""
+        NotReady, NoHolder. `for_visitors` is passed on only once accounts can be for members only, because
+        older nodes reject that keyword."""
+        if for_visitors and self._node.database.level >= Level.VERSION_1_2:
+            query = partial(query, for_visitors=True)
         if self.is_local:
             return [await self._run(query, ALL)]
         return await self._from_holders(query, FIRST_TIMEOUT_S)

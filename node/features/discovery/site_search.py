@@ -63,7 +63,9 @@ class SiteSearch:
             candidates = await merge(kind, searches, parts)
             matches[kind] = search.ranked(kind, searches, candidates, self._follows, is_corrected)
         if places := matches.get("places"):
-            examples = await self._index.gather(partial(_examples, places=[hit.name for hit in places]))
+            examples = await self._index.gather(
+                partial(_examples, places=[hit.name for hit in places]), for_visitors=not self._follows
+            )
             matches["places"] = [
                 replace(hit, examples=tuple(nlargest(search.EXAMPLES_MAX, chain(*posts))))
                 for hit, *posts in zip(places, *examples, strict=True)
@@ -92,7 +94,9 @@ class SiteSearch:
             query = partial(_popular, kind=kind, searches=searches, follows=self._follows)
             popular = {hit[3]: hit[4] for hits, _ in await self._index.gather(query) for hit in hits}
             words = {name: words[name] for name, _ in counts.most_common(search.CANDIDATES_MAX)} | popular
-            counts = await tag_posts.count_posts(self._index, kind, list(words))
+            counts = await tag_posts.count_posts(
+                self._index, kind, list(words), for_visitors=not self._follows
+            )
         return [(0, posts, 0, name, words[name]) for name, posts in counts.items() if posts]
 
     async def _corrected(self, searches: Searches) -> Searches:
@@ -125,8 +129,11 @@ def _popular(
 
 
 @index_query("search_examples")
-def _examples(tables: sqlite3.Connection, places: list[str], scope: Scope = ALL) -> list[tuple[int, ...]]:
-    return [*map(IndexSearch(tables, (), scope).examples, places)]
+def _examples(
+    tables: sqlite3.Connection, places: list[str], scope: Scope = ALL, *, for_visitors: bool = False
+) -> list[tuple[int, ...]]:
+    run = IndexSearch(tables, (), scope)
+    return [run.examples(place, for_visitors=for_visitors) for place in places]
 
 
 @index_query("search_similar")

@@ -1,8 +1,8 @@
 """The posts of a hashtag, its related hashtags, and new posts with hashtags for feeds.
 
 The caller checks who may see the posts. `follows` are the people whose posts the reader may see even if
-others may not; it only saves looking at posts that are probably hidden. The async functions merge the
-answers of the nodes, and raise NotReady and NoHolder.
+others may not; it only saves looking at posts that are probably hidden, and is empty only for visitors.
+The async functions merge the answers of the nodes, and raise NotReady and NoHolder.
 """
 
 import sqlite3
@@ -15,7 +15,7 @@ from typing import Final, Literal, NamedTuple
 
 import msgspec
 
-from node.features.discovery.scope import ALL, Scope
+from node.features.discovery.scope import ALL, Scope, public
 from node.features.discovery.site_index import SiteIndex, index_query
 
 RELATED_MAX: Final = 12
@@ -42,21 +42,29 @@ class Tagged(NamedTuple):
     tag: str
 
 
-async def count_posts(index: SiteIndex, kind: str, names: list[str]) -> Counter[str]:
+async def count_posts(index: SiteIndex, kind: str, names: list[str], *, for_visitors: bool) -> Counter[str]:
     """Return the numbers of public posts. `kind`: tags or places."""
     counts: Counter[str] = Counter()
-    for answer in await index.gather(partial(_counts, is_place=kind == "places", names=names)):
+    for answer in await index.gather(
+        partial(_counts, is_place=kind == "places", names=names), for_visitors=for_visitors
+    ):
         counts.update(answer)
     return counts
 
 
 @index_query("post_counts")
 def _counts(
-    tables: sqlite3.Connection, is_place: bool, names: list[str], scope: Scope = ALL
+    tables: sqlite3.Connection,
+    is_place: bool,
+    names: list[str],
+    scope: Scope = ALL,
+    *,
+    for_visitors: bool = False,
 ) -> dict[str, int]:
     kind = "places" if is_place else "tags"
     find = f"""
-        SELECT name, {scope.posts(kind, "o")} FROM json_each(?) CROSS JOIN search_{kind} AS o ON name = value
+        SELECT name, {scope.posts(kind, "o", for_visitors=for_visitors)}
+        FROM json_each(?) CROSS JOIN search_{kind} AS o ON name = value
     """
     return dict(tables.execute(find, (msgspec.json.encode(names).decode(),)))
 
@@ -106,7 +114,7 @@ def _tag_posts(
     query = f"""
         SELECT {key}, t.post FROM {source} AS t CROSS JOIN search_posts AS p ON p.id = t.post
         WHERE t.tag = :tag {beyond} AND {scope.has("t.post")}
-        AND (p.public OR p.author IN (SELECT value FROM json_each(:follows)))
+        AND ({public("p", for_visitors=not follows)} OR p.author IN (SELECT value FROM json_each(:follows)))
         ORDER BY {key} DESC, t.post DESC LIMIT :limit
     """
     known = tables.execute("SELECT id FROM search_tags WHERE name = ?", (tag,)).fetchone()
@@ -117,23 +125,30 @@ def _tag_posts(
     return [Place(*row) for row in tables.execute(query, {**values, "since": since, **place._asdict()})]
 
 
-async def related_tags(index: SiteIndex, tag: str) -> list[tuple[str, int]]:
+async def related_tags(index: SiteIndex, tag: str, *, for_visitors: bool) -> list[tuple[str, int]]:
     """Hashtags that are often in the same public posts, with their numbers of posts."""
-    return await index.shared(("related", tag), partial(_find_related, index, tag))
+    return await index.shared(
+        ("related", tag, for_visitors), partial(_find_related, index, tag, for_visitors=for_visitors)
+    )
 
 
-async def _find_related(index: SiteIndex, tag: str) -> list[tuple[str, int]]:
-    newest = nlargest(RELATED_POSTS, chain(*await index.gather(partial(_tags_of_newest, tag=tag))))
+async def _find_related(index: SiteIndex, tag: str, *, for_visitors: bool) -> list[tuple[str, int]]:
+    answers = await index.gather(partial(_tags_of_newest, tag=tag), for_visitors=for_visitors)
+    newest = nlargest(RELATED_POSTS, chain(*answers))
     shared = Counter(name for _, names in newest for name in names if name != tag)
     if not shared:
         return []
     least = shared.most_common(RELATED_MAX)[-1][1]
-    counts = await count_posts(index, "tags", [name for name, posts in shared.items() if posts >= least])
+    counts = await count_posts(
+        index, "tags", [name for name, posts in shared.items() if posts >= least], for_visitors=for_visitors
+    )
     return sorted(counts.items(), key=lambda entry: (-shared[entry[0]], -entry[1], entry[0]))[:RELATED_MAX]
 
 
 @index_query("tags_of_newest")
-def _tags_of_newest(tables: sqlite3.Connection, tag: str, scope: Scope = ALL) -> list[tuple[int, list[str]]]:
+def _tags_of_newest(
+    tables: sqlite3.Connection, tag: str, scope: Scope = ALL, *, for_visitors: bool = False
+) -> list[tuple[int, list[str]]]:
     """Return when the newest public posts with a hashtag were published, and all their hashtags."""
     query = f"""
         SELECT json_group_array(json_array(published, json((
@@ -141,31 +156,49 @@ def _tags_of_newest(tables: sqlite3.Connection, tag: str, scope: Scope = ALL) ->
             WHERE post = found.post
         )))) FROM (
             SELECT t.published, t.post FROM search_tags AS this JOIN search_tagged AS t ON t.tag = this.id
-            JOIN search_posts AS p ON p.id = t.post WHERE this.name = ? AND {scope.has("t.post")} AND p.public
-            ORDER BY t.published DESC LIMIT {RELATED_POSTS}
+            JOIN search_posts AS p ON p.id = t.post WHERE this.name = ? AND {scope.has("t.post")}
+            AND {public("p", for_visitors=for_visitors)} ORDER BY t.published DESC LIMIT {RELATED_POSTS}
         ) AS found
     """
     return msgspec.json.decode(tables.execute(query, (tag,)).fetchone()[0], type=list[tuple[int, list[str]]])
 
 
-async def popular_tags(index: SiteIndex, limit: int) -> list[tuple[str, int]]:
+async def popular_tags(index: SiteIndex, limit: int, *, for_visitors: bool) -> list[tuple[str, int]]:
     """Return the hashtags with the most public posts, among those that are popular on some node."""
-    return await index.shared(("popular", limit), partial(_find_popular, index, limit))
+    return await index.shared(
+        ("popular", limit, for_visitors), partial(_find_popular, index, limit, for_visitors=for_visitors)
+    )
 
 
-async def _find_popular(index: SiteIndex, limit: int) -> list[tuple[str, int]]:
+async def _find_popular(index: SiteIndex, limit: int, *, for_visitors: bool) -> list[tuple[str, int]]:
     if index.is_local:
-        return await index.local.read(partial(_popular_tags, limit=limit))
-    proposed = await index.gather(partial(_popular_tags, limit=POPULAR_SPARE * limit))
-    counts = await count_posts(index, "tags", list({name for name, _ in chain(*proposed)}))
+        return await index.local.read(partial(_popular_tags, limit=limit, for_visitors=for_visitors))
+    proposed = await index.gather(
+        partial(_popular_tags, limit=POPULAR_SPARE * limit), for_visitors=for_visitors
+    )
+    counts = await count_posts(
+        index, "tags", list({name for name, _ in chain(*proposed)}), for_visitors=for_visitors
+    )
     return sorted((+counts).items(), key=lambda entry: (-entry[1], entry[0]))[:limit]
 
 
 @index_query("popular_tags")
-def _popular_tags(tables: sqlite3.Connection, limit: int, scope: Scope = ALL) -> list[tuple[str, int]]:
+def _popular_tags(
+    tables: sqlite3.Connection, limit: int, scope: Scope = ALL, *, for_visitors: bool = False
+) -> list[tuple[str, int]]:
     """The numbers are those of all partitions of the node, whatever the scope is."""
-    query = "SELECT name, posts FROM search_tags WHERE posts > 0 ORDER BY posts DESC, name LIMIT ?"
-    return tables.execute(query, (limit,)).fetchall()
+    query = "SELECT name, posts FROM search_tags WHERE posts > 0 ORDER BY posts DESC, name LIMIT :limit"
+    if for_visitors:  # only hashtags of accounts for members only differ from the order of the index
+        query = f"""
+            SELECT name, {ALL.posts("tags", "o", for_visitors=True)} AS shown FROM search_tags AS o
+            WHERE id IN (
+                SELECT number FROM search_members_tags UNION SELECT id FROM (
+                    SELECT id FROM search_tags WHERE id NOT IN (SELECT number FROM search_members_tags)
+                    AND posts > 0 ORDER BY posts DESC, name LIMIT :limit
+                )
+            ) AND shown > 0 ORDER BY shown DESC, name LIMIT :limit
+        """
+    return tables.execute(query, {"limit": limit}).fetchall()
 
 
 @index_query("newest_tagged")

@@ -45,8 +45,10 @@ class TagRules(msgspec.Struct, frozen=True):
 
 async def tag_details(node: Node, viewer: int, tag: str) -> TagDetails:
     index = node.get(SiteIndex)
-    count = (await from_index(tag_posts.count_posts(index, "tags", [tag])))[tag]
-    related = await from_index(tag_posts.related_tags(index, tag))
+    count = (await from_index(tag_posts.count_posts(index, "tags", [tag], for_visitors=viewer == NOBODY)))[
+        tag
+    ]
+    related = await from_index(tag_posts.related_tags(index, tag, for_visitors=viewer == NOBODY))
 
     def details(rows: Reader) -> TagDetails:
         rules = tag_rule_commands.all_rules(rows)

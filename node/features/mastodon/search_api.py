@@ -166,7 +166,8 @@ def _resolved(rendering: Rendering, resolved: Resolved) -> dict[str, list[Any]]:
 
 # --- hashtags ------------------------------------------------------------------------------------------
 async def _tags(node: Node, request: Request, names: Sequence[str]) -> list[dict[str, Any]]:
-    histories, base, viewer = await tag_histories(node, names), base_of(node, request), request.viewer
+    base, viewer = base_of(node, request), request.viewer
+    histories = await tag_histories(node, names, for_visitors=viewer == NOBODY)
     with node.database.read() as rows:
         return [
             {
@@ -221,7 +222,7 @@ async def followed_tags(node: Node, request: Request, parameters: Paging) -> Res
 async def trending_tags(node: Node, request: Request, parameters: Window) -> Response:
     trending = await node.get(Explorer).trends.current()
     with node.database.read() as rows:
-        tags = view_hashtags(rows, trending.hashtags[PERIOD])
+        tags = view_hashtags(rows, trending, PERIOD, request.viewer)
     return render(await _tags(node, request, [tag.name for tag in tags[parameters.part(10)]]))
 
 
@@ -265,7 +266,7 @@ def public_accounts(node: Node, rows: Reader, request: Request, parameters: Dire
     part, rendering, viewer = parameters.part(40), rendering_for(node, rows, request), request.viewer
     users = list(directory(rows, node.partitions, viewer, None, part.stop, node.avatar_url).users)
     if parameters.order == "active":  # accounts without posts come last
-        authors = latest_authors(rows, node.partitions, RESULTS_MAX)
+        authors = latest_authors(rows, node.partitions, RESULTS_MAX, for_visitors=request.viewer == NOBODY)
         active = [user for user in user_views(rows, authors, viewer, node.avatar_url) if not user.muted_by_me]
         users = active + [user for user in users if int(user.id) not in authors]
     return render([rendering.account(user) for user in users[part]])

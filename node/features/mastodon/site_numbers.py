@@ -12,7 +12,7 @@ import trio
 from cluster.clock import now_ms
 from cluster.replication.waiters import Postponed
 from node.features.discovery.index import NotReady
-from node.features.discovery.scope import ALL, Scope
+from node.features.discovery.scope import ALL, Scope, public
 from node.features.discovery.search_tables import REMOTE
 from node.features.discovery.site_index import SiteIndex, index_query
 from node.runtime.logs import get_logger
@@ -68,15 +68,18 @@ class SiteNumbers:
         self._numbers = Numbers(users, posts, sum(active for active, _ in parts), len(servers))
 
 
-async def tag_histories(node: Node, names: Sequence[str]) -> dict[str, list[dict[str, str]]]:
+async def tag_histories(
+    node: Node, names: Sequence[str], *, for_visitors: bool
+) -> dict[str, list[dict[str, str]]]:
     """Return the public posts of each hashtag and their authors, by day in UTC, today first. While the index
     cannot answer, nothing is counted."""
     today = now_ms() // DAY_MS
     days = [(today - age) * DAY_MS for age in range(HISTORY_DAYS)]
     uses: Counter[tuple[str, int]] = Counter()
     authors: Counter[tuple[str, int]] = Counter()
+    query = partial(_tag_days, names=names, days=days)
     try:
-        parts = await node.get(SiteIndex).gather(partial(_tag_days, names=names, days=days)) if names else []
+        parts = await node.get(SiteIndex).gather(query, for_visitors=for_visitors) if names else []
     except (NotReady, Postponed) as error:
         parts = []
         log.info("hashtags_not_counted", reason=str(error))
@@ -119,15 +122,20 @@ def _activity(tables: sqlite3.Connection, since_ms: int, scope: Scope = ALL) -> 
 
 @index_query("tag_days")
 def _tag_days(
-    tables: sqlite3.Connection, names: Sequence[str], days: list[int], scope: Scope = ALL
+    tables: sqlite3.Connection,
+    names: Sequence[str],
+    days: list[int],
+    scope: Scope = ALL,
+    *,
+    for_visitors: bool = False,
 ) -> list[tuple[str, int, int, int]]:
     """Return each hashtag and day with its numbers of posts and authors."""
     count = f"""
         SELECT count(*), count(DISTINCT author) FROM (
             SELECT p.author FROM search_tags AS this CROSS JOIN search_tagged AS t ON t.tag = this.id
             CROSS JOIN search_posts AS p ON p.id = t.post
-            WHERE this.name = ? AND t.published >= ? AND t.published < ? AND p.public
-            AND {scope.has("t.post")} LIMIT {USES_COUNTED_MAX}
+            WHERE this.name = ? AND t.published >= ? AND t.published < ?
+            AND {public("p", for_visitors=for_visitors)} AND {scope.has("t.post")} LIMIT {USES_COUNTED_MAX}
         )
     """
     return [
