@@ -12,7 +12,7 @@ import msgspec
 
 from node.features.booking.rows import ATTENDEES, Attendee, AttendeeKey, Event, Sale, may_book
 from node.social.records import BLOCKS
-from node.social.visibility import NOBODY, account_access
+from node.social.visibility import ANY_MEMBER, NOBODY, account_access
 from storage.ids import partition_of
 from storage.keys import after
 from storage.rows import Reader
@@ -46,7 +46,9 @@ class OpenEvents:
                 self._known.clear()
             known = self._known[event_id] = version, event, _excluded(rows, event)
         excluded = known[2]
-        return user not in excluded if excluded is not None else may_book(rows, event, user)
+        return (
+            user not in excluded if excluded is not None and user != NOBODY else may_book(rows, event, user)
+        )
 
     def attendee(self, rows: Reader, event_id: int, sale: Sale, user: int) -> Attendee | None:
         """Return the row of this user at the event. Most people in a rush have none, and proving that takes
@@ -73,7 +75,7 @@ def _users_at(rows: Reader, event_id: int) -> frozenset[int]:
 
 def _excluded(rows: Reader, event: Event) -> frozenset[int] | None:
     """Return the only users who may not book; None if that has to be decided for each user."""
-    if event.terms.audience or not account_access(rows, event.organiser, NOBODY).posts:
+    if event.terms.audience or not account_access(rows, event.organiser, ANY_MEMBER).posts:
         return None
     blocked = [key.other for key, _ in islice(BLOCKS.scan(rows, event.organiser), BLOCKED_MAX + 1)]
     return frozenset(blocked) if len(blocked) <= BLOCKED_MAX else None

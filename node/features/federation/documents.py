@@ -39,6 +39,7 @@ from node.social.text_links import Address, Mention, find_links
 from node.social.visibility import (
     NOBODY,
     comment_audience,
+    comments_for_members,
     find_post,
     is_gone,
     is_limited,
@@ -175,6 +176,8 @@ class Documents:
             )
         kept = comment_audience(rows, of.post, comment_id)
         if reach is None or kept not in (EVERYONE, FOLLOWERS):
+            return None
+        if comments_for_members(rows, of.post, [comment_id]):
             return None
         reach = narrowest(reach, kept)
         links = COMMENT_LINKS.get(rows, CommentLinksKey(of.post, comment_id))

@@ -376,7 +376,6 @@ async def test_what_others_added_among_members_stays_among_them(node):
     assert "during" not in (await node.http.get(f"/v1/posts/{post}/comments")).text
 
 
-@pytest.mark.xfail(strict=True, reason="`Documents.comment` does not check `comments_for_members`")
 async def test_other_servers_do_not_get_comments_that_were_written_among_members(tmp_path):
     async with federating(tmp_path) as (node, peer):
         ada, zelda, remote = await node.sign_up("ada"), await node.sign_up(NAME), peer.actor("rita")
