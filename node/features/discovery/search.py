@@ -93,7 +93,7 @@ class _Table(NamedTuple):
 _FOLLOWED: Final = "IN (SELECT value FROM json_each(:follows))"
 _OF_OWNER: Final = f"""
     NOT o.closed AND EXISTS (SELECT 1 FROM search_people AS p WHERE p.id = o.owner AND NOT p.closed)
-    OR o.owner {_FOLLOWED}
+    OR o.owner {_FOLLOWED} OR o.closed {_FOLLOWED}
 """
 _TABLES: Final[dict[Kind, _Table]] = {
     "people": _Table("o.followers", "o.id", f"(o.closed % 2 = 0 OR o.id {_FOLLOWED})", is_name=True),
@@ -127,7 +127,7 @@ def search(
     tables: sqlite3.Connection, kinds: Sequence[Kind], text: str, follows: Collection[int]
 ) -> dict[Kind, list[Match]]:
     """Return the matches of each kind, the best first. `follows`: whose posts the reader may see, even if
-    others may not; with the reader, so it is empty only for visitors."""
+    others may not; with the reader and their groups, so it is empty only for visitors."""
     searches = searches_of(text)
     if not searches:
         return {kind: [] for kind in kinds}

@@ -23,7 +23,7 @@ from node.features.discovery.index_part import Batch, note_deleted_words
 from node.features.discovery.scope import Scope, partition_in
 from node.features.discovery.text import TYPO_LETTERS_MIN, WORD_MAX, folded, words
 from node.social.album_uses import AlbumKey, is_upload
-from node.social.audiences import ME, audience_of
+from node.social.audiences import ME, audience_of, group_of
 from node.social.grids import is_album_only
 from node.social.keys import CommentKey, CommentPostKey, CountsKey, PostKey, RemoteObjectKey, UserKey
 from node.social.publication import is_imported
@@ -84,7 +84,7 @@ CREATE TABLE search_albums(
     home INTEGER NOT NULL,  -- its partition
     owner INTEGER NOT NULL,
     photos INTEGER NOT NULL,
-    closed INTEGER NOT NULL,  -- not for everybody, whatever its owner's account is
+    closed INTEGER NOT NULL,  -- not for everybody, whatever its owner's account is; 1, or its group
     contributors TEXT NOT NULL,  -- JSON
     digest BLOB NOT NULL  -- of its row
 );
@@ -493,7 +493,7 @@ class _Update:
         for key, value, digest in self._changed("albums", partition, ids, batch):
             album = ALBUMS.codec.decode(key, value)
             invited = msgspec.json.encode(album.contributors).decode()
-            columns = partition, album.owner, album.photos, bool(album.audience), invited, digest
+            columns = partition, album.owner, album.photos, _restriction(album.audience), invited, digest
             self._put("albums", ids[key], f"{album.title}\n{album.text}", columns)
 
     def events(self, partition: int, batch: Batch) -> None:
@@ -501,7 +501,8 @@ class _Update:
         ids = {EventKey(key.event).encode(): key.event for key, _ in listed}
         for key, value, digest in self._changed("events", partition, ids, batch):
             event = BOOKING_EVENTS.codec.decode(key, value)
-            columns = partition, event.organiser, event.terms.starts_ms, bool(event.terms.audience), digest
+            terms = event.terms
+            columns = partition, event.organiser, terms.starts_ms, _restriction(terms.audience), digest
             self._put("events", ids[key], event_text(event), columns)
 
     def _changed(
@@ -561,3 +562,8 @@ def event_text(event: Event) -> str:
 def text_of(post: Post) -> str:
     """Return all texts with which a post is found."""
     return "\n".join((post.caption, post.location, *(medium.alt for medium in post.media[:_ALTS_MAX])))
+
+
+def _restriction(audience: str) -> int:
+    """Return the column `closed` of an album or event: 0, 1, or the id of its group."""
+    return group_of(audience) or bool(audience)

@@ -27,6 +27,7 @@ from node.features.discovery.text import has_all, terms, words
 from node.features.feeds import tag_rule_commands
 from node.features.feeds.reader import Feeds
 from node.features.follows import following_index
+from node.features.member_groups.rows import groups_of
 from node.features.posts import reads as post_pages
 from node.features.posts.comment_mark_rows import is_unlisted
 from node.features.posts.reads import CommentView, comment_view
@@ -315,7 +316,9 @@ async def find(
 ) -> Found:
     """Return the results that the viewer may see, up to the limit of each kind. `suggests`: hashtags with a
     rule are only there if the text is exactly their name. Raises Problem unavailable."""
-    search = SiteSearch(node.get(SiteIndex), await followed_by(node, viewer))
+    with node.database.read() as rows:
+        groups = groups_of(rows, viewer)
+    search = SiteSearch(node.get(SiteIndex), {*await followed_by(node, viewer), *groups})
     kinds: list[Kind] = [*limits, "uploads"] if with_uploads and "posts" in limits else [*limits]
     if not node.get(SiteIndex).is_local:
         kinds = [kind for kind in kinds if node.database.level >= _LEVELS.get(kind, 0)]

@@ -88,11 +88,11 @@ def _render_group(caller: Caller, group_id: int, status: int = 200) -> Response:
     answers={200: MemberGroupList}, problems=("invalid_cursor", "invalid_field"),
 )  # fmt: skip
 def list_member_groups(caller: Caller, rows: Reader, query: MemberGroupsQuery, page: Page) -> Response:
-    after = page.open(f"groups/{query.list}", reads.GroupCursor)
-    if query.list == "mine":
-        groups, last = reads.own_groups(rows, caller.user), None
-    else:
+    after = page.open(f"groups/{query.list}", tuple[int, str])
+    if query.list != "mine":
         groups, last = reads.site_groups(rows, after, page.limit, archived=query.list == "archived")
+    else:
+        groups, last = reads.own_groups(rows, caller.user), None
     views = [view_group(rows, caller, entry) for entry in groups]
     return render(
         MemberGroupList(views, page.seal(last), may_make(group_policy(rows), actions.maker_of(caller)))

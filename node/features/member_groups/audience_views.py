@@ -5,9 +5,8 @@ from typing import Annotated, TypedDict
 from msgspec import Meta
 
 from node.features.member_groups.rows import find_group, groups_of
-from node.http.problems import checked_id
 from node.runtime.problems import Problem
-from node.social.audiences import group_audience, group_of
+from node.social.audiences import GROUP, group_audience, group_of
 from node.social.visibility import GUESTS, NOBODY
 from storage.rows import Reader
 
@@ -28,10 +27,12 @@ def group_fields(rows: Reader, audience: str, viewer: int) -> GroupFields:
 
 
 def parse_group_id(text: str | None) -> int | None:
-    """Return 0 for no group, and None if the field was left out. Raises Problem invalid_field, not_found."""
-    if text == "0":
-        raise Problem("not_found", "there is no group 0")
-    return None if text is None else checked_id("group_id", text) if text else 0
+    """Return 0 for no group, and None if the field was left out. Raises Problem invalid_field."""
+    if not text:
+        return None if text is None else 0
+    if group_id := group_of(GROUP + text):
+        return group_id
+    raise Problem("invalid_field", 'group_id: want the id of a group, or "" for none')
 
 
 def form_audience(audience: str | None, group_id: str | None) -> str:

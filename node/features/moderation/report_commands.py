@@ -14,9 +14,11 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.album_access.rows import ALBUMS, may_see
 from node.features.booking.rows import BOOKING_EVENTS, EventKey, may_book
+from node.features.member_groups.rows import is_member
 from node.features.moderation.case_commands import ReportGone
 from node.social import changes, findings
 from node.social.album_uses import AlbumKey, is_upload
+from node.social.audiences import group_of
 from node.social.feature_levels import Level
 from node.social.findings import (
     ALBUM,
@@ -238,7 +240,8 @@ def _album_owner(rows: Reader, album_id: int, by: int) -> int | None:
     owner = USERS.get(rows, UserKey(album.owner)) if album else None
     if album is None or owner is None or album.owner == by:
         return None
-    is_shared = by in album.contributors or not (album.audience or is_closed(owner))
+    is_in_group = group_of(album.audience) and is_member(rows, group_of(album.audience), by)
+    is_shared = by in album.contributors or is_in_group or not (album.audience or is_closed(owner))
     return (
         album.owner
         if may_see(rows, album, by) or (is_shared and _may_report(rows, album.owner, by))
