@@ -34,6 +34,7 @@ FEATURES: Final = (
     "booking",
     "discovery",
     "community",
+    "group_pages",
     "atom",
     "crawlers",
     "archives",

@@ -1,0 +1,1 @@
+"""The pages of groups, and the lists of their albums, events and posts."""

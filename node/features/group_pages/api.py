@@ -1,0 +1,70 @@
+"""The albums, events and posts of a group."""
+
+from typing import Final
+
+import msgspec
+
+from cluster.clock import now_ms
+from node.features.albums.views import AlbumView, view_albums
+from node.features.booking.views import EventView, view_events
+from node.features.discovery.tag_posts import Place
+from node.features.group_pages import reads
+from node.features.group_pages.posts import members_posts
+from node.features.member_groups.rows import require_group
+from node.features.member_groups.views import require_members_shown
+from node.features.posts.views import PostList
+from node.http.pagination import Page, PageQuery
+from node.http.request import Response, render
+from node.http.routes import Routes
+from node.runtime.caller import Caller
+from node.runtime.node import ReadNode
+from storage.rows import Reader
+
+GROUP: Final = "/v1/groups/<id:group_id>"
+PAGED: Final = ("not_found", "invalid_cursor")
+routes = Routes("groups")
+
+
+class GroupAlbums(msgspec.Struct, frozen=True):
+    albums: tuple[AlbumView, ...]
+    next_cursor: str | None
+
+
+class GroupEvents(msgspec.Struct, frozen=True):
+    events: tuple[EventView, ...]
+    next_cursor: str | None
+
+
+@routes.add(
+    "GET", f"{GROUP}/albums", "The albums of your group, newest first", query=PageQuery,
+    answers={200: GroupAlbums}, problems=PAGED,
+)  # fmt: skip
+def list_group_albums(node: ReadNode, rows: Reader, viewer: int, page: Page, group_id: int) -> Response:
+    require_group(rows, group_id)
+    after = page.open(f"group albums/{group_id}", int)
+    albums, last = reads.group_albums(rows, group_id, viewer, after, page.limit)
+    return render(GroupAlbums(view_albums(node, rows, albums, viewer), page.seal(last)))
+
+
+@routes.add(
+    "GET", f"{GROUP}/events", "The events of your group, newest first", query=PageQuery,
+    answers={200: GroupEvents}, problems=PAGED,
+)  # fmt: skip
+def list_group_events(node: ReadNode, rows: Reader, viewer: int, page: Page, group_id: int) -> Response:
+    require_group(rows, group_id)
+    after = page.open(f"group events/{group_id}", int)
+    events, last = reads.group_events(rows, group_id, viewer, after, page.limit)
+    views = view_events(node, rows, reads.with_sales(rows, events), viewer, now_ms())
+    return render(GroupEvents(views, page.seal(last)))
+
+
+@routes.add(
+    "GET", f"{GROUP}/posts", "The posts of a group's members that you may see, newest first", query=PageQuery,
+    answers={200: PostList}, problems=(*PAGED, "forbidden", "session_too_old", "unavailable"),
+)  # fmt: skip
+async def list_group_posts(caller: Caller, page: Page, group_id: int) -> Response:
+    with caller.node.database.read() as rows:
+        require_members_shown(rows, caller, (group_id, require_group(rows, group_id)))
+    after = page.open(f"group posts/{group_id}", Place)
+    posts, last = await members_posts(caller.node, group_id, caller.user, after, page.limit)
+    return render({"posts": [msgspec.Raw(post) for post in posts], "next_cursor": page.seal(last)})

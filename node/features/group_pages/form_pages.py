@@ -1,0 +1,227 @@
+"""The forms that make and change groups and their members. They work without scripts."""
+
+import re
+from typing import Any, Final, get_args
+
+import msgspec
+
+from cluster.partition.commands import Refused
+from node.features.member_groups import actions
+from node.features.member_groups.commands import (
+    ADDED_MAX,
+    DESCRIPTION_MAX,
+    JOINED_MAX,
+    LEADERS_MAX,
+    MEMBERS_MAX,
+    GroupChoices,
+)
+from node.features.member_groups.reads import people_page
+from node.features.member_groups.rows import NAME_MAX, Joining, Makers, group_policy, require_group
+from node.features.member_groups.views import (
+    MemberGroupView,
+    MembershipView,
+    may_manage,
+    require_members_shown,
+    view_group,
+    view_people,
+)
+from node.http.problems import checked_id
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.caller import Caller
+from node.runtime.problems import Problem
+from node.social.visibility import account_access, remote_among
+from node.web.lists import list_of
+from node.web.shell import Web
+from storage.rows import Reader
+
+GROUP: Final = "/groups/<id:group_id>"
+FORM_BYTES_MAX: Final = 64 << 10  # the longest texts, as forms encode them
+PAGE_PEOPLE: Final = 100
+REFUSALS: Final = {
+    "invalid_field": "groups_invalid",
+    "group_name_taken": "groups_name_taken",
+    "text_not_allowed": "text_not_allowed",
+    "new_account_limit": "problem_new_account",
+}
+routes = Routes(WEB)
+
+
+def _explain(web: Web, request: Request, refusal: Refused | Problem, conflict: str) -> str:
+    """`conflict` is the key of the text for that code. Raises the refusal if no form can explain it."""
+    key = {**REFUSALS, "conflict": conflict}.get(refusal.code)
+    if key is None:
+        raise refusal
+    return web.words(request)(key, members=MEMBERS_MAX, leaders=LEADERS_MAX, groups=JOINED_MAX)
+
+
+def _choice(fields: dict[str, str], name: str, values: Any) -> Any:
+    if fields.get(name) not in get_args(values):
+        raise Problem("invalid_field", f"{name}: want one of {', '.join(get_args(values))}")
+    return fields[name]
+
+
+# --- groups --------------------------------------------------------------------------------------------
+def _form(
+    web: Web, request: Request, fields: dict[str, Any], error: str = "", group: MemberGroupView | None = None
+) -> Response:
+    kinds = get_args(Joining)
+    return web.page(
+        request, "group_form.html", 422 if error else 200, group=group, fields=fields, error=error,
+        kinds=kinds[kinds.index(group.joining) if group else 0 :], name_max=NAME_MAX,
+        description_max=DESCRIPTION_MAX,
+    )  # fmt: skip
+
+
+def _choices(fields: dict[str, str]) -> GroupChoices:
+    return GroupChoices(
+        name=fields.get("name", ""),
+        description=fields.get("description", "").replace("\r\n", "\n").strip(),
+        joining=_choice(fields, "joining", Joining),
+        is_archived=bool(fields.get("archived")),
+    )
+
+
+@routes.add("GET", "/groups/new", "Make a group: the form")
+def new_group_form(web: Web, request: Request) -> Response:
+    return _form(web, request, {"joining": "managed"})
+
+
+@routes.add("POST", "/groups/new", "Make a group", publishes=True)
+async def new_group(caller: Caller, web: Web, request: Request) -> Response:
+    fields = await web.session_form(request, "/groups/new", "groups_new", bytes_max=FORM_BYTES_MAX)
+    try:
+        group_id = await actions.create_group(caller, _choices(fields))
+    except (Refused, Problem) as refusal:
+        return _form(web, request, fields, _explain(web, request, refusal, "groups_not_made"))
+    return web.redirect(f"/groups/{group_id}/members")
+
+
+@routes.add("GET", f"{GROUP}/edit", "Change a group: the form")
+def edit_group_form(caller: Caller, web: Web, request: Request, group_id: int) -> Response:
+    return _edit_page(caller, web, request, group_id, {})
+
+
+def _edit_page(
+    caller: Caller, web: Web, request: Request, group_id: int, typed: dict[str, str], error: str = ""
+) -> Response:
+    with caller.node.database.read() as rows:
+        stored = require_group(rows, group_id)
+        actions.require_management(caller, stored)
+        group = view_group(rows, caller, (group_id, stored))
+    return _form(web, request, typed or msgspec.structs.asdict(group), error, group)
+
+
+@routes.add("POST", f"{GROUP}/edit", "Change a group", publishes=True)
+async def edit_group(caller: Caller, web: Web, request: Request, group_id: int) -> Response:
+    page = f"/groups/{group_id}"
+    fields = await web.session_form(request, f"{page}/edit", "groups_edit", bytes_max=FORM_BYTES_MAX)
+    try:
+        await actions.change_group(caller, group_id, _choices(fields))
+    except (Refused, Problem) as refusal:
+        error = _explain(web, request, refusal, "groups_never_more_open")
+        return _edit_page(caller, web, request, group_id, fields, error)
+    return web.redirect(page)
+
+
+@routes.add("POST", f"{GROUP}/delete", "Delete a group")
+async def delete_own_group(caller: Caller, web: Web, request: Request, group_id: int) -> Response:
+    await web.session_form(request, f"/groups/{group_id}/edit", "groups_edit")
+    try:
+        await actions.delete_group(caller, group_id)
+    except Refused as refusal:
+        return _edit_page(
+            caller, web, request, group_id, {}, _explain(web, request, refusal, "groups_in_use")
+        )
+    return web.redirect("/groups")
+
+
+@routes.add("GET", "/admin/groups", "Who may make groups: the form", admins_only=True)
+def group_makers_form(web: Web, request: Request, rows: Reader) -> Response:
+    chosen, done = group_policy(rows).makers, "done" in request.query
+    return web.page(
+        request, "admin_groups.html", rows=rows, makers=get_args(Makers), chosen=chosen, done=done, error=""
+    )
+
+
+@routes.add("POST", "/admin/groups", "Decide who may make groups", admins_only=True)
+async def choose_group_makers(caller: Caller, web: Web, request: Request) -> Response:
+    fields = await web.session_form(request, "/admin/groups", "groups")
+    await actions.set_makers(caller, _choice(fields, "makers", Makers))
+    return web.redirect("/admin/groups?done=1")
+
+
+# --- members -------------------------------------------------------------------------------------------
+@routes.add("GET", f"{GROUP}/members", "The members of a group")
+def group_members_page(caller: Caller, web: Web, request: Request, group_id: int) -> Response:
+    return _members_page(caller, web, request, group_id)
+
+
+def _members_page(
+    caller: Caller, web: Web, request: Request, group_id: int, error: str = "", typed: str = ""
+) -> Response:
+    cursors, after = list_of(caller.node, request, f"members/{group_id}", int)
+    with caller.node.database.read() as rows:
+        group = require_group(rows, group_id)
+        require_members_shown(rows, caller, (group_id, group))
+        manages = may_manage(caller, group)
+        people, last = people_page(rows, group_id, after, PAGE_PEOPLE)
+        people = {user: since_ms for user, since_ms in people.items() if user not in group.leaders}
+        people |= dict.fromkeys(() if after else group.leaders, 0)  # The page shows no times.
+        requests = people_page(rows, group_id, None, PAGE_PEOPLE, requests=True)[0] if manages else {}
+        return web.page(
+            request, "group_members.html", 422 if error else 200, rows=rows, error=error, typed=typed,
+            group=view_group(rows, caller, (group_id, group)), manages=manages, cursor=cursors.next(last),
+            people=sorted(view_people(rows, caller, group, people), key=_leaders_first),
+            requests=view_people(rows, caller, group, requests),
+        )  # fmt: skip
+
+
+def _leaders_first(person: MembershipView) -> tuple[bool, str]:
+    name = (person.user.display_name or person.user.username) if person.user else ""
+    return not person.leader, name.casefold()
+
+
+@routes.add("POST", f"{GROUP}/members", "Join or leave a group, or change its members")
+async def change_group_members(caller: Caller, web: Web, request: Request, group_id: int) -> Response:
+    page = f"/groups/{group_id}"
+    fields = await web.session_form(request, page, "go_back", bytes_max=FORM_BYTES_MAX)
+    user, typed = checked_id("user", fields.get("user", str(caller.user))), fields.get("people", "")
+    try:
+        match fields.get("do"):
+            case "join":
+                await actions.join_group(caller, group_id)
+            case "remove":
+                await actions.remove_member(caller, group_id, user)
+            case "accept" | "promote" | "demote" as change:
+                lead = None if change == "accept" else change == "promote"
+                await actions.add_members(caller, group_id, [user], lead=lead)
+            case _:
+                if error := await _add_named(caller, web, request, group_id, typed):
+                    return _members_page(caller, web, request, group_id, error, typed)
+    except (Refused, Problem) as refusal:
+        error = _explain(web, request, refusal, "groups_full")
+        return _members_page(caller, web, request, group_id, error, typed)
+    return web.redirect(page if user == caller.user and not typed else f"{page}/members")
+
+
+async def _add_named(caller: Caller, web: Web, request: Request, group_id: int, typed: str) -> str:
+    """Add all people of a list of usernames, or nobody. Returns the reason in the second case."""
+    names = dict.fromkeys(name.removeprefix("@") for name in re.findall(r"[^\s,;]+", typed))
+    if len(names) > ADDED_MAX:
+        return web.words(request)("groups_too_many_names", limit=ADDED_MAX)
+
+    def visible_ids(rows: Reader) -> dict[str, int]:
+        return {
+            name: user
+            for name in names
+            if (user := caller.node.find_user(rows, name)) and account_access(rows, user, caller.user).account
+            if not remote_among(rows, [user])
+        }
+
+    ids = await caller.node.database.with_rows(visible_ids)
+    if unknown := [name for name in names if name not in ids]:
+        return web.words(request)("groups_unknown_names", names=", ".join(unknown))
+    await actions.add_members(caller, group_id, list(ids.values()))
+    return ""

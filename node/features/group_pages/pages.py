@@ -1,0 +1,102 @@
+"""The list of groups, and the pages with a group's albums, events and posts."""
+
+from typing import Any, Final
+
+from cluster.clock import now_ms
+from cluster.row_cache.exactness import exactness
+from node.features.albums.views import view_albums
+from node.features.booking.coming import short_event
+from node.features.discovery.tag_posts import Place
+from node.features.group_pages import reads
+from node.features.group_pages.posts import members_posts
+from node.features.member_groups.actions import maker_of
+from node.features.member_groups.commands import may_make
+from node.features.member_groups.reads import own_groups, site_groups
+from node.features.member_groups.rows import group_policy, require_group
+from node.features.member_groups.views import shows_members, view_group
+from node.features.posts.html import PostHtml
+from node.http.pagination import PAGE_LIMIT
+from node.http.request import Request, Response
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.caller import Caller
+from node.runtime.problems import Problem
+from node.web.lists import list_of
+from node.web.shell import Web
+from storage.rows import Reader
+
+GROUP: Final = "/groups/<id:group_id>"
+PAGE_GROUPS: Final = 100
+FIRST_SHARED: Final = 6  # albums, and events, on a group's first page
+FIRST_POSTS: Final = 12
+routes = Routes(WEB)
+
+
+@routes.add("GET", "/groups", "The groups of this site")
+def groups_page(caller: Caller, web: Web, request: Request, rows: Reader) -> Response:
+    archived = "archived" in request.query
+    cursors, after = list_of(caller.node, request, f"groups/{archived}", tuple[int, str])
+    groups, last = site_groups(rows, after, PAGE_GROUPS, archived=archived)
+    views = [view_group(rows, caller, entry) for entry in groups]
+    own = [] if after or archived else own_groups(rows, caller.user)
+    return web.page(
+        request, "groups.html", rows=rows, own=[view_group(rows, caller, entry) for entry in own],
+        groups=[view for view in views if archived or not view.role], archived=archived,
+        cursor=cursors.next(last), may_make=may_make(group_policy(rows), maker_of(caller)),
+    )  # fmt: skip
+
+
+@routes.add("GET", GROUP, "A group")
+async def group_page(caller: Caller, web: Web, request: Request, html: PostHtml, group_id: int) -> Response:
+    node, viewer = caller.node, caller.user
+    cursors, after = list_of(node, request, f"group posts/{group_id}", Place)
+
+    def shared(rows: Reader) -> dict[str, Any]:
+        albums, _ = reads.group_albums(rows, group_id, viewer, None, FIRST_SHARED)
+        events = reads.next_events(rows, group_id, viewer, now_ms(), FIRST_SHARED)
+        return {"albums": view_albums(node, rows, albums, viewer), "events": events}
+
+    def expect(rows: Reader) -> None:
+        if exactness.attempt:
+            shared(rows)
+
+    with node.database.read() as rows:
+        has_posts = shows_members(rows, (group_id, require_group(rows, group_id)), viewer)
+    posts, last = None, None
+    if has_posts:
+        try:
+            posts, last = await members_posts(node, group_id, viewer, after, FIRST_POSTS, expect)
+        except Problem as problem:  # Albums and events do not need the search index.
+            if problem.code != "unavailable":
+                raise
+
+    def page(rows: Reader) -> Response:
+        return web.page(
+            request, "group.html", rows=rows, pieces={"tiles": [html.tiles(posts or [], web.words(request))]},
+            group=view_group(rows, caller, (group_id, require_group(rows, group_id))), has_posts=has_posts,
+            post_count=None if posts is None else len(posts), cursor=cursors.next(last), **shared(rows),
+        )  # fmt: skip
+
+    return await node.database.with_rows(page)
+
+
+@routes.add("GET", f"{GROUP}/albums", "The albums of a group")
+def group_albums_page(caller: Caller, web: Web, request: Request, rows: Reader, group_id: int) -> Response:
+    group = view_group(rows, caller, (group_id, require_group(rows, group_id)))
+    cursors, after = list_of(caller.node, request, f"group albums/{group_id}", int)
+    albums, last = reads.group_albums(rows, group_id, caller.user, after, PAGE_LIMIT)
+    views = view_albums(caller.node, rows, albums, caller.user)
+    return web.page(
+        request, "group_shared.html", rows=rows, group=group, albums=views, cursor=cursors.next(last)
+    )
+
+
+@routes.add("GET", f"{GROUP}/events", "The events of a group")
+def group_events_page(caller: Caller, web: Web, request: Request, rows: Reader, group_id: int) -> Response:
+    group = view_group(rows, caller, (group_id, require_group(rows, group_id)))
+    cursors, after = list_of(caller.node, request, f"group events/{group_id}", int)
+    events, last = reads.group_events(rows, group_id, caller.user, after, PAGE_LIMIT)
+    views = [short_event(*entry) for entry in events]
+    return web.page(
+        request, "group_shared.html", rows=rows, group=group, events=views, cursor=cursors.next(last)
+    )

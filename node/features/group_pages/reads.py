@@ -1,0 +1,75 @@
+"""Finds the albums and events of a group that a viewer may see; pure."""
+
+from itertools import islice
+from typing import Final
+
+from cluster.row_cache.exactness import exactness
+from node.features.album_access.reads import Listed
+from node.features.album_access.rows import ALBUM_ORDERS, ALBUMS, AlbumOrderKey, may_see
+from node.features.albums.reads import find_cover
+from node.features.booking.coming import ComingEvent, short_event
+from node.features.booking.reads import Found, find_event
+from node.features.booking.rows import BOOKING_EVENTS, Event, EventKey, may_book
+from node.features.member_groups.rows import (
+    GROUP_ALBUMS,
+    GROUP_EVENTS,
+    GroupAlbumKey,
+    GroupEventKey,
+    is_member,
+)
+from node.social.album_uses import AlbumKey
+from node.social.audiences import group_of
+from storage.rows import Reader
+
+EVENTS_READ_MAX: Final = 100  # the newest of a group, among which the next ones are looked for
+
+
+def group_albums(
+    rows: Reader, group_id: int, viewer: int, after: int | None, limit: int
+) -> tuple[list[Listed], int | None]:
+    """Return a page for a member, newest first, and where the next one begins. Blocks can shorten it."""
+    if not is_member(rows, group_id, viewer):
+        return [], None
+    scan = GROUP_ALBUMS.scan(rows, group_id, beyond=GroupAlbumKey(group_id, after) if after else None)
+    keys = [AlbumKey(key.album) for key, _ in islice(scan, limit + 1)]
+    albums = ALBUMS.get_many(rows, keys[:limit])
+    if exactness.attempt:  # The rows of the covers share the rounds of the owners.
+        ALBUM_ORDERS.get_many(rows, [AlbumOrderKey(key.album) for key in keys[:limit]])
+        for key, stored in albums.items():
+            find_cover(rows, (key.album, stored), viewer)
+    page = [
+        (key.album, album)
+        for key in keys
+        if (album := albums.get(key))
+        and group_of(album.audience) == group_id
+        and may_see(rows, album, viewer)
+    ]
+    return page, keys[limit - 1].album if keys[limit:] else None
+
+
+def group_events(
+    rows: Reader, group_id: int, viewer: int, after: int | None, limit: int
+) -> tuple[list[tuple[int, Event]], int | None]:
+    """Return a page like that of `group_albums`, with past events."""
+    if not is_member(rows, group_id, viewer):
+        return [], None
+    scan = GROUP_EVENTS.scan(rows, group_id, beyond=GroupEventKey(group_id, after) if after else None)
+    keys = [EventKey(key.event) for key, _ in islice(scan, limit + 1)]
+    events = BOOKING_EVENTS.get_many(rows, keys[:limit])
+    page = [
+        (key.event, event)
+        for key in keys
+        if (event := events.get(key)) and group_of(event.terms.audience) == group_id
+        if may_book(rows, event, viewer)
+    ]
+    return page, keys[limit - 1].event if keys[limit:] else None
+
+
+def with_sales(rows: Reader, events: list[tuple[int, Event]]) -> list[Found]:
+    return [(event_id, *on_sale) for event_id, _ in events if (on_sale := find_event(rows, event_id))]
+
+
+def next_events(rows: Reader, group_id: int, viewer: int, now_ms: int, limit: int) -> list[ComingEvent]:
+    events, _ = group_events(rows, group_id, viewer, None, EVENTS_READ_MAX)
+    events.sort(key=lambda entry: entry[1].terms.starts_ms)
+    return [short_event(event_id, event) for event_id, event in events if event.over_ms >= now_ms][:limit]
