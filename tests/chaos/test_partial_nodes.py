@@ -20,8 +20,11 @@ from storage.shard_check import read_shard
 from tests.chaos import checks
 from tests.chaos.distributed import PARTITIONS, get, holders, place_rows, small_cluster
 from tests.chaos.processes import free_port, heliograph
+from tests.node.features.albums.test_uploads import new_album
 from tests.node.features.archives.test_api import made, opened
 from tests.node.features.kafka.clients import Confluent, Site
+from tests.node.features.member_groups.groups import new_group
+from tests.node.features.member_groups.test_access_matrix import check_group_matrix
 from tests.node.features.test_access_matrix import check_matrix
 from tests.node.node_fixture import PASSWORD, UNDER_WAY, Node, picture
 from tests.webhook_receiver import WebhookReceiver
@@ -133,6 +136,18 @@ async def restrictions_hold_everywhere(site):
         for post in posts.values():
             while await site.statuses(viewer, f"/v1/posts/{post}") != [404] * NODES:
                 await trio.sleep(0.05)
+
+
+async def leavers_lose_access_everywhere(site):
+    teacher, pupil = await site.person(), await site.person()
+    group = await new_group(site, teacher, pupil, name="Leavers")
+    album = await new_album(teacher, group_id=group.id)
+    await site.settled()
+    assert await site.statuses(pupil, album) == [200] * NODES
+    await teacher.call("DELETE", f"{group.path}/members/{pupil.id}")
+    with trio.fail_after(NOTICE_TIMEOUT_S):
+        while await site.statuses(pupil, album) != [404] * NODES:
+            await trio.sleep(0.05)
 
 
 async def events_arrive_at_every_node(site):
@@ -303,6 +318,8 @@ async def all_rows_return_to_every_node(site):
 
 STEPS = (
     check_matrix,  # first, because it expects no other people
+    check_group_matrix,
+    leavers_lose_access_everywhere,
     people_see_their_own_writes,
     restrictions_hold_everywhere,
     events_arrive_at_every_node,

@@ -14,6 +14,7 @@ from node.features.feeds.reader import Feeds
 from node.web.rendering import Pages
 from tests import almost_nothing, late
 from tests.node.features.discovery.test_search import until
+from tests.node.features.member_groups.groups import new_group
 from tests.node.features.stories.test_api import post_story
 from tests.node.node_fixture import picture, running
 
@@ -39,6 +40,8 @@ BUDGETS = {
     "/albums/{album}": 4,
     "/messages/{conversation}": 4,
     "/api/v1/notifications": 4,
+    "/groups/{section}": 5,
+    "/groups/{section}/members": 3,
 }
 CAPTION = "A bridge at dusk #river"
 
@@ -58,6 +61,7 @@ class Club:
         await ada.follow(friend), await friend.follow(ada)
         group = await ada.call("POST", "/v1/conversations", json={"user_ids": [friend.id], "name": "Board"})
         self.names = {"post": post["id"], "album": album["id"], "conversation": group["id"], "ada": ada.name}
+        self.names["section"] = (await new_group(self._node, ada, joining="open")).id
 
     async def grow(self, size):
         ada, names = self.ada, self.names
@@ -69,6 +73,7 @@ class Club:
             )
             own = await ada.call("POST", "/v1/posts", json={"caption": CAPTION, "media_ids": [self._photo]})
             await user.follow(ada)
+            await user.call("PUT", f"/v1/groups/{names['section']}/membership")
             await user.call("POST", f"/v1/albums/{names['album']}/photos", json={"post_ids": [post]})
             for liked in (own["id"], names["post"], post):
                 await user.call("POST", f"/v1/posts/{liked}/like")
@@ -91,6 +96,8 @@ class Club:
     async def _share_outing(self, owner, number):
         """Give Ada's feed a card, with a photo of somebody whom she does not follow."""
         body = {"title": "Outing", "audience": "followers"}
+        if number % 2:
+            body["group_id"] = self.names["section"]
         album = f"/v1/albums/{(await owner.call('POST', '/v1/albums', json=body))['id']}"
         await owner.call("PUT", f"{album}/contributors/{self._stranger.id}")
         await self._stranger.call("POST", f"{album}/uploads", files={"photo": picture(size=(20 + number, 9))})

@@ -116,6 +116,8 @@ def key_example(key_type):
 def record_example(type_, seed=1):
     """Return a value of a record's type in which neighbouring fields differ."""
     origin = typing.get_origin(type_)
+    if origin is typing.Literal:
+        return typing.get_args(type_)[-1]
     if origin in (typing.Union, types.UnionType):
         return record_example(next(t for t in typing.get_args(type_) if t is not type(None)), seed)
     if origin is tuple:

@@ -65,6 +65,10 @@ class Requests:
         if "/people/me" in template:
             people = [{"user_id": self.ada.id, "media_id": self.fields["media_id"]}]
             await self.ada.call("PUT", f"/v1/posts/{made['id']}/people", json={"people": people})
+        if path.startswith("/v1/groups"):
+            await self.node.admin.put("/v1/admin/group-settings", json={"makers": "members"})
+            group = await self.ada.call("POST", "/v1/groups", json={"name": f"Class {self.users}"})
+            self.fields |= {"group_id": group["id"], "name": f"Section {self.users}"}
         if "{archive_id}" in path:
             self.fields["archive_id"] = (await self.ada.call("POST", "/v1/archives", json={}))["id"]
         if "{link_id}" in path:

@@ -21,7 +21,7 @@ REASONS = {
     "it repeats a part of a marked text": """
         Choices.warning CreateCaptionedAlbumPost.hashtags CreatePhoto.hashtags CreatePost.hashtags
         EditPost.hashtags ImportPost.hashtags PromisePost.hashtags StorePost.hashtags ExpectForeignText.text
-        JoinGroup.topic_name OpenQueue.topic_name
+        JoinGroup.topic_name OpenQueue.topic_name GroupChoices.folded_name
     """,
     "others get it only inside the uploaded file, whose content is not compared": """
         PhotoDescription.creator,copyright

@@ -35,6 +35,8 @@ from node.features.follows.mute_commands import MuteUser
 from node.features.guests.commands import AddGuestPhoto
 from node.features.imports import linked_post_commands as linked_posts
 from node.features.mail.queue_commands import QueueMail
+from node.features.member_groups.commands import CreateMemberGroup, GroupChoices, JoinMemberGroup
+from node.features.member_groups.sharing_commands import SendRoll
 from node.features.messages.commands import DeleteMessage, OpenConversation, SendMessage, Sent, SetMessaging
 from node.features.messages.group_commands import CreateGroup, RemoveMember
 from node.features.messages.mark_commands import MarkMessage
@@ -115,6 +117,13 @@ def create_every_kind_of_row(network, user, other):
     network.run(user, Subscribe(user, session, "https://push.example/1", b"k" * 65, b"a" * 16, "en"))
     network.run(user, SetNotificationSettings(user, NotificationSettings(off=("likes",))))
     network.run(user, SetMarker(user, "home", 1))
+    for leader, applicant in ((user, other), (other, user)):
+        name = f"led by {leader == user}"
+        group = network.run(
+            0, CreateMemberGroup(leader, "admins", GroupChoices(name, name, "", "on_request"))
+        )
+        network.run(0, JoinMemberGroup(applicant, group))
+        network.run(0, SendRoll(leader, group))
     network.run(other, UpdateProfile(other, private=True))
     network.run(other, Follow(other, user))
     network.run(other, Accept(other, user))
