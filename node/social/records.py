@@ -56,8 +56,8 @@ class UserMore(_More, frozen=True):
     # Visitors and other servers do not see the account: "" | "chosen" | "locked" (by an admin). Only from
     # level 12 on.
     members_only: str = ""
-    # Ids that were minted when that first began (0: with the account) and when it last ended (0: not yet).
-    members_only_period: tuple[int, int] | None = None
+    # Ids that were minted when that began (0: with the account) and ended, in turn.
+    members_only_switches: tuple[int, ...] = ()
 
 
 class User(_Record, frozen=True):

@@ -22,6 +22,7 @@ Feed pages repeat these checks in `feeds/page_builder.py`, because they read the
 once. A test compares the two.
 """
 
+from bisect import bisect
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Final, NamedTuple
 
@@ -100,11 +101,15 @@ def is_members_only(user: User) -> bool:
     return user.more is not None and bool(user.more.members_only)
 
 
-def members_only_period(user: User | None) -> range:
-    """Return the ids that were minted while the account was for members only, if that has ended. What others
+def members_only_switches(user: User | None) -> tuple[int, ...]:
+    """Return when the account began and ceased to be for members only, unless it still is."""
+    return user.more.members_only_switches if user and user.more and not user.more.members_only else ()
+
+
+def was_members_only(user: User | None, minted: int) -> bool:
+    """Return whether an account that is public now was for members only when an id was minted. What others
     added to its posts and albums then stays hidden from visitors."""
-    period = user.more.members_only_period if user and user.more and not user.more.members_only else None
-    return range(*period or (0,))
+    return bisect(members_only_switches(user), minted) % 2 == 1
 
 
 def members_only_among(rows: Reader, users: Iterable[int]) -> set[int]:
@@ -317,12 +322,12 @@ def comments_for_members(rows: Reader, post_id: int, comment_ids: list[int]) -> 
     accounts = USERS.get_many(
         rows, [UserKey(post.author), *(UserKey(row.author) for row in comments.values())]
     )
-    period = members_only_period(accounts.get(UserKey(post.author)))
+    author = accounts.get(UserKey(post.author))
     hidden = {key.user for key, account in accounts.items() if is_members_only(account)}
     among_members = {
         key.comment
         for key, row in comments.items()
-        if row.author in hidden or (key.comment in period and row.author != post.author)
+        if row.author in hidden or (row.author != post.author and was_members_only(author, key.comment))
     }
     writers = {
         CommentMarksKey(post_id, key.comment): writer

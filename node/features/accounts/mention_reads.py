@@ -109,8 +109,8 @@ def with_unlinked(rows: Reader, find_user: FindUser, user: UserView) -> UserView
 
 
 def unlinked(rows: Reader, find_user: FindUser, written: Written) -> tuple[str, ...]:
-    """Return the names that lead to an account which the author did not mean. A name that nobody has is not
-    among them, so readers do not learn whether it is free or its holder is hidden from them."""
+    """Return the names that lead to an account which the author did not mean. Its holder may be hidden from
+    the reader, who then learns only that the name is taken."""
     holders = {name: user for name in written.names[:NAMES_MAX] if (user := find_user(rows, name))}
     times = mention_times(rows, written.item) if holders and written.item else {}
     users = list(holders.values())

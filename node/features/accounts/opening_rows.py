@@ -15,6 +15,8 @@ from storage.keys import Id, Key
 from storage.records import Codec
 from storage.rows import Reader, Table
 
+SWITCHES_MAX: Final = 16  # of an account, whose row every feed reads
+
 
 class OpeningKey(Key, kind=0xA7):
     user: Id
@@ -42,16 +44,16 @@ def note_opening(apply: Apply, user: int) -> None:
 
 
 def note_members_only(apply: Apply, user: int, before: User, after: User) -> User:
-    """Return the account with its `members_only_period`. Several periods merge with the time between them."""
+    """Return the account with its `members_only_switches`."""
     if after.more is None or after.state == "deleted" or is_members_only(before) == is_members_only(after):
         return after
-    period = after.more.members_only_period
-    if is_members_only(after):
-        period = period or (apply.mint(), 0)
-    else:
-        period = period[0] if period else 0, apply.mint()
+    switches = after.more.members_only_switches
+    if len(switches) >= SWITCHES_MAX:  # The two oldest periods become one.
+        switches = switches[:1] + switches[3:]
+    if not is_members_only(after):
+        switches = switches or (0,)
         apply.add_work(encode(AccountOpened(user)))
-    return replace(after, more=replace(after.more, members_only_period=period))
+    return replace(after, more=replace(after.more, members_only_switches=(*switches, apply.mint())))
 
 
 def clear(apply: Apply, user: int) -> None:

@@ -27,7 +27,11 @@ from node.social.guest_links import links_of
 from node.social.keys import FollowerKey, UserKey
 from node.social.records import FOLLOWERS as FOLLOWER_EDGES
 from node.social.records import USERS
-from node.social.visibility import GUESTS, NOBODY, members_only_period
+from node.social.visibility import (
+    GUESTS,
+    NOBODY,
+    was_members_only,
+)
 from storage.keys import U64, Id, Key
 from storage.records import Codec
 from storage.rows import Present, Reader, Table
@@ -122,7 +126,7 @@ def includes(rows: Reader, consent: Consent, owner: int, viewer: int, link: int)
     reach = consent.reach
     if viewer == NOBODY and _is_for_members(rows, consent, owner):
         return False
-    if is_public(reach) or viewer == owner or viewer in reach.contributors:
+    if is_public(reach) or (viewer == owner and not group_of(reach.audience)) or viewer in reach.contributors:
         return True
     if viewer in (GUESTS, NOBODY):
         return 0 < link <= reach.newest_link
@@ -150,7 +154,7 @@ def is_narrower(rows: Reader, consent: Consent, owner: int, present: Reach) -> b
 
 def _is_for_members(rows: Reader, consent: Consent, owner: int) -> bool:
     """Return whether the owner's account was for members only at the time, and is not any more."""
-    return consent.id in members_only_period(USERS.get(rows, UserKey(owner)))
+    return was_members_only(USERS.get(rows, UserKey(owner)), consent.id)
 
 
 def _audience(reach: Reach) -> str:

@@ -49,8 +49,8 @@ from node.social.visibility import (
     hidden_between,
     is_gone,
     is_limited,
-    members_only_period,
     muted,
+    was_members_only,
     withheld_comments,
 )
 from storage.ids import partition_of
@@ -253,7 +253,7 @@ def closed_comments(rows: Reader, post_id: int, comment_ids: Iterable[int], view
 def _was_among_members(rows: Reader, comment_id: int, writer: int, owner: int) -> bool:
     """Return whether somebody else wrote a comment while the album's owner was for members only. The ids are
     from two partitions, so the period's ends are only as exact as their leaders' clocks."""
-    return writer != owner and comment_id in members_only_period(USERS.get(rows, UserKey(owner)))
+    return writer != owner and was_members_only(USERS.get(rows, UserKey(owner)), comment_id)
 
 
 def open_comment(rows: Reader, post_id: int, comment_id: int, viewer: int) -> Comment | None:

@@ -143,7 +143,7 @@ def may_see(rows: Reader, album: Album, viewer: int) -> bool:
 
 def may_add(rows: Reader, album: Album, viewer: int) -> bool:
     """Return whether the viewer, who may see the album, may add photos."""
-    if group_id := group_of(album.audience):  # An owner who left the group must not get its new photos.
+    if group_id := group_of(album.audience):  # An owner who left could get new photos through a guest link.
         return is_member(rows, group_id, album.owner)
     return viewer == album.owner or viewer in album.contributors or (album.is_open and viewer != NOBODY)
 

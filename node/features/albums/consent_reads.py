@@ -20,7 +20,13 @@ from node.features.album_access.rows import ALBUM_PHOTOS, AlbumPhoto
 from node.features.albums.reads import needs_consent
 from node.social.keys import PostKey, UserKey
 from node.social.records import POSTS, USERS
-from node.social.visibility import ANY_MEMBER, GUESTS, find_post, hidden_between, members_only_period
+from node.social.visibility import (
+    ANY_MEMBER,
+    GUESTS,
+    find_post,
+    hidden_between,
+    members_only_switches,
+)
 from storage.rows import Reader
 
 
@@ -64,7 +70,7 @@ def count_unlisted(rows: Reader, album_id: int, user: int) -> int:
 def _was_widened(rows: Reader, listed: Listed) -> bool:
     """Return False if the album's reach has not grown since it got photos, which spares reading them."""
     owner = listed[1].owner
-    opening = max(last_opening(rows, owner), members_only_period(USERS.get(rows, UserKey(owner))).stop)
+    opening = max((last_opening(rows, owner), *members_only_switches(USERS.get(rows, UserKey(owner)))))
     return opening > listed[0] or GIVEN.has(rows, GivenKey(listed[0], EARLIER))
 
 

@@ -15,7 +15,11 @@ from node.social.guest_photos import GUEST_PHOTOS, GuestPhoto, GuestPhotoKey, ph
 from node.social.keys import FollowerKey, UserKey
 from node.social.media import replace
 from node.social.records import FOLLOWERS, USERS, Post
-from node.social.visibility import ANY_MEMBER, GUESTS, NOBODY, STRANGERS, members_only_period
+from node.social.visibility import (
+    ANY_MEMBER,
+    GUESTS,
+    STRANGERS,
+)
 from storage.rows import Reader
 
 FOR_EVERYONE: Final = "everyone"
@@ -30,8 +34,6 @@ def reach_of(rows: Reader, post: Post) -> str:
 
 def is_given_for(rows: Reader, author: int, media: int, photo: GuestPhoto, viewer: int) -> bool:
     """Return whether the photo was added for this viewer of the author's post."""
-    if viewer == NOBODY and media in members_only_period(USERS.get(rows, UserKey(author))):
-        return False
     if photo.reach == FOR_EVERYONE or viewer in (author, GUESTS):
         return True
     is_opened = last_opening(rows, author) > media  # since then, anybody could become a follower

@@ -5,8 +5,11 @@ import pytest
 from cluster.members import meta_rows
 from node.features.accounts.commands import SignedUp, SignUp
 from node.features.accounts.members_only_commands import SetMembersOnly, members_only_of
+from node.features.accounts.opening_rows import SWITCHES_MAX
+from node.features.posts.comment_commands import AddComment, Added
 from node.features.sign_up.new_account_commands import CreateAccount, CreateMembersOnlyAccount
 from node.social.feature_levels import Level
+from node.social.visibility import NOBODY, withheld_comments
 from tests.node.features.answers import problem
 from tests.node.features.imports.test_api import planned
 from tests.node.features.imports.test_moves import at_terminal, soon, typed
@@ -145,3 +148,13 @@ async def test_level_11_refuses_it(tmp_path, monkeypatch):
             await root.send(PAGE, PAGE, do="set"),
         ):
             assert answer.is_client_error and "upgraded" in answer.text
+
+
+def test_comments_from_public_times_stay_public(network, ann, bob):
+    post, among_members, in_public = network.post(ann), [], []
+    for _ in range(SWITCHES_MAX // 2 + 1):
+        for step, comments in (("set", among_members), ("clear", in_public)):
+            network.run(ann, SetMembersOnly(ann, step))
+            comments.append(network.run(post, AddComment(bob, post, "Nice"), Added).comment)
+    withheld = withheld_comments(network.rows, post, among_members + in_public, NOBODY)
+    assert withheld == {*among_members, in_public[0]}  # The two oldest periods were merged.

@@ -32,7 +32,7 @@ async def test_sign_up_returns_the_user_and_valid_tokens(node):
     assert (user["avatar_url"], user["private"], user["role"]) == (None, False, "user")
     assert (user["follower_count"], user["following_count"], user["post_count"]) == (0, 0, 0)
     me = await User(node, made).call("GET", "/v1/users/me")
-    assert me == user
+    assert me == user | {"members_only": False, "members_only_locked": False}
     assert (await node.http.get(f"/v1/users/{user['id']}")).json() == user
 
 
