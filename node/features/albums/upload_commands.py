@@ -23,6 +23,7 @@ from node.features.album_access.rows import (
     WaitingPhotoKey,
     batch_of,
     count_waiting,
+    may_add,
     rank_of,
     require_open_album,
     require_own_album,
@@ -162,7 +163,8 @@ def _was_notified(apply: Apply, owner: int, user: int, album_id: int) -> bool:
 def require_room_for_guest(rows: Reader, owner: int, link: int, now_ms: int) -> tuple[int, Album]:
     """Return the album to which the link can add a photo. Raises Refused `link_ended`, `conflict`."""
     row = find_link(rows, owner, link, now_ms)
-    if row is None or not row.may_add or (album := ALBUMS.get(rows, AlbumKey(row.post))) is None:
+    album = ALBUMS.get(rows, AlbumKey(row.post)) if row and row.may_add else None
+    if row is None or album is None or not may_add(rows, album, owner):
         raise Refused("link_ended", "nobody can add photos to an album with this link")
     if count_waiting(rows, row.post) >= min(WAITING_MAX, PHOTOS_MAX - album.photos):
         raise Refused("conflict", f"the album is full, or {WAITING_MAX} photos wait for its owner")
@@ -186,6 +188,8 @@ def add_guest_upload(apply: Apply, command: AddGuestUpload) -> tuple[int, int]:
 
 def decide_guest_uploads(apply: Apply, command: DecideGuestUploads) -> int:
     album = require_own_album(apply, command.album, command.owner)
+    if command.accepts:
+        require_open_album(apply, command.album, command.owner)
     accepted, passed = dict[int, AlbumPhoto](), 0
     for media in takewhile(lambda _: has_room(apply), command.media[:DECIDED_MAX]):
         key, passed = WaitingPhotoKey(command.album, media), passed + 1

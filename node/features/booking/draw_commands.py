@@ -30,11 +30,11 @@ from node.features.booking.rows import (
     Drawn,
     DrawnKey,
     event_not_found,
+    takes_part,
 )
 from node.social.feature_levels import Level
 from node.social.state_machine import encode
 from node.social.stored_notifications import notify
-from node.social.visibility import hidden_between
 from storage.rows import Reader
 
 DRAWN_AT_ONCE: Final = 400  # people in one piece of work; three changes each
@@ -136,7 +136,7 @@ def notify_losers(apply: Apply, work: NotifyLosers) -> NotifyLosers | None:
     for key, attendee in attendees:
         # People who joined the waiting list after the draw have no drawn rank.
         has_lost = attendee.line and attendee.line[2] == draw_rank(office.sale.secret, attendee.entry)
-        if has_lost and not hidden_between(apply, office.event.organiser, key.user):
+        if has_lost and takes_part(apply, office.event, attendee, key.user):
             notify(apply, key.user, "draw_lost", by=0, subject=work.event, text=office.event.terms.title)
     return NotifyLosers(work.event, attendees[-1][0].user) if len(attendees) == DRAWN_AT_ONCE else None
 

@@ -64,6 +64,7 @@ from node.features.booking.rows import (
     UpcomingEventKey,
     event_not_found,
     find_cancelled,
+    takes_part,
 )
 from node.features.booking.seating import PLACES_MAX, check_plan, place_count, unusable
 from node.features.member_groups.sharing_commands import note_audience
@@ -437,8 +438,7 @@ def tell_moved(apply: Apply, work: TellMoved) -> TellMoved | None:
     scan = ATTENDEES.scan(apply, event_id, beyond=AttendeeKey(event_id, work.beyond))
     attendees = list(islice(scan, TOLD_AT_ONCE))
     for key, attendee in attendees:
-        is_there = bool(attendee.seats or attendee.line or attendee.entered) and key.user != event.organiser
-        if is_there and not hidden_between(apply, event.organiser, key.user):
+        if key.user != event.organiser and takes_part(apply, event, attendee, key.user):
             stored_notifications.notify(
                 apply, key.user, "event_moved", by=0, subject=event_id, text=event.terms.title
             )
@@ -452,9 +452,12 @@ def delete_event(apply: Apply, work: DeleteEvent) -> DeleteEvent | None:
         if booking.until_ms:
             BOOKINGS_DUE.delete(apply, BookingDueKey(home, booking.until_ms, event_id, booked.number))
         BOOKINGS.delete(apply, booked)
+    remains = CANCELLED_EVENTS.get(apply, CancelledEventKey(event_id))
     for key, attendee in _left(apply, ATTENDEES, event_id):
         ATTENDEES.delete(apply, key)
         apply.send(partition_of(key.user), encode(AttendingNoMore(key.user, event_id)))
+        if remains and not takes_part(apply, remains, attendee, key.user):
+            continue
         is_there = bool(attendee.seats or attendee.line or attendee.entered)
         if work.title and is_there and not hidden_between(apply, work.organiser, key.user):
             subject = event_id if find_cancelled(apply, event_id, key.user) else 0

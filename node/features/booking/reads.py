@@ -37,12 +37,12 @@ from node.features.booking.rows import (
     WaitingListKey,
     event_not_found,
     may_book,
+    takes_part,
 )
 from node.features.booking.seating import seat_names
-from node.social.audiences import group_of
 from node.social.keys import UserKey
 from node.social.records import USERS
-from node.social.visibility import hidden_between, listed, muted
+from node.social.visibility import listed, muted
 from storage.rows import Reader
 
 READ_MAX: Final = 1000  # events read for one page; then it ends short, with a cursor
@@ -159,14 +159,8 @@ def _page(
 
 
 def has_ticket(rows: Reader, event_id: int, event: Event, user: int) -> bool:
-    """Return whether the user has seats, or waits for some, and therefore sees the event, whatever its
-    audience is now. Between people who block each other, nothing is visible. People who left its group
-    need seats."""
     attendee = ATTENDEES.get(rows, AttendeeKey(event_id, user)) if user else None
-    if attendee and not attendee.seats and group_of(event.terms.audience) and not may_book(rows, event, user):
-        return False
-    is_there = attendee is not None and bool(attendee.seats or attendee.line or attendee.entered)
-    return is_there and not hidden_between(rows, event.organiser, user)
+    return attendee is not None and takes_part(rows, event, attendee, user)
 
 
 def first_waiting(rows: Reader, event: int, sale: Sale, limit: int) -> list[tuple[WaitingListKey, Waiting]]:

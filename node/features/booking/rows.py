@@ -15,9 +15,10 @@ import msgspec
 
 from cluster.partition.commands import Refused
 from node.features.member_groups.reads import is_shared_with
+from node.social.audiences import group_of
 from node.social.keys import USER_ROWS
 from node.social.published_texts import Published, PublishedProse, TextMark
-from node.social.visibility import account_access
+from node.social.visibility import account_access, hidden_between
 from storage.keys import U16, U64, Descending, Id, Key
 from storage.records import Codec, GrownCodec
 from storage.rows import Present, Reader, Table
@@ -354,6 +355,16 @@ def may_book(rows: Reader, event: Event, user: int) -> bool:
         return True
     access = account_access(rows, event.organiser, user)
     return is_shared_with(rows, event.terms.audience, event.organiser, user, access)
+
+
+def takes_part(rows: Reader, event: Event, attendee: Attendee, user: int) -> bool:
+    """Return whether the user has seats, or waits for some, and therefore sees the event, whatever its
+    audience is now. A block ends that, and people outside of the event's group need seats."""
+    if not (attendee.seats or attendee.line or attendee.entered) or hidden_between(
+        rows, event.organiser, user
+    ):
+        return False
+    return bool(attendee.seats) or not group_of(event.terms.audience) or may_book(rows, event, user)
 
 
 def find_cancelled(rows: Reader, event_id: int, viewer: int) -> Event | None:

@@ -27,7 +27,7 @@ from node.features.discovery.text import has_all, terms, words
 from node.features.feeds import tag_rule_commands
 from node.features.feeds.reader import Feeds
 from node.features.follows import following_index
-from node.features.member_groups.rows import groups_of
+from node.features.member_groups.rows import group_policy, groups_of
 from node.features.posts import reads as post_pages
 from node.features.posts.comment_mark_rows import is_unlisted
 from node.features.posts.reads import CommentView, comment_view
@@ -317,7 +317,8 @@ async def find(
     """Return the results that the viewer may see, up to the limit of each kind. `suggests`: hashtags with a
     rule are only there if the text is exactly their name. Raises Problem unavailable."""
     with node.database.read() as rows:
-        groups = groups_of(rows, viewer)
+        has_groups = node.hot.values_for(rows).get(rows, "group policy", group_policy).groups
+        groups = groups_of(rows, viewer) if has_groups else []
     search = SiteSearch(node.get(SiteIndex), {*await followed_by(node, viewer), *groups})
     kinds: list[Kind] = [*limits, "uploads"] if with_uploads and "posts" in limits else [*limits]
     if not node.get(SiteIndex).is_local:

@@ -14,6 +14,7 @@ from node.features.member_groups.commands import (
     LEADERS_MAX,
     MEMBERS_MAX,
     GroupChoices,
+    may_make,
 )
 from node.features.member_groups.reads import people_page
 from node.features.member_groups.rows import NAME_MAX, Joining, Makers, group_policy, require_group
@@ -84,7 +85,9 @@ def _choices(fields: dict[str, str]) -> GroupChoices:
 
 
 @routes.add("GET", "/groups/new", "Make a group: the form")
-def new_group_form(web: Web, request: Request) -> Response:
+def new_group_form(caller: Caller, web: Web, request: Request, rows: Reader) -> Response:
+    if not may_make(group_policy(rows), actions.maker_of(caller)):
+        raise Problem("forbidden", "you may not make groups on this site; ask an admin")
     return _form(web, request, {"joining": "managed"})
 
 

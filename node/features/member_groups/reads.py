@@ -31,9 +31,9 @@ GroupCursor = tuple[int, str]  # the id and the folded name
 
 
 def belongs_to(rows: Reader, audience: str, owner: int, viewer: int) -> bool:
-    """Return whether the viewer is in an audience of the owner, which may be a group."""
+    """Return whether the viewer is in an audience of the owner, or in a group, which the owner may have left."""
     if group_id := group_of(audience):
-        return viewer == owner or is_member(rows, group_id, viewer)
+        return is_member(rows, group_id, viewer)
     return not audience or audience in audiences(rows, owner, viewer)
 
 
@@ -44,7 +44,7 @@ def is_shared_with(rows: Reader, audience: str, owner: int, viewer: int, access:
         account = USERS.get(rows, UserKey(owner)) if access.account and group_of(audience) else None
         if account is None or is_limited(account):
             return False
-    return belongs_to(rows, audience, owner, viewer)
+    return viewer == owner or belongs_to(rows, audience, owner, viewer)
 
 
 def role_in(rows: Reader, group_id: int, group: MemberGroup, user: int) -> GroupRole | None:

@@ -35,6 +35,7 @@ KEPT_AFTER_DELETION = {
     *("SiteTextKey", "LogoKey", "PushKeyKey", "KafkaListenerKey", "GenerationKey"),  # belong to the site, too
     *("HashListKey", "HashChunkKey", "ForbiddenWordKey", "TagRuleKey"),  # belong to the site
     *("ScheduleKey", "SiteCertificateKey", "LastAlertKey"),  # belong to the site
+    *("MemberGroupKey", "NamedGroupKey", "ArchivedGroupKey", "GroupPolicyKey"),  # belong to the site
     *("GridStartKey", "RemakeKey", "CdnKey", "ObjectTotalKey"),  # belong to the partition
     *("ObjectKey", "LooseObjectKey", "RestoreKey", "PurgeKey"),  # deleted after a bucket or CDN has answered
     *(

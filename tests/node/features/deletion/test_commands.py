@@ -1,6 +1,7 @@
 """Deletion of accounts and posts: no rows are left in any partition, even if messages are pending."""
 
 import pytest
+from msgspec.structs import replace
 
 from cluster.partition.apply import ROWS_PER_APPLY_MAX
 from node.features.accounts.commands import SignedUp, SignUp, UpdateProfile
@@ -72,6 +73,7 @@ from node.features.webhooks.commands import CreateWebhook, SaveDeliveries
 from node.features.weekly_mail.commands import StartWeeklyMail
 from node.operations.maintenance.check_rows import every_kind
 from node.social.api_keys import MakeApiKey, Registration
+from node.social.audiences import group_audience
 from node.social.blob_references import PROVISIONAL
 from node.social.findings import PictureChecks, Review
 from node.social.guest_links import MakeGuestLink
@@ -85,6 +87,7 @@ from node.social.site_texts import AcceptTexts
 from node.social.space_claims import ClaimSpace
 from node.social.visibility import account_access
 from node.social.webhook_rows import Result, Undelivered, WebhookState
+from storage.ids import partition_of
 from storage.part_list import PART_BYTES
 from storage.rows import Overlay
 from tests.node.features.booking.booking_fixture import SECRET, Box, terms
@@ -117,13 +120,6 @@ def create_every_kind_of_row(network, user, other):
     network.run(user, Subscribe(user, session, "https://push.example/1", b"k" * 65, b"a" * 16, "en"))
     network.run(user, SetNotificationSettings(user, NotificationSettings(off=("likes",))))
     network.run(user, SetMarker(user, "home", 1))
-    for leader, applicant in ((user, other), (other, user)):
-        name = f"led by {leader == user}"
-        group = network.run(
-            0, CreateMemberGroup(leader, "admins", GroupChoices(name, name, "", "on_request"))
-        )
-        network.run(0, JoinMemberGroup(applicant, group))
-        network.run(0, SendRoll(leader, group))
     network.run(other, UpdateProfile(other, private=True))
     network.run(other, Follow(other, user))
     network.run(other, Accept(other, user))
@@ -176,6 +172,18 @@ def create_every_kind_of_row(network, user, other):
     network.run(other, MuteUser(other, user))
 
 
+def share_with_group(network, leader, applicant, new_event):
+    name = f"class {network.now}"
+    group = network.run(0, CreateMemberGroup(leader, "admins", GroupChoices(name, name, "", "on_request")))
+    network.run(0, JoinMemberGroup(applicant, group))
+    network.run(0, SendRoll(leader, group))
+    while (pair := (0, partition_of(leader))) in network.pending_pairs():
+        network.deliver(pair)
+    audience = group_audience(group)
+    network.run(leader, CreateAlbum(leader, AlbumChoices(title="Trip", audience=audience)))
+    network.run(leader, replace(new_event, terms=terms(network.now, audience=audience)))
+
+
 def share_albums(network, owner, other):
     """Make an event with an album to which both contribute, and read an announcement."""
     new = CreateEvent(
@@ -188,6 +196,7 @@ def share_albums(network, owner, other):
         ends_ms=network.now + 99 * 3600_000,
     )
     network.run(owner, EndEvent(owner, network.run(owner, new)))
+    share_with_group(network, owner, other, new)
     album = network.run(
         owner, CreateAlbum(owner, AlbumChoices(title="Walk", text="With @ben", event=network.run(owner, new)))
     )

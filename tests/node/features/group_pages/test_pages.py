@@ -13,6 +13,7 @@ async def test_a_leader_makes_fills_and_archives_a_group(node):
     async with Visitor(node) as root, Visitor(node) as ada, Visitor(node) as bob:
         await root.sign_in("root"), await ada.sign_up("ada"), await bob.sign_in("bob")
         assert "/groups/new" not in (await ada.get("/groups")).text
+        await ada.get("/groups/new", 403)
         await root.send("/admin/groups", "/admin/groups", makers="members")
         fields = {"name": "<i>7a", "joining": "on_request"}
         members = (await ada.send("/groups/new", "/groups/new", **fields)).headers["location"]

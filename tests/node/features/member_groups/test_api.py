@@ -1,7 +1,7 @@
 """Groups through the API, and their albums and events for clients that do not know them."""
 
 from tests.node.features.albums.test_uploads import ids, new_album, send
-from tests.node.features.guests.test_albums import link_to
+from tests.node.features.guests.test_albums import link_to, offer
 from tests.node.features.member_groups.groups import code_of, new_event, new_group, page_of
 from tests.node.features.site.test_admin_api import admin_of
 
@@ -133,6 +133,33 @@ async def test_a_leaver_keeps_a_ticket_but_gets_no_more_seats(node):
     assert (await ada.call("PATCH", event, json={"seats": 5}))["free"] == 4
     assert (await bob.call("GET", f"{event}/me"))["reservations"] == [ticket]
     assert not (await bob.ask("POST", f"{event}/reservations", json={"count": 1})).is_success
+
+
+async def test_a_leaver_on_the_waiting_list_gets_no_news(node):
+    ada, bob, cat = await people(node, "ada", "bob", "cat")
+    group = await new_group(node, ada, bob, cat)
+    event = await new_event(ada, group_id=group.id, seats=1)
+    for user in (bob, cat):
+        await user.ask("POST", f"{event}/reservations", json={"count": 1, "waiting_list": True})
+        await user.call("DELETE", f"{group.path}/membership")
+    await node.settled()
+    await ada.call("PATCH", event, json={"title": "Numbat", "place": "Hall"})
+    assert "Numbat" in await news(bob)
+    await ada.call("DELETE", event)
+    assert "event_cancelled" in await news(bob) and "Numbat" not in await news(cat)
+
+
+async def test_an_owner_who_left_neither_sees_nor_adds_photos(node):
+    ada, bob = await people(node, "ada", "bob")
+    group = await new_group(node, ada, bob)
+    album = await new_album(bob, group_id=group.id)
+    photo, link = await send(ada, album, 1), await link_to(bob, album, may_add=True)
+    await ada.call("DELETE", f"{group.path}/members/{bob.id}")
+    assert [entry["state"] for entry in (await bob.call("GET", f"{album}/photos"))["photos"]] == ["hidden"]
+    assert await code_of(bob, "GET", f"/v1/posts/{photo['post_id']}/comments") == "not_found"
+    assert "its owner has left" in (await page_of(bob, album.removeprefix("/v1"))).text
+    await send(bob, album, 2, status=403)
+    await offer(node, link, 3, status=410)
 
 
 async def test_guests_do_not_learn_of_the_group(node):
