@@ -37,11 +37,16 @@ TREE_MAX: Final = 1000  # people in a tree of invitations
     metavar="LINE:USERNAME",
     help="Confirm that an account that matches only by name is the person of this line. Can be repeated.",
 )
+@click.option(
+    "--confirm-imported",
+    is_flag=True,
+    help="Confirm all matches with accounts of earlier imports whose name no other account or line has.",
+)
 @target_options
 @json_option
 def import_list(
     target: Target, file: Path, create: bool, days: int, table: Path | None, members_only: str | None,
-    group_column: str | None, confirm: tuple[str, ...], as_json: bool,
+    group_column: str | None, confirm: tuple[str, ...], confirm_imported: bool, as_json: bool,
 ) -> None:  # fmt: skip
     """Create accounts for the people of a CSV file, with a link and a one-time password for each.
 
@@ -57,6 +62,7 @@ def import_list(
     with admin(target) as client:
         query = f"?create={'true' if create else 'false'}&days={days}"
         choices = {"members_only": members_only, "group_column": group_column, "confirm": ",".join(confirm)}
+        choices["confirm_imported"] = "true" if confirm_imported else None
         query += "".join(f"&{urlencode({name: value})}" for name, value in choices.items() if value)
         report: dict[str, Any] = client.send("POST", IMPORT + query, dict, data, "text/csv")
     if table is not None:
@@ -103,15 +109,27 @@ def _print_choices(report: dict[str, Any]) -> None:
     if rows:
         click.echo()
         print_table(("group", "state", "joining", "leaders", "members", "added"), rows, empty="")
-    for match in report.get("matches", ()):
-        if not match["confirmed"]:
-            line, username = match["line"], match["username"]
-            note(
-                f"line {line}: {username} matches {match['display_name']} only by name, and is neither added "
-                f"nor hidden; if they are the same person, add --confirm {line}:{username}"
-            )
+    _print_matches(report.get("matches", []))
     if count := report.get("public_names"):
         note(f"{count} names will be public once these people have signed in; --members-only hides them")
+
+
+def _print_matches(matches: list[dict[str, Any]]) -> None:
+    confirmed = [match for match in matches if match["confirmed"]]
+    lines, taken = {match["line"] for match in confirmed}, {match["username"] for match in confirmed}
+    pending = [match for match in matches if match["line"] not in lines and match["username"] not in taken]
+    for match in pending:
+        line, username = match["line"], match["username"]
+        present, listed = (", ".join(match[key]) or "no group" for key in ("account_groups", "groups"))
+        note(
+            f"line {line}: if {match['display_name']} ({listed}) is {username} (so far: {present}), "
+            f"add --confirm {line}:{username}"
+        )
+    if pending:
+        note("these accounts match only by name, and are neither added nor hidden until you confirm them")
+        note("to give a new namesake their own account, enter a free name in a column “Username”")
+    if count := sum(match["unambiguous"] for match in pending):
+        note(f"--confirm-imported confirms all unambiguous matches from earlier imports ({count})")
 
 
 def _write(table: Path, people: list[dict[str, Any]]) -> None:

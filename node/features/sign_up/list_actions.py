@@ -25,10 +25,17 @@ from node.features.sign_up.imported_account_commands import (
     PERSON_BYTES,
     WAITING,
     ImportAccount,
+    Imported,
     ImportedAccount,
     ImportMembersOnlyAccount,
 )
-from node.features.sign_up.lists.reading import PeopleList, Person, is_only_a_name, read_people
+from node.features.sign_up.lists.reading import (
+    PeopleList,
+    Person,
+    is_only_a_name,
+    name_identities,
+    read_people,
+)
 from node.features.sign_up.lists.usernames import proposals
 from node.runtime.caller import Caller
 from node.runtime.node import Node
@@ -57,6 +64,7 @@ class Planned(msgspec.Struct, frozen=True):
     namesake: str = ""  # the username of somebody with the same name, who may be the same person
     is_doubtful: bool = False  # only a name connects the person to `user`
     members_only: AdminStep | None = None
+    candidates: dict[str, int] = {}  # the accounts that an admin can confirm, by their usernames
 
 
 async def read_list(data: bytes, group_column: str) -> PeopleList:
@@ -82,24 +90,26 @@ async def plan_accounts(node: Node, listed: PeopleList) -> list[Planned]:
 
 
 async def _with_namesakes(node: Node, planned: list[Planned], matched_users: set[int]) -> list[Planned]:
-    """Note for each new person an account with the same name, whatever its username is."""
-    new_names = {_compared(plan.person.display_name) for plan in planned if plan.state == NEW} - {""}
-    usernames: dict[str, str] = {}
+    """Note for each new or doubtful person the accounts with the same name, whatever their usernames are."""
+    certain_users = {plan.user for plan in planned if not plan.is_doubtful}
+    uncertain = [(at, plan) for at, plan in enumerate(planned) if plan.is_doubtful or not plan.user]
+    by_name: dict[str, dict[str, int]] = {_compared(plan.person.display_name): {} for _, plan in uncertain}
     for partition in range(node.partitions):
         with node.database.read() as rows:
-            users = {name.user for _, name in NAMES.scan(rows, partition) if name.user} - matched_users
-            for account in USERS.get_many(rows, map(UserKey, users)).values():
-                if (name := _compared(account.display_name)) in new_names:
-                    usernames.setdefault(name, account.username)
+            users = {name.user for _, name in NAMES.scan(rows, partition) if name.user} - certain_users
+            for key, account in USERS.get_many(rows, map(UserKey, users)).items():
+                if (name := _compared(account.display_name)) and name in by_name:
+                    by_name[name][account.username] = key.user
         await trio.lowlevel.checkpoint()
-    return [
-        msgspec.structs.replace(
-            plan, namesake=plan.namesake or usernames.get(_compared(plan.person.display_name), "")
-        )
-        if plan.state == NEW
-        else plan
-        for plan in planned
-    ]
+    noted = list(planned)
+    for at, plan in uncertain:
+        names_account = plan.person.username and plan.candidates
+        accounts = plan.candidates | ({} if names_account else by_name[_compared(plan.person.display_name)])
+        candidates = {name: user for name, user in sorted(accounts.items()) if user not in certain_users}
+        unlisted = (name for name, user in candidates.items() if user not in matched_users)
+        namesake = plan.namesake or next(unlisted, "") if plan.username and not plan.user else ""
+        noted[at] = msgspec.structs.replace(plan, namesake=namesake, candidates=candidates)
+    return noted
 
 
 def _compared(name: str) -> str:
@@ -115,7 +125,7 @@ def _plan_one(node: Node, rows: Reader, person: Person, taken: set[str], matched
     that none is free."""
     identities = _identities(node, person)
     digest = next(iter(identities))
-    namesake = ""
+    namesake, candidates = "", dict[str, int]()
     names = (
         [person.username]
         if person.username
@@ -126,20 +136,22 @@ def _plan_one(node: Node, rows: Reader, person: Person, taken: set[str], matched
         user = people.user_named(rows, home, username)
         if user is not None:
             known = imported_account_commands.find(rows, user)
+            account = USERS.get(rows, UserKey(user))
+            if account is not None and (person.username or (known and _had_name(node, known, person))):
+                candidates[account.username] = user
             if known is not None and known.person in identities and user not in matched_users:
                 is_waiting = waiting_account_commands.find(rows, user) is not None
                 return Planned(
                     person, username, WAITING if is_waiting else JOINED, known.person, user,
-                    is_doubtful=is_only_a_name(identities[known.person]),
+                    is_doubtful=is_only_a_name(identities[known.person]), candidates=candidates,
                 )  # fmt: skip
-            account = USERS.get(rows, UserKey(user))
             if account is not None and account.display_name.casefold() == person.display_name.casefold():
                 namesake = namesake or username
             continue
         is_resting = NAMES.has(rows, NameKey(home, folded(username)))
         if not is_resting and (person.username or folded(username) not in taken):
-            return Planned(person, username, NEW, digest, namesake=namesake)
-    return Planned(person, "", NEW, digest)
+            return Planned(person, username, NEW, digest, namesake=namesake, candidates=candidates)
+    return Planned(person, "", NEW, digest, candidates=candidates)
 
 
 async def create_accounts(caller: Caller, planned: list[Planned], days: int) -> list[Planned]:
@@ -186,8 +198,19 @@ async def _create_one(node: Node, by: int, plan: Planned, until_ms: int) -> Plan
     return msgspec.structs.replace(plan, state=account.state, user=account.user, namesake="")
 
 
+def _had_name(node: Node, known: Imported, person: Person) -> bool:
+    """Return whether an account was imported by the person's name. Its owner may have a nickname by now."""
+    groups = (known.group, person.group)
+    identities = {text for group in groups for text in name_identities(person.display_name, group)}
+    return any(known.person == _digest(node, text) for text in identities)
+
+
+def _digest(node: Node, identity: str) -> bytes:
+    return node.signer.secret("imported person", identity)[:PERSON_BYTES]
+
+
 def _identities(node: Node, person: Person) -> dict[bytes, str]:
     """Return the person's identities by their digests: the one to store, then those of earlier lists. The
     digests are keyed, because lists have numbers and addresses."""
     identities = (person.identity, *person.other_identities)
-    return {node.signer.secret("imported person", text)[:PERSON_BYTES]: text for text in identities}
+    return {_digest(node, text): text for text in identities}

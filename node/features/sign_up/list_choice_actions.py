@@ -4,8 +4,10 @@ Anybody can take any name, so neither choice affects an account that only a name
 the admin confirms the match. Groups are filled last, and one that fails keeps nobody from getting an account.
 """
 
+import re
+from collections import Counter
 from collections.abc import Iterator
-from typing import Literal, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 import msgspec
 import trio
@@ -21,13 +23,16 @@ from node.features.member_groups.rows import (
     checked_name,
     find_named,
     folded_name,
+    groups_of,
     is_member,
+    member_ids,
     require_group,
 )
+from node.features.sign_up import imported_account_commands
 from node.features.sign_up.imported_account_commands import JOINED, WAITING
 from node.features.sign_up.list_actions import PLANNED_AT_ONCE, Planned, create_accounts, plan_accounts
 from node.features.sign_up.lists.errors import Finding
-from node.features.sign_up.lists.reading import PeopleList
+from node.features.sign_up.lists.reading import LOST, PeopleList, is_only_a_name
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -38,21 +43,26 @@ from storage.rows import Reader
 
 Hiding = Literal["", "set", "lock"]
 
+SEVERAL_GROUPS: Final = re.compile(r"[,;|]|[^\W\d]{3} ?/ ?[^\W\d]{3}")  # "5/6" and "7a/b" are one class each
+
 
 class ListChoices(NamedTuple):
     members_only: Hiding = ""
     group_column: str = ""
     confirmed: frozenset[str] = frozenset()  # each is "LINE:USERNAME", in lower case
+    confirm_imported: bool = False  # confirms all matches that are `unambiguous`
 
 
 class NameMatch(msgspec.Struct, frozen=True):
-    """An existing account that may belong to the person of a line."""
+    """An existing account that may belong to the person of a line. A line can have several."""
 
     line: int
     display_name: str  # in the list
     groups: tuple[str, ...]
     username: str
     confirmed: bool
+    account_groups: tuple[str, ...]  # its present groups, or else its group in an earlier list
+    unambiguous: bool  # an earlier import made it for this name, which no other account or line has
 
 
 class ImportedGroup(msgspec.Struct, frozen=True):
@@ -71,6 +81,7 @@ class ListPlan(NamedTuple):
     groups: list[ImportedGroup]
     findings: list[Finding]  # about groups
     public_names: int  # people whom visitors or other servers see once they have signed in
+    wrong_confirmations: list[Finding]  # a plan that has any must not be carried out
 
 
 async def plan_list(node: Node, listed: PeopleList, choices: ListChoices) -> ListPlan:
@@ -78,18 +89,26 @@ async def plan_list(node: Node, listed: PeopleList, choices: ListChoices) -> Lis
     if choices.members_only or choices.group_column:
         node.database.require_level(Level.VERSION_1_2)
     site, planned = await node.site.current_view(), await plan_accounts(node, listed)
-    listed_users = {plan.user for plan in planned}
-    people, matches, public_names = list[Planned](), list[NameMatch](), 0
+    matches = await _matches(node, planned, choices) if choices.members_only or choices.group_column else []
+    confirmations = choices.confirmed | {
+        f"{match.line}:{match.username.lower()}" for match in matches if match.confirmed
+    }
+    confirmed, wrong_confirmations = _check_confirmations(planned, confirmations)
+    listed_users = {_user_of(plan, confirmed) for plan in planned}
+    matched_lines = {match.line for match in matches}
+    people, public_names = list[Planned](), 0
     for start in range(0, len(planned), PLANNED_AT_ONCE):
         with node.database.read() as rows:
             for plan in planned[start : start + PLANNED_AT_ONCE]:
-                plan, match = _match(node, rows, plan, choices, listed_users)
+                if plan.person.line in confirmed:
+                    plan = _confirm(rows, plan, confirmed[plan.person.line])
+                elif plan.person.line in matched_lines and not (plan.user or plan.person.username):
+                    plan = _avoid_second_account(rows, plan, listed_users)
                 if choices.members_only and not plan.is_doubtful:
                     plan = replace(plan, members_only=choices.members_only)
                 elif site.new_accounts == MEMBERS_ONLY and not plan.user:
                     plan = replace(plan, members_only="set")
                 people.append(plan)
-                matches += [match] if match else []
                 is_hidden = plan.members_only or (plan.user and members_only_of(rows, plan.user))
                 public_names += bool(plan.username and not is_hidden)
         await trio.lowlevel.checkpoint()
@@ -98,37 +117,103 @@ async def plan_list(node: Node, listed: PeopleList, choices: ListChoices) -> Lis
     return ListPlan(
         people, matches, [entry for entry in entries if isinstance(entry, ImportedGroup)],
         [entry for entry in entries if isinstance(entry, Finding)],
-        public_names if site.readers == EVERYONE or site.federation != OFF else 0,
+        public_names if site.readers == EVERYONE or site.federation != OFF else 0, wrong_confirmations,
     )  # fmt: skip
 
 
-def _match(
-    node: Node, rows: Reader, plan: Planned, choices: ListChoices, listed_users: set[int]
-) -> tuple[Planned, NameMatch | None]:
-    """Return the plan after the admin's confirmation, and the match if there is one to confirm."""
-    person, user = plan.person, plan.user
-    if not (choices.members_only or person.member_groups) or (user and not plan.is_doubtful):
-        return plan, None
-    if not user:
-        name = plan.namesake if plan.username else person.username
-        user = (node.find_user(rows, name) or 0) if name else 0
-        if not user or user in listed_users:
-            return plan, None
-    username, present = usernames(rows, {user}).get(user, ""), members_only_of(rows, user)
-    is_confirmed = f"{person.line}:{username.lower()}" in choices.confirmed
-    group_ids = [find_named(rows, name) for name in person.member_groups]
-    is_in_groups = all(group_id and is_member(rows, group_id, user) for group_id in group_ids)
-    match = NameMatch(person.line, person.display_name, person.member_groups, username, is_confirmed)
-    if plan.user:
-        stays = not choices.members_only or NEXT[choices.members_only][present] == present
-        return replace(plan, is_doubtful=not is_confirmed), None if is_in_groups and stays else match
-    if is_confirmed:
-        waiting = waiting_account_commands.find(rows, user)
-        state = WAITING if waiting and waiting.kind == waiting_account_commands.IMPORTED else JOINED
-        return Planned(person, username, state, b"", user), match
-    # A confirmation is not stored, so the same list would now give the person a second account.
-    was_added = group_ids and is_in_groups and not person.username
-    return replace(plan, username="") if was_added else plan, match
+async def _matches(node: Node, planned: list[Planned], choices: ListChoices) -> list[NameMatch]:
+    """Return the accounts to confirm, without those for which a confirmation would change nothing."""
+    uncertain = [plan for plan in planned if plan.is_doubtful or not plan.user]
+    groups: dict[int, tuple[str, ...]] = {}  # of the accounts that need a decision
+    for start in range(0, len(uncertain), PLANNED_AT_ONCE):
+        with node.database.read() as rows:
+            for plan in uncertain[start : start + PLANNED_AT_ONCE]:
+                if not _is_settled(rows, plan, choices.members_only):
+                    users = [user for user in plan.candidates.values() if user not in groups]
+                    groups |= {user: _account_groups(rows, user) for user in users}
+        await trio.lowlevel.checkpoint()
+    line_counts = Counter(user for plan in uncertain for user in plan.candidates.values())
+    matches = []
+    for plan in uncertain:
+        person = plan.person
+        for username, user in plan.candidates.items():
+            if user in groups:
+                is_clear = user == plan.user and len(plan.candidates) == line_counts[user] == 1
+                is_named = f"{person.line}:{username.lower()}" in choices.confirmed
+                match = NameMatch(
+                    person.line, person.display_name, person.member_groups, username,
+                    confirmed=is_named or (is_clear and choices.confirm_imported),
+                    account_groups=groups[user], unambiguous=is_clear,
+                )  # fmt: skip
+                matches.append(match)
+    return matches
+
+
+def _is_settled(rows: Reader, plan: Planned, hiding: Hiding) -> bool:
+    if not plan.user:
+        return False
+    present = members_only_of(rows, plan.user)
+    return _is_in_groups(rows, plan, plan.user) and (not hiding or NEXT[hiding][present] == present)
+
+
+def _is_in_groups(rows: Reader, plan: Planned, user: int) -> bool:
+    group_ids = (find_named(rows, name) for name in plan.person.member_groups)
+    return all(group_id and is_member(rows, group_id, user) for group_id in group_ids)
+
+
+def _account_groups(rows: Reader, user: int) -> tuple[str, ...]:
+    if names := sorted(require_group(rows, group_id).name for group_id in groups_of(rows, user)):
+        return tuple(names)
+    imported = imported_account_commands.find(rows, user)
+    return (imported.group,) if imported and imported.group else ()
+
+
+def _check_confirmations(
+    planned: list[Planned], confirmations: frozenset[str]
+) -> tuple[dict[int, str], list[Finding]]:
+    """Return the confirmed usernames by line, and what is wrong with the confirmations."""
+    confirmed, findings, unused = dict[int, str](), list[Finding](), set(confirmations)
+    first_lines: dict[int, int] = {}
+    for plan in planned:
+        line = plan.person.line
+        if plan.user and not plan.is_doubtful:
+            unused.discard(f"{line}:{plan.username.lower()}")
+            continue
+        for username in plan.candidates:
+            if (text := f"{line}:{username.lower()}") in unused:
+                unused.remove(text)
+                if confirmed.setdefault(line, username) != username:
+                    findings.append(Finding(line, "two_accounts", {"line": str(line)}))
+        user = _user_of(plan, confirmed)
+        if user and (first := first_lines.setdefault(user, line)) != line:
+            values = {"username": confirmed.get(line, plan.username), "first": str(first), "line": str(line)}
+            findings.append(Finding(line, "two_lines", values))
+    return confirmed, [Finding(0, "no_such_match", {"text": text[:40]}) for text in sorted(unused)] + findings
+
+
+def _user_of(plan: Planned, confirmed: dict[int, str]) -> int:
+    return plan.candidates[confirmed[plan.person.line]] if plan.person.line in confirmed else plan.user
+
+
+def _confirm(rows: Reader, plan: Planned, username: str) -> Planned:
+    user = plan.candidates[username]
+    if user == plan.user:
+        return replace(plan, is_doubtful=False)
+    waiting = waiting_account_commands.find(rows, user)
+    state = WAITING if waiting and waiting.kind == waiting_account_commands.IMPORTED else JOINED
+    return Planned(plan.person, username, state, b"", user)
+
+
+def _avoid_second_account(rows: Reader, plan: Planned, listed_users: set[int]) -> Planned:
+    """Leave out an unconfirmed line whose person probably has an account: a namesake is in the line's groups,
+    or was imported too and nothing in the line tells them apart."""
+    unlisted = {username: user for username, user in plan.candidates.items() if user not in listed_users}
+    is_probable = any(
+        (plan.person.member_groups and _is_in_groups(rows, plan, user))
+        or (is_only_a_name(plan.person.identity) and imported_account_commands.find(rows, user))
+        for user in unlisted.values()
+    )
+    return replace(plan, username="" if is_probable else plan.username, namesake=", ".join(unlisted))
 
 
 def _by_group(people: list[Planned]) -> dict[str, tuple[str, list[Planned]]]:
@@ -156,9 +241,19 @@ def _plan_groups(rows: Reader, people: list[Planned]) -> Iterator[ImportedGroup 
         group_id = find_named(rows, name)
         added = len(_joiners(rows, group_id, listed))
         if group_id is None:
-            yield ImportedGroup(name, new=True, added=added)
+            if LOST.search(name):
+                yield Finding(line, "group_lost_letters", {"name": name})
+            elif SEVERAL_GROUPS.search(name):
+                yield Finding(line, "several_groups", {"name": name})
+            else:
+                yield ImportedGroup(name, new=True, added=added)
             continue
         group = require_group(rows, group_id)
+        expected = {plan.user for plan in listed}.union(
+            group.leaders, *(plan.candidates.values() for plan in listed if not plan.username)
+        )
+        if unlisted := set(member_ids(rows, group_id)) - expected:
+            yield Finding(line, "unlisted_members", {"name": group.name, "count": str(len(unlisted))})
         if group.members + added > MEMBERS_MAX:
             yield Finding(line, "full_group", {"name": group.name, "most": str(MEMBERS_MAX)})
             added = 0

@@ -83,7 +83,7 @@ def findings_of(listed: PeopleList, planned: ListPlan) -> list[Finding]:
         person = plan.person
         if not plan.username and plan.namesake:
             values = {"name": person.display_name, "username": plan.namesake}
-            findings.append(Finding(person.line, "namesake_in_group", values, is_skipped=True))
+            findings.append(Finding(person.line, "namesake_left_out", values, is_skipped=True))
         elif not plan.username:
             values = {"name": person.username or person.display_name}
             findings.append(Finding(person.line, "name_taken", values, is_skipped=True))

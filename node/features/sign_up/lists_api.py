@@ -38,6 +38,7 @@ class ImportQuery(Body, frozen=True):
     members_only: Hiding = ""  # empty: the site's default for new accounts, and no change for the others
     group_column: Annotated[str, Meta(max_length=CELL_MAX)] = ""  # the heading of the column with groups
     confirm: Annotated[str, Meta(max_length=CONFIRM_MAX)] = ""  # of the `matches`: LINE:USERNAME,…
+    confirm_imported: bool = False  # confirms all `matches` that are `unambiguous`
 
 
 class NotJoined(msgspec.Struct, frozen=True):
@@ -59,7 +60,10 @@ async def import_accounts(node: Node, request: Request, caller: Caller, query: I
     confirmed = frozenset(query.confirm.lower().replace(",", " ").split())
     if wrong := sorted(text for text in confirmed if not re.fullmatch(r"[0-9]+:[\w.]+", text)):
         raise Problem("invalid_field", f"confirm: want LINE:USERNAME, such as 2:anna, not {wrong[0][:40]!r}")
-    planned = await plan_list(node, listed, ListChoices(query.members_only, query.group_column, confirmed))
+    choices = ListChoices(query.members_only, query.group_column, confirmed, query.confirm_imported)
+    planned = await plan_list(node, listed, choices)
+    if planned.wrong_confirmations:
+        raise Problem("invalid_field", f"confirm: {explain(planned.wrong_confirmations[0], english())}")
     if query.create:
         planned = await carry_out(caller, planned, query.days)
     caller.note.is_change = False  # a preview is not logged, and the action logs an import

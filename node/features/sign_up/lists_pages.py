@@ -74,15 +74,17 @@ async def import_list(node: Node, web: Web, request: Request, caller: Caller) ->
         if refusal.code != "conflict":
             raise
         return choice_page(node, web, request, Finding(0, "needs_upgrade"))
-    previewed, creates = _version(planned), fields.get("do") == "create"
+    mistake = explain(planned.wrong_confirmations[0], t) if planned.wrong_confirmations else ""
+    previewed, creates = _version(planned, choices), fields.get("do") == "create" and not mistake
     if creates and fields.get("previewed", "") == previewed:
-        if remarks := [explain(finding, t) for finding in (await carry_out(caller, planned, DAYS)).findings]:
+        done = await carry_out(caller, planned, DAYS)
+        if remarks := [explain(found, t) for found in done.findings if found.code != "unlisted_members"]:
             return admin_page(web, request, "admin_import_unfilled.html", remarks=remarks)
         return web.redirect(LINKS)
     findings = findings_of(listed, planned)
     named = [plan for plan in planned.people if plan.username]
     return admin_page(
-        web, request, "admin_import_preview.html", people=named, headings=listed.headings,
+        web, request, "admin_import_preview.html", mistake, people=named, headings=listed.headings,
         encoding=fields.get("encoding", listed.encoding), text=listed.text,
         plan=planned, choices=choices, previewed=previewed, is_outdated=creates,
         left_out=[(finding.line, explain(finding, t)) for finding in findings if finding.is_skipped],
@@ -94,18 +96,18 @@ async def import_list(node: Node, web: Web, request: Request, caller: Caller) ->
 def _choices(fields: dict[str, str]) -> ListChoices:
     hiding: Hiding = next((known for known in get_args(Hiding) if known == fields.get("members_only")), "")
     confirmed = frozenset(
-        f"{name.removeprefix('confirm_')}:{username.lower()}"
+        f"{name.split('_')[1]}:{username.lower()}"
         for name, username in fields.items()
         if name.startswith("confirm_")
     )
-    return ListChoices(hiding, fields.get("group_column", ""), confirmed)
+    return ListChoices(hiding, fields.get("group_column", ""), confirmed, "all_imported" in fields)
 
 
-def _version(plan: ListPlan) -> str:
+def _version(plan: ListPlan, choices: ListChoices) -> str:
     """Return a text that changes with the groups and matches, so that the admin sees them first."""
     groups = [(group.name, group.id, group.joining, group.leaders) for group in plan.groups]
     matches = [(match.line, match.username) for match in plan.matches]
-    return blake3(repr((groups, matches)).encode()).hexdigest() if groups or matches else ""
+    return blake3(repr((groups, matches)).encode()).hexdigest() if choices.group_column or matches else ""
 
 
 @routes.add("GET", LINKS, "The links of people who have not signed in yet, to print", admins_only=True)

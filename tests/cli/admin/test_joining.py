@@ -119,6 +119,9 @@ def test_a_list_fills_groups_with_accounts_for_members_only(operator, data, tmp_
     words += ("--group-column", "boot & crew", "--members-only", "lock")
     seen = operator.type(*words, "--data", data)
     assert "Möwe" in seen.stdout and "--confirm 2:ida.berg" in seen.stderr and "not used" not in seen.stderr
+    assert all(text in seen.stderr for text in ("so far: no group", "--confirm-imported", "“Username”"))
+    assert operator.ask(*words, "--confirm-imported")["groups"][0]["added"] == 1
+    assert "not among" in operator.type(*words, "--confirm", "3:ida.berg", "--data", data, code=1).stderr
     assert operator.ask(*words, "--create", "--confirm", "2:ida.berg")["groups"][0]["added"] == 1
     operator.type("account", "members-only", "unlock", "ida.berg", "nobody", "--data", data, code=3)
     assert operator.ask("account", "show", "ida.berg")["members_only_locked"]

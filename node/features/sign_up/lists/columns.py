@@ -99,6 +99,11 @@ class Columns(msgspec.Struct, frozen=True):
         """Whether there is a column for first names or for last names, but none with the rest."""
         return (FIRST in self.meanings) != (LAST in self.meanings)
 
+    def with_groups(self, chosen: Sequence[int]) -> "Columns":
+        """Return the columns with the chosen ones as groups, unless they have another meaning."""
+        meanings = (meaning or (GROUP if at in chosen else "") for at, meaning in enumerate(self.meanings))
+        return Columns(tuple(meanings), self.is_last_first)
+
     def cells(self, row: Sequence[str], meaning: str) -> list[str]:
         """Return the cells with this meaning that are not empty."""
         return [

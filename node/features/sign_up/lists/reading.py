@@ -78,6 +78,13 @@ PARTICLES: Final = (
 LETTER: Final = re.compile(r"[^\W\d_]")
 NAME: Final = re.compile(r"[^\d@]+")  # no date, number or address
 INVISIBLE: Final = re.compile("[\u00ad\u200b\u200e\u200f\u2028-\u202e\u2060\ufeff]")
+# What people and formulas write instead of leaving a cell empty, such as "-", "#NV" and "#REF!".
+PLACEHOLDER: Final = re.compile(
+    r"[\W_]+|0|#(?:nv|n/[a-z]|\S+[!?])|(?:err|fehler): ?\d+|[nk][./] ?[anv]\.?"
+    r"|null|nan|none|no|unknown|tbd|keine?|nein|ohne|unbekannt",
+    re.IGNORECASE,
+)
+LINES_NAMED_MAX: Final = 20  # in one finding; most of a school may be in no choir
 
 
 class Person(msgspec.Struct, frozen=True):
@@ -104,6 +111,7 @@ class _Row(msgspec.Struct, frozen=True):
     line: int
     cells: list[str]  # without empty ones at the end
     width: int  # with them
+    wrapped: dict[int, str] = {}  # the cells that have several lines, with commas between these
 
 
 def read_people(data: bytes, group_column: str = "") -> PeopleList:
@@ -123,16 +131,18 @@ def read_people(data: bytes, group_column: str = "") -> PeopleList:
         word, other = reading.doubt
         line = text.count("\n", 0, max(0, text.find(word))) + 1
         findings.append(Finding(line, "doubtful_letters", {"name": word, "other": other}))
-    headings = tuple(zip(rows[at].cells, layout.meanings, strict=True))
-    findings += _check_whole_names(rows[at], rows[at + 1 : at + SAMPLE_ROWS], layout)
     chosen = _columns_named(rows[at], group_column) if group_column else []
+    grouped = layout.with_groups(chosen)
+    findings += _check_whole_names(rows[at], rows[at + 1 : at + SAMPLE_ROWS], grouped)
+    if columns.GROUP not in layout.meanings:  # Otherwise, namesakes keep the identities of earlier imports.
+        layout = grouped
+    headings = tuple(zip(rows[at].cells, layout.meanings, strict=True))
     for row in rows[at + 1 :]:
         if row.cells == rows[at].cells:
             continue  # the headings again, after a page break
         parsed = _person(row, layout, rows[at].width)
         if isinstance(parsed, Person):
-            names = tuple(cell for number, cell in enumerate(row.cells) if cell and number in chosen)
-            people.append(msgspec.structs.replace(parsed, member_groups=names))
+            people.append(msgspec.structs.replace(parsed, member_groups=_group_names(row, chosen)))
             if LOST.search(parsed.display_name):
                 findings.append(Finding(parsed.line, "lost_letters", {"name": parsed.display_name}))
             if ROUNDED.fullmatch(number := layout.cell(row.cells, columns.ID)):
@@ -144,6 +154,8 @@ def read_people(data: bytes, group_column: str = "") -> PeopleList:
     if len(people) > PEOPLE_MAX:
         raise NotAList("too_many", people[PEOPLE_MAX].line, count=str(PEOPLE_MAX))
     people, doubles = _distinct(people)
+    if chosen:
+        findings += _check_groups(people)
     if not people and not findings:
         raise NotAList("nobody")
     return PeopleList(
@@ -163,7 +175,12 @@ def _rows(text: str) -> Iterator[_Row]:
             while clean and not clean[-1]:
                 clean.pop()
             if clean:
-                yield _Row(line, clean, len(cells))
+                wrapped = {
+                    at: ", ".join(filter(None, map(_clean, cell.splitlines())))
+                    for at, cell in enumerate(cells)
+                    if len(cell.splitlines()) > 1
+                }
+                yield _Row(line, clean, len(cells), wrapped)
     except OpenQuote as error:
         raise NotAList("open_quote", error.line) from None
 
@@ -195,6 +212,23 @@ def _columns_named(headings: _Row, heading: str) -> list[int]:
         found = ", ".join(filter(None, headings.cells))[:200]
         raise NotAList("no_such_column", headings.line, name=heading[:60], found=found)
     return numbers
+
+
+def _group_names(row: _Row, chosen: list[int]) -> tuple[str, ...]:
+    cells = (row.wrapped.get(at, cell) for at, cell in enumerate(row.cells) if at in chosen)
+    return tuple(cell for cell in cells if cell and not PLACEHOLDER.fullmatch(cell))
+
+
+def _check_groups(people: list[Person]) -> Iterator[Finding]:
+    """Report people without a group, and namesakes who may be one person with two groups."""
+    if lines := [person.line for person in people if not person.member_groups]:
+        named = ", ".join(map(str, lines[:LINES_NAMED_MAX])) + (", …" if lines[LINES_NAMED_MAX:] else "")
+        yield Finding(lines[0], "without_group", {"count": str(len(lines)), "lines": named})
+    first_lines: dict[str, int] = {}
+    for person in people:
+        line = first_lines.setdefault(person.display_name.casefold(), person.line)
+        if line != person.line and is_only_a_name(person.identity):
+            yield Finding(person.line, "two_people", {"name": person.display_name, "line": str(line)})
 
 
 # --- people ----------------------------------------------------------------------------------------------
@@ -254,11 +288,9 @@ def _person(row: _Row, layout: Columns, width: int) -> Person | Finding:
 
 def _identities(number: str, username: str, email: str, name: str, group: str) -> list[str]:
     """Return the identities of a person, the most exact one first. The next list may have other columns."""
-    words = " ".join(re.findall(r"\w+", name)).casefold()  # programs change the apostrophe of O'Neil
-    by_name = f"{columns.FULL}:{words}"
-    identities = [by_name, f"{by_name}\n{group}"]
+    identities = name_identities(name, group)
     if email:  # brothers and sisters may share the address of their parents
-        identities.insert(0, f"{columns.EMAIL}:{email.casefold()}\n{words}")
+        identities.insert(0, f"{columns.EMAIL}:{email.casefold()}\n{_words(name)}")
     if username:
         identities.insert(0, f"{columns.USERNAME}:{username.casefold()}")
     if number and not ROUNDED.fullmatch(number):  # many people may have the same rounded one
@@ -266,6 +298,15 @@ def _identities(number: str, username: str, email: str, name: str, group: str) -
             f"{columns.ID}:{spelling.casefold()}" for spelling in (_same_number(number), number)
         )
     return list(dict.fromkeys(identities))
+
+
+def name_identities(name: str, group: str) -> list[str]:
+    by_name = f"{columns.FULL}:{_words(name)}"
+    return [by_name, f"{by_name}\n{group}"]
+
+
+def _words(name: str) -> str:
+    return " ".join(re.findall(r"\w+", name)).casefold()  # programs change the apostrophe of O'Neil
 
 
 def is_only_a_name(identity: str) -> bool:

@@ -19,6 +19,7 @@ from tests.node.operations.admin.test_cluster_page import make_admin
 from tests.node.web.visitors import Elements, Visitor
 
 CLASS = "Name;Klasse\nAnna Alt;7a\nBen Berg;7A\nCem Can;\n"
+NAMESAKES = "Name;Klasse\nAnna Alt;{}\nAnna Alt;{}\n"
 PAGE = "/admin/import"
 ALL = {"create": True, "group_column": "Klasse", "members_only": "lock"}
 
@@ -34,6 +35,14 @@ def groups(report):
 
 def codes(report):
     return [problem["code"] for problem in report["problems"]]
+
+
+def accounts(report):
+    return [person["username"] for person in report["people"]]
+
+
+def offers(report):
+    return [(match["line"], match["username"], *match["account_groups"]) for match in report["matches"]]
 
 
 def test_one_command_imports_and_locks_an_account(network, ann):
@@ -56,7 +65,7 @@ async def test_a_class_is_imported_twice(node):
     assert "LINE:USERNAME" in (await send(node, confirm="anna"))["detail"]
     first, again = await send(node, **ALL), await send(node, **ALL)
     assert (groups(first), groups(again)) == ([("7a", 0, 2)], [("7a", 2, 0)])
-    assert not (again["matches"] or again["problems"] or again["public_names"])
+    assert not (again["matches"] or again["public_names"]) and codes(again) == ["without_group"]
     assert (again["groups"][0]["joining"], again["groups"][0]["leaders"]) == ("managed", [])
     claim = {"username": "anna.alt", "password": PASSWORD, "invitation": first["people"][0]["url"]}
     assert (await node.http.post("/v1/users", json=claim)).is_success
@@ -74,7 +83,7 @@ async def test_the_default_of_the_site_covers_only_new_people(node):
 async def test_people_of_an_earlier_list_need_a_number_or_a_confirmation(node):
     text = "ID;Name;Klasse\n;Anna Alt;7a\n5;Ben Berg;7a\n"
     await send(node, text, create=True)
-    report = await send(node, text, **ALL, confirm="3:anna.alt")
+    report = await send(node, text, **ALL)
     assert groups(report) == [("7a", 0, 1)] and [match["line"] for match in report["matches"]] == [2]
     assert (await state_of(node, "anna.alt"), await state_of(node, "ben.berg")) == (PUBLIC, LOCKED)
     assert groups(await send(node, text, **ALL, confirm="2:anna.alt")) == [("7a", 1, 1)]
@@ -89,7 +98,7 @@ async def test_only_a_confirmed_namesake_replaces_the_new_account(node):
     assert not report["people"][0]["url"]
     assert (await state_of(node, "annie"), await state_of(node, "eve")) == (LOCKED, PUBLIC)
     again = await send(node, **ALL)
-    assert groups(again) == [("7a", 2, 0)] and codes(again) == ["namesake_in_group"]
+    assert groups(again) == [("7a", 2, 0)] and codes(again) == ["namesake_left_out", "without_group"]
     named = "Username;Klasse\neve;7a\n"
     assert groups(await send(node, named, **ALL)) == [("7a", 2, 0)]
     assert groups(await send(node, named, **ALL, confirm="2:eve")) == [("7a", 2, 1)]
@@ -102,7 +111,7 @@ async def test_a_group_that_fails_is_named_and_loses_nobody(node, monkeypatch):
     await node.admin.post("/v1/admin/forbidden-words", json={"words": words})
     text = f"Name;Klasse\nDora Dorn;7a\nEmil Eck;{'x' * 61}\nFritz Feld;rude\nGina Gut;7b\n"
     report = await send(node, text, **ALL)
-    assert codes(report) == ["full_group", "bad_group", "unfilled_group"]
+    assert codes(report) == ["unlisted_members", "full_group", "bad_group", "unfilled_group"]
     assert groups(report) == [("7a", 2, 0), ("rude", 0, 0), ("7b", 0, 1)]
     assert [bool(person["url"]) for person in report["people"]] == [True] * 4
 
@@ -132,6 +141,111 @@ async def test_the_page_shows_groups_and_matches_before_it_imports(node):
         assert "not all groups were filled" in await submit(page)
     assert groups(await send(node, text, group_column="Klasse")) == [("7A", 21, 0)]
     assert await state_of(node, "anna.alta") == CHOSEN
+
+
+@pytest.mark.parametrize("classes", [("8a", "8b"), ("7b", "7c")])
+async def test_each_namesake_is_offered_and_belongs_to_one_line(node, classes):
+    first = await send(node, NAMESAKES.format("7a", "7b"), **ALL)
+    claim = {"username": "anna.alt", "password": PASSWORD, "invitation": first["people"][0]["url"]}
+    token = (await node.http.post("/v1/users", json=claim)).json()["access_token"]
+    headers = {"Authorization": f"Bearer {token}"}
+    assert (await node.http.patch("/v1/users/me", json={"display_name": "Annie"}, headers=headers)).is_success
+    text = NAMESAKES.format(*classes)
+    report = await send(node, text, **ALL, confirm_imported=True)
+    both = (("anna.alt", "7a"), ("anna.alt2", "7b"))
+    assert offers(report) == [(line, *account) for line in (2, 3) for account in both]
+    assert "anna.alt3" not in accounts(report) and not any(group["added"] for group in report["groups"])
+    for confirm, reason in (
+        ("2:anna.alt,3:anna.alt", "both line 2 and line 3"),
+        ("2:anna.alt,2:anna.alt2", "Confirm only one"),
+        ("2:anna.alt3", "not among"),
+        ("4:anna.alt", "not among"),
+    ):
+        assert reason in (await send(node, text, **ALL, confirm=confirm))["detail"]
+    for added in (1, 0):
+        report = await send(node, text, **ALL, confirm="2:anna.alt,3:anna.alt2")
+        assert accounts(report) == ["anna.alt", "anna.alt2"]
+        assert [group["added"] for group in report["groups"]] == [added, added]
+
+
+async def test_the_preview_warns_of_last_years_group(node):
+    eve = await node.sign_up("eve")
+    await make_admin(node, eve)
+    await eve.call("POST", "/v1/groups", json={"name": "7c"})
+    first = await send(node, "ID;Name;Klasse\n1;Cem Can;7c\n", **ALL)
+    assert groups(first) == [("7c", 1, 1)] and not codes(first)
+    text = "ID;Name;Klasse\n1;Cem Can;8c\n2;Emil Eck;7c\n"
+    assert codes(await send(node, text, group_column="Klasse")) == ["unlisted_members"]
+    await eve.call("PATCH", f"/v1/groups/{first['groups'][0]['id']}", json={"name": "8c"})
+    assert not codes(await send(node, text, group_column="Klasse"))
+
+
+async def test_doubtful_cells_make_no_groups(node):
+    cells = ("-", "#NV", "#REF!", "k. A.", "", "Chor, Theater", "Fl?te", "5/6", '"Chor\nBand"', '"7a\n"')
+    text = "ID;Name;Klasse\n" + "".join(f"{at};Anna Alt;{cell}\n" for at, cell in enumerate(cells))
+    report = await send(node, text, **ALL)
+    assert groups(report) == [("5/6", 0, 1), ("7a", 0, 1)] and len(accounts(report)) == len(cells)
+    assert codes(report) == ["without_group", "several_groups", "group_lost_letters", "several_groups"]
+    assert "lines: 2, 3, 4, 5, 6)" in report["problems"][0]["detail"]
+    await node.admin.post("/v1/groups", json={"name": "Chor, Theater"})
+    assert ("Chor, Theater", 0, 1) in groups(await send(node, text, **ALL))
+
+
+@pytest.mark.parametrize("heading", ["Klasse", "Riege"])
+async def test_the_chosen_column_has_groups_under_any_heading(node, heading):
+    report = await send(node, f"Vorname;{heading}\nOle;Chor\nOle;Theater\n", group_column=heading)
+    assert (accounts(report), codes(report)) == (["ole", "ole2"], ["two_people"])
+    text = f"Name;{heading}\nOle Ost;Chor\nOle Ost;Theater\nIda Berg;Chor\n"
+    await send(node, text, create=True)
+    again = await send(node, text, create=True, group_column=heading, confirm_imported=True)
+    assert {person["state"] for person in again["people"]} == {"waiting"}
+
+
+async def test_a_free_username_gives_a_new_namesake_an_account(node):
+    await send(node, **ALL)
+    text = "ID;Name;Klasse;Username\n1;Anna Alt;8a\n2;Ben Berg;5a;ben.b\n"
+    for _ in range(2):
+        assert accounts(await send(node, text, **ALL, confirm_imported=True)) == ["anna.alt", "ben.b"]
+
+
+async def test_strangers_and_other_numbers_are_not_confirmed_at_once(node):
+    await (await node.sign_up("eve")).call("PATCH", "/v1/users/me", json={"display_name": "Ben Berg"})
+    await send(node, "ID;Name\n1;Anna Alt\n", create=True)
+    report = await send(node, "ID;Name;Klasse\n2;Anna Alt;5a\n;Ben Berg;5a\n", **ALL, confirm_imported=True)
+    assert [match["confirmed"] for match in report["matches"]] == [False, False]
+
+
+@pytest.mark.slow
+async def test_a_school_adds_groups_to_its_earlier_list(node):
+    names = ("".join(chr(ord("a") + int(digit)) for digit in str(number)) for number in range(598))
+    text = NAMESAKES.format("7a", "7b") + "".join(f"Mia M{name};7{name[-1]}\n" for name in names)
+    first = await send(node, text, create=True)
+    for choices, public in (({}, 600), ({"confirm_imported": True}, 2)):
+        report = await send(node, text, **ALL, **choices)
+        assert accounts(report) == accounts(first) and report["public_names"] == public
+    assert sum(group["added"] for group in report["groups"]) == 598
+    report = await send(node, text, **ALL, confirm="2:anna.alt,3:anna.alt2")
+    assert offers(report)[:2] == [(2, "anna.alt", "7a"), (2, "anna.alt2", "7b")]
+    assert accounts(report) == accounts(first) and not report["public_names"]
+
+
+async def test_the_page_confirms_many_at_once_and_keeps_ticks_after_a_mistake(node):
+    text = NAMESAKES.format("7a", "7b") + "Ben Berg;7a\nCem Can;7a\n"
+    await send(node, text, create=True)
+    await send(node, "Name;Klasse\nDora Dorn;7a\n", **ALL)
+    files, form = {"list": text.encode()}, {"do": "create", "group_column": "Klasse"}
+    async with Visitor(node) as root:
+        await admin_visitor(node, root)
+        page = (await send_form(root, PAGE, PAGE, files, **form)).text
+        assert "all 2 unambiguous" in page and "so far in: 7b" in page and "not listed for it (1)" in page
+        inputs = {field.get("name"): field.get("value") for field in Elements(page).named("input")}
+        form |= {name: inputs[name] for name in ("previewed", "all_imported", "confirm_2_1")}
+        page = (await send_form(root, PAGE, PAGE, files, **form, confirm_3_3="anna.alt")).text
+        assert "both line 2 and line 3" in page and page.count(" checked") == 4
+        assert groups(await send(node, text, group_column="Klasse")) == [("7a", 1, 0), ("7b", 0, 0)]
+        page = (await send_form(root, PAGE, PAGE, files, **form, confirm_3_4="anna.alt2")).text
+        assert "not all groups" not in page
+    assert groups(await send(node, text, group_column="Klasse")) == [("7a", 4, 0), ("7b", 1, 0)]
 
 
 @pytest.mark.slow
