@@ -5,6 +5,7 @@ from collections.abc import Callable, Collection
 from functools import partial
 from heapq import nlargest
 from itertools import chain
+from typing import Final
 
 import msgspec
 
@@ -17,7 +18,8 @@ from node.features.member_groups.rows import member_ids
 from node.runtime.node import Node
 from storage.rows import Reader
 
-ID_BYTES = 40  # in a list in memory
+ID_BYTES: Final = 40  # in a list in memory
+SORTED_AUTHORS_MAX: Final = 200  # with more, reading all posts by time is cheaper than sorting theirs
 
 
 async def members_posts(
@@ -53,15 +55,16 @@ def _newest(
     limit: int,
     scope: Scope = ALL,
 ) -> list[Place]:
+    author = "author" if len(authors) <= SORTED_AUTHORS_MAX else "+author"  # SQLite then ignores its index.
     query = f"""
         SELECT published, id FROM search_posts
-        WHERE author IN (SELECT value FROM json_each(:authors)) AND closed != {ONLY_AUTHOR}
+        WHERE {author} IN (SELECT value FROM json_each(:authors)) AND closed != {ONLY_AUTHOR}
         AND (public OR author IN (SELECT value FROM json_each(:follows)))
         {"AND (published, id) < (:key, :post)" if after else ""}
         ORDER BY published DESC, id DESC LIMIT :limit
     """
     values = {
-        "authors": msgspec.json.encode([author for author in authors if scope.contains(author)]).decode(),
+        "authors": msgspec.json.encode([*filter(scope.contains, authors)]).decode(),
         "follows": msgspec.json.encode(follows).decode(),
         "limit": limit,
         **(after or Place(0, 0))._asdict(),

@@ -31,7 +31,7 @@ GroupCursor = tuple[int, str]  # the id and the folded name
 
 
 def belongs_to(rows: Reader, audience: str, owner: int, viewer: int) -> bool:
-    """Return whether the viewer is in an audience of the owner, or in a group, which the owner may have left."""
+    """Return whether the viewer is in an audience of the owner, or in a group; the owner may not be."""
     if group_id := group_of(audience):
         return is_member(rows, group_id, viewer)
     return not audience or audience in audiences(rows, owner, viewer)
