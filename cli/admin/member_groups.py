@@ -112,7 +112,7 @@ def members(target: Target, name: str, requests: bool, as_json: bool) -> None:
     rows = [
         (user["username"], user["display_name"], "yes" if person["leader"] else "", person["since"][:10])
         for person in people
-        for user in [person["user"] or {"username": person["user_id"], "display_name": "(not active)"}]
+        for user in [person["user"] or {"username": person["user_id"], "display_name": "(deleted)"}]
     ]
     print_table(("username", "name", "leader", "since"), sorted(rows), empty="nobody")
 

@@ -32,7 +32,7 @@ from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
-from node.social.visibility import account_access, remote_among
+from node.social.visibility import remote_among
 from node.web.lists import list_of
 from node.web.shell import Web
 from storage.rows import Reader
@@ -219,7 +219,7 @@ async def _add_named(caller: Caller, web: Web, request: Request, group_id: int, 
         return {
             name: user
             for name in names
-            if (user := caller.node.find_user(rows, name)) and account_access(rows, user, caller.user).account
+            if (user := caller.node.find_user(rows, name)) and actions.is_addable(rows, caller, user)
             if not remote_among(rows, [user])
         }
 

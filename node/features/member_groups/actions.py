@@ -37,6 +37,7 @@ from node.social.people import usernames
 from node.social.records import USERS
 from node.social.visibility import account_access, is_limited, require_local, user_not_found
 from storage.ids import partition_of
+from storage.rows import Reader
 
 
 def maker_of(caller: Caller) -> Makers:
@@ -108,18 +109,24 @@ async def add_members(
             await _audit_members(caller, "add_group_leaders" if lead else "add_group_members", group, batch)
 
 
+def is_addable(rows: Reader, caller: Caller, user: int) -> bool:
+    """Leaders add people whom they see; admins also others, such as those who were just imported."""
+    if maker_of(caller) != "admins":
+        return account_access(rows, user, caller.user).account
+    account = USERS.get(rows, UserKey(user))
+    return account is not None and account.state != "deleted"
+
+
 async def _require_addable(caller: Caller, actor: int, group_id: int, user_ids: Sequence[int]) -> None:
-    """Leaders add only people whom they see. For a new account, each counts like a follow."""
+    """For a new account, each person counts like a follow."""
     database = caller.node.database
     for partition in {partition_of(user) for user in user_ids} & set(range(caller.node.partitions)):
         await database.require_current(partition)
     with database.read() as rows:
         outsiders = [user for user in user_ids if group_id not in joined_or_requested(rows, user)]
-        accounts = USERS.get_many(rows, [UserKey(user) for user in outsiders])
+        USERS.get_many(rows, map(UserKey, outsiders))  # One round fetches them all.
         for user in outsiders:
-            account = accounts.get(UserKey(user))
-            is_hidden = actor != ADMIN and not account_access(rows, user, actor).account
-            if account is None or account.state == "deleted" or is_hidden:
+            if not is_addable(rows, caller, user):
                 raise user_not_found(user)
         require_local(rows, outsiders, "in a group")
     if outsiders and actor != ADMIN:

@@ -2,10 +2,10 @@
 
 import msgspec
 
-from node.features.member_groups.actions import require_management
+from node.features.member_groups.actions import maker_of, require_management
 from node.features.member_groups.reads import GroupRole, ListedGroup, role_in
 from node.features.member_groups.rows import Joining, MemberGroup, is_member
-from node.runtime.caller import Caller, is_admin
+from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.social.keys import UserKey
 from node.social.people import ShortUser, rfc3339, short_users
@@ -32,12 +32,13 @@ class MembershipView(msgspec.Struct, frozen=True):
     user: ShortUser | None  # leaders get null for somebody who is hidden from them, and can remove them
     leader: bool
     since: str
+    active: bool  # leaders and admins also get imported people who have not signed in yet
 
 
 def view_group(rows: Reader, caller: Caller, entry: ListedGroup) -> MemberGroupView:
     group_id, group = entry
     role = role_in(rows, group_id, group, caller.user)
-    manages = role == "leader" or caller.is_operator or is_admin(caller.signed)
+    manages = role == "leader" or maker_of(caller) == "admins"
     return MemberGroupView(
         id=str(group_id),
         name=group.name,
@@ -58,7 +59,7 @@ def shows_members(rows: Reader, entry: ListedGroup, viewer: int) -> bool:
 def require_members_shown(rows: Reader, caller: Caller, entry: ListedGroup) -> None:
     """Raises Problem forbidden, or another problem of `Caller.require_admin`."""
     if not shows_members(rows, entry, caller.user):
-        if not (caller.is_operator or is_admin(caller.signed)):
+        if maker_of(caller) != "admins":
             raise Problem("forbidden", "only its members see who is in this group")
         caller.require_admin()
 
@@ -77,12 +78,16 @@ def view_people(
     """`people` is a result of `people_page`. The caller has checked the access to that list."""
     viewer, manages = caller.user, may_manage(caller, group)
     shown = {user for user in people if not hidden_between(rows, user, viewer)}
-    if not manages:
-        accounts = USERS.get_many(rows, [UserKey(user) for user in shown])
-        shown = listed(rows, {key.user: account for key, account in accounts.items()}, viewer)
-    users = short_users(rows, shown, caller.node.avatar_url)
+    accounts = {key.user: account for key, account in USERS.get_many(rows, map(UserKey, shown)).items()}
+    active = short_users(rows, shown if manages else listed(rows, accounts, viewer), caller.node.avatar_url)
+    named_states = ("waiting", "suspended") if maker_of(caller) == "admins" else ("waiting",)
+    users = active | {
+        user: ShortUser(str(user), account.username, account.display_name, None)
+        for user, account in accounts.items()
+        if manages and account.state in named_states
+    }
     return [
-        MembershipView(str(user), users.get(user), user in group.leaders, rfc3339(since_ms))
+        MembershipView(str(user), users.get(user), user in group.leaders, rfc3339(since_ms), user in active)
         for user, since_ms in people.items()
         if manages or user in users
     ]

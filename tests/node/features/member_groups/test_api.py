@@ -3,6 +3,7 @@
 from tests.node.features.albums.test_uploads import ids, new_album, send
 from tests.node.features.guests.test_albums import link_to, offer
 from tests.node.features.member_groups.groups import code_of, new_event, new_group, page_of
+from tests.node.features.sign_up.test_list_choices import send as send_list
 from tests.node.features.site.test_admin_api import admin_of
 
 
@@ -82,6 +83,16 @@ async def test_admins_see_the_list_but_not_the_albums(node):
     assert await code_of(root, "GET", album) == "not_found"
     await root.call("DELETE", f"{group.path}/members/{ada.id}")
     assert "Removed a member from a group" in (await page_of(root, "/admin/log")).text
+
+
+async def test_leaders_see_imported_people_before_they_sign_in(node):
+    ada, bob = await people(node, "ada", "bob")
+    group = await new_group(node, ada, bob, name="7a")
+    await send_list(node, "Name;Klasse\nMia Roth;7a\n", group_column="Klasse", create=True)
+    assert await names_in(ada, f"{group.path}/members") == ["ada", "bob", "mia.roth"]
+    assert await names_in(bob, f"{group.path}/members") == ["ada", "bob"]
+    page = (await page_of(ada, f"/groups/{group.id}/members")).text
+    assert "Mia Roth" in page and "/@mia.roth" not in page
 
 
 async def test_older_clients_keep_the_group(node):
