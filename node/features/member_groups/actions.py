@@ -1,7 +1,7 @@
 """The use cases of groups. Each action returns when its result can be read, and raises Problem or Refused."""
 
 from collections.abc import Sequence
-from typing import Any
+from typing import Any, Final
 
 import msgspec
 
@@ -38,6 +38,8 @@ from node.social.records import USERS
 from node.social.visibility import account_access, is_limited, require_local, user_not_found
 from storage.ids import partition_of
 from storage.rows import Reader
+
+ROLL_ATTEMPTS: Final = 5  # each waits a second; without the roll, the caller would be refused as an outsider
 
 
 def maker_of(caller: Caller) -> Makers:
@@ -148,7 +150,13 @@ async def remove_member(caller: Caller, group_id: int, user: int) -> None:
 
 async def before_sharing(caller: Caller, group_id: int) -> None:
     """Call this before an album or event of the caller is given to a group."""
-    await _send(caller, SendRoll(caller.user, group_id), retry=None)
+    command, database = SendRoll(caller.user, group_id), caller.node.database
+    for _ in range(ROLL_ATTEMPTS):
+        sent = await database.do(SITE_PARTITION, command, by=caller.user, delivered_to=caller.home)
+        if not sent.undelivered:
+            await database.require_visible(SITE_PARTITION)
+            return
+    raise Problem("unavailable", "the group's members could not be loaded in time; try again")
 
 
 async def chosen_audience(
