@@ -35,7 +35,7 @@ WITHOUT_ROWS = {"entry:Digest", "entry:BeginIncarnation", "command:60"}
 RENAMED: dict[str, str] = {
     f"node.features.albums.{name}": f"node.features.album_access.{name}"
     for name in ("consent_rows.EARLIER", "consent_rows.VERSION_BYTES", "rows.NOBODY")
-}
+} | {"node.features.posts.guest_consent_rows.NOBODY": "node.social.visibility.NOBODY"}
 
 
 class Log(msgspec.Struct, array_like=True):
