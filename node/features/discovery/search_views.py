@@ -27,7 +27,7 @@ from node.features.discovery.text import has_all, terms, words
 from node.features.feeds import tag_rule_commands
 from node.features.feeds.reader import Feeds
 from node.features.follows import following_index
-from node.features.member_groups.rows import group_policy, groups_of
+from node.features.member_groups.rows import joined_or_requested
 from node.features.posts import reads as post_pages
 from node.features.posts.comment_mark_rows import is_unlisted
 from node.features.posts.reads import CommentView, comment_view
@@ -232,14 +232,15 @@ class _Visible:
         }
 
     def _posts(self, matches: Sequence[Match]) -> Mapping[int, bytes]:
-        visible = visible_posts(self._node, self._rows, self._viewer, [match.id for match in matches])
-        return self._not_banned(matches, visible)
+        post_ids = [match.id for match in matches]
+        posts = self._node.get(Feeds).visible(self._rows, self._viewer, post_ids, now_ms(), suggested=True)
+        return self._not_banned(matches, _covered_by_id(self._rules, posts))
 
     def _uploads(self, matches: Sequence[Match]) -> Mapping[int, bytes]:
         rows, viewer = self._rows, self._viewer
         post_ids = list(listed_uploads(rows, [match.id for match in matches], viewer))
         posts = self._node.get(Feeds).render(rows, viewer, post_ids, now_ms())
-        return self._not_banned(matches, _covered_by_id(rows, posts))
+        return self._not_banned(matches, _covered_by_id(self._rules, posts))
 
     def _not_banned(self, matches: Sequence[Match], visible: Mapping[int, bytes]) -> Mapping[int, bytes]:
         """Leave out the posts that a banned hashtag of the search text would find."""
@@ -317,8 +318,7 @@ async def find(
     """Return the results that the viewer may see, up to the limit of each kind. `suggests`: hashtags with a
     rule are only there if the text is exactly their name. Raises Problem unavailable."""
     with node.database.read() as rows:
-        has_groups = node.hot.values_for(rows).get(rows, "group policy", group_policy).groups
-        groups = groups_of(rows, viewer) if has_groups else []
+        groups = joined_or_requested(rows, viewer)  # The rows decide later, so requests do no harm.
     search = SiteSearch(node.get(SiteIndex), {*await followed_by(node, viewer), *groups})
     kinds: list[Kind] = [*limits, "uploads"] if with_uploads and "posts" in limits else [*limits]
     if not node.get(SiteIndex).is_local:
@@ -351,12 +351,12 @@ async def followed_by(node: Node, viewer: int) -> set[int]:
 def visible_posts(node: Node, rows: Reader, viewer: int, posts: Iterable[int]) -> dict[int, bytes]:
     """Return those of the posts that the viewer may see, as JSON, without those of muted people. Pictures
     with a sensitive hashtag are covered."""
-    return _covered_by_id(rows, node.get(Feeds).visible(rows, viewer, list(posts), now_ms(), suggested=True))
+    visible = node.get(Feeds).visible(rows, viewer, list(posts), now_ms(), suggested=True)
+    return _covered_by_id(tag_rule_commands.all_rules(rows), visible)
 
 
-def _covered_by_id(rows: Reader, posts: Iterable[bytes]) -> dict[int, bytes]:
-    rules = tag_rule_commands.all_rules(rows).items()
-    sensitive = {tag for tag, rule in rules if rule == tag_rule_commands.SENSITIVE}
+def _covered_by_id(rules: Mapping[str, str], posts: Iterable[bytes]) -> dict[int, bytes]:
+    sensitive = {tag for tag, rule in rules.items() if rule == tag_rule_commands.SENSITIVE}
     visible = {}
     for raw in posts:
         post = summary_of(raw)
