@@ -10,7 +10,8 @@ import pytest
 import trio
 import trio.testing
 
-from tests.node.node_fixture import running
+from node.operations.readers.supervisor import BusyTime
+from tests.node.node_fixture import SETTLED_TIMEOUT_S, running
 
 WAKE_UPS_PER_MINUTE = 514
 MARGIN = 1.1
@@ -47,12 +48,16 @@ async def advance(clock, seconds):
 
 @pytest.mark.slow
 @pytest.mark.budget
-def test_an_idle_node_seldom_wakes_up(tmp_path):
+def test_an_idle_node_seldom_wakes_up(tmp_path, monkeypatch):
+    monkeypatch.setattr(BusyTime, "share", lambda _: 0.0)  # Advancing the clock would count as load.
     clock, deadlines = trio.testing.MockClock(rate=1), Deadlines()
 
     async def idle():
         async with running(tmp_path / "node") as node:
             await node.settled()
+            with trio.fail_after(SETTLED_TIMEOUT_S):  # Tasks retry until the index's thread is ready.
+                while not (await node.http.get("/v1/community")).is_success:
+                    await trio.sleep(STEP_S)
             await advance(clock, 10)  # tasks notice the writes of the start
             clock.rate = 0
             trio.lowlevel.add_instrument(deadlines)
