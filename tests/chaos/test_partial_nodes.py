@@ -8,7 +8,7 @@ from collections import defaultdict
 from contextlib import AsyncExitStack
 from datetime import UTC, datetime, timedelta
 from hashlib import sha256
-from itertools import count, cycle
+from itertools import count, cycle, product
 
 import httpx
 import pytest
@@ -148,6 +148,28 @@ async def leavers_lose_access_everywhere(site):
     with trio.fail_after(NOTICE_TIMEOUT_S):
         while await site.statuses(pupil, album) != [404] * NODES:
             await trio.sleep(0.05)
+
+
+async def visitors_lose_an_account_for_members_everywhere(site):
+    pupil, member = await site.person(), await site.person()
+    post = await pupil.post_photo(caption="#wallaby", location="Wallaby Bay")
+    await pupil.call("PATCH", "/v1/users/me", json={"bio": "wallaby"})
+    paths = (
+        *(f"/v1/users/{pupil.id}", f"/@{pupil.name}", f"/v1/posts/{post['id']}", "/v1/community"),
+        *(f"/v1/search?q=wallab&kind={kind}" for kind in ("posts", "tags", "places")),
+    )
+
+    async def until_all(*, show):
+        with trio.fail_after(NOTICE_TIMEOUT_S):
+            for path, node in product(paths, site.nodes):
+                while ("wallaby" in (answer := await site.http.get(path, at=node)).text.lower()) != show:
+                    await trio.sleep(0.05)
+                assert answer.status_code in (200, 404), path
+
+    await until_all(show=True)
+    await pupil.call("PATCH", "/v1/users/me", json={"members_only": True})
+    await until_all(show=False)
+    assert await site.statuses(member, paths[2]) == [200] * NODES
 
 
 async def events_arrive_at_every_node(site):
@@ -320,6 +342,7 @@ STEPS = (
     check_matrix,  # first, because it expects no other people
     check_group_matrix,
     leavers_lose_access_everywhere,
+    visitors_lose_an_account_for_members_everywhere,
     people_see_their_own_writes,
     restrictions_hold_everywhere,
     events_arrive_at_every_node,
