@@ -107,8 +107,8 @@ def members_only_switches(user: User | None) -> tuple[int, ...]:
 
 
 def was_members_only(user: User | None, minted: int) -> bool:
-    """Return whether an account that is public now was for members only when an id was minted. What others
-    added to its posts and albums then stays hidden from visitors."""
+    """Return whether an account that is public now was for members only when an id was minted. Other
+    people's comments and uploads from that time stay hidden from visitors."""
     return bisect(members_only_switches(user), minted) % 2 == 1
 
 

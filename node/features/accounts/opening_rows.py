@@ -1,5 +1,5 @@
-"""When a private account last became public, and when an account was for members only. What others gave to it
-before is not opened with it."""
+"""Records when a private account last became public, and when an account was for members only. Other
+people's earlier uploads and comments do not become public with it."""
 
 from typing import Final
 

@@ -11,6 +11,7 @@ from node.features.albums.api_parts import ALBUM, ALBUMS, CONTRIBUTOR, OWN, PHOT
 from node.features.albums.commands import TEXT_MAX, TITLE_MAX, AlbumChoices
 from node.features.albums.photographers import By, media_by
 from node.features.albums.views import (
+    AlbumList,
     AlbumPhotoView,
     AlbumSlide,
     AlbumView,
@@ -83,11 +84,6 @@ class AlbumPhotosQuery(PageQuery, frozen=True):
 
 class AlbumSlideQuery(Body, frozen=True, forbid_unknown_fields=False):  # Version 1.1 ignored any query.
     by: By = ""
-
-
-class AlbumList(msgspec.Struct, frozen=True):
-    albums: tuple[AlbumView, ...]
-    next_cursor: str | None
 
 
 class AlbumPhotos(msgspec.Struct, frozen=True):

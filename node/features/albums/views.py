@@ -126,6 +126,11 @@ class AlbumView(msgspec.Struct, frozen=True):
     group_name: str | None = None
 
 
+class AlbumList(msgspec.Struct, frozen=True):
+    albums: tuple[AlbumView, ...]
+    next_cursor: str | None
+
+
 def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> AlbumPhotoView:
     if photo.shown is None:
         return AlbumPhotoView(str(photo.media), photo.position, "hidden")

@@ -25,6 +25,7 @@ from node.features.booking.rows import find_cancelled
 from node.features.booking.views import (
     BookingView,
     CheckInView,
+    EventPage,
     EventView,
     WaitingPerson,
     view_bookings,
@@ -49,11 +50,6 @@ routes = Routes("booking")
 class EventQuery(PageQuery, frozen=True):
     list: Literal["upcoming", "organised", "booked"] = "upcoming"
     organiser: str | None = None  # in place of `list`: this user's events that you may see, newest first
-
-
-class EventPage(msgspec.Struct, frozen=True):
-    events: tuple[EventView, ...]
-    next_cursor: str | None
 
 
 class BookingPage(msgspec.Struct, frozen=True):

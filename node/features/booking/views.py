@@ -104,6 +104,11 @@ class EventView(msgspec.Struct, frozen=True):
     group_name: str | None = None
 
 
+class EventPage(msgspec.Struct, frozen=True):
+    events: tuple[EventView, ...]
+    next_cursor: str | None
+
+
 class ReservationView(msgspec.Struct, frozen=True):
     id: str  # within the event
     state: Literal["reserved", "booked"]

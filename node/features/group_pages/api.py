@@ -5,8 +5,8 @@ from typing import Final
 import msgspec
 
 from cluster.clock import now_ms
-from node.features.albums.views import AlbumView, view_albums
-from node.features.booking.views import EventView, view_events
+from node.features.albums.views import AlbumList, view_albums
+from node.features.booking.views import EventPage, view_events
 from node.features.discovery.tag_posts import Place
 from node.features.group_pages import reads
 from node.features.group_pages.posts import members_posts
@@ -25,37 +25,27 @@ PAGED: Final = ("not_found", "invalid_cursor")
 routes = Routes("groups")
 
 
-class GroupAlbums(msgspec.Struct, frozen=True):
-    albums: tuple[AlbumView, ...]
-    next_cursor: str | None
-
-
-class GroupEvents(msgspec.Struct, frozen=True):
-    events: tuple[EventView, ...]
-    next_cursor: str | None
-
-
 @routes.add(
     "GET", f"{GROUP}/albums", "The albums of your group, newest first", query=PageQuery,
-    answers={200: GroupAlbums}, problems=PAGED,
+    answers={200: AlbumList}, problems=PAGED,
 )  # fmt: skip
 def list_group_albums(node: ReadNode, rows: Reader, viewer: int, page: Page, group_id: int) -> Response:
     require_group(rows, group_id)
     after = page.open(f"group albums/{group_id}", int)
     albums, last = reads.group_albums(rows, group_id, viewer, after, page.limit)
-    return render(GroupAlbums(view_albums(node, rows, albums, viewer), page.seal(last)))
+    return render(AlbumList(view_albums(node, rows, albums, viewer), page.seal(last)))
 
 
 @routes.add(
     "GET", f"{GROUP}/events", "The events of your group, newest first", query=PageQuery,
-    answers={200: GroupEvents}, problems=PAGED,
+    answers={200: EventPage}, problems=PAGED,
 )  # fmt: skip
 def list_group_events(node: ReadNode, rows: Reader, viewer: int, page: Page, group_id: int) -> Response:
     require_group(rows, group_id)
     after = page.open(f"group events/{group_id}", int)
     events, last = reads.group_events(rows, group_id, viewer, after, page.limit)
     views = view_events(node, rows, reads.with_sales(rows, events), viewer, now_ms())
-    return render(GroupEvents(views, page.seal(last)))
+    return render(EventPage(views, page.seal(last)))
 
 
 @routes.add(

@@ -78,7 +78,7 @@ PARTICLES: Final = (
 LETTER: Final = re.compile(r"[^\W\d_]")
 NAME: Final = re.compile(r"[^\d@]+")  # no date, number or address
 INVISIBLE: Final = re.compile("[\u00ad\u200b\u200e\u200f\u2028-\u202e\u2060\ufeff]")
-# What people and formulas write instead of leaving a cell empty, such as "-", "#NV" and "#REF!".
+# People and formulas write these in place of an empty cell, such as "-", "#NV" and "#REF!".
 PLACEHOLDER: Final = re.compile(
     r"[\W_]+|0|#(?:nv|n/[a-z]|\S+[!?])|(?:err|fehler): ?\d+|[nk][./] ?[anv]\.?"
     r"|null|nan|none|no|unknown|tbd|keine?|nein|ohne|unbekannt",
@@ -205,7 +205,7 @@ def _find_headings(rows: Sequence[_Row]) -> tuple[Columns, int]:
 
 
 def _columns_named(headings: _Row, heading: str) -> list[int]:
-    """Raises NotAList if there is none."""
+    """Raises NotAList if no column has this heading."""
     chosen = _clean(heading).casefold()
     numbers = [number for number, cell in enumerate(headings.cells) if cell and cell.casefold() == chosen]
     if not numbers:
