@@ -44,6 +44,7 @@ FEATURES: Final = (
     "guests",
     "quotas",
     "moderation",
+    "contests",
     "network_topics",
     "webhooks",
     "notifications",

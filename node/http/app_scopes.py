@@ -19,6 +19,7 @@ _PARTS: Final[dict[str, tuple[str, dict[str, str | None]]]] = {
     "atom": ("statuses", {}),
     "booking": (_WHOLE, {}),
     "community": ("statuses", {}),
+    "contests": (_WHOLE, {}),
     "early_videos": ("statuses", {}),
     "events": (_WHOLE, {}),
     "explore": ("statuses", {"/order$": "accounts"}),

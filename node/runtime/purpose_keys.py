@@ -29,7 +29,7 @@ PURPOSES: Final = {
     API_KEYS: ("api key",),
     "authenticators": ("authenticator app",),
     "password-links": ("account link",),
-    "guest-links": ("guest link", "opened guest link"),
+    "guest-links": ("guest link", "opened guest link", "judge link"),
     "invitations": ("sign-up invitation", "personal invitation", "one-time password"),
     "tickets": ("ticket", "booking place"),
     WEBHOOKS: (WEBHOOKS,),

@@ -26,6 +26,7 @@ LATER_PATHS = (
     "api",
     "authorize_interaction",
     "community",
+    "contests",
     "places",
     "events",
     "explore",

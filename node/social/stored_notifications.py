@@ -41,8 +41,9 @@ LaterKind = Literal[  # only from Level.STRICT on
 ]  # fmt: skip
 # These kinds exist from Level.VERSION_1_2 on, and are impersonal and replacing.
 Version12Kind = Literal[
-    "album_consent", "event_reminder", "membership_requested", "membership_granted", "access_ending"
-]
+    "album_consent", "event_reminder", "membership_requested", "membership_granted", "access_ending",
+    "contest_results", "contest_corrected", "contest_disqualified",
+]  # fmt: skip
 StoredKind = Literal[
     "accepted",
     "mention",

@@ -118,13 +118,13 @@ async def add_files(
         except FileTooLarge as error:
             errors.append(f"{name}: {t('albums_file_large', megabytes=error.bytes_max // 10**6)}")
         except (Refused, Problem) as refusal:
-            errors.append(f"{name}: {_cause(web, request, refusal)}")
+            errors.append(f"{name}: {upload_cause(web, request, refusal)}")
     if skipped and not (added or errors):
         errors.append(t("albums_skipped_other", count=skipped))
     return errors, added
 
 
-def _cause(web: Web, request: Request, refusal: Refused | Problem) -> str:
+def upload_cause(web: Web, request: Request, refusal: Refused | Problem) -> str:
     """Say why a file was not added. Raises the refusal if it is not about the file."""
     for code, words, key in CAUSES:
         if refusal.code == code and words in refusal.detail:

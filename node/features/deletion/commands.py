@@ -30,6 +30,7 @@ from node.features.archives import commands as archives
 from node.features.blocks.commands import BlockGone
 from node.features.booking.event_commands import leave_events_piece
 from node.features.comments.commands import delete_comment_likes_piece
+from node.features.contests.deletion_commands import leave_seasons_piece
 from node.features.discovery import followed_tag_commands, reader_commands
 from node.features.feeds import repost_commands
 from node.features.follows import following_index, mute_commands
@@ -253,6 +254,7 @@ def _media(apply: Apply, user: int, limit: int) -> bool:
         archives.delete_archives_piece(apply, user)  # first, because one may use up the room
         and space_claims.delete_claims_piece(apply, user, limit)
         and leave_events_piece(apply, user, limit)
+        and leave_seasons_piece(apply, user, limit)
         and conversations.leave_conversations_piece(apply, user, limit)
         and delete_comment_likes_piece(apply, user, limit)
         and repost_commands.delete_reposts_piece(apply, user)

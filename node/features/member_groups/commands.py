@@ -18,6 +18,7 @@ from node.features.member_groups.rows import (
     GROUP_EVENTS,
     GROUP_PEOPLE,
     GROUP_POLICIES,
+    GROUP_SEASONS,
     HAS_GROUPS,
     JOIN_REQUESTS,
     MEMBER_GROUPS,
@@ -219,6 +220,8 @@ def delete_group(apply: Apply, command: DeleteMemberGroup) -> None:
     group = _require_led(apply, group_id, command.actor)
     if any(GROUP_ALBUMS.scan(apply, group_id)) or any(GROUP_EVENTS.scan(apply, group_id)):
         raise Refused("conflict", "the group has albums or events; archive it instead")
+    if any(GROUP_SEASONS.scan(apply, group_id)):
+        raise Refused("conflict", "the group has contests; archive it instead")
     _unlist(apply, group_id, group)
     MEMBER_GROUPS.delete(apply, MemberGroupKey(group_id))
     GROUP_POLICIES.put(apply, GroupPolicyKey(SITE), replace(policy, groups=policy.groups - 1))

@@ -17,5 +17,7 @@ def groups(rows: Reader, user: int) -> Iterator[Any]:
 
 
 exclude("indexes of groups", tables.NAMED_GROUPS, tables.ARCHIVED_GROUPS, tables.USER_GROUPS, tables.ROLLS)
-exclude("indexes of groups", tables.GROUP_ALBUMS, tables.GROUP_EVENTS, tables.HAS_GROUPS)
+exclude(
+    "indexes of groups", tables.GROUP_ALBUMS, tables.GROUP_EVENTS, tables.GROUP_SEASONS, tables.HAS_GROUPS
+)
 exclude("a setting of the site", tables.GROUP_POLICIES)

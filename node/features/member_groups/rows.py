@@ -75,6 +75,11 @@ class GroupPolicyKey(Key, kind=0x09, family=MEMBER_GROUP_ROWS):
     site: Id
 
 
+class GroupSeasonKey(Key, kind=0x0A, family=MEMBER_GROUP_ROWS):
+    group: Id
+    season: Descending
+
+
 class RollKey(Key, kind=0x5C):
     partition: U16
     group: U64
@@ -114,6 +119,7 @@ GROUP_PEOPLE: Final = Table(GroupPersonKey, Codec(GroupPerson))
 JOIN_REQUESTS: Final = Table(JoinRequestKey, Codec(GroupPerson))
 GROUP_ALBUMS: Final = Table(GroupAlbumKey, Codec(Present))
 GROUP_EVENTS: Final = Table(GroupEventKey, Codec(Present))
+GROUP_SEASONS: Final = Table(GroupSeasonKey, Codec(Present))
 NAMED_GROUPS: Final = Table(NamedGroupKey, Codec(int))
 ARCHIVED_GROUPS: Final = Table(ArchivedGroupKey, Codec(Present))
 USER_GROUPS: Final = Table(UserGroupsKey, Codec(tuple[int, ...]))
@@ -143,6 +149,8 @@ def groups_of(rows: Reader, user: int) -> list[int]:
 
 
 def member_ids(rows: Reader, group_id: int) -> list[int]:
+    if isinstance(rows, Apply) and rows.partition != SITE_PARTITION:
+        return [user for _, part in ROLLS.scan(rows, rows.partition, group_id) for user in part]
     return [key.user for key, _ in GROUP_PEOPLE.scan(rows, group_id)]
 
 

@@ -11,11 +11,13 @@ from cluster.partition.commands import Refused
 from node.features.member_groups.rows import (
     GROUP_ALBUMS,
     GROUP_EVENTS,
+    GROUP_SEASONS,
     MEMBER_GROUPS,
     ROLL_PARTS,
     ROLLS,
     GroupAlbumKey,
     GroupEventKey,
+    GroupSeasonKey,
     MemberGroup,
     MemberGroupKey,
     RollKey,
@@ -34,10 +36,13 @@ ROLLS_MAX: Final = 512  # of a group, so that one apply can send to all; a site 
 ARCHIVED: Final = "the group is archived, so it takes no new members, albums or events"
 NOT_A_MEMBER: Final = "only members of a group can share albums and events with it"
 
-SharedKind = Literal["album", "event"]
-_LISTS: Final[dict[SharedKind, tuple[Table[Any, Any], type[GroupAlbumKey | GroupEventKey]]]] = {
+SharedKind = Literal["album", "event", "season"]
+_LISTS: Final[
+    dict[SharedKind, tuple[Table[Any, Any], type[GroupAlbumKey | GroupEventKey | GroupSeasonKey]]]
+] = {
     "album": (GROUP_ALBUMS, GroupAlbumKey),
     "event": (GROUP_EVENTS, GroupEventKey),
+    "season": (GROUP_SEASONS, GroupSeasonKey),
 }
 
 

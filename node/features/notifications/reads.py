@@ -69,6 +69,7 @@ PAGES: Final = {
     **dict.fromkeys(("seats_booked", "seats_returned"), "/events/{}/manage"),
     **dict.fromkeys(("album_invited", "album_photos", "album_photo_removed", "album_consent"), "/albums/{}"),
     **dict.fromkeys(("first_message", "message_request", "group_added", PRIVATE_REPLY), "/messages/{}"),
+    **dict.fromkeys(("contest_results", "contest_corrected", "contest_disqualified"), "/contests/{}"),
     "access_ending": "/settings/provider",
     "membership_granted": "/groups/{}",
     "membership_requested": "/groups/{}/members",

@@ -1,0 +1,1 @@
+"""Photo contests: entries, anonymous judging, results and league tables."""

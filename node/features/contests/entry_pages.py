@@ -1,0 +1,6 @@
+"""Routes."""
+
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+
+routes = Routes(WEB)

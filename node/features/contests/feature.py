@@ -1,0 +1,22 @@
+"""Installs the routes and pages of contests, and closes contests at their deadlines."""
+
+from node.features.contests import (
+    api,
+    entries_api,
+    entry_pages,
+    marking_api,
+    marking_pages,
+    night_api,
+    night_pages,
+    seasons_api,
+)
+from node.features.contests.commands import CloseDueContests, next_deadline_ms
+from node.features.installation import App
+
+
+def install(app: App) -> None:
+    app.serve(api.routes, seasons_api.routes)
+    app.serve(entries_api.routes, entry_pages.routes)
+    app.serve(marking_api.routes, marking_pages.routes)
+    app.serve(night_api.routes, night_pages.routes)
+    app.when_due(next_deadline_ms, CloseDueContests(), every_s=1, event="contests_closed")

@@ -1,0 +1,5 @@
+"""Routes."""
+
+from node.http.routes import Routes
+
+routes = Routes("contests")
