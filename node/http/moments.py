@@ -1,5 +1,6 @@
 """Times in requests, such as `2027-01-15T08:00:00Z`; pure. All fields and arguments with a time use this."""
 
+from collections.abc import Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Annotated, Final
 
@@ -21,3 +22,14 @@ def moment_ms(field: str, moment: datetime) -> int:
     if not 0 <= at_ms <= TIME_MS_MAX:
         raise Problem("invalid_field", f"{field}: expected a time between 1970 and 9999, in UTC")
     return max(1, at_ms)
+
+
+def read_time(fields: Mapping[str, str], name: str) -> datetime:
+    """Return a form's time. A script adds it in UTC (`local_times.js`); without scripts, people choose it
+    so."""
+    text = fields.get(f"{name}_utc") or fields[name]
+    try:
+        time = datetime.fromisoformat(text)
+    except ValueError:
+        raise Problem("invalid_field", f"{name}: expected a time") from None
+    return time if time.tzinfo else time.replace(tzinfo=UTC)

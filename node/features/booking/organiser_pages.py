@@ -3,7 +3,6 @@
 They are plain forms that work without scripts. Their fields are parsed like the bodies of the API.
 """
 
-from datetime import UTC, datetime
 from typing import Any, Final
 
 import msgspec
@@ -44,6 +43,7 @@ from node.features.member_groups.audience_views import (
 )
 from node.features.member_groups.sharing_commands import ARCHIVED, NOT_A_MEMBER
 from node.features.posts.reads import grid_page
+from node.http.moments import read_time
 from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
@@ -176,17 +176,6 @@ def number(fields: dict[str, str], name: str) -> int:
     if not (text.isascii() and text.isdecimal() and len(text) < 7):
         raise Problem("invalid_field", f"{name}: expected a number")
     return int(text)
-
-
-def read_time(fields: dict[str, str], name: str) -> datetime:
-    """Return the chosen time. A script adds it in UTC (`event_form.js`); without scripts, people choose it
-    so."""
-    text = fields.get(f"{name}_utc") or fields[name]
-    try:
-        time = datetime.fromisoformat(text)
-    except ValueError:
-        raise Problem("invalid_field", f"{name}: expected a time") from None
-    return time if time.tzinfo else time.replace(tzinfo=UTC)
 
 
 def explain(web: Web, request: Request, wrong: Exception) -> str:

@@ -91,7 +91,7 @@ class ChangeContest(msgspec.Struct, array_like=True, frozen=True, tag=2927):
 
 
 class CloseContest(msgspec.Struct, array_like=True, frozen=True, tag=2928):
-    """Ends the entries before the deadline. Refused `not_found`, `forbidden`."""
+    """Moves the deadline to now. Refused `not_found`, `forbidden`."""
 
     organiser: int
     contest: int
@@ -220,7 +220,8 @@ def _close(apply: Apply, access: ContestAccess) -> None:
         for part in range(ROLL_PARTS):
             voters = tuple(user for user in members if user % ROLL_PARTS == part)
             ELECTORATES.put(apply, ElectorateKey(access.id, part), voters)
-    put_contest(apply, access, replace(access.contest, state="judging", closed_ms=apply.now))
+    terms = replace(access.contest.terms, deadline_ms=min(access.contest.terms.deadline_ms, apply.now))
+    put_contest(apply, access, replace(access.contest, terms=terms, state="judging", closed_ms=apply.now))
 
 
 def contest_listed(apply: Apply, _: int, message: ContestListed) -> None:

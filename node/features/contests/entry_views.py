@@ -53,6 +53,7 @@ class JudgeComment(msgspec.Struct, frozen=True):
 class EntryDetails(msgspec.Struct, frozen=True):
     """Only for the author and the organisers."""
 
+    class_name: str  # with a correction that is not published yet
     public: bool
     priority: int
     status: EntryStatus
@@ -155,6 +156,7 @@ def _details(rows: Reader, access: ContestAccess, entry_id: int, shown: ShownEnt
     comments = comments_on(rows, access.id, entry_id) if has_comments else {}
     entry_ids = (*own_entry_ids(rows, access.id, entry.author), entry_id)  # a guess may lack the row
     return EntryDetails(
+        class_name=class_names(access.season)[entry.class_id],
         public=entry.is_public,
         priority=entry_ids.index(entry_id) + 1,
         status=entry.status,

@@ -1,4 +1,5 @@
-"""What stands above the posts on the first page of a feed or a profile: announcements, events and albums."""
+"""What stands above the posts on the first page of a feed or a profile: announcements, events, contests
+and albums."""
 
 from typing import Final
 
@@ -9,6 +10,7 @@ from node.features.albums.reads import user_albums
 from node.features.albums.views import AlbumView, view_albums
 from node.features.announcements.views import AnnouncementView, view_announcements
 from node.features.booking.coming import ComingEvent, coming_in_feed, coming_of
+from node.features.contests.reads import ContestTeaser, current_contests
 from node.features.home.upload_views import has_uploads
 from node.runtime.node import ReadNode
 from node.social.media import signed_until
@@ -21,6 +23,7 @@ KEPT_MS: Final = 600_000  # how long an event may stay after it is over
 class FeedTop(msgspec.Struct, frozen=True):
     announcements: tuple[AnnouncementView, ...]
     events: tuple[ComingEvent, ...]
+    contests: tuple[ContestTeaser, ...]
 
 
 class ProfileTop(msgspec.Struct, frozen=True):
@@ -34,7 +37,9 @@ def read_feed_top(node: ReadNode, rows: Reader, viewer: int) -> FeedTop:
 
     def read(rows: Reader) -> FeedTop:
         unread = tuple(view for view in view_announcements(node, rows, viewer) if not view.read)
-        return FeedTop(unread, coming_in_feed(rows, viewer, since_ms))
+        return FeedTop(
+            unread, coming_in_feed(rows, viewer, since_ms), current_contests(rows, viewer, since_ms)
+        )
 
     return node.hot.values_for(rows).get(rows, ("feed top", viewer), read, since_ms, _size)
 

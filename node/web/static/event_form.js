@@ -1,13 +1,9 @@
 // The form for an event: organisers choose times in their own time zone, and the server gets them in UTC.
 
-import { h } from "./dom.js";
-import { instantOf, showLocalTime } from "./time_fields.js";
+import { useLocalTimes } from "./local_times.js";
 
 const form = document.querySelector(".event-form");
-const fields = [...form.querySelectorAll('input[type="datetime-local"]')];
-
-fields.forEach(showLocalTime);
-for (const hint of form.querySelectorAll(".in-utc")) hint.hidden = true;
+useLocalTimes(form);
 
 // The end keeps its distance from the start, and booking that closes at one of them still does. Both are noted before
 // somebody types, because a half-typed date is a change, too.
@@ -23,11 +19,4 @@ form.addEventListener("change", ({ target }) => {
   if (![start, end].includes(target) || !target.value) return;
   if (target === start && duration > 0) end.valueAsNumber = start.valueAsNumber + duration;
   if (closesWith) closes.value = closesWith.value;
-});
-
-form.addEventListener("submit", () => {
-  for (const old of form.querySelectorAll("[data-utc]")) old.remove(); // from before the way back to this page
-  for (const field of fields.filter(({ value }) => value)) {
-    form.append(h("input", { type: "hidden", "data-utc": true, name: `${field.name}_utc`, value: instantOf(field) }));
-  }
 });
