@@ -159,7 +159,7 @@ def compact_profile(colours: Colours) -> bytes:
     adapted = _multiply(adaptation, _to_xyz(colours.primaries))
     numbers = (2.4, 1 / 1.055, 0.055 / 1.055, 1 / 12.92, 0.04045)  # IEC 61966-2-1
     curve = b"para" + bytes(4) + struct.pack(">HH5i", 3, 0, *(round(value * 65_536) for value in numbers))
-    text = "P3".encode("utf-16-be")
+    text = ("sRGB" if colours.primaries == BT709 else "P3").encode("utf-16-be")
     name = b"mluc" + bytes(4) + struct.pack(">II4sII", 1, 12, b"enUS", len(text), 28) + text
     matrix = (
         b"sf32"

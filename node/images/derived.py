@@ -10,7 +10,8 @@ from typing import Final
 
 from blake3 import blake3
 
-from node.images.decode import CODECS, Original
+from node.images.colour import BT709, Colours, compact_profile
+from node.images.decode import CODECS, LYING, Original
 from node.images.descriptions import credit_properties
 from node.images.edits import changes_pixels
 from node.images.encoding import ENCODERS, jpeg, needs_full_colour, on_white
@@ -29,6 +30,7 @@ from node.images.variant_specs import (
     ImageRefused,
     Point,
     Recipe,
+    contest_box,
 )
 from node.images.variants import (
     as_stored,
@@ -39,14 +41,18 @@ from node.images.variants import (
     scaled_size,
     square,
 )
+from node.images.web_colours import PROFILE, in_srgb
 from node.social.media import ORIGINAL
 from node.social.records import PhotoEdit
+from storage.part_list import PART_BYTES
 
 SPECS: Final = {**DERIVED, UNEDITED: DerivedSpec(SCALED[-1], "jpeg")}
 COPIED_WITH_CREDITS: Final = (JPEG, PNG)
 COPIED: Final = (*COPIED_WITH_CREDITS, WEBP, AVIF, GIF, HEIC)
 FULL: Final = Recipe(ORIGINAL, 8192)  # of an original that is encoded again; the worker's memory limits it
 FULL_QUALITY: Final = 95
+CONTEST_QUALITIES: Final = (92, 85, 70, 40, 10)  # the first is used at which the file needs no parts
+SRGB_PROFILE: Final = compact_profile(Colours(BT709))
 
 # Codecs that cannot be loaded fail here, before any image could be blamed.
 for codec in (*CODECS[JPEG], *CODECS[WEBP], *CODECS[AVIF]):
@@ -56,13 +62,15 @@ for codec in (*CODECS[JPEG], *CODECS[WEBP], *CODECS[AVIF]):
 def make_derived(
     source: Path, into: Path, names: tuple[str, ...], focus: Point = CENTRE, edit: PhotoEdit | None = None
 ) -> Derived:
-    """Decode the original at `source` and write the files with these names (of DERIVED) into the existing
-    directory `into`. Raises what `variants.make_variants` raises."""
+    """Decode the original at `source` and write the files with these names (of DERIVED, or from
+    `contest_file_name`) into the existing directory `into`. Raises what `variants.make_variants` raises."""
     data = read_original(source)
     files = [_clean(data, into, edit)] if ORIGINAL in names else []
-    specs = {name: SPECS[name] for name in names if name != ORIGINAL}
-    if specs:
-        original = decode_published(data, edit, max(spec.recipe.edge for spec in specs.values()))
+    boxes = {name: box for name in names if (box := contest_box(name))}
+    specs = {name: SPECS[name] for name in names if name != ORIGINAL and name not in boxes}
+    if edges := [spec.recipe.edge for spec in specs.values()] + [max(box) for box in boxes.values()]:
+        original = decode_published(data, edit, max(edges))
+        files += [_write(name, JPEG.mime, into, _fitted(original, box)) for name, box in boxes.items()]
         files += [_make(name, spec, original, into, focus) for name, spec in specs.items()]
     return Derived(tuple(sorted(files, key=lambda file: names.index(file.name))))
 
@@ -96,6 +104,20 @@ def _make(name: str, spec: DerivedSpec, original: Original, into: Path, focus: P
     picture = finish(scaled, original, [])
     data = ENCODERS[spec.format](picture, needs_full_colour(on_white(picture)))
     return _write(name, MIME[spec.format], into, data)
+
+
+def _fitted(original: Original, box: tuple[int, int]) -> bytes:
+    """Return a contest's JPEG file. Its only metadata is the profile of sRGB, which no variant has, so its
+    hash never leads to a published copy."""
+    width, height = box[::-1] if original.orientation in LYING else box
+    scale = min(1.0, width / original.width, height / original.height)
+    size = max(1, round(original.width * scale)), max(1, round(original.height * scale))
+    picture = in_srgb(on_white(finish(resize(original.picture, size), original, [])))
+    picture.info = {PROFILE: SRGB_PROFILE}
+    for quality in CONTEST_QUALITIES:
+        if len(data := jpeg(picture, True, quality)) <= PART_BYTES:
+            break
+    return data
 
 
 def _write(name: str, mime: str, into: Path, data: bytes) -> DerivedFile:

@@ -4,6 +4,7 @@ Pure and without a codec, because the node imports it too: only worker processes
 `worker.py`), which `worker_pool.py` runs.
 """
 
+import re
 from pathlib import Path
 from typing import Literal
 
@@ -65,6 +66,17 @@ DERIVED = {
     if format == "avif" or recipe in LARGER
 }
 UNEDITED = "unedited.jpeg"  # the large size, on which its owner edits a photo; never stored
+
+
+def contest_file_name(width: int, height: int) -> str:
+    """Return the name of the derived file that fits into a contest's box."""
+    return f"contest-{width}x{height}.jpeg"
+
+
+def contest_box(name: str) -> tuple[int, int] | None:
+    """Return the box in the name of a contest's file; None for other files."""
+    match = re.fullmatch(r"contest-(\d+)x(\d+)\.jpeg", name)
+    return (int(match[1]), int(match[2])) if match else None
 
 
 class VariantFile(msgspec.Struct, frozen=True):

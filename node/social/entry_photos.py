@@ -1,6 +1,46 @@
-"""What posts know of the contests in which they are entered (`node/features/contests/`)."""
+"""What posts know of the contests in which they are entered (`node/features/contests/`).
+
+The photo of an entry is a private upload. It is locked, because sharing it would reveal its author to the
+judges, and an edit would change the entry after the deadline.
+"""
+
+from typing import Final
 
 import msgspec
+
+from cluster.partition.apply import Apply
+from cluster.partition.commands import Refused
+from node.social.keys import POST_ROWS
+from node.social.records import Media
+from node.social.state_machine import encode
+from storage.ids import partition_of
+from storage.keys import Id, Key
+from storage.records import Codec
+from storage.rows import Reader, Table
+
+LOCKED: Final = "this photo was uploaded for a contest, so it cannot be edited or shared; upload it again"
+
+
+class EnteredPostKey(Key, kind=0x24, family=POST_ROWS):
+    post: Id
+
+
+class ReportedEntryKey(Key, kind=0x25, family=POST_ROWS):
+    post: Id
+
+
+class EntryTexts(msgspec.Struct, frozen=True):
+    title: str
+    description: str
+
+
+class ReportedEntry(msgspec.Struct, frozen=True, omit_defaults=True):
+    texts: EntryTexts  # at the time of the latest report
+    judges: tuple[tuple[int, str], ...] = ()  # who reported it, with the category
+
+
+ENTERED_POSTS: Final = Table(EnteredPostKey, Codec(int))  # the contest; 0 until it has accepted the entry
+REPORTED_ENTRIES: Final = Table(ReportedEntryKey, Codec(ReportedEntry))
 
 
 class EntryPhotoGone(msgspec.Struct, array_like=True, frozen=True, tag=2950):
@@ -9,3 +49,39 @@ class EntryPhotoGone(msgspec.Struct, array_like=True, frozen=True, tag=2950):
     contest: int
     author: int
     post: int
+
+
+def entered_in(rows: Reader, post_id: int) -> int:
+    """Return the contest in which the post is entered, or 0."""
+    return ENTERED_POSTS.get(rows, EnteredPostKey(post_id)) or 0
+
+
+def is_locked(rows: Reader, post_id: int) -> bool:
+    return ENTERED_POSTS.has(rows, EnteredPostKey(post_id))
+
+
+def require_unlocked(rows: Reader, post_id: int) -> None:
+    """Raises Refused `conflict`."""
+    if is_locked(rows, post_id):
+        raise Refused("conflict", LOCKED)
+
+
+def require_unlocked_medium(rows: Reader, medium: Media) -> None:
+    """Raises Refused `conflict`."""
+    if len(medium.posts) == 1:  # a locked medium never gets a second post
+        require_unlocked(rows, medium.posts[0])
+
+
+def reported_texts(rows: Reader, post_id: int) -> EntryTexts | None:
+    reported = REPORTED_ENTRIES.get(rows, ReportedEntryKey(post_id))
+    return reported.texts if reported else None
+
+
+def forget_post(apply: Apply, author: int, post_id: int) -> None:
+    """Withdraw the entry of a deleted post."""
+    if contest := entered_in(apply, post_id):
+        apply.send(partition_of(contest), encode(EntryPhotoGone(contest, author, post_id)))
+    if is_locked(apply, post_id):
+        ENTERED_POSTS.delete(apply, EnteredPostKey(post_id))
+    if reported_texts(apply, post_id):
+        REPORTED_ENTRIES.delete(apply, ReportedEntryKey(post_id))

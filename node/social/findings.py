@@ -60,6 +60,9 @@ CATEGORIES: Final[Mapping[str, int]] = {
 }
 OTHER: Final = "other"
 REPORT: Final = "report"
+# The source of a report of a contest's entry. Its reporter gets no answer, because a decision is about an
+# account: its id and its time would reveal the author.
+ENTRY: Final = "entry"
 FLOOD: Final = "flood"
 APPEAL: Final = "appeal"
 UNKNOWN: Final = "classifier"  # stands for sources that only later versions know
@@ -178,6 +181,7 @@ SOURCES: Final[Mapping[str, Source]] = {
     "classifier": Source(3, 50),
     FLOOD: Source(4, 100),
     APPEAL: Source(5, 100),
+    ENTRY: Source(6, 100),  # like REPORT; only from level 12 on
 }
 
 

@@ -15,6 +15,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social.album_uses import is_album
+from node.social.entry_photos import require_unlocked
 from node.social.keys import USER_ROWS
 from node.social.visibility import (
     GUESTS,
@@ -79,6 +80,8 @@ def make_guest_link(apply: Apply, command: MakeGuestLink, api_key: int = 0) -> i
     if command.post and partition_of(command.post) != apply.partition:
         raise Refused("not_found", f"there is no post {command.post} of yours")
     post = require_own_post(apply, command.post, user) if command.post else None
+    if post is not None:
+        require_unlocked(apply, command.post)
     if post is not None and not post.published:
         raise Refused("conflict", f"post {command.post} is not published")
     if post is not None and not is_addressed(apply, post, GUESTS):

@@ -20,6 +20,7 @@ from node.social import checked_media, legal_copies, space_claims
 from node.social.audiences import audience_of
 from node.social.blob_references import send_drop, send_keep
 from node.social.encodings import end_encoding, video_blobs
+from node.social.entry_photos import require_unlocked_medium
 from node.social.feature_levels import Level
 from node.social.keys import (
     CountsKey,
@@ -394,6 +395,7 @@ def set_avatar(apply: Apply, owner: int, media_id: int) -> Avatar | None:
         media = get(apply, owner, media_id)
         if media is None or is_apart(media):
             raise Refused("invalid_field", f"avatar_media_id: you have no medium {media_id}")
+        require_unlocked_medium(apply, media)
         if media.state == FAILED:
             raise Refused("invalid_media", f"medium {media_id} failed: {media.failure}")
         if media.state != READY:

@@ -43,6 +43,7 @@ from node.social.audiences import (
     EVERYONE,
     FOLLOWERS,
 )
+from node.social.entry_photos import require_unlocked
 from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION, UserKey
 from node.social.records import USERS, Post
@@ -122,6 +123,8 @@ async def add_posts(caller: Caller, album_id: int, post_ids: Sequence[int]) -> N
     await caller.node.database.require_current(caller.home)
     with caller.node.database.read() as rows:
         posts = {post_id: require_own_post(rows, post_id, caller.user) for post_id in post_ids}
+        for post_id in posts:
+            require_unlocked(rows, post_id)
         photos = [
             (post_id, entry.media, upload_details(rows, post_id, entry.media) or _video_details(post))
             for post_id, post in posts.items()

@@ -69,11 +69,12 @@ from node.social.audiences import (
     is_wider,
     without_group,
 )
+from node.social.entry_photos import is_locked
 from node.social.feature_levels import Level
 from node.social.keys import CountsKey, ImportKey, PostKey
-from node.social.media import check_text, has_room
+from node.social.media import check_text, has_room, with_more
 from node.social.published_texts import PublishedProse
-from node.social.records import COUNTS, IMPORTS, POSTS, PostMore, PostOf
+from node.social.records import COUNTS, IMPORTS, POSTS, PhotoEdit, PostMore, PostOf
 from node.social.state_machine import encode
 from node.social.stored_notifications import Retract, forget, notify, retracted
 from node.social.validation import has_control, is_blank
@@ -178,6 +179,13 @@ class CreateAlbumPost(msgspec.Struct, array_like=True, frozen=True, tag=1407):
     alt: PublishedProse
 
     COUNTS_AS: ClassVar[str] = newcomers.POSTS
+
+
+class ForEntry(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Marks an upload for a contest. The copy of a post's photo keeps its crop and its cover."""
+
+    edit: PhotoEdit | None = None
+    is_covered: bool = False
 
 
 class MakeAlbumLink(msgspec.Struct, array_like=True, frozen=True, tag=1408):
@@ -420,15 +428,20 @@ def create_album_post(
     mentioned: tuple[int, ...] = (),
     *,
     guests_of: int = 0,
+    entry: ForEntry | None = None,
 ) -> tuple[int, int]:
-    author, mark = command.author, upload_mark(command.hash, guests_of)
+    author, mark = command.author, upload_mark(apply.random(MARK_BYTES) if entry else command.hash, guests_of)
     user = require_active_user(apply, author)
     known = IMPORTS.get(apply, ImportKey(author, mark))
     if known is not None and (post := POSTS.get(apply, PostKey(known.post))) is not None:
         return known.post, post.media[0].media
     media_id, medium = store(apply, author, command.hash, command.mime, command.size, command.alt)
+    if entry and entry.edit:
+        medium = with_more(medium, edit=entry.edit, edition=1)
     media: publication.Album = {media_id: (None, medium)}
     more = replace(PostMore() if guests_of else new_more(apply, author, None), audience=ME, imported=mark)
+    if entry and entry.is_covered:
+        more = replace(more, sensitive=True)
     new = publication.pending_post(
         author=author, caption=caption, hashtags=hashtags, created_ms=apply.now, more=more
     )
@@ -546,7 +559,7 @@ def album_photo_used(apply: Apply, _: int, message: AlbumPhotoUsed) -> None:
     )
     if not message.is_used:
         ALBUM_USES.delete(apply, key)
-    elif post is not None and not post.deleting:
+    elif post is not None and not post.deleting and not is_locked(apply, message.post):
         ALBUM_USES.put(apply, key, PRESENT)
         if apply.level >= Level.VERSION_1_1 and is_upload(post) and post.caption:
             mentions.notify_mentioned(apply, key.post, post.author)

@@ -18,6 +18,7 @@ from node.features.albums.card_commands import CARDS, SITE_CARDS
 from node.features.albums.reads import file_name, shown_order
 from node.social.album_uses import ALBUM_USES, AlbumKey
 from node.social.audiences import NAMES, without_group
+from node.social.entry_photos import ENTERED_POSTS
 from node.social.sections import exclude, is_visible, link, section, username_of
 from storage.rows import Reader
 
@@ -60,4 +61,5 @@ def albums(rows: Reader, user: int) -> Iterator[Any]:
 
 exclude("indexes of albums", SITE_ALBUMS, EVENT_ALBUMS, ALBUM_USES, CARDS, SITE_CARDS)
 exclude("who saw an album when photos were added to it", GIVEN, AGREED)
+exclude("an index of entries in contests", ENTERED_POSTS)
 exclude("agreements to show earlier uploads to albums in all sizes, or in feeds", FULL_SIZES, LISTINGS)

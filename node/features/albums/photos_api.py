@@ -10,7 +10,7 @@ from node.features.albums.api_parts import ALBUM, OWN, PHOTO, IdText, render_alb
 from node.features.albums.commands import PHOTOS_MAX
 from node.features.albums.order_reads import SortedBy
 from node.features.albums.upload_actions import admitted, upload_photo
-from node.features.albums.upload_form import UPLOAD_FORM, received_upload
+from node.features.albums.upload_form import UPLOAD_FORM, WRONG_FILE, received_upload
 from node.features.albums.views import AlbumPhotoView, AlbumView, view_photo
 from node.features.checks.publishing import CHECKED
 from node.http.callers import caller_of
@@ -24,7 +24,6 @@ from node.runtime.node import Node
 routes = Routes("albums")
 
 POSTS_MAX: Final = 100  # of one request
-WRONG_FILE: Final = ("malformed_form", "unknown_field", "invalid_field", "invalid_media")
 
 
 class AddedPosts(Body, frozen=True):

@@ -4,8 +4,9 @@ album. That of a guest takes only the first, on behalf of the owner. Each action
 
 import re
 import unicodedata
-from collections.abc import Callable, Iterator
+from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -17,10 +18,11 @@ from cluster.partition.commands import Refused
 from node.blobs.receiver import Received, UploadReceiver
 from node.features.album_access.rows import AlbumPhotoMore
 from node.features.albums.actions import add_photos, allowed_details
-from node.features.albums.commands import CreateAlbumPost, upload_mark
+from node.features.albums.commands import CreateAlbumPost, ForEntry, upload_mark
 from node.features.albums.upload_commands import (
     AddGuestUpload,
     CreateCaptionedAlbumPost,
+    CreateEntryPost,
     require_room_for_guest,
 )
 from node.features.albums.upload_turns import UploadTurns, busy
@@ -67,6 +69,7 @@ class Upload(NamedTuple):
     batch: str = ""  # as in `AlbumPhotoMore`
     rank: int = 0
     guest_name: str = ""
+    entry: ForEntry | None = None
 
 
 class UploadPost(NamedTuple):
@@ -90,6 +93,11 @@ def admitted(caller: Caller, guest: GuestSender | None = None) -> Iterator[None]
 
 async def upload_photo(caller: Caller, album_id: int, upload: Upload) -> int:
     """Add a file to an album, after `require_room` and within `admitted`, and return its medium."""
+    return await store_and_use(caller, upload, partial(_add_or_delete, caller, album_id, upload))
+
+
+async def store_and_use(caller: Caller, upload: Upload, use: Callable[[UploadPost], Awaitable[int]]) -> int:
+    """Call `store_upload` and then `use`, even if the client leaves while the file is processed."""
     posts: list[UploadPost] = []
     try:
         stored = await store_upload(caller, upload, on_stored=posts.append)
@@ -97,13 +105,12 @@ async def upload_photo(caller: Caller, album_id: int, upload: Upload) -> int:
         with trio.CancelScope(deadline=trio.current_time() + CANCELLED_S, shield=True):
             for stored in posts:
                 with suppress(Refused, Problem):  # nobody is left to tell
-                    await _add_or_delete(caller, album_id, stored, upload)
+                    await use(stored)
         raise
-    await _add_or_delete(caller, album_id, stored, upload)
-    return stored.media
+    return await use(stored)
 
 
-async def _add_or_delete(caller: Caller, album_id: int, stored: UploadPost, upload: Upload) -> None:
+async def _add_or_delete(caller: Caller, album_id: int, upload: Upload, stored: UploadPost) -> int:
     try:
         await add_upload(caller, album_id, stored, upload)
     except Refused:  # the album was filled, closed or deleted meanwhile
@@ -112,6 +119,7 @@ async def _add_or_delete(caller: Caller, album_id: int, stored: UploadPost, uplo
         if stored.is_new and not is_used:
             await delete_post(caller, stored.post)
         raise
+    return stored.media
 
 
 async def store_upload(
@@ -127,7 +135,7 @@ async def store_upload(
     node, mime = caller.node, _media_type(upload.file)
     async with node.get(UploadTurns).turn(guest.link if guest else caller.user):
         await node.database.require_current(caller.home)
-        stored = _earlier_post(caller, upload.file, guest.album if guest else 0)
+        stored = None if upload.entry else _earlier_post(caller, upload.file, guest.album if guest else 0)
         if stored is None:
             await _wait_for_backlog(caller, of_guests=guest is not None)
             stored = await (
@@ -223,7 +231,7 @@ async def _create_post(caller: Caller, upload: Upload, mime: str) -> UploadPost:
     if caption:
         node.database.require_level(Level.VERSION_1_1)
     fields = caller.user, upload.file.hash, mime, upload.file.size, 0, upload.alt
-    command = CreateAlbumPost(*fields)
+    command = CreateEntryPost(*fields, upload.entry) if upload.entry else CreateAlbumPost(*fields)
     if caption:
         command = CreateCaptionedAlbumPost(*fields, caption, hashtags(caption), ())
     checked = await caller.check(command)

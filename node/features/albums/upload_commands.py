@@ -32,6 +32,7 @@ from node.features.album_access.rows import (
 from node.features.albums.commands import (
     PHOTOS_MAX,
     CreateAlbumPost,
+    ForEntry,
     check_count,
     create_album_post,
     new_consent,
@@ -42,6 +43,7 @@ from node.features.albums.commands import (
 from node.features.albums.reads import acceptable_post
 from node.features.posts.commands import CAPTION_MAX, begin_deletion
 from node.social.album_uses import ALBUM_USES, UPLOAD_GUESTS, AlbumKey, AlbumUseKey, UploadGuestKey
+from node.social.entry_photos import ENTERED_POSTS, EnteredPostKey
 from node.social.guest_links import find_link
 from node.social.guest_photos import NAME_MAX
 from node.social.keys import PostKey
@@ -66,6 +68,12 @@ class CreateCaptionedAlbumPost(CreateAlbumPost, frozen=True, tag=2400):
     caption: PublishedProse
     hashtags: tuple[str, ...]
     mentions: tuple[int, ...]
+
+
+class CreateEntryPost(CreateAlbumPost, frozen=True, tag=2953):
+    """Like `CreateAlbumPost`, but the post is always a new one, and locked (`entry_photos.py`)."""
+
+    entry: ForEntry
 
 
 class AddAlbumUpload(msgspec.Struct, array_like=True, frozen=True, tag=2401):
@@ -105,6 +113,12 @@ class DecideGuestUploads(msgspec.Struct, array_like=True, frozen=True, tag=2452)
 def create_captioned_album_post(apply: Apply, command: CreateCaptionedAlbumPost) -> tuple[int, int]:
     check_text("caption", command.caption, CAPTION_MAX)
     return create_album_post(apply, command, command.caption, command.hashtags, command.mentions)
+
+
+def create_entry_post(apply: Apply, command: CreateEntryPost) -> tuple[int, int]:
+    post, media = create_album_post(apply, command, entry=command.entry)
+    ENTERED_POSTS.put(apply, EnteredPostKey(post), 0)
+    return post, media
 
 
 def add_album_upload(apply: Apply, command: AddAlbumUpload) -> None:
@@ -223,6 +237,7 @@ def delete_failed_uploads(apply: Apply, _: DeleteFailedUploads) -> int:
 
 COMMANDS: Final[dict[type, Callable[..., Any]]] = {
     CreateCaptionedAlbumPost: create_captioned_album_post,
+    CreateEntryPost: create_entry_post,
     AddAlbumUpload: add_album_upload,
     AddGuestUpload: add_guest_upload,
     DecideGuestUploads: decide_guest_uploads,

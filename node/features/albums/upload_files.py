@@ -108,7 +108,9 @@ async def add_files(
             if require_room:
                 await require_room()
             with admitted(caller, guest):
-                received = await receive_file(node, file_chunks(events), is_guest=guest is not None)
+                received = await receive_file(
+                    node, file_chunks(events), video_refusal(node, is_guest=guest is not None)
+                )
                 try:
                     if name or received.size:  # a form without a chosen file has an empty one
                         await add(Upload(received, name, batch=batch, rank=added))

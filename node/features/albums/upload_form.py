@@ -5,7 +5,7 @@ from contextlib import ExitStack, asynccontextmanager
 from typing import Any, Final
 
 from node.features.albums.upload_actions import Upload
-from node.features.albums.upload_types import receive_file
+from node.features.albums.upload_types import receive_file, video_refusal
 from node.features.posts.photo_form import OVERHEAD_BYTES, PHOTO_FORM, file_chunks
 from node.http.bodies import Field, FileStart, form
 from node.http.problems import text
@@ -25,6 +25,8 @@ UPLOAD_FORM: Final[dict[str, dict[str, Any]]] = {
         "description": "orders the files of a batch, whenever each arrives",
     },
 }  # fmt: skip
+WRONG_FILE: Final = ("malformed_form", "unknown_field", "invalid_field", "invalid_media")
+NO_FILE: Final = "photo: the form has no file with this name"
 TEXTS_MAX: Final = {name: field["maxLength"] for name, field in UPLOAD_FORM.items() if name != "photo"}
 
 
@@ -33,9 +35,27 @@ async def received_upload(
     node: Node, request: Request, texts_max: dict[str, int] = TEXTS_MAX, *, is_guest: bool = False
 ) -> AsyncIterator[Upload]:
     """Stage the form's file until the block ends. Raises Problem, TooLarge, StorageFull."""
+    fields: dict[str, str] = {}
+    async with staged_form(
+        node, request, texts_max, fields, video_refusal(node, is_guest=is_guest)
+    ) as upload:
+        if upload is None:
+            raise Problem("invalid_field", NO_FILE)
+        index = fields.pop("index", "") or "0"
+        if not (index.isascii() and index.isdigit()):
+            raise Problem("invalid_field", "index: want a whole number from 0")
+        yield Upload(upload.file, upload.name, rank=int(index), entry=None, **fields)
+
+
+@asynccontextmanager
+async def staged_form(
+    node: Node, request: Request, texts_max: dict[str, int], fields: dict[str, str], refusal: str
+) -> AsyncIterator[Upload | None]:
+    """Like `received_upload`, for any texts, which are put into `fields` as they arrive. `refusal` is that
+    of videos."""
     bytes_max = max(node.settings.media.photo_bytes_max, node.settings.media.video_bytes_max)
     events = form(request, bytes_max + OVERHEAD_BYTES, files=("photo",), texts=texts_max)
-    file, name, fields = None, "", dict[str, str]()
+    file, name = None, ""
     with ExitStack() as cleanup:
         async for event in events:
             match event:
@@ -43,17 +63,12 @@ async def received_upload(
                     fields[event.name] = text(event.value, event.name, texts_max[event.name])
                 case FileStart() if event.name == "photo" and file is None:
                     name = event.file_name or ""
-                    file = await receive_file(node, file_chunks(events), is_guest=is_guest)
+                    file = await receive_file(node, file_chunks(events), refusal)
                     cleanup.callback(file.staged.abandon)
                 case Field() | FileStart():
                     raise Problem(
                         "unknown_field", f"{event.name[:40]}: want photo, {', '.join(texts_max)}, once each"
                     )
-        if file is None:
-            raise Problem("invalid_field", "photo: the form has no file with this name")
-        if file.size and file.type is None and not name:
+        if file and file.size and file.type is None and not name:
             raise Problem("unknown_field", "photo: this is text, not a file; with curl, use photo=@FILE")
-        index = fields.pop("index", "") or "0"
-        if not (index.isascii() and index.isdigit()):
-            raise Problem("invalid_field", "index: want a whole number from 0")
-        yield Upload(file, name, rank=int(index), **fields)
+        yield Upload(file, name) if file else None

@@ -17,6 +17,7 @@ VIDEO_REFUSALS: Final = {
     "albums_video_of_guest": "this is a video, and guests can send only photos",
     "albums_video_upgrade": "this is a video, and albums take only photos until all nodes are upgraded",
     "albums_video_unsupported": "this server cannot process videos, so its albums take only photos",
+    "contests_entry_video": "this is a video, and contests take only photos",
 }
 
 
@@ -35,13 +36,14 @@ def video_refusal(node: Node, *, is_guest: bool) -> str:
     return "albums_video_unsupported" if video_support.missing() else ""
 
 
-async def receive_file(node: Node, chunks: AsyncIterator[bytes], *, is_guest: bool) -> Received:
-    """Stage a file within the limit of its kind. Raises Problem, FileTooLarge, StorageFull."""
+async def receive_file(node: Node, chunks: AsyncIterator[bytes], refusal: str) -> Received:
+    """Stage a file within the limit of its kind. `refusal` is like a result of `video_refusal`.
+    Raises Problem, FileTooLarge, StorageFull."""
     head = b""
     while len(head) < SNIFF_BYTES and (chunk := await anext(chunks, None)) is not None:
         head += chunk
     video = None if sniff(head) else sniff_video(head)
-    if video and (refusal := video_refusal(node, is_guest=is_guest)):
+    if video and refusal:
         raise Problem("unsupported_media", VIDEO_REFUSALS[refusal])
 
     async def whole() -> AsyncIterator[bytes]:

@@ -1,6 +1,18 @@
 """The private uploads of entries, in the partitions of their authors."""
 
+from collections.abc import Callable
+from typing import Any, Final
+
 import msgspec
+
+from cluster.partition.apply import Apply
+from node.features.posts.commands import begin_deletion
+from node.social.entry_photos import ENTERED_POSTS, EnteredPostKey, EntryPhotoGone
+from node.social.keys import PostKey
+from node.social.records import POSTS
+from node.social.state_machine import encode
+from node.social.visibility import is_gone
+from storage.ids import partition_of
 
 
 class PhotoEntered(msgspec.Struct, array_like=True, frozen=True, tag=2951):
@@ -16,3 +28,26 @@ class EntryPhotoReleased(msgspec.Struct, array_like=True, frozen=True, tag=2952)
 
     post: int
     deletes: bool  # the author replaced or withdrew it; otherwise it stays as a private upload
+
+
+def photo_entered(apply: Apply, _: int, message: PhotoEntered) -> None:
+    post = POSTS.get(apply, PostKey(message.post))
+    if post is None or post.deleting:
+        reply = EntryPhotoGone(message.contest, message.author, message.post)
+        apply.send(partition_of(message.contest), encode(reply))
+    else:
+        ENTERED_POSTS.put(apply, EnteredPostKey(message.post), message.contest)
+
+
+def entry_photo_released(apply: Apply, _: int, message: EntryPhotoReleased) -> None:
+    """A post that moderators have removed stays while an appeal is possible."""
+    ENTERED_POSTS.delete(apply, EnteredPostKey(message.post))
+    post = POSTS.get(apply, PostKey(message.post))
+    if message.deletes and post is not None and not is_gone(post):
+        begin_deletion(apply, message.post, post)
+
+
+MESSAGES: Final[dict[type, Callable[..., Any]]] = {
+    PhotoEntered: photo_entered,
+    EntryPhotoReleased: entry_photo_released,
+}

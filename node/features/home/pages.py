@@ -65,6 +65,7 @@ from node.runtime.site_settings import OFF
 from node.social import people, visibility
 from node.social.album_uses import guest_of, is_upload
 from node.social.conversation_rows import messaging_of
+from node.social.entry_photos import entered_in
 from node.social.grids import is_album_only
 from node.social.people import NOBODY, AvatarUrl, PeoplePage, UserView, rfc3339
 from node.social.records import Post
@@ -195,6 +196,7 @@ def _show_post(
         pieces={"post": [node.get(PostHtml).post(raw, t, first=True, whole=True)]},
         may_download=is_offered and may_download(rows, row.author, viewer, row),
         file_url=_file_url(rows, post, viewer), is_album_only=is_album_only(row),
+        entered_in=is_own_upload and entered_in(rows, post_id),
         takes_guests=visibility.is_addressed(rows, row, visibility.GUESTS), reaches_further=reaches_further,
         title=title, view=post, threads=comments.threads, comments_cursor=cursors.next(comments.after),
         og=graph_of_post(web.base(request), post, title) if is_public else None,

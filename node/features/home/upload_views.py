@@ -7,6 +7,7 @@ from node.features.posts.viewing import view_posts
 from node.features.posts.views import PostView
 from node.runtime.node import ReadNode
 from node.social.album_uses import ALBUM_USES
+from node.social.entry_photos import entered_in
 from node.social.grids import TOP, Place, upload_places
 from storage.rows import Reader
 
@@ -24,14 +25,15 @@ def has_uploads(rows: Reader, user: int) -> bool:
 def uploads_page(
     node: ReadNode, rows: Reader, user: int, after: Place | None, limit: int, *, unused: bool
 ) -> tuple[tuple[PostView, ...], Place | None]:
-    """Return the latest uploads, and where the next page begins. `unused`: only those in no album."""
+    """Return the latest uploads, and where the next page begins. `unused`: only those in no album
+    and no contest."""
     post_ids: list[int] = []
     last = None
     for passed, (place, post_id) in enumerate(upload_places(rows, user, after or TOP)):
         if len(post_ids) == limit or passed == PASSED_MAX:
             break
         last = place
-        if not unused or next(ALBUM_USES.scan(rows, post_id), None) is None:
+        if not unused or not (any(ALBUM_USES.scan(rows, post_id)) or entered_in(rows, post_id)):
             post_ids.append(post_id)
     else:
         last = None

@@ -12,6 +12,7 @@ from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
+from node.social.entry_photos import entered_in
 from node.social.grids import Place
 from node.web.lists import list_of
 from node.web.shell import Web
@@ -37,6 +38,7 @@ def _page(node: Node, web: Web, request: Request, error: str = "") -> Response:
             request, "own_uploads.html", 422 if error else 200, rows=rows, posts=posts, error=error,
             unused=unused, cursor=cursors.next(last), start=request.query.get("cursor", ""),
             all_chosen="all" in request.query, done="done" in request.query,
+            entered={post.id for post in posts if entered_in(rows, int(post.id))},
             albums=user_albums(rows, viewer, viewer, None, READ_MAX)[0] if posts else (),
         )  # fmt: skip
 

@@ -14,6 +14,7 @@ from cluster.partition.commands import Refused
 from node.features.media.derived_commands import write_variants
 from node.social import changes, findings
 from node.social import media as media_rows
+from node.social.entry_photos import require_unlocked_medium
 from node.social.findings import PictureChecks
 from node.social.held_uploads import is_held_medium
 from node.social.keys import PostKey, UploadExpiryKey
@@ -97,6 +98,7 @@ def edit_photo(apply: Apply, command: EditPhoto) -> None:
     require_active_user(apply, owner)
     medium = own_medium(apply, owner, command.media)
     check_edit(medium, edit)
+    require_unlocked_medium(apply, medium)
     if command.checks is not None and command.checks.category and medium.avatar:
         raise Refused("conflict", "this part of the photo cannot be an avatar")
     after = replace(

@@ -25,6 +25,7 @@ from node.social.findings import (
     ALBUM,
     CATEGORIES,
     DECISION,
+    ENTRY,
     EVENT,
     FLOOD,
     GUEST_PHOTO,
@@ -245,7 +246,8 @@ def case_opened(apply: Apply, _: int, message: CaseOpened) -> None:
 def add_finding(apply: Apply, _: int, finding: Finding) -> None:
     patience_ms = CATEGORIES.get(finding.category, CATEGORIES[OTHER]) * HOUR_MS
     source = SOURCES.get(finding.source, SOURCES[UNKNOWN])
-    weight = reporter_weight(apply, finding.by) if finding.by and finding.source == REPORT else source.weight
+    is_report = finding.by and finding.source in (REPORT, ENTRY)
+    weight = reporter_weight(apply, finding.by) if is_report else source.weight
     due_ms = apply.now + patience_ms * 100 // weight
     alone = finding.kind in _NEVER_IN_GROUP
     opened = _open_case(apply, finding.author, due_ms, alone=alone, is_acknowledged=bool(finding.by))

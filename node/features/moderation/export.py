@@ -9,7 +9,8 @@ from node.features.moderation.case_commands import ACCUSED, CASE_COUNTS, CASE_ME
 from node.features.moderation.decision_commands import REMOVED_DUE
 from node.features.moderation.decision_log_commands import LOGGED
 from node.features.moderation.legal_hold_commands import KEPT_ENTRIES, KEPT_REPORTS
-from node.social.findings import REPORT
+from node.social.entry_photos import REPORTED_ENTRIES
+from node.social.findings import ENTRY, REPORT
 from node.social.keys import SITE_PARTITION
 from node.social.legal_rows import HELD, HOLD_USES, HOLDS, KEPT, KEPT_FILES
 from node.social.moderator_news import LAST_ALERTS, MODERATOR_NEWS
@@ -66,11 +67,12 @@ def reports(rows: Reader, user: int) -> Iterator[Any]:
             for key, report in scan:
                 if by is None and key.by == user:
                     continue
+                source = case_commands.SOURCE_NAMES.get(key.source, REPORT)
                 yield {
                     "direction": "about you" if by is None else "by you",
-                    "source": case_commands.SOURCE_NAMES.get(key.source, REPORT),
+                    "source": source,
                     "category": report.category,
-                    "subject": str(key.item),
+                    "subject": "" if by and source == ENTRY else str(key.item),  # it reveals the author
                     "text": "" if by is None else report.text,
                     "at": rfc3339(report.at_ms),
                 }
@@ -78,6 +80,7 @@ def reports(rows: Reader, user: int) -> Iterator[Any]:
 
 exclude("belongs to the site or a partition, not to a person", CASE_COUNTS, FLOODS, LAST_ALERTS)
 exclude("alerts for moderators that are under way", MODERATOR_NEWS)
+exclude("a copy of the texts of a reported entry", REPORTED_ENTRIES)
 exclude("an index of accounts", RECENT_SIGN_UPS)
 exclude("an index of decisions, which are in the archive", LOGGED, REMOVED_DUE)
 exclude("an index of cases, whose reports are in the archive", QUEUE, ACCUSED, CASE_MEMBERS)

@@ -25,6 +25,7 @@ from node.social.findings import (
     APPEAL,
     CATEGORIES,
     COMMENT,
+    ENTRY,
     EVENT,
     FLOOD,
     POST,
@@ -62,6 +63,7 @@ ANSWERS_MAX: Final = 100  # notifications stored per user
 UPHELD: Final = "upheld"
 REJECTED: Final = "rejected"
 GONE: Final = "gone"  # the subject was deleted, or the reporter may not see it any more
+SENT: Final = "sent"  # no other answer will come (`findings.ENTRY`)
 
 
 class ReportKey(Key, kind=0x41, family=USER_ROWS):
@@ -79,10 +81,10 @@ class AnswerKey(Key, kind=0x42, family=USER_ROWS):
 
 
 class Report(msgspec.Struct, array_like=True, frozen=True):
-    kind: str  # "post" | "comment" | "user" | "message" | "event" | "album"
+    kind: str  # "post" | "comment" | "user" | "message" | "event" | "album" | "entry"
     category: str
     at_ms: int
-    answer: str  # "" while nobody decided | "upheld" | "rejected" | "gone"
+    answer: str  # "" while nobody decided | "upheld" | "rejected" | "gone" | "sent"
 
 
 class Answer(msgspec.Struct, array_like=True, frozen=True):
@@ -167,7 +169,7 @@ def record(apply: Apply, user: int, kind: str, subject: int, category: str, text
         raise Refused("rate_limited", f"at most {PER_DAY_MAX} reports in a day")
     for _, oldest in known[: max(0, len(known) - REPORTS_MAX + 1)]:
         REPORTS.delete(apply, ReportKey(user, oldest))
-    REPORTS.put(apply, key, Report(kind, category, apply.now, ""))
+    REPORTS.put(apply, key, Report(kind, category, apply.now, SENT if kind == ENTRY else ""))
     return True
 
 

@@ -48,6 +48,7 @@ from node.social import people
 from node.social.album_uses import AlbumKey, guest_of, is_upload
 from node.social.audiences import CLOSE, ME, audience_of
 from node.social.conversation_rows import find_reported
+from node.social.entry_photos import EntryTexts, reported_texts
 from node.social.findings import ALBUM, COMMENT, DECISION, EVENT, GUEST_PHOTO, MESSAGE, POST, USER
 from node.social.held_uploads import is_held_upload
 from node.social.hiding import SUSPEND
@@ -128,7 +129,7 @@ class CaseSummary(msgspec.Struct, frozen=True):
 
 class CaseReport(msgspec.Struct, frozen=True):
     by: str  # a username; empty for a check, and for a deleted account
-    source: str  # "report" | "words" | "pictures" | "classifier" | "flood" | "appeal"
+    source: str  # "report" | "words" | "pictures" | "classifier" | "flood" | "appeal" | "entry"
     category: str
     text: str
     at: str
@@ -217,6 +218,7 @@ class ReportedItem(msgspec.Struct, frozen=True):
     comment_photos: tuple[MessagePhoto, ...] = ()  # also forbidden ones
     guest: str | None = None  # the name, maybe empty, of a guest who sent the post to its author's album
     album: SeenAlbum | None = None  # None also if it does not exist any more
+    entry: EntryTexts | None = None  # of a post that was reported as the entry of a contest
 
 
 class CaseView(msgspec.Struct, frozen=True):
@@ -272,8 +274,9 @@ class ReportView(msgspec.Struct, frozen=True):
     id: str
     category: str
     at: str
-    # What became of it: "" while nobody decided; "gone" if it does not exist any more.
-    answer: Literal["", "upheld", "rejected", "gone"]
+    # What became of it: "" while nobody decided; "gone" if it does not exist any more. That of a contest's
+    # entry stays "sent", because the decision could reveal the author.
+    answer: Literal["", "upheld", "rejected", "gone", "sent"]
 
 
 class Moderated:
@@ -442,6 +445,7 @@ class Moderated:
             appeal=appeal,
             guest_photos=guest_photos,
             guest=guest_of(self._rows, item_id) if item.kind == POST else None,
+            entry=reported_texts(self._rows, item_id) if item.kind == POST else None,
             waiting_texts=waiting,
             messages=self._messages(item_id) if item.kind == MESSAGE else (),
             event=event,
@@ -646,7 +650,7 @@ def view_hold(rows: Reader, hold_id: int, hold: Hold) -> HoldView:
 
 
 def view_report(subject: int, report: Report) -> ReportView:
-    answer = msgspec.convert(report.answer, Literal["", "upheld", "rejected", "gone"])
+    answer = msgspec.convert(report.answer, Literal["", "upheld", "rejected", "gone", "sent"])
     return ReportView(report.kind, str(subject), report.category, rfc3339(report.at_ms), answer)
 
 

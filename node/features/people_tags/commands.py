@@ -23,6 +23,7 @@ from node.features.people_tags.rows import (
     TagPhotosKey,
 )
 from node.social import stored_notifications
+from node.social.entry_photos import require_unlocked
 from node.social.feature_levels import Level
 from node.social.keys import CountsKey, PostKey
 from node.social.mentions import PEOPLE_TAGS, PeopleTags, PeopleTagsKey, PersonTag, TellTagged
@@ -100,6 +101,7 @@ class TaggedUserGone(msgspec.Struct, array_like=True, frozen=True, tag=1302):
 
 def tag_people(apply: Apply, command: TagPeople) -> None:
     post = require_own_post(apply, command.post, command.actor)
+    require_unlocked(apply, command.post)
     tags, media = command.tags, {entry.media for entry in post.media}
     if len(tags) > TAGS_MAX or len({(tag.user, tag.media) for tag in tags}) < len(tags):
         raise Refused("invalid_field", f"people: want at most {TAGS_MAX}, and nobody twice in one photo")

@@ -33,6 +33,7 @@ from node.features.posts.warning_rows import covered, forget_cover
 from node.social import (
     album_uses,
     changes,
+    entry_photos,
     grids,
     guest_links,
     guest_photos,
@@ -295,6 +296,7 @@ def _album(apply: Apply, author: int, media_ids: tuple[int, ...], post: Post | N
         album[media_id] = (medium, medium)
         if media_id in present:
             continue
+        entry_photos.require_unlocked_medium(apply, medium)
         if medium.state == FAILED:
             raise Refused("conflict", f"medium {media_id} failed: {medium.failure}")
         if post is not None and post.published and medium.state != READY:
@@ -308,6 +310,7 @@ def _album(apply: Apply, author: int, media_ids: tuple[int, ...], post: Post | N
 # --- changing ------------------------------------------------------------------------------------------
 def edit_post(apply: Apply, command: EditPost) -> None:
     post = require_own_post(apply, command.post, command.actor)
+    entry_photos.require_unlocked(apply, command.post)
     edited = post
     if command.caption is not None:
         check_text("caption", command.caption, CAPTION_MAX)
@@ -374,6 +377,7 @@ def delete_post(apply: Apply, command: DeletePost) -> None:
 
 def retract_post(apply: Apply, command: RetractPost) -> None:
     post = require_own_post(apply, command.post, command.actor)
+    entry_photos.require_unlocked(apply, command.post)
     more, stays_local = post.more or NO_POST_MORE, switches_of(apply, command.post).stays_local
     retracted = Retracted(more.audience, stays_local, more.license, more.shows, more.offers_original)
     kept = []
@@ -402,6 +406,7 @@ def begin_deletion(apply: Apply, post_id: int, post: Post, kept: Container[int] 
     released = [entry.media for entry in post.media if entry.media not in kept]
     remove_post_from_media(apply, post.author, post_id, released)
     guest_links.forget_post(apply, post.author, post_id)
+    entry_photos.forget_post(apply, post.author, post_id)
     mentions.tell_tagged_later(apply, post_id)
     apply.add_work(encode(EndPost(post_id)))
 

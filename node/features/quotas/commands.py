@@ -46,6 +46,7 @@ AddsMedia = (
     | albums.CreateAlbumPost
     | album_uploads.CreateCaptionedAlbumPost
     | album_uploads.AddGuestUpload
+    | album_uploads.CreateEntryPost
 )
 _ADDS_MEDIA: Final[dict[type, Callable[..., Any]]] = {
     **posts.COMMANDS,
