@@ -20,6 +20,7 @@ ADDRESS_CACHE_ENTRIES = 4096  # parsed addresses; parsing one takes 3 µs
 
 SIGN_UP_WIDE_FACTOR = 4  # times sign_up_count, per IPv6 /48, which may have 65,536 networks of /64
 SIGN_IN_WIDE_FACTOR = 10  # times sign_in_count, per username and per address
+MARKS_FACTOR = 10  # times writes_count: a panel of judges behind one address saves each mark at once
 FAILED_UPLOADS_DIVISOR = 10  # of album_uploads_count: failed files cost workers and disk space, but no quota
 
 
@@ -130,6 +131,9 @@ class Limits:
 
         self._limits["sign_up_wide"] = Limit(
             settings.sign_up_count * SIGN_UP_WIDE_FACTOR, settings.sign_up_window_s, settings.entries_max
+        )
+        self._limits["marks"] = Limit(
+            settings.writes_count * MARKS_FACTOR, settings.writes_window_s, settings.entries_max
         )
         self._limits["failed_album_uploads"] = Limit(
             ceil(settings.album_uploads_count / FAILED_UPLOADS_DIVISOR),

@@ -251,6 +251,9 @@ class Web:
             case "link_ended" if request.path.startswith("/p/shared/"):
                 heading, detail = t("guest_ended"), t("guest_ended_more")
                 values.update(bare=True)
+            case "link_ended" if request.path.startswith("/contests/"):
+                heading, detail = t("link_ended"), t("contests_marking_link_ended")
+                values.update(bare=True)
             case "link_ended":
                 heading, detail = t("link_ended"), t("link_ended_more")
                 values.update(back="/sign-in/forgotten", action=t("forgot_password"))
