@@ -84,7 +84,7 @@ async def send_album(
         raise Problem("not_found", "the album has no such photo")
     if len(selected) == 1 and items:
         return await _send_file(node, request, items[0], viewer)
-    name = (_safe(listed[1].title) or str(listed[0])) + (
+    name = (safe_name(listed[1].title) or str(listed[0])) + (
         f" ({len(items)} of {seen})" if len(items) < seen else ""
     )
     return await send_full_sizes(node, request, checksums, items, viewer, name)
@@ -137,10 +137,12 @@ def album_items(
         medium = media_rows.get(rows, *photo) if is_downloadable(rows, shown, viewer) else None
         if medium is not None and photo.media not in items and (photo.owner == viewer or _has_file(medium)):
             guest = shown.photo.guest
-            author = shown.author.username if guest is None else _safe(f"guest {guest}", AUTHOR_BYTES_MAX)
+            author = shown.author.username if guest is None else safe_name(f"guest {guest}", AUTHOR_BYTES_MAX)
             start = f"{positions[photo.media] if positions else len(items) + 1:04}"
             start += f"-{author}" if guest is not None or is_credited(shown, viewer) else ""
-            stem = _safe(PurePosixPath(file_name(shown, viewer)).stem, NAME_BYTES_MAX - len(start.encode()))
+            stem = safe_name(
+                PurePosixPath(file_name(shown, viewer)).stem, NAME_BYTES_MAX - len(start.encode())
+            )
             name = f"{start}-{stem}" if stem else start
             items[photo.media] = DownloadItem(name, photo, medium, offers_originals(shown.post), True)
     return list(items.values())
@@ -178,7 +180,7 @@ async def _with_video(node: Node, item: DownloadItem, viewer: int) -> DownloadIt
     return item._replace(joined=joined)
 
 
-def _safe(text: str, bytes_max: int = NAME_BYTES_MAX) -> str:
+def safe_name(text: str, bytes_max: int = NAME_BYTES_MAX) -> str:
     """Return a text as a part of a file's name that all systems accept."""
     name = "_".join(filter(None, _UNSAFE.split(cleaned_name(text, len(text)).strip(" .")))).strip(" .")
     return without_middle(name, bytes_max, lambda part: len(part.encode()))

@@ -153,7 +153,13 @@ async def send_items(
         with node.database.read() as rows:
             return Bundle(bundled(rows, items, viewer))
 
-    zip_file = await trio.to_thread.run_sync(bundle)
+    return await send_bundle(node, request, checksums, await trio.to_thread.run_sync(bundle), viewer, name)
+
+
+async def send_bundle(
+    node: Node, request: Request, checksums: Checksums, zip_file: Bundle, viewer: int, name: str
+) -> Response:
+    """Return the ZIP file, or the requested range of it."""
     decided, own = decide(request, zip_file.size, zip_file.etag)
     headers = [*zip_headers(name), *own]
     if request.method == "HEAD" or decided.length == 0:

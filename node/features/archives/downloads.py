@@ -95,12 +95,18 @@ def bundled(rows: Reader, media: Iterable[DownloadItem], viewer: int) -> Iterato
             yield item.joined
             continue
         digest, extension = _chosen(rows, item, viewer)
-        blob = blob_references.served(rows, digest)
-        if blob is not None:
-            listed = blob_references.part_list(rows, digest, blob)
-            parts = listed.parts if listed else (Part(digest, blob.size),)
-            at = datetime.fromisoformat(rfc3339(item.medium.created_ms))
-            yield BundledFile(f"{item.name}.{extension}", at, digest, blob.size, parts)
+        at = datetime.fromisoformat(rfc3339(item.medium.created_ms))
+        if file := bundled_blob(rows, f"{item.name}.{extension}", at, digest):
+            yield file
+
+
+def bundled_blob(rows: Reader, name: str, at: datetime, digest: bytes) -> BundledFile | None:
+    """Return a blob as a file of a bundle, or None if its rows are missing here."""
+    blob = blob_references.served(rows, digest)
+    if blob is None:
+        return None
+    listed = blob_references.part_list(rows, digest, blob)
+    return BundledFile(name, at, digest, blob.size, listed.parts if listed else (Part(digest, blob.size),))
 
 
 def _chosen(rows: Reader, item: DownloadItem, viewer: int) -> tuple[bytes, str]:
