@@ -49,8 +49,10 @@ def problem_of(error: BaseException) -> Problem | None:
             return Problem("storage_full", str(error))
         case CodedError():
             return Problem(error.code, str(error))
-        case Overloaded() | NotEnoughCopies() | BlobUnavailable() | Behind() | NoHolder() | NotHeld():
+        case Overloaded() | NotEnoughCopies() | BlobUnavailable() | Behind():
             return Problem("unavailable", str(error))
+        case NoHolder() | NotHeld():  # the partition's number could identify the author of an anonymous entry
+            return Problem("unavailable", "no node that holds this data answers; try again later")
         case Stopped():
             return Problem("unavailable", "this node is stopping")
         case WaitsForSpace():
