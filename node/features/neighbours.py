@@ -1,4 +1,4 @@
-"""Names the small rows that a holder sends with a session, an account, a post, an album or a
+"""Names the small rows that a holder sends with a session, an account, a post, an album, a contest or a
 conversation, because pages read them next; pure.
 
 Most of these ranges are empty. Knowing that saves other nodes a round of fetches, also for later readers: an
@@ -9,6 +9,7 @@ from typing import Final
 
 from cluster.peers.row_messages import Range
 from node.features.album_access.rows import AlbumOrderKey, UserAlbumKey
+from node.features.contests import rows as contests
 from node.features.discovery.followed_tag_commands import FollowedTagKey
 from node.features.discovery.reader_commands import ReadingKey
 from node.features.feeds.page_builder import LIKES_SCANNED_MAX
@@ -45,6 +46,10 @@ def neighbours(key: bytes, value: bytes) -> list[Range]:
                 return [_kinds(owner, AlbumOrderKey)]
             case talks.CONVERSATION_ROWS if key[_KIND] == talks.ConversationKey.KIND:
                 return _of_conversation(owner)
+            case contests.CONTEST_ROWS if key[_KIND] == contests.ContestKey.KIND:
+                return _of_contest(contests.CONTESTS.codec.decode(key, value))
+            case contests.CONTEST_ROWS if key[_KIND] == contests.SeasonKey.KIND:
+                return _of_host(contests.SEASONS.codec.decode(key, value).organisers)
             case keys.PostKey.KIND:
                 return [*_of_post(owner), *_of_account(POSTS.codec.decode(key, value).author)]
     except RecordDamaged:
@@ -85,6 +90,15 @@ def _of_conversation(conversation: int) -> list[Range]:
         _kinds(conversation, talks.MessageKey, rows_max=MESSAGES_MAX),
         _kinds(conversation, talks.HiddenMessageKey, talks.CoveredMessageKey),
     ]
+
+
+def _of_contest(contest: contests.Contest) -> list[Range]:
+    """Feeds read contests, too, so the long lists of entries and results are left out."""
+    return [_kinds(contest.season, contests.SeasonKey), *_of_host(contest.insiders)]
+
+
+def _of_host(organisers: tuple[int, ...]) -> list[Range]:
+    return _of_account(organisers[0]) if organisers else []
 
 
 def _kinds(owner: int, first: type[Key], last: type[Key] | None = None, rows_max: int = ROWS_MAX) -> Range:

@@ -67,6 +67,7 @@ def api_of(contest):
 
 def publish(organiser, contest, member):
     organiser.goto(f"{contest}/preview")
+    organiser.locator("summary", has_text="Publish results").click()
     press(organiser, "Publish results")
     organiser.goto(contest)
     expect(organiser.locator("main")).to_contain_text("First place")
@@ -110,7 +111,7 @@ def judge_without_a_network(browser, link, withdraw_second):
     assert "style.css" in cached and "judge_token" not in cached
 
 
-def project(page, contest):
+def project(page, contest, member):
     requested = []
     page.on("request", lambda request: requested.append(request.url))
     page.goto(f"{contest}/projection")
@@ -121,7 +122,15 @@ def project(page, contest):
     keys(page, "Escape n PageDown")
     expect_photo(page)
     expect(verdict).to_be_empty()
-    keys(page, "m End 1 4 , 5 2 5 a 5")  # 25 is off the scale
+    keys(page, "m End")
+    marks = f"{api_of(contest)}/marks"  # as from another device
+    member.call(
+        "PUT",
+        marks,
+        json={"marks": [{"entry_id": member.call("GET", marks)["entries"][-1]["id"], "mark": 3}]},
+    )
+    expect(verdict).to_have_text("3")
+    keys(page, "1 4 , 5 2 5 a 5")  # 25 is off the scale
     expect(verdict).to_have_text("14.5 · Commended")
     keys(page, "Space Space 1 9 + h")
     expect(page.locator("#entry-title")).to_contain_text("3 ·")
@@ -153,6 +162,7 @@ def use_the_zip(page, hall, contest, folder):
     page.set_input_files("#sheet", sheet)
     press(page, "Import marks")
     expect(page.locator("main")).to_contain_text("3 entries")
+    expect(page.locator("main")).to_contain_text("Entry 3 had the mark 19.5")
     assert not serious_findings(page)
 
 
@@ -168,9 +178,18 @@ def test_a_judge_marks_and_the_club_sees_the_winners(visit, people, tmp_path):
         judge_without_a_network(
             phone, link, lambda: ben.call("DELETE", f"{api_of(contest)}/entries/{second}")
         )
-        project(organiser, contest)
+        project(organiser, contest, ada)
         use_the_zip(organiser, hall, contest, tmp_path)
         assert publish(organiser, contest, ben) == [("first", 20), ("second", 17.5), ("commended", 14.5)]
+
+        phone.expected.append("410")
+        late = phone.context.pages[-1]
+        late.on("dialog", lambda dialog: dialog.accept())
+        late.get_by_label("Comment").fill("Too late")
+        expect(late.locator("#saving")).to_contain_text("results are published")
+        late.reload()
+        expect(late.locator("#unsent")).to_contain_text("3 · Comment: Too late")
+    ada.call("DELETE", api_of(contest))  # it would appear in the feeds of other tests
 
 
 @pytest.mark.no_service_worker
@@ -202,5 +221,9 @@ def test_members_vote_with_and_without_scripts(visit, people):
         desk.expected.append("409")
         organiser.goto(f"{contest}/projection#winners")
         expect(organiser.locator("#card-note")).to_contain_text("secret until the vote has ended")
-        take_step(organiser, contest, "End the marking")
+        organiser.goto(f"{contest}/manage")
+        press(organiser, "End the vote", "link")
+        expect(organiser.locator("main")).to_contain_text("2 ballots count")
+        press(organiser, "End the vote")
         assert publish(organiser, contest, ben)[0] == ("first", 16.5)
+    ada.call("DELETE", api_of(contest))  # it would appear in the feeds of other tests

@@ -13,6 +13,7 @@ from node.features.feeds.merge import Timelines
 from node.features.feeds.reader import Feeds
 from node.web.rendering import Pages
 from tests import almost_nothing, late
+from tests.node.features.contests.clubs import enter, new_contest
 from tests.node.features.discovery.test_search import until
 from tests.node.features.member_groups.groups import new_group
 from tests.node.features.stories.test_api import post_story
@@ -42,6 +43,10 @@ BUDGETS = {
     "/api/v1/notifications": 4,
     "/groups/{section}": 5,
     "/groups/{section}/members": 3,
+    "/contests": 5,
+    "/contests/{finished}": 5,
+    "/contests/{voting}/marking": 5,
+    "/contests/seasons/{season}": 5,
 }
 CAPTION = "A bridge at dusk #river"
 
@@ -51,7 +56,7 @@ class Club:
 
     def __init__(self, node, services):
         self._node, self._services, self._numbers = node, services, itertools.count()
-        self.size, self.suggested = 0, []
+        self.size, self.suggested, self._members = 0, [], []
 
     async def found(self):
         self.ada = ada = await self._sign_up("ada")
@@ -66,7 +71,7 @@ class Club:
     async def grow(self, size):
         ada, names = self.ada, self.names
         for number in range(self.size, size):
-            user = await self._sign_up("user")
+            self._members.append(user := await self._sign_up("user"))
             post = (await user.post_photo(caption=CAPTION))["id"]
             await user.call(
                 "POST", "/v1/posts", json=self._again(await user.call("GET", f"/v1/posts/{post}"))
@@ -89,6 +94,7 @@ class Club:
                 self.suggested.append(user.id)
             await ada.call("POST", f"/v1/conversations/{names['conversation']}/messages", json={"text": "Hi"})
         self.size = size
+        await self._hold_contests()
         await self._node.settled()
         await until(self._is_indexed)
         await self._services.get(explorer.Explorer).trends.refresh()
@@ -101,6 +107,16 @@ class Club:
         album = f"/v1/albums/{(await owner.call('POST', '/v1/albums', json=body))['id']}"
         await owner.call("PUT", f"{album}/contributors/{self._stranger.id}")
         await self._stranger.call("POST", f"{album}/uploads", files={"photo": picture(size=(20 + number, 9))})
+
+    async def _hold_contests(self):
+        organiser = self._members[-1]
+        for name, step in (("voting", "close"), ("finished", "publish")):
+            contest = await new_contest(organiser, judging="members")
+            for user in (self.ada, *self._members):
+                await enter(user, contest, "Bridge")
+            await organiser.call("POST", f"{contest}/close")
+            shown = await organiser.call("POST", f"{contest}/{step}")
+            self.names |= {name: shown["id"], "season": shown["season_id"]}
 
     def _again(self, post):
         return {"caption": CAPTION, "media_ids": [post["media"][0]["id"]]}

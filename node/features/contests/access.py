@@ -49,6 +49,7 @@ class ShownEntry(NamedTuple):
     entry: ContestEntry
     is_sensitive: bool  # moderators have covered the photo
     is_withheld: bool  # from all but its author: it is still being processed, or moderators have hidden it
+    is_removed: bool  # by moderators, so that even its author sees only the texts
 
 
 def visible_people(rows: Reader, users: set[int], viewer: int) -> set[int]:
@@ -65,14 +66,19 @@ def is_in_audience(rows: Reader, audience: str, viewer: int) -> bool:
 
 
 def sees_season(rows: Reader, season: Season, viewer: int) -> bool:
-    """Apply functions cannot read the blocks of an organiser in another partition, so actions check, too."""
+    """Apply functions read only the organisers in their partition, so actions check, too."""
+    if not is_in_audience(rows, season.audience, viewer):
+        return False
     if viewer in season.organisers:
         return True
-    if not season.organisers or not is_in_audience(rows, season.audience, viewer):
-        return False
-    host = season.organisers[0]
-    is_unreadable = isinstance(rows, Apply) and rows.partition != partition_of(host)
-    return is_unreadable or bool(visible_people(rows, {host}, viewer))
+    for host in season.organisers:
+        if isinstance(rows, Apply) and rows.partition != partition_of(host):
+            return True
+        if visible_people(rows, {host}, viewer):
+            return True
+        if active_people(rows, {host}):
+            break
+    return False
 
 
 def require_season(rows: Reader, season_id: int, viewer: int, *, organised: bool = False) -> Season:
@@ -132,21 +138,24 @@ def is_voter(rows: Reader, access: ContestAccess) -> bool:
 def shown_entries(
     rows: Reader, access: ContestAccess, entries: Mapping[int, ContestEntry]
 ) -> dict[int, ShownEntry]:
-    """Return those of the entries whose photos and titles the viewer may see, in the given order."""
+    """Return those of the entries that the viewer may see, in the given order."""
     entries = {entry_id: entry for entry_id, entry in entries.items() if _is_addressed(access, entry)}
     posts = POSTS.get_many(rows, [PostKey(entry.photo.post) for entry in entries.values()])
     authors = {entry.author for entry in entries.values()}
     if access.contest.state == "published" and not access.is_organiser:
         authors = visible_people(rows, authors, access.user)
+        if access.user == NOBODY:  # consent lapses while its author cannot reach the page that revokes it
+            authors = {author for author in authors if sees_season(rows, access.season, author)}
     else:
         authors = active_people(rows, authors)
     shown = {}
     for entry_id, entry in entries.items():
         post = posts.get(PostKey(entry.photo.post))
-        if post is None or is_gone(post) or entry.author not in authors:
+        if post is None or post.deleting or entry.author not in authors:
             continue
         if post.published or entry.author == access.user:
-            shown[entry_id] = ShownEntry(entry, bool(post.more and post.more.sensitive), not post.published)
+            is_sensitive = bool(post.more and post.more.sensitive)
+            shown[entry_id] = ShownEntry(entry, is_sensitive, not post.published, is_gone(post))
     return shown
 
 
@@ -167,8 +176,8 @@ def _is_addressed(access: ContestAccess, entry: ContestEntry) -> bool:
 
 
 def require_shown_entry(rows: Reader, access: ContestAccess, entry_id: int) -> ShownEntry:
-    """Raises Refused `not_found`."""
+    """Return an entry whose photo the viewer may see. Raises Refused `not_found`."""
     shown = shown_entries(rows, access, entries_with_ids(rows, access.id, [entry_id]))
-    if not shown:
+    if not shown or shown[entry_id].is_removed:
         raise Refused("not_found", f"there is no entry {entry_id}")
     return shown[entry_id]

@@ -181,7 +181,7 @@ async def revoke_judge_link(caller: Caller, contest_id: int, judge_id: int) -> R
 
 # --- results -------------------------------------------------------------------------------------------
 @routes.add(
-    "POST", f"{CONTEST_API}/end-marking", "Stop judges and voters, and count the votes",
+    "POST", f"{CONTEST_API}/end-marking", "End a members' vote, and count it without publishing",
     answers={200: ContestView}, problems=ORGANISED, idempotent_by_key=True,
 )  # fmt: skip
 async def end_contest_marking(caller: Caller, contest_id: int) -> Response:

@@ -10,10 +10,8 @@ from blake3 import blake3
 from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
-from cluster.partition.commands import Refused
 from node.features.contests.access import (
     ContestAccess,
-    is_in_audience,
     require_contest,
     require_season,
     unchecked_contest,
@@ -53,7 +51,6 @@ from node.features.contests.rows import (
 )
 from node.features.contests.season_commands import ChangeSeason, CreateSeason, change_season, create_season
 from node.features.member_groups.rows import ROLL_PARTS, member_ids
-from node.features.member_groups.sharing_commands import NOT_A_MEMBER
 from node.social import newcomers
 from node.social.audiences import group_of
 from node.social.keys import SITE_PARTITION
@@ -119,8 +116,6 @@ def create_contest(apply: Apply, command: CreateContest) -> int:
         raise refusal("deadline")
     if len(season.contests) >= CONTESTS_MAX:
         raise refusal("full")
-    if not is_in_audience(apply, season.audience, organiser):
-        raise Refused("forbidden", NOT_A_MEMBER)
     contest_id, contest = apply.mint(), Contest(season_id, terms, season.organisers)
     SEASONS.put(apply, SeasonKey(season_id), replace(season, contests=(*season.contests, contest_id)))
     put_contest(apply, ContestAccess(contest_id, contest, season, organiser), contest)

@@ -186,7 +186,7 @@ def show_contest_entry(
 
 @routes.add(
     "PATCH", ENTRY_API, "Change your entry until the deadline; `public` alone can be changed at any time",
-    body=EntryChanges, answers={200: NamedEntry}, problems=ENTERING, idempotent_by_key=True,
+    body=EntryChanges, answers={200: NamedEntry}, problems=ENTERING,
 )  # fmt: skip
 async def change_contest_entry(
     caller: Caller, body: EntryChanges, contest_id: int, entry_id: int

@@ -12,6 +12,7 @@ from cluster.partition.dedup import RETENTION_MS
 from cluster.partition.keys import DEDUP_RESULTS, DedupResultKey
 from node.features.albums.commands import ForEntry
 from node.features.albums.upload_actions import Upload, UploadPost, admitted, limit_key, store_and_use
+from node.features.albums.upload_turns import busy
 from node.features.contests.actions import send
 from node.features.contests.entry_commands import (
     EntryFields,
@@ -29,6 +30,9 @@ from node.features.posts.actions import delete_post
 from node.runtime.caller import Caller
 from node.runtime.database import dedup_scope
 from node.runtime.text_input import cleaned
+from node.social.keys import PostKey
+from node.social.publication import COMPLETE
+from node.social.records import POSTS
 from storage.ids import partition_of
 
 
@@ -87,6 +91,9 @@ async def _save_with_photo(caller: Caller, command: PutEntry, upload: Upload) ->
 
     async def enter(stored: UploadPost) -> int:
         complete = replace(command, photo=EntryPhoto(stored.post, stored.media, upload.file.hash))
+        if command.entry and not _is_processed(caller, stored):  # if it failed later, the entry would be lost
+            await delete_post(caller, stored.post)
+            raise busy("the photo was not processed in time, so your entry keeps its present one")
         try:
             entry_id = int(await send(caller, access.id, complete, checked=complete))
         except Refused:  # the contest was closed, or another request took the last place
@@ -97,6 +104,12 @@ async def _save_with_photo(caller: Caller, command: PutEntry, upload: Upload) ->
         return entry_id
 
     return await store_and_use(caller, upload, enter)
+
+
+def _is_processed(caller: Caller, stored: UploadPost) -> bool:
+    with caller.node.database.read() as rows:
+        post = POSTS.get(rows, PostKey(stored.post))
+    return post is not None and post.status == COMPLETE
 
 
 async def set_consent(caller: Caller, contest_id: int, entry_id: int, *, is_public: bool) -> None:

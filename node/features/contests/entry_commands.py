@@ -186,7 +186,9 @@ def put_entry(apply: Apply, command: PutEntry) -> int:
         entry = require_own_entry(apply, access.id, entry_id, author)
         if photo is not None and photo.post != entry.photo.post:
             release_photo(apply, entry, deletes=True)
-            entry = replace(entry, photo=photo, status="entered", reason="", award=None)
+            if photo.original != entry.photo.original:
+                entry = replace(entry, status="entered", reason="", award=None)
+            entry = replace(entry, photo=photo)
     elif photo is not None:
         entry_id, entry = _add_to_order(apply, access.id), ContestEntry(author, photo, "", "", class_id)
     else:

@@ -88,7 +88,7 @@ def anonymous_entries(
             str(entry_id), numbers.get(entry_id), entry.title, entry.description, classes[entry.class_id],
             f"{root}/{entry_id}/photo.jpeg{query}", f"{root}/{entry_id}/thumbnail.jpeg{query}", is_sensitive,
         )
-        for entry_id, (entry, is_sensitive, _) in shown.items()
+        for entry_id, (entry, is_sensitive, *_) in shown.items()
     }  # fmt: skip
 
 

@@ -8,14 +8,19 @@ from node.features.contests import (
     marking_pages,
     night_api,
     night_pages,
+    organiser_pages,
+    pages,
+    season_pages,
     seasons_api,
 )
 from node.features.contests.commands import CloseDueContests, next_deadline_ms
+from node.features.contests.score_html import by_class, league_cells, points
 from node.features.installation import App
 
 
 def install(app: App) -> None:
-    app.serve(api.routes, seasons_api.routes)
+    app.web.pages.environment.globals.update(points=points, by_class=by_class, league_cells=league_cells)
+    app.serve(api.routes, pages.routes, organiser_pages.routes, seasons_api.routes, season_pages.routes)
     app.serve(entries_api.routes, entry_pages.routes)
     app.serve(marking_api.routes, marking_pages.routes)
     app.serve(night_api.routes, night_pages.routes)

@@ -62,7 +62,7 @@ def form_of(terms: ContestTerms | SeasonTerms, season: Season | None = None) -> 
     """Return the values with which a form begins."""
     form = asdict(terms)
     if deadline_ms := form.pop("deadline_ms", 0):
-        form["deadline"] = rfc3339(deadline_ms)
+        form["deadline"] = form["shown_deadline"] = rfc3339(deadline_ms)
     return form | (
         {"classes": "\n".join(named_classes(season)), "audience": season.audience} if season else {}
     )

@@ -52,8 +52,12 @@ def add_judge(apply: Apply, command: AddJudge) -> int:
         raise Refused("conflict", "the members vote in this contest, so it has no judges")
     if len(contest.judges) >= JUDGES_MAX:
         raise refusal("full")
-    judge = Judge(apply.mint(), command.name, link=apply.mint())
-    CONTESTS.put(apply, ContestKey(command.contest), replace(contest, judges=(*contest.judges, judge)))
+    # Marks that were typed before there was a judge are this judge's. A second sheet would be added to them.
+    others = contest.judges
+    is_unnamed = len(others) == 1 and others[0] == Judge(others[0].id)
+    judge = Judge(others[0].id if is_unnamed else apply.mint(), command.name, link=apply.mint())
+    judges = (judge,) if is_unnamed else (*others, judge)
+    CONTESTS.put(apply, ContestKey(command.contest), replace(contest, judges=judges))
     return judge.id
 
 

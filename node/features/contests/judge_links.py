@@ -3,7 +3,7 @@
 from typing import Final
 
 from cluster.partition.commands import Refused
-from node.features.contests.access import ContestAccess, require_judge
+from node.features.contests.access import ContestAccess, require_judge, sees_season
 from node.runtime.account_links import last_part
 from node.runtime.tokens import Signer, TokenError
 from node.social.keys import UserKey
@@ -29,7 +29,8 @@ def open_link(signer: Signer, rows: Reader, contest_id: int, token: str) -> Cont
     except (TokenError, IdError):
         raise Refused("link_ended", "there is no such link") from None
     access = require_judge(rows, contest_id, link)
-    organisers = USERS.get_many(rows, [UserKey(user) for user in access.season.organisers]).values()
+    users = [user for user in access.season.organisers if sees_season(rows, access.season, user)]
+    organisers = USERS.get_many(rows, map(UserKey, users)).values()
     if not any(account.state == "active" and not is_paused(account) for account in organisers):
         raise Refused("link_ended", "this contest has no active organiser")
     return access

@@ -1,20 +1,26 @@
 """The marks of a judge or a voter."""
 
 from bisect import bisect_left
-from typing import Annotated, Any, Final
+from typing import Annotated
 
 from msgspec import UNSET, Meta, UnsetType
 
 from node.features.checks.publishing import CHECKED
-from node.features.contests.access import ContestAccess
 from node.features.contests.fields import EntryNote, RowId
 from node.features.contests.marking_actions import halves_of, save_marks
 from node.features.contests.marking_commands import MarkChange
+from node.features.contests.marking_requests import (
+    FOR_MARKERS,
+    MARKED,
+    MARKS_BYTES_MAX,
+    JudgeId,
+    marker_access,
+    parse_judge_id,
+)
 from node.features.contests.marking_views import MarkedEntryList, marked_entries, open_sheet
 from node.features.contests.requests import (
     CONTEST_API,
     FOR_JUDGES,
-    ORGANISED,
     JudgeQuery,
     JudgeToken,
     access_of,
@@ -26,15 +32,8 @@ from node.http.problems import Body, checked_id
 from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
 from node.runtime.caller import Caller
-from node.runtime.node import Node, ReadNode
-from node.runtime.problems import Problem
-from storage.ids import partition_of
+from node.runtime.node import Node
 from storage.rows import Reader
-
-MARKS_BYTES_MAX: Final = 1 << 20  # of a request, so that its command stays below COMMAND_BYTES_MAX
-MARKED: Final = (*ORGANISED, "link_ended")  # problems of markers' routes
-
-JudgeId = Annotated[RowId, Meta(description="For organisers: the judge, if there are several")]
 
 routes = Routes("contests")
 
@@ -56,29 +55,6 @@ class EntryMark(Body, frozen=True):
 class EntryMarks(Body, frozen=True):
     marks: Annotated[list[EntryMark], Meta(min_length=1, max_length=ENTRIES_MAX)]
     judge_id: JudgeId | None = None
-
-
-def parse_judge_id(text: str | None) -> int:
-    return checked_id("judge_id", text) if text else 0
-
-
-def marker_access(node: ReadNode, request: Request, contest_id: int) -> ContestAccess:
-    """Like `access_of`, for handlers that wait. Visitors must always sign in."""
-    with node.database.read() as rows:
-        access = access_of(node, rows, request, contest_id)
-    if not (access.user or access.judge):
-        raise Problem("unauthenticated", "sign in, or use a judge's link")
-    return access
-
-
-async def _admit(node: ReadNode, request: Request) -> None:
-    """Reject strangers before their body is read."""
-    contest_id = request.parameters["contest_id"]
-    await node.get(Node).database.require_current(partition_of(contest_id))
-    marker_access(node, request, contest_id)
-
-
-FOR_MARKERS: Final[dict[str, Any]] = {**FOR_JUDGES, "before": _admit}  # describes a route that saves marks
 
 
 @routes.add(

@@ -1,23 +1,27 @@
 """The page on which judges, voters and organisers mark one entry at a time."""
 
 from collections.abc import Mapping
-from functools import partial
-from typing import Any, Final
-from urllib.parse import urlencode
+from typing import Final
 
 import msgspec
 
 from cluster.partition.commands import Refused
 from node.features.contests.access import ContestAccess
-from node.features.contests.judge_links import judge_token
 from node.features.contests.marking_actions import save_marks
-from node.features.contests.marking_api import FOR_MARKERS, marker_access, parse_judge_id
 from node.features.contests.marking_commands import (
     NO_MARK,
     MarkChange,
     off_scale,
     require_marker,
     scale_halves,
+)
+from node.features.contests.marking_requests import (
+    FOR_MARKERS,
+    chosen_judge,
+    marker_access,
+    marker_query,
+    refusal_page,
+    sheet_values,
 )
 from node.features.contests.marking_views import MarkSheet, marked_entries, open_sheet
 from node.features.contests.page_parts import explain_refusal
@@ -27,61 +31,13 @@ from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.caller import Caller
-from node.runtime.node import Node, ReadNode
-from node.runtime.problems import CODES, Problem
+from node.runtime.node import Node
+from node.runtime.problems import Problem
 from node.web.shell import Web, form_fields, private_page
 from storage.rows import Reader
 
 routes = Routes(WEB)
 MARKING_PAGE: Final = f"{CONTEST_PAGE}/marking"
-
-
-def chosen_judge(request: Request, access: ContestAccess) -> int:
-    """Return the judge for whom an organiser's page types marks: that of the query, or the first."""
-    judges = access.contest.judges if access.is_organiser else ()
-    return (parse_judge_id(request.query.get("judge_id")) or judges[0].id) if judges else 0
-
-
-def marker_query(node: ReadNode, access: ContestAccess, judge_id: int, **arguments: object) -> str:
-    """Return a query that keeps the marker, with its question mark."""
-    token = access.judge and judge_token(node.signer, access.id, access.judge.link)
-    arguments = {"judge_token": token, "judge_id": access.is_organiser and judge_id, **arguments}
-    query = urlencode({name: value for name, value in arguments.items() if value})
-    return query and f"?{query}"
-
-
-def refusal_page(web: Web, request: Request, access: ContestAccess, error: Refused) -> Response:
-    """Say why the viewer cannot mark or project now."""
-    t, terms = web.words(request), access.contest.terms
-    if error.code == "forbidden" and terms.judging == "judges":
-        detail = t("contests_marking_by_judges")
-    else:
-        detail = explain_refusal(web, request, error)
-    back, action = f"/contests/{access.id}", t("contests_marking_back")
-    if access.judge:
-        back += f"/marking{marker_query(web.node, access, 0)}"
-        action = t("contests_marking_again")
-    return private_page(
-        web, request, "problem.html", CODES[error.code].status, heading=terms.theme, detail=detail, back=back,
-        action=action, bare=bool(access.judge),
-    )  # fmt: skip
-
-
-def sheet_values(node: ReadNode, sheet: MarkSheet) -> dict[str, Any]:
-    """Return the values that the marking page and the projection share. `setup` is for `contest_marks.js`."""
-    access, terms = sheet.access, sheet.access.contest.terms
-    setup = {
-        "contest": str(access.id),
-        "query": marker_query(node, access, 0),
-        "linkedJudge": str(access.judge.id) if access.judge else None,
-        "chosenJudge": str(sheet.marker) if access.is_organiser and sheet.marker else None,
-        "scale": [halves / 2 for halves in scale_halves(terms)],
-    }
-    query = partial(marker_query, node, access, sheet.marker)
-    return {
-        "access": access, "terms": terms, "marker": sheet.marker, "setup": setup, "query": query,
-        "bare": bool(access.judge),
-    }  # fmt: skip
 
 
 def _shown_number(sheet: MarkSheet, query: Mapping[str, str]) -> int:
@@ -119,7 +75,13 @@ def _render(
 
 @routes.add("GET", MARKING_PAGE, "Mark the entries of a contest", **FOR_JUDGES)
 def contest_marking_page(node: Node, web: Web, request: Request, rows: Reader, contest_id: int) -> Response:
-    return _render(web, request, rows, access_of(node, rows, request, contest_id))
+    try:
+        access = access_of(node, rows, request, contest_id)
+    except Refused as error:
+        if error.code != "link_ended":
+            raise
+        return private_page(web, request, "contest_link_ended.html", 410, contest_id=contest_id, bare=True)
+    return _render(web, request, rows, access)
 
 
 def _form_changes(access: ContestAccess, fields: Mapping[str, str]) -> list[MarkChange]:

@@ -66,8 +66,8 @@ class MarkSheet(NamedTuple):
 
 
 def open_sheet(node: ReadNode, rows: Reader, access: ContestAccess, judge_id: int = 0) -> MarkSheet:
-    """Judges can still read their sheet after the marking has ended. Organisers get a blank one in a members'
-    vote, and for a panel unless they choose a judge. Raises Refused like `require_marker`."""
+    """Organisers get a blank sheet in a members' vote, and for a panel unless they choose a judge.
+    Raises Refused like `require_marker`."""
     contest = access.contest
     if contest.state == "open" or judge_id or not (access.judge or access.is_organiser):
         marker = require_marker(rows, access, judge_id)

@@ -14,20 +14,21 @@ from node.features.checks.publishing import CHECKED
 from node.features.contests.access import ContestAccess, require_contest
 from node.features.contests.actions import current_contest
 from node.features.contests.entry_views import results_page
-from node.features.contests.marking_api import (
+from node.features.contests.marking_requests import (
     FOR_MARKERS,
     MARKED,
     MARKS_BYTES_MAX,
     JudgeId,
     marker_access,
     parse_judge_id,
+    sheet_languages,
 )
-from node.features.contests.night_actions import ImportedMarks, import_marks, whole_sheet
 from node.features.contests.night_files import PART_BYTES_MAX, author_files, night_files
 from node.features.contests.photo_files import anonymous_outages
 from node.features.contests.requests import CONTEST_API, FOR_JUDGES, ORGANISED, JudgeQuery
 from node.features.contests.rows import ENTRIES_MAX
 from node.features.contests.score_sheets import write_results, write_score_sheet
+from node.features.contests.sheet_imports import ImportedMarks, import_marks, whole_sheet
 from node.http.bodies import read_whole
 from node.http.problems import Body
 from node.http.request import Request, Response, render
@@ -63,10 +64,6 @@ class SheetImportQuery(JudgeQuery, frozen=True):
 class ResultsFileQuery(Body, frozen=True):
     preview: Annotated[bool, Meta(description="The results if they were published now")] = False
     separator: Separator | None = None
-
-
-def sheet_languages(web: Web, request: Request) -> list[Words]:
-    return [web.words(request), *web.pages.catalogue.languages.values()]
 
 
 def _style(web: Web, request: Request, separator: Form | None) -> tuple[Words, Form]:

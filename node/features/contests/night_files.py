@@ -16,9 +16,9 @@ from node.features.booking.guest_list import Form
 from node.features.contests.access import ContestAccess
 from node.features.contests.entry_views import named_entries
 from node.features.contests.marking_views import MarkSheet
-from node.features.contests.night_actions import whole_sheet
 from node.features.contests.photo_files import contest_blob
 from node.features.contests.score_sheets import write_score_sheet
+from node.features.contests.sheet_imports import whole_sheet
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.web.i18n import Words

@@ -5,14 +5,19 @@ from collections.abc import Sequence
 from cluster.partition.commands import Refused
 from node.features.contests.access import ContestAccess, require_contest
 from node.features.contests.actions import current_contest
-from node.features.contests.marking_api import MARKS_BYTES_MAX, parse_judge_id
 from node.features.contests.marking_commands import require_marker
-from node.features.contests.marking_pages import chosen_judge, refusal_page, sheet_values
+from node.features.contests.marking_requests import (
+    MARKS_BYTES_MAX,
+    chosen_judge,
+    parse_judge_id,
+    refusal_page,
+    sheet_languages,
+    sheet_values,
+)
 from node.features.contests.marking_views import open_sheet
-from node.features.contests.night_actions import BadSheet, ImportedMarks, import_marks, require_presenter
-from node.features.contests.night_api import sheet_languages
 from node.features.contests.page_parts import explain_refusal
 from node.features.contests.requests import CONTEST_PAGE, FOR_JUDGES, access_of
+from node.features.contests.sheet_imports import BadSheet, ImportedMarks, import_marks, require_presenter
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
@@ -37,9 +42,7 @@ def contest_projection_page(
     except Refused as error:
         return refusal_page(web, request, access, error)
     phases = ["run"]
-    if access.contest.terms.judging == "judges" and (
-        access.is_organiser or access.contest.state == "judging"
-    ):
+    if access.contest.terms.judging == "judges":
         phases += ["marks", "held"]
     if access.is_organiser:  # during a vote, this phase only says that the totals are secret
         phases.append("winners")

@@ -12,8 +12,10 @@ from node.features.contests.entry_views import entries_page, placings_of, result
 from node.features.contests.fields import ContestChanges, EntryDecision, KeptEntries, NewContest
 from node.features.contests.forms import LIMITS, body_of, form_of, organiser_form
 from node.features.contests.page_parts import explain_refusal
+from node.features.contests.reads import suspended_voters, withheld_entries
 from node.features.contests.requests import CONTEST_PAGE
 from node.features.contests.rows import AWARDS, ContestTerms
+from node.features.contests.scoring import valid_ballots
 from node.features.contests.views import summarise_contest, view_contest
 from node.features.member_groups.audience_views import group_choices
 from node.http.pagination import PAGE_LIMIT
@@ -25,12 +27,13 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.audiences import group_of
+from node.social.people import rfc3339
 from node.web.lists import list_of
 from node.web.shell import Web, private_page, return_path, safe_path
 from storage.rows import Reader
 
 NEW: Final = "/contests/new"
-MINUTE_MS: Final = 60_000
+TO_MINUTES: Final = slice(len("2027-01-15T08:00"))
 
 routes = Routes(WEB)
 
@@ -87,8 +90,9 @@ async def send_contest_changes(caller: Caller, web: Web, request: Request, conte
     try:
         body = body_of(ContestChanges, form)
         changes = body.changes()
-        if changes.get("deadline_ms") == access.contest.terms.deadline_ms // MINUTE_MS * MINUTE_MS:
-            del changes["deadline_ms"]  # the form has no seconds
+        # An untouched deadline must not reopen a contest that was closed meanwhile. The field has no seconds.
+        if rfc3339(changes.get("deadline_ms", 0))[TO_MINUTES] == form.get("shown_deadline", "")[TO_MINUTES]:
+            changes.pop("deadline_ms", None)
         await actions.change_contest(caller, contest_id, changes, body.classes)
     except (Refused, Problem) as error:
         return _form_page(caller.node, web, request, form, access, explain_refusal(web, request, error))
@@ -147,10 +151,15 @@ async def send_contest_step(caller: Caller, web: Web, request: Request, contest_
 def preview_results_page(node: Node, web: Web, request: Request, rows: Reader, contest_id: int) -> Response:
     access = require_contest(rows, contest_id, request.viewer, organised=True)
     cursors, start = list_of(node, request, f"results/{contest_id}", int)
-    try:
-        placings = placings_of(node, rows, access, preview=True)
-    except Refused:  # that page says which step is next
+    if access.contest.state == "open":
         return web.redirect(f"/contests/{contest_id}/manage")
+    if access.contest.state == "judging" and access.contest.terms.judging == "members":
+        ballots = valid_ballots(rows, access, withheld_entries(rows, access), suspended_voters(rows, access))
+        contest = view_contest(node, rows, access)
+        return web.page(
+            request, "contest_vote_end.html", rows=rows, contest=contest, ballot_count=len(ballots)
+        )
+    placings = placings_of(node, rows, access, preview=True)
     class_name, marks_each = request.query.get("class"), max(1, len(access.contest.judges))
     results, end = results_page(
         node, rows, access, start or 0, PAGE_LIMIT, preview=True, class_name=class_name

@@ -82,4 +82,5 @@ async def send_entry_decision(
         return _entry_page(
             caller.node, web, request, contest_id, entry_id, form, explain_refusal(web, request, error)
         )
-    return web.redirect(f"/contests/{contest_id}/manage")
+    is_correction = (await actions.current_contest(caller, contest_id)).contest.state == "published"
+    return web.redirect(f"/contests/{contest_id}/{'preview' if is_correction else 'manage'}")

@@ -12,7 +12,6 @@ from node.features.contests.access import (
     find_contest,
     is_in_audience,
     sees_season,
-    shown_entries,
 )
 from node.features.contests.rows import (
     BALLOTS,
@@ -27,9 +26,12 @@ from node.features.contests.rows import (
     Season,
     SeasonKey,
     all_entries,
+    published_placings,
 )
 from node.features.contests.season_commands import SEASONS_MAX
+from node.social.keys import PostKey
 from node.social.people import rfc3339
+from node.social.records import POSTS
 from node.social.visibility import muted
 from storage.rows import Reader
 
@@ -93,10 +95,15 @@ def own_seasons(rows: Reader, user: int) -> dict[int, Season]:
 
 def withheld_entries(rows: Reader, access: ContestAccess) -> tuple[int, ...]:
     """Return the entries that cannot compete, because moderators have hidden them or suspended their authors.
-    `access` is that of an organiser."""
+    A suspension does not cost a result that is already published."""
     entries = all_entries(rows, access.id)
-    shown = shown_entries(rows, access, entries)
-    return tuple(entry_id for entry_id in entries if entry_id not in shown or shown[entry_id].is_withheld)
+    posts = POSTS.get_many(rows, [PostKey(entry.photo.post) for entry in entries.values()])
+    shown = {key.post for key, post in posts.items() if post.published and not post.deleting}
+    authors = active_people(rows, {entry.author for entry in entries.values()})
+    authors.update(line.author for line in published_placings(rows, access.id))
+    return tuple(
+        key for key, entry in entries.items() if entry.photo.post not in shown or entry.author not in authors
+    )
 
 
 def suspended_voters(rows: Reader, access: ContestAccess) -> tuple[int, ...]:

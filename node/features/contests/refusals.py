@@ -11,7 +11,7 @@ REFUSALS: Final = {
     "repeated": ("conflict", "you have already entered this photo or title in this contest or season"),
     "class": ("invalid_field", "class_name: want one of the season's classes, or the one assigned to you"),
     "classes": ("invalid_field", "classes: want up to 12 different names with 1 to 40 characters"),
-    "class_used": ("conflict", "a class with entries or members can be renamed, but not removed"),
+    "class_used": ("conflict", "a used class cannot be removed; to rename it, change no other class"),
     "deadline": ("invalid_field", "deadline: want a time in the future"),
     "scale": ("invalid_field", "mark_max: want more than mark_min, and at most 100"),
     "box": ("conflict", "a contest with entries keeps its size in pixels"),
@@ -24,7 +24,6 @@ REFUSALS: Final = {
     "judge": ("invalid_field", "judge_id: want one of the contest's judges"),
     "reason": ("invalid_field", "reason: say why the entry is disqualified"),
     "member": ("invalid_field", "want members of this site who can see the season"),
-    "host": ("forbidden", "the first organiser cannot be removed by the others"),
 }
 
 

@@ -1,4 +1,4 @@
-"""Ends the marking, publishes results, and notifies the entrants."""
+"""Ends votes, publishes results, and notifies the entrants."""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -22,8 +22,9 @@ from node.features.contests.rows import (
     comments_on,
     own_entries,
     published_placings,
+    running_order,
 )
-from node.features.contests.scoring import count_votes, present_placings
+from node.features.contests.scoring import add_ballots, present_placings, valid_ballots
 from node.social.state_machine import encode
 from node.social.stored_notifications import TEXT_MAX, StoredKind, notify
 
@@ -32,7 +33,8 @@ NOTIFIED_MAX: Final = 200  # entrants per piece of work
 
 
 class EndMarking(msgspec.Struct, array_like=True, frozen=True, tag=2937):
-    """Stops judges and voters, and counts a members' vote. Refused `not_found`, `forbidden`, `conflict`."""
+    """Ends and counts a members' vote. Judges go on until the results, because their devices may still have
+    marks to send. Refused `not_found`, `forbidden`, `conflict`."""
 
     organiser: int
     contest: int
@@ -42,7 +44,7 @@ class EndMarking(msgspec.Struct, array_like=True, frozen=True, tag=2937):
 
 
 class PublishResults(EndMarking, frozen=True, tag=2938):
-    """Also ends the marking. Sent again, it publishes corrections, and notifies those whom they concern."""
+    """Also ends a vote. Sent again, it publishes corrections, and notifies those whom they concern."""
 
 
 class NotifyEntrants(msgspec.Struct, array_like=True, frozen=True, tag=2923):
@@ -57,13 +59,9 @@ def end_marking(apply: Apply, command: EndMarking) -> None:
     access = require_contest(apply, command.contest, command.organiser, organised=True)
     if access.contest.state == "open":
         raise refusal("open")
-    if access.contest.state == "judging":
-        if access.contest.terms.judging == "members":
-            TALLIES.put(
-                apply, TallyKey(access.id), count_votes(apply, access, command.withheld, command.suspended)
-            )
-        for key, _ in list(ELECTORATES.scan(apply, access.id)):
-            ELECTORATES.delete(apply, key)
+    if access.contest.state == "judging" and access.contest.terms.judging == "members":
+        ballots = valid_ballots(apply, access, command.withheld, command.suspended)
+        TALLIES.put(apply, TallyKey(access.id), add_ballots(ballots, len(running_order(apply, access.id))))
         put_contest(apply, access, replace(access.contest, state="counted"))
 
 
@@ -77,6 +75,8 @@ def publish_results(apply: Apply, command: PublishResults) -> None:
         entrants = sorted({line.author for line in {*placings} ^ {*before}})
         put_contest(apply, access, replace(access.contest, corrected_ms=apply.now))
     else:
+        for voters, _ in list(ELECTORATES.scan(apply, access.id)):
+            ELECTORATES.delete(apply, voters)
         entrants = [key.user for key, _ in ENTRANTS.scan(apply, access.id)]
         put_contest(apply, access, replace(access.contest, state="published", published_ms=apply.now))
     for key, _ in list(PLACINGS.scan(apply, access.id)):

@@ -32,7 +32,7 @@ CONTESTS_MAX: Final = 60  # of a season: one for each week
 CLASSES_MAX: Final = 12
 ORGANISERS_MAX: Final = 10
 
-ContestState = Literal["open", "judging", "counted", "published"]  # counted: judges and voters have finished
+ContestState = Literal["open", "judging", "counted", "published"]  # counted: a members' vote has ended
 Judging = Literal["judges", "members"]
 Reentry = Literal["never", "unless_awarded", "freely"]
 Award = Literal["first", "second", "third", "highly_commended", "commended", "none"]
@@ -148,7 +148,7 @@ class EntryClass(msgspec.Struct, frozen=True, omit_defaults=True):
 class Season(msgspec.Struct, frozen=True, omit_defaults=True):
     terms: SeasonTerms
     audience: str  # a group, or EVERYONE for all members. It never changes
-    organisers: tuple[int, ...]  # blocks and moderation of the first one apply to the season
+    organisers: tuple[int, ...]  # blocks and moderation of the first active one apply to the season
     classes: tuple[EntryClass, ...]
     contests: tuple[int, ...] = ()
 

@@ -170,6 +170,10 @@ def _read_table(data: bytes, languages: Sequence[Words]) -> tuple[Row, list[str]
     for index, row in enumerate(rows):
         columns = [cell and column_of(cell) for cell in row.cells]
         if "number" in columns and "mark" in columns:
+            if any(
+                {t("contests_sheet_award"), t("contests_sheet_username")} <= {*row.cells} for t in languages
+            ):
+                raise SheetFault(0, "results")  # their scores and comments are those of all judges
             remarks = "" if "comment" in columns else "comment"
             columns = [remarks if column == "remarks" else column for column in columns]
             for position, column in enumerate(columns):

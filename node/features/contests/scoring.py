@@ -52,22 +52,21 @@ def competing_entries(rows: Reader, contest_id: int, withheld: Collection[int]) 
     return {key: entry for key, entry in entries if entry.status == "entered" and key not in hidden}
 
 
-def count_votes(
+def valid_ballots(
     rows: Reader, access: ContestAccess, withheld: Collection[int], suspended: Collection[int]
-) -> Tally:
-    """Add the ballots that cover enough entries, without those of organisers and suspended accounts."""
+) -> list[bytes]:
+    """Return the ballots that cover enough entries, without those of organisers and suspended accounts."""
     order, entries = running_order(rows, access.id), competing_entries(rows, access.id, withheld)
     competing = [entry_id in entries for entry_id in order]
     own_counts = Counter(entry.author for entry in entries.values())
     barred = {*access.contest.insiders, *suspended}
-    ballots = [
+    return [
         ballot.marks
         for key, ballot in BALLOTS.scan(rows, access.id)
         if key.marker not in barred
         and len(entries) - bytes(compress(ballot.marks, competing)).count(0)
         >= marks_needed(access.contest.terms, len(entries) - own_counts[key.marker])
     ]
-    return add_ballots(ballots, len(order))
 
 
 def present_placings(rows: Reader, access: ContestAccess, withheld: Collection[int]) -> list[Placing]:

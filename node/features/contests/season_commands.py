@@ -121,7 +121,8 @@ def _check_terms(terms: SeasonTerms) -> None:
 
 
 def _renamed(classes: tuple[EntryClass, ...], names: tuple[str, ...]) -> tuple[EntryClass, ...]:
-    """Return the classes with these names. A new name in the position of a missing one renames that class."""
+    """Return the classes with these names. A new name in the position of a missing one renames that class,
+    unless classes are added or removed, which would make that a guess."""
     if (
         len({*names}) < len(names)
         or names[CLASSES_MAX:]
@@ -132,7 +133,7 @@ def _renamed(classes: tuple[EntryClass, ...], names: tuple[str, ...]) -> tuple[E
     kept = {old.name: old for old in classes if old.name in names}
     for old, name in zip_longest(classes, names):
         if old is not None and old.name not in names:
-            if name is not None and name not in kept:
+            if name is not None and name not in kept and (len(names) == len(classes) or not old.name):
                 kept[name] = replace(old, name=name)
             elif old.is_used:
                 raise refusal("class_used")
@@ -153,10 +154,8 @@ def change_season(apply: Apply, command: ChangeSeason) -> None:
 
 
 def _with_organisers(apply: Apply, command: ChangeSeason, season: Season, users: tuple[int, ...]) -> Season:
-    """Organisers keep their order. Only the first one can give up that position."""
+    """Organisers keep their order."""
     check_range("organiser_ids", len({*users}), 1, ORGANISERS_MAX)
-    if season.organisers[0] not in (*users, command.organiser):
-        raise refusal("host")
     added = [user for user in dict.fromkeys(users) if user not in season.organisers]
     for user in added:
         if not sees_season(apply, season, user):

@@ -42,7 +42,7 @@ class JudgeView(msgspec.Struct, frozen=True):
     id: str
     name: str
     token: str | None  # None: the link was revoked, or the results are published
-    path: str | None  # of the judge's page, with the token
+    path: str | None  # of the judge's page, with the token; it follows the site's address
     mark_count: int
 
 

@@ -9,6 +9,7 @@ import re
 import pytest
 
 from node.features.archives.builder import ArchiveBuilder
+from tests.node.features.contests.clubs import enter, in_days, new_contest
 from tests.node.features.stories.test_api import post_story, uploaded
 from tests.node.node_fixture import PASSWORD, picture
 
@@ -114,6 +115,8 @@ class Requests:
                 self.fields["webhook_id"] = (await self.ada.call("POST", "/v1/webhooks", json=hook))["id"]
         if path.startswith("/v1/booking/"):
             await self.prepare_event(path)
+        if path.startswith("/v1/contests"):
+            await self.prepare_contest(path, bob)
         if path == "/v1/reports":
             self.fields |= {"kind": "user", "id": bob.id, "category": "spam"}
 
@@ -130,6 +133,28 @@ class Requests:
         if "{media_id}" in path:
             added = {"post_ids": self.fields["post_ids"]}
             await self.ada.call("POST", f"/v1/albums/{self.fields['album_id']}/photos", json=added)
+
+    async def prepare_contest(self, path, other):
+        """Create a season or a contest of ada, with the judge or the entry that the route needs."""
+        ada = self.ada
+        self.fields |= {"title": "Swan", "theme": "Fog", "deadline": in_days(1), "category": "spam"}
+        if "{season_id}" in path:
+            self.fields["season_id"] = (await ada.call("POST", "/v1/contests/seasons", json={"title": "A"}))[
+                "id"
+            ]
+        if "{contest_id}" not in path:
+            return
+        contest = await new_contest(ada)
+        self.fields["contest_id"] = contest.rpartition("/")[2]
+        self.fields["judge_id"] = (await ada.call("POST", f"{contest}/judges", json={"name": "Jo"}))["id"]
+        if "{entry_id}" in path:
+            self.fields["entry_id"] = (await enter(other if "/reports" in path else ada, contest, "Duck"))[
+                "id"
+            ]
+        if path.endswith("/entries"):
+            self.fields["post_id"] = (await ada.post_photo())["id"]
+        if path.endswith(("/publish", "/end-marking")):
+            await ada.call("POST", f"{contest}/close")
 
     async def prepare_event(self, path):
         """Create an event of ada, with a booking of hers."""

@@ -95,6 +95,9 @@ def test_every_text_is_used():
         *("found_", "order_", "push_topic_", "push_from_", "seen_by_", "space_for_"),
         *("archives_item_", "archives_note_", "archives_profile_", "archives_settings_", "albums_reach_"),
         *("api_key_scope_", "app_scope_", "app_part_", "compose_corner_"),
+        *("contests_award_", "contests_no_", "contests_state_", "contests_status_", "contests_step_"),
+        *("contests_teaser_", "contests_choice_", "contests_judging_", "contests_reentry_"),
+        *("contests_sheet_", "contests_night_phase_", "contests_marking_show_"),
         *("groups_joining_", "groups_kind_", "groups_makers_"),
         *("booking_phase_", "booking_list_", "booking_none_", "booking_ask_", "booking_have_"),
         *(

@@ -16,6 +16,7 @@ import { forward, language, t } from "./words.js";
 
 const PHOTOS_KEPT_MAX = 12;
 const TYPING_MS = 800; // without a key, after which a comment is sent
+const PAUSE_MS = 1500; // after which a digit that does not continue a mark begins a new one
 
 /** Presenter remotes send PageDown and PageUp. @type {Record<string, number>} */
 export const STEPS = { ArrowRight: forward, ArrowLeft: -forward, PageDown: 1, PageUp: -1 };
@@ -60,6 +61,8 @@ export class Sheet {
   #typed = { entry: "", digits: "", before: /** @type {?number} */ (null) };
   #shownRefusals = "";
   #timer = 0;
+  #typedAt = 0;
+  #updates = 0;
 
   /** @param {HTMLElement} root @param {() => void} render */
   constructor(root, render) {
@@ -71,18 +74,32 @@ export class Sheet {
 
   /** Send what an earlier visit left, and load the entries. */
   async load() {
-    const { contest, query, chosenJudge } = this.setup;
     this.#update();
     this.queue.send();
     for (let failures = 0; ; failures += 1) {
       try {
-        this.entries = await loadEntries(`/v1/contests/${contest}/marks`, chosenJudge ? `judge_id=${chosenJudge}` : query);
+        this.entries = await this.#fetch();
         return this.#update();
       } catch (error) {
         write("saving", causeOf(error));
         await backOff(failures);
       }
     }
+  }
+
+  #fetch() {
+    const { contest, query, chosenJudge } = this.setup;
+    return loadEntries(`/v1/contests/${contest}/marks`, chosenJudge ? `judge_id=${chosenJudge}` : query);
+  }
+
+  /** Take over the changes of other devices. Without a network, the entries stay as they are. */
+  async refresh() {
+    const updates = this.#updates;
+    const entries = navigator.onLine && (await this.#fetch().catch(causeOf));
+    if (!Array.isArray(entries) || updates !== this.#updates) return; // this page's own change may be newer
+    this.entries = entries;
+    for (const { id, mark, held, comment } of entries) this.#saved[id] = { ...this.#saved[id], mark, held, comment };
+    this.render();
   }
 
   /** A refused comment stays, so that it can be corrected. @param {Entry} entry @returns {Entry} */
@@ -115,7 +132,9 @@ export class Sheet {
     if (!/^[\d.,+½]$/.test(key)) return false;
     const [scale, { mark }] = [this.setup.scale, this.current(entry)];
     const isComplete = new RegExp(`^\\d{${String(scale.at(-1)).length}}$|\\.\\d$`).test(this.#typed.digits);
-    if (this.#typed.entry !== entry.id || (isComplete && /\d/.test(key))) {
+    const isLate = Date.now() - this.#typedAt > PAUSE_MS && !scale.includes(Number(this.#typed.digits + key));
+    this.#typedAt = Date.now();
+    if (this.#typed.entry !== entry.id || ((isComplete || isLate) && /\d/.test(key))) {
       this.#typed = { entry: entry.id, digits: "", before: mark };
     }
     const digits = "+½".includes(key) ? `${Math.floor(mark ?? 0)}.5` : this.#typed.digits + key.replace(",", ".");
@@ -133,6 +152,7 @@ export class Sheet {
 
   /** @param {Change} [saved] */
   #update(saved) {
+    this.#updates += 1;
     const { changes, obstacle, unstored } = this.queue;
     const isOwn = (/** @type {Change} */ { judge }) => !judge || judge === this.setup.chosenJudge;
     // A change that has left the queue without a successor was sent by this tab or by another one.

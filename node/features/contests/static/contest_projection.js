@@ -10,6 +10,7 @@ import { t } from "./words.js";
  * @typedef {{entry?: Entry, card?: string}} Slide
  */
 
+const REFRESH_MS = 3000; // the judge may mark on another device
 /** By the digit that follows the key A. */
 const AWARDS = ["none", "first", "second", "third", "highly_commended", "commended"];
 /** @type {Record<string, string>} */
@@ -134,7 +135,15 @@ function onKey(event) {
   render();
 }
 
+/** While a phase shows its card, its slides follow the entries. */
+async function refresh() {
+  if (phase !== "winners" && !document.hidden) await sheet.refresh();
+  if (phase !== "winners" && !index) begin(phase);
+  setTimeout(refresh, REFRESH_MS);
+}
+
 sheet.load().then(() => {
+  setTimeout(refresh, REFRESH_MS);
   // A reload, or the choice of another judge, continues at the same slide.
   const [name, position] = location.hash.slice(1).split("-");
   begin(phases.includes(name) ? name : phase, (name !== "winners" && parseInt(position)) || 0);

@@ -44,6 +44,13 @@ export function causeOf(error) {
   return problemText(error);
 }
 
+/** @param {string} contest */
+const judgePrefix = (contest) => `judge-${STORED}${contest}-`;
+
+/** The changes of a contest's judges that wait on this device. @param {string} contest @returns {Change[]} */
+export const unsentChanges = (contest) =>
+  Object.keys(localStorage).flatMap((name) => (name.startsWith(judgePrefix(contest)) && recall(localStorage, name)) || []);
+
 export class MarkQueue {
   /** Why the changes wait; empty while sending works. */
   obstacle = "";
@@ -57,7 +64,8 @@ export class MarkQueue {
     this.setup = setup;
     this.onUpdate = onUpdate;
     // A member's data is deleted when somebody else signs in (device.js). That must not affect a judge.
-    this.#name = setup.linkedJudge ? `judge-${STORED}${setup.linkedJudge}` : `${STORED}marks-${setup.contest}-${me.id}`;
+    const { contest, linkedJudge } = setup;
+    this.#name = linkedJudge ? judgePrefix(contest) + linkedJudge : `${STORED}marks-${contest}-${me.id}`;
     addEventListener("storage", ({ key }) => key === this.#name && onUpdate());
     addEventListener("beforeunload", (event) => this.next && event.preventDefault());
     document.addEventListener("visibilitychange", () => this.send());

@@ -9,6 +9,7 @@ REASONS = {
     """,
     "only moderators and admins read it, and it may have to quote forbidden words": """
         Appeal.text Application.answer,email ForwardReport.text InviteAsMember.note MakeReport.text
+        EntryReported.text
         ReportMessage.text Review.text PictureChecks.text AuditEntry.subject,detail,address
     """,
     "moderators and admins write it": """
@@ -24,7 +25,8 @@ REASONS = {
     "it repeats a part of a marked text": """
         Choices.warning CreateCaptionedAlbumPost.hashtags CreatePhoto.hashtags CreatePost.hashtags
         EditPost.hashtags ImportPost.hashtags PromisePost.hashtags StorePost.hashtags ExpectForeignText.text
-        JoinGroup.topic_name OpenQueue.topic_name GroupChoices.folded_name
+        JoinGroup.topic_name OpenQueue.topic_name GroupChoices.folded_name EntryFields.folded_title
+        EntryTexts.title,description
     """,
     "others get it only inside the uploaded file, whose content is not compared": """
         PhotoDescription.creator,copyright
@@ -56,7 +58,7 @@ REASONS = {
         PhotoFacts.aperture,shutter_speed,taken,focal_length,typed Registration.scopes ReplaceKeys.purposes
         Repost.reach Result.type Review.source ServerRule.level SetFacts.names SetMarker.timeline
         SetRights.downloads SetTagRule.rule StoreLogo.pictures Terms.sale TopicSettings.readers,writers
-        CompleteJob.raw_type ReplaceVariants.raw_type StoreActor.on_web AddLogo.pictures
+        CompleteJob.raw_type ReplaceVariants.raw_type StoreActor.on_web AddLogo.pictures *.class_name
         *.audience,category,kind,language,license,mime,outcome,password_hash,placeholder,role,shows,standing
     """,
 }

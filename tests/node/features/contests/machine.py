@@ -3,8 +3,17 @@
 from node.features.contests.commands import CloseContest, CreateContest
 from node.features.contests.entry_commands import EntryFields, PutEntry
 from node.features.contests.marking_commands import MarkChange, SetMarks
+from node.features.contests.report_commands import EntryReported, ReportEntry
 from node.features.contests.result_commands import EndMarking, PublishResults
-from node.features.contests.rows import CONTESTS, ContestKey, ContestTerms, EntryPhoto, published_placings
+from node.features.contests.rows import (
+    CONTESTS,
+    ContestKey,
+    ContestTerms,
+    EntryPhoto,
+    all_entries,
+    published_placings,
+)
+from node.social.entry_photos import EntryTexts
 from node.social.validation import DAY_MS
 
 
@@ -34,6 +43,13 @@ class Show:
         changes = tuple(MarkChange(entry, int(2 * points), comment) for entry, points in marks.items())
         self.network.run(self.id, SetMarks(self.id, user, changes, **marker))
 
+    def report(self, user, entry_id):
+        """Returns the entry's post."""
+        entry = all_entries(self.network.rows, self.id)[entry_id]
+        report = EntryReported(user, False, entry.photo.post, EntryTexts(entry.title, ""), "spam", "")
+        self.network.run(user, ReportEntry(entry_id, report))
+        return entry.photo.post
+
     def publish(self, **barred):
         self.do(PublishResults, **barred)
         return {line.entry: line for line in published_placings(self.network.rows, self.id)}
@@ -53,6 +69,7 @@ def hold_contests(network, organiser, entrant, group_audience):
     entry = voted.enter(organiser)
     voted.do(CloseContest)
     voted.mark(entrant, {entry: 5})
+    voted.report(entrant, entry)
     voted.do(EndMarking)
     Show(network, organiser, audience=group_audience).do(CloseContest)
     Show(network, organiser)

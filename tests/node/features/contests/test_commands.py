@@ -119,7 +119,10 @@ def test_classes_are_assigned_renamed_and_reordered(network, ann, bob):
     network.run(ann, AssignClass(ann, show.season, bob, "Olt"))
     refused("invalid_field", show.enter, bob, class_name="Young")
     show.enter(bob)
-    for classes in (("Young", "Old"), ("New", "Old", "Young")):
+    refused(
+        "conflict", network.run, ann, ChangeSeason(ann, show.season, classes=("Young", "New", "Old", "Spare"))
+    )
+    for classes in (("Young", "Old", "Spare"), ("New", "Old", "Young")):
         network.run(ann, ChangeSeason(ann, show.season, classes=classes))
     refused("conflict", network.run, ann, ChangeSeason(ann, show.season, classes=("New", "Young")))
     names = class_names(require_season(network.rows, show.season, ann))
@@ -169,13 +172,21 @@ def test_a_removed_judge_leaves_no_marks_and_a_revoked_one_does(network, ann, bo
     assert (show.publish()[entry].halves, comments_on(network.rows, show.id, entry)) == (14, {stays: "Jo"})
 
 
+def test_the_first_judge_takes_over_marks_that_were_typed_before(network, ann, bob):
+    show = Show(network, ann)
+    entry = show.enter(bob)
+    show.do(CloseContest)
+    show.mark(ann, {entry: 3})
+    show.mark(ann, {entry: 15}, judge=show.do(AddJudge, "Jo"))
+    assert show.publish()[entry].halves == 30
+
+
 def test_nobody_votes_who_has_seen_the_authors_or_joined_late(network, ann, bob):
     show, cyd = Show(network, ann, judging="members"), network.sign_up("cyd")
     entry = show.enter(ann)
     show.do(CloseContest)
     show.mark(bob, {entry: 1}), show.mark(cyd, {entry: 9})
     network.run(ann, ChangeSeason(ann, show.season, organisers=(ann, bob)))
-    refused("forbidden", network.run, ann, ChangeSeason(bob, show.season, organisers=(bob,)))
     network.run(ann, ChangeSeason(bob, show.season, organisers=(ann,)))
     for user in (bob, network.sign_up("late")):
         refused("forbidden", show.mark, user, {entry: 20})

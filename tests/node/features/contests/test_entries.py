@@ -5,8 +5,9 @@ import time
 import pytest
 import trio
 
+from node.features.albums import upload_actions
 from tests.node.cluster_fixture import distributed_cluster
-from tests.node.features.contests.clubs import enter, in_days, send_entry
+from tests.node.features.contests.clubs import enter, in_days, new_contest, send_entry
 from tests.node.features.contests.entrants import club, entries_of, uploads_of
 from tests.node.node_fixture import picture, running
 from tests.node.web.visitors import Elements, Visitor, csrf_of
@@ -144,3 +145,28 @@ async def test_the_limit_and_the_deadline_hold_under_races_at_three_nodes(tmp_pa
             for entry in accepted:
                 assert (await session.ask("GET", entry["photo_url"])).status_code == 200
         assert len(await uploads_of(ada)) == len(await entries_of(ada, contest)) == 2
+
+
+async def test_a_replacement_that_may_still_fail_leaves_the_entry_as_it_is(node, monkeypatch):
+    ada = await node.sign_up("ada")
+    contest = await new_contest(ada)
+    entry = await enter(ada, contest, "Swan")
+    before = (await ada.ask("GET", entry["photo_url"])).content
+    monkeypatch.setattr(upload_actions, "WAIT_S_MAX", 0)
+    damaged = picture(size=(640, 480), form="PNG")[:300]
+    assert (
+        await ada.ask("POST", f"{contest}/entries/{entry['id']}/uploads", files={"photo": damaged})
+    ).is_error
+    await node.settled()
+    assert (await ada.ask("GET", entry["photo_url"])).content == before
+
+
+async def test_only_another_photo_ends_a_disqualification(node):
+    ada = await node.sign_up("ada")
+    contest = await new_contest(ada)
+    entry = f"{contest}/entries/{(await enter(ada, contest, 'Swan', picture()))['id']}"
+    await ada.call("PUT", f"{entry}/decision", json={"status": "disqualified", "reason": "Too old"})
+    for photo, status in ((picture(), "disqualified"), (picture((1, 2, 3)), "entered")):
+        assert (await ada.call("POST", f"{entry}/uploads", files={"photo": photo}))["details"][
+            "status"
+        ] == status

@@ -81,5 +81,6 @@ async def test_a_sheet_is_imported_as_a_whole_or_not_at_all(node):
     assert await marks_of(ada, contest) == [(12, "Soft", False), (13, "Calm", False)]
     path = f"{contest}/score-sheet.csv"
     sheet = (await ada.ask("GET", f"{path}?separator=tab")).content
-    assert await ada.call("PUT", path, content=sheet) == {"entry_count": 2, "skipped_numbers": []}
+    imported = await ada.call("PUT", path, content=sheet)
+    assert imported == {"entry_count": 2, "skipped_numbers": [], "replaced_marks": {}}
     assert (await ben.ask("PUT", path, content=sheet)).status_code == 403

@@ -71,6 +71,8 @@ async def test_withdrawing_keeps_a_removed_photo_for_the_appeal(node):
     _, ada, contest = await club(node)
     entry, [post] = await enter(ada, contest, "Rain"), await uploads_of(ada)
     await moderate(node, "remove", post["id"])
+    [own] = (await ada.call("GET", f"{contest}/entries"))["entries"]
+    assert own["details"]["withheld"] and (await ada.ask("GET", own["photo_url"])).status_code == 404
     await ada.call("DELETE", f"{contest}/entries/{entry['id']}")
     [decision] = (await ada.call("GET", "/v1/decisions"))["decisions"]
     (await node.admin.post(f"/v1/admin/decisions/{decision['id']}/undo")).raise_for_status()

@@ -75,6 +75,25 @@ async def test_results_follow_consent_blocks_and_the_settings_of_accounts(node):
     await ada.call("POST", f"/v1/users/{ben.id}/block"), await node.settled()
     assert await code_of(ben, "GET", contest) == "not_found"
     assert "Water" not in (await page_of(ben, "/")).text
+    await cyd.call("PATCH", f"{contest}/entries/{duck['id']}", json={"public": True})
+    assert (await node.http.get(duck["photo_url"])).status_code == 200
+    await cyd.call("POST", f"/v1/users/{ada.id}/block"), await node.settled()
+    assert (await node.http.get(duck["photo_url"])).status_code == 404
+
+
+async def test_a_suspension_costs_neither_the_season_nor_a_published_result(node):
+    ada, ben, cyd = await members(node)
+    contest, *_ = await judged(ben, ben, cyd)
+    season = (await ben.call("POST", f"{contest}/publish"))["season_id"]
+    await ben.call("PATCH", f"/v1/contests/seasons/{season}", json={"organiser_ids": [ben.id, ada.id]})
+    (await node.admin.post(f"/v1/admin/accounts/{ben.id}/suspend")).raise_for_status()
+    assert not (await ada.call("POST", f"{contest}/publish"))["corrected_at"]
+    assert await results(cyd, contest) == [("Duck", "second", 15)]
+    table = (await ada.ask("GET", f"{contest}/results.csv")).content
+    answer = await ada.ask(
+        "PUT", f"{contest}/score-sheet.csv", content=table, headers={"Content-Type": "text/csv"}
+    )
+    assert "has the results" in answer.text
 
 
 async def test_a_group_has_its_own_contest_and_voters(node):
@@ -97,10 +116,19 @@ async def test_a_group_has_its_own_contest_and_voters(node):
     assert [(await user.call("GET", contest))["can_vote"] for user in (ada, ben, cyd)] == [False, True, False]
     await mark(ben, contest, {swan["id"]: 7})
     assert await code_of(ada, "GET", f"{contest}/results?preview=true") == "conflict"
+    assert "1 ballot counts" in (await page_of(ada, f"{contest[3:]}/preview")).text
+    await ada.call("POST", f"{contest}/end-marking")
+    assert (
+        await code_of(ben, "PUT", f"{contest}/marks", marks=[{"entry_id": swan["id"], "mark": 1}])
+        == "conflict"
+    )
     await ada.call("POST", f"{contest}/publish")
     assert await results(cyd, contest) == [("Swan", "first", 7)]
     assert (await node.http.get(swan["photo_url"])).status_code == 401
     assert await code_of(ada, "DELETE", group.path) == "conflict"
+    await node.admin.post(f"{group.path}/members", json={"user_ids": [ben.id], "leader": True})
+    await ada.call("DELETE", f"{group.path}/membership"), await node.settled()
+    assert [await code_of(ada, method, contest) for method in ("GET", "DELETE")] == ["not_found"] * 2
 
 
 async def test_suspended_accounts_neither_win_nor_vote_and_moderators_delete_contests(node):
@@ -152,13 +180,18 @@ async def test_a_season_through_its_forms(node):
         refusal = await send("/contests/new", 422, deadline="2020-01-01T10:00", **terms)
         assert "in the future" in refusal and 'value="Fog"' in refusal
         for scores in ((12, 17.5, 19), (20,)):
-            contest = await send("/contests/new", deadline=in_days(2), **terms)
+            contest = await send("/contests/new", deadline=(deadline := in_days(2)), **terms)
             marks = {(await enter(ben, f"/v1{contest}", f"No. {score}"))["id"]: score for score in scores}
             await send(f"{contest}/manage", do="add_judge", name="Jo")
             await send(f"{contest}/manage", do="close")
             await mark(ada, f"/v1{contest}", marks)
-            deadline = (await ben.call("GET", f"/v1{contest}"))["deadline"]
-            await send(f"{contest}/edit", theme="Mist", deadline=deadline[:16], half_marks="on")
+            await send(
+                f"{contest}/edit",
+                theme="Mist",
+                deadline=deadline[:16],
+                shown_deadline=deadline,
+                half_marks="on",
+            )
             await send(f"{contest}/preview", do="publish", **{f"award_{min(marks)}": "commended"})
         assert await results(ben, f"/v1{contest}") == [("No. 20", "commended", 20)]
         table = (await page_of(ben, season)).text

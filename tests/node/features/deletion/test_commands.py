@@ -27,6 +27,7 @@ from node.features.booking.event_commands import CreateEvent, EndEvent, Seats
 from node.features.booking.reminder_commands import StartReminders
 from node.features.booking.rows import PlanRow
 from node.features.comments.commands import LikeComment, SetPostSwitches
+from node.features.contests.rows import all_entries
 from node.features.deletion.commands import STAGES, DeleteAccount
 from node.features.discovery.followed_tag_commands import FollowTag
 from node.features.discovery.reader_commands import ChooseFeedOrder
@@ -94,6 +95,7 @@ from storage.ids import partition_of
 from storage.part_list import PART_BYTES
 from storage.rows import Overlay
 from tests.node.features.booking.booking_fixture import SECRET, Box, terms
+from tests.node.features.contests.machine import Show, hold_contests
 from tests.node.features.guests.test_album_commands import offer
 from tests.node.features.home.test_uploads import failed_upload
 from tests.node.social.media_fixture import EVERY_TABLE, JPEG, KEPT_AFTER_DELETION, MediaNetwork, parts
@@ -192,6 +194,7 @@ def share_with_group(network, leader, applicant, new_event):
     audience = group_audience(group)
     network.run(leader, CreateAlbum(leader, AlbumChoices(title="Trip", audience=audience)))
     network.run(leader, replace(new_event, terms=terms(network.now, audience=audience)))
+    hold_contests(network, leader, applicant, audience)
 
 
 def share_albums(network, owner, other):
@@ -450,13 +453,18 @@ def test_a_deleted_post_leaves_no_row_that_names_it():
     decide(network, ben, "hide", ("comment", made))
     album = network.run(ada, CreateAlbum(ada, AlbumChoices(title="Walk")))
     upload, _ = offer(network, ada, network.run(ada, MakeFullAlbumLink(ada, album, 0, "", True, False)))
+    show = Show(network, ben)
+    entered = show.report(ben, show.enter(ada))
     network.settle()
     of_posts = {table.key for table in EVERY_TABLE if table.key.prefix(0)[2] == POST_ROWS}
     assert of_posts <= written, "this test does not write some kind of row"
     network.delete(ada, post)
     network.delete(ada, reposted)
     network.delete(ada, upload)
+    network.delete(ada, entered)
     network.settle()
+    assert not all_entries(network.rows, show.id)
+    assert all(bytes.fromhex(key)[2] != POST_ROWS for key, _ in rows_with(network.rows, entered))
     assert not rows_with(network.rows, post) and not rows_with(network.rows, upload)
     # The reposter's list and the notification keep the id, and are checked against the post when they are
     # read.

@@ -8,8 +8,8 @@ import trio
 from node.features.checks.site_checks import SiteChecks
 from node.features.contests.access import ContestAccess
 from node.features.contests.marking_actions import save_marks
-from node.features.contests.marking_api import MARKS_BYTES_MAX
 from node.features.contests.marking_commands import require_marker
+from node.features.contests.marking_requests import MARKS_BYTES_MAX
 from node.features.contests.marking_views import MarkedEntry, MarkSheet, marked_entries, open_sheet
 from node.features.contests.score_sheets import SheetFault, read_score_sheet
 from node.runtime.caller import Caller
@@ -23,6 +23,7 @@ from storage.rows import Reader
 class ImportedMarks(msgspec.Struct, frozen=True):
     entry_count: int
     skipped_numbers: tuple[int, ...]  # of entries that were withdrawn, dropped, disqualified or hidden
+    replaced_marks: dict[str, float]  # the earlier ones by number, so that an outdated sheet is noticed
 
 
 class BadSheet(Problem):
@@ -72,4 +73,10 @@ async def import_marks(
     if faults:
         raise BadSheet(faults, languages[0])
     await save_marks(caller, access, changes.values(), sheet.marker)
-    return ImportedMarks(len(changes), tuple(sorted(skipped)))
+    given = {str(change.entry): change.halves for change in changes.values()}
+    replaced = {
+        str(entry.number): entry.mark
+        for entry in entries
+        if entry.mark is not None and given.get(entry.id) not in (None, 2 * entry.mark)
+    }
+    return ImportedMarks(len(changes), tuple(sorted(skipped)), replaced)
