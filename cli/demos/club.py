@@ -1,4 +1,4 @@
-"""Fills the other pages of the demo: profiles, stories, videos, messages, an event and an album."""
+"""Fills the other pages of the demo: profiles, stories, videos, messages, an event, albums and contests."""
 
 from datetime import UTC, datetime, timedelta
 from importlib.util import find_spec
@@ -9,6 +9,7 @@ import trio
 from PIL import Image, ImageOps
 
 from cli.demos.activity import DemoActivity, DemoUser
+from cli.demos.contests import hold_contests
 
 BIOS: Final = (
     "I run the club and get up early for light.", "Mountains, mostly.", "Film at weekends, digital at work.",
@@ -33,7 +34,7 @@ class DemoClub:
         self, activity: DemoActivity, people: tuple[DemoUser, ...], posts: list[dict[str, Any]]
     ) -> None:
         self._call, self._complete, self._download = activity.call, activity.complete, activity.download
-        self._people = people
+        self._activity, self._people = activity, people
         self._by_id = {person.user.id: person for person in people}
         self._posts = posts
         self._organiser = self._author(posts[1]) if len(posts) > 1 else people[1]
@@ -50,6 +51,8 @@ class DemoClub:
         await self._talk()
         await self._share_album(await self._plan_event())
         await self._react()
+        photos = [(self._author(post), post["id"]) for post in self._posts]
+        await hold_contests(self._activity, self._people[0], photos)
         for post in self._posts[1:8:2]:
             await self._call("PUT", f"/v1/posts/{post['id']}/save", self._people[0], json={})
         await self._complete(films, [])

@@ -38,10 +38,13 @@ def test_the_feed_and_a_profile_begin_with_a_photo(visit, demo_url, device, shar
         page = browser.sign_in(READER)
         photo = page.locator(".shot img").first.bounding_box()
         assert photo["y"] < share * height
-        for selector in (":text('Welcome to the demo'):visible", ".coming", ".tray"):
+        for selector in (":text('Welcome to the demo'):visible", ".coming >> nth=0", ".tray"):
             expect(page.locator(selector)).to_be_in_viewport()
             if device is WIDE_DESK:
                 assert page.locator(selector).bounding_box()["x"] > photo["x"] + photo["width"]
+        expect(page.locator(".coming a[href*=contests] strong")).to_have_text(
+            ["Out of doors", "Open subject"]
+        )
         assert not serious_findings(page)
         page.goto(f"{demo_url}/@{PEOPLE[1]}")
         expect(page.locator(".board > *")).to_have_count(3)  # events, highlights and albums

@@ -12,7 +12,7 @@ from tests.node.web.languages import generated, in_arabic_letters, write_languag
 
 PATHS = (
     "/", "/explore", "/new", "/messages", "/notifications", "/albums", "/events", "/people", "/@bruno",
-    "/settings", "/admin", "/groups",
+    "/settings", "/admin", "/groups", "/contests", "/contests/new",
 )  # fmt: skip
 RUSSIAN = {
     "likes": {"one": "{count} лайк", "few": "{count} лайка", "many": "{count} лайков"},
