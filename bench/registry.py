@@ -94,6 +94,7 @@ BENCHMARKS: Final = (
     Benchmark("many-nodes", "bench.cases.many_nodes", 1800, needs_data=False),
     Benchmark("distributed-rows", "bench.cases.distributed_rows", 1500, needs_data=False),
     Benchmark("first-visits", "bench.cases.visits.first_visits", 5400, needs_data=False),
+    Benchmark("contests", "bench.cases.visits.contests", 1800, needs_data=False),
     Benchmark("write-scaling", "bench.cases.writes.scaling", 7200, needs_data=False),
     Benchmark("steady-state", "bench.cases.writes.steady_state", 5400, needs_data=False),
     Benchmark("replication", "bench.cases.replication", 1200, needs_data=False),

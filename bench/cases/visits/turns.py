@@ -128,18 +128,18 @@ def measure_sites(sites: Sequence[KeptSite], plan: Plan, *, only_first: bool = F
         pages = list(PAGES)
         while pages:  # the nodes are restarted when their members run out
             with ExitStack() as stack:
-                metered = _start(stack, sites, plan)
+                metered = start_sites(stack, sites, plan)
                 _measure_page(metered, pages.pop(0), plan, costs, repeats=not only_first)
                 needed = plan.warm_visits + plan.turns * plan.turn_visits
                 while pages and all(len(site.visitors.unused) >= needed for site in metered):
                     _measure_page(metered, pages.pop(0), plan, costs, repeats=not only_first)
         if not only_first:
             with ExitStack() as stack:
-                _measure_crowd(_start(stack, sites, plan), plan, costs)
+                _measure_crowd(start_sites(stack, sites, plan), plan, costs)
     return costs
 
 
-def _start(stack: ExitStack, sites: Sequence[KeptSite], plan: Plan) -> list[MeteredSite]:
+def start_sites(stack: ExitStack, sites: Sequence[KeptSite], plan: Plan) -> list[MeteredSite]:
     seed = random.getrandbits(32)  # another one each time, because Explore stores what a member has seen
     metered = [
         MeteredSite(stack.enter_context(site.running()), Visitors(manifest_of(site.data), seed), plan)
