@@ -1,4 +1,4 @@
-"""What posts know of the contests in which they are entered (`node/features/contests/`).
+"""Links posts to the contests in which they are entered (`node/features/contests/`).
 
 The photo of an entry is a private upload. It is locked, because sharing it would reveal its author to the
 judges, and an edit would change the entry after the deadline.

@@ -158,11 +158,12 @@ def use_the_zip(page, hall, contest, folder):
         expect(slideshow.locator("figure:visible")).to_contain_text(f"{number} ·")
         expect_photo(slideshow)
     sheet = folder / "score-sheet.csv"
-    sheet.write_bytes(sheet.read_bytes().replace(b"19.5", b"20"))
+    sheet.write_bytes(sheet.read_bytes().replace(b"19.5", b"20").replace(b"Sharp eye", b"Sharp"))
     page.set_input_files("#sheet", sheet)
     press(page, "Import marks")
     expect(page.locator("main")).to_contain_text("3 entries")
     expect(page.locator("main")).to_contain_text("Entry 3 had the mark 19.5")
+    expect(page.locator("main")).to_contain_text("comment on entry 1: “Sharp eye”")
     assert not serious_findings(page)
 
 

@@ -1,6 +1,6 @@
 """Imports the marks of a score sheet."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 import trio
@@ -8,7 +8,7 @@ import trio
 from node.features.checks.site_checks import SiteChecks
 from node.features.contests.access import ContestAccess
 from node.features.contests.marking_actions import save_marks
-from node.features.contests.marking_commands import require_marker
+from node.features.contests.marking_commands import MarkChange, require_marker
 from node.features.contests.marking_requests import MARKS_BYTES_MAX
 from node.features.contests.marking_views import MarkedEntry, MarkSheet, marked_entries, open_sheet
 from node.features.contests.score_sheets import SheetFault, read_score_sheet
@@ -20,10 +20,18 @@ from node.web.i18n import Words
 from storage.rows import Reader
 
 
+class ReplacedMark(msgspec.Struct, frozen=True):
+    """The earlier values that a sheet has overwritten, so that they can be restored if it was outdated."""
+
+    number: int | None
+    mark: float | None
+    comment: str
+
+
 class ImportedMarks(msgspec.Struct, frozen=True):
     entry_count: int
     skipped_numbers: tuple[int, ...]  # of entries that were withdrawn, dropped, disqualified or hidden
-    replaced_marks: dict[str, float]  # the earlier ones by number, so that an outdated sheet is noticed
+    replaced: tuple[ReplacedMark, ...]
 
 
 class BadSheet(Problem):
@@ -73,10 +81,14 @@ async def import_marks(
     if faults:
         raise BadSheet(faults, languages[0])
     await save_marks(caller, access, changes.values(), sheet.marker)
-    given = {str(change.entry): change.halves for change in changes.values()}
-    replaced = {
-        str(entry.number): entry.mark
-        for entry in entries
-        if entry.mark is not None and given.get(entry.id) not in (None, 2 * entry.mark)
-    }
-    return ImportedMarks(len(changes), tuple(sorted(skipped)), replaced)
+    return ImportedMarks(len(changes), tuple(sorted(skipped)), tuple(_replaced(entries, changes.values())))
+
+
+def _replaced(entries: Iterable[MarkedEntry], changes: Iterable[MarkChange]) -> Iterator[ReplacedMark]:
+    by_id = {int(entry.id): entry for entry in entries}
+    for change in changes:
+        entry = by_id[change.entry]
+        mark = None if change.halves is None or change.halves / 2 == entry.mark else entry.mark
+        comment = "" if change.comment in (None, entry.comment) else entry.comment
+        if mark is not None or comment:
+            yield ReplacedMark(entry.number, mark, comment)

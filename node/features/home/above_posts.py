@@ -1,5 +1,4 @@
-"""What stands above the posts on the first page of a feed or a profile: announcements, events, contests
-and albums."""
+"""Reads the announcements, events, contests and albums that stand above a feed or a profile."""
 
 from typing import Final
 

@@ -274,7 +274,7 @@ class ReportView(msgspec.Struct, frozen=True):
     id: str
     category: str
     at: str
-    # What became of it: "" while nobody decided; "gone" if it does not exist any more. That of a contest's
+    # The answer is "" until a decision, and "gone" if the subject was deleted. That for a contest's
     # entry stays "sent", because the decision could reveal the author.
     answer: Literal["", "upheld", "rejected", "gone", "sent"]
 

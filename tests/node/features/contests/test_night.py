@@ -82,5 +82,5 @@ async def test_a_sheet_is_imported_as_a_whole_or_not_at_all(node):
     path = f"{contest}/score-sheet.csv"
     sheet = (await ada.ask("GET", f"{path}?separator=tab")).content
     imported = await ada.call("PUT", path, content=sheet)
-    assert imported == {"entry_count": 2, "skipped_numbers": [], "replaced_marks": {}}
+    assert imported == {"entry_count": 2, "skipped_numbers": [], "replaced": []}
     assert (await ben.ask("PUT", path, content=sheet)).status_code == 403

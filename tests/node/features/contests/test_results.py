@@ -96,6 +96,15 @@ async def test_a_suspension_costs_neither_the_season_nor_a_published_result(node
     assert "has the results" in answer.text
 
 
+async def test_an_outdated_score_sheet_returns_what_it_replaces(node):
+    ada, ben, cyd = await members(node)
+    contest, swan, _ = await judged(ada, ben, cyd)
+    sheet = (await ada.ask("GET", f"{contest}/score-sheet.csv")).content
+    await mark(ada, contest, {swan["id"]: 19}, comment="On second thought")
+    [old] = (await ada.call("PUT", f"{contest}/score-sheet.csv", content=sheet))["replaced"]
+    assert (old["mark"], old["comment"]) == (19, "On second thought")
+
+
 async def test_a_group_has_its_own_contest_and_voters(node):
     ada, ben, cyd = await members(node)
     group = await new_group(node, ada, ben, joining="open")
