@@ -2,14 +2,14 @@
 
 import math
 from functools import lru_cache
-from pathlib import Path
-from typing import Any
 
 import numpy
-import onnxruntime
 from PIL import Image
 
 from node.features.checks.jobs import Classify, Scores
+from node.images.onnx_sessions import open_session
+
+_session = lru_cache(1)(open_session)
 
 
 def classify(job: Classify) -> Scores:
@@ -23,13 +23,6 @@ def classify(job: Classify) -> Scores:
         pixels = pixels.transpose(2, 0, 1)
     scores = session.run(None, {model_input.name: pixels[None]})[0]
     return Scores(_as_shares([float(value) for value in numpy.ravel(scores)]))
-
-
-@lru_cache(1)
-def _session(model: Path) -> Any:
-    options = onnxruntime.SessionOptions()
-    options.intra_op_num_threads = options.inter_op_num_threads = 1
-    return onnxruntime.InferenceSession(str(model), options, providers=["CPUExecutionProvider"])
 
 
 def _as_shares(values: list[float]) -> tuple[float, ...]:
