@@ -83,6 +83,10 @@ SECTIONS: Final[dict[str, dict[str, tuple[str, str]]]] = {
         "cluster": ("cli.operator.cluster:cluster", "Create and manage a cluster."),
         "keys": ("cli.operator.signing_keys:keys", "Manage API keys, signing keys and the cluster's secret."),
         "media": ("cli.admin.dead_letters:media", "Retry failed photos and videos, or remake old ones."),
+        "picture-search": (
+            "cli.operator.picture_search:picture_search",
+            "Manage the model that recognises what pictures show.",
+        ),
         "dead-letters": (
             "cli.admin.dead_letters:dead_letters",
             "Retry or drop refused messages between partitions.",

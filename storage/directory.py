@@ -15,6 +15,7 @@
     cache/              copies of blobs that other nodes store, see storage/blob_cache.py, and other data
                         that the node can rebuild, such as the search index
     staging/ work/      uploads and variants in progress; emptied at start
+    picture-search/     the model that the operator installed
     keys/               signing keys, the cluster's secret, the admin token, TLS certificate
 
 If a node is restored from an old copy of its directory, its peers notice: they remember a higher number of
@@ -50,12 +51,13 @@ FOLDERS = ("journal", "shards", "blobs", "staging", "keys", "quarantine", "work"
 _IDENTITY, _BOOTS, _LOCK, _RESERVE, _NEW_SUFFIX = "node.json", "boots", "lock", "reserve", ".new"
 _CLUSTER, _FINGERPRINT, JOURNAL_STATE = "cluster.json", "secret.fingerprint", "journal.state"
 ORIGIN = "origin.json"
+PICTURE_SEARCH = "picture-search"  # a folder, which may exist before the first start
 # Files that are written under a new name and then renamed. After a crash, the new name may still exist.
 _REPLACED = (_IDENTITY, _BOOTS, _CLUSTER, _FINGERPRINT, JOURNAL_STATE, ORIGIN)
 _OURS = {
     *_REPLACED,
     *(name + _NEW_SUFFIX for name in _REPLACED),
-    *(_LOCK, _RESERVE, "crash", "stopped"),
+    *(_LOCK, _RESERVE, "crash", "stopped", PICTURE_SEARCH),
     *(path.name for path in kept_for_starts(Path(_RESERVE))),
     *FOLDERS,
 }
@@ -128,11 +130,7 @@ class DataDirectory:
         """
         path = path.absolute()  # worker processes have another working directory
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
-        foreign = sorted({entry.name for entry in contents(path)} - _OURS)
-        if foreign and not (path / _IDENTITY).exists():
-            if UNFINISHED_RESTORE in foreign:
-                raise DirectoryForeign(f"the restore into {path} has not finished: repeat its command")
-            raise DirectoryForeign(f"{path} is not a data directory: it contains {', '.join(foreign[:5])}")
+        require_data_directory(path)
         lock = _lock(path)
         try:
             release_reserve(path / _RESERVE, START_BYTES)
@@ -182,6 +180,15 @@ class DataDirectory:
         self, kind: type[BaseException] | None, value: BaseException | None, trace: TracebackType | None
     ) -> None:
         self.close()
+
+
+def require_data_directory(path: Path) -> None:
+    """Raise DirectoryForeign unless the folder is a data directory, or can become one. Takes no lock."""
+    foreign = sorted({entry.name for entry in contents(path)} - _OURS)
+    if foreign and not (path / _IDENTITY).exists():
+        if UNFINISHED_RESTORE in foreign:
+            raise DirectoryForeign(f"the restore into {path} has not finished: repeat its command")
+        raise DirectoryForeign(f"{path} is not a data directory: it contains {', '.join(foreign[:5])}")
 
 
 def check_file_system(path: Path) -> None:

@@ -412,6 +412,17 @@ def test_only_the_guarded_client_calls_urls_of_users():
     }
 
 
+def test_libraries_with_telemetry_are_imported_only_where_it_is_switched_off():
+    importers = {"onnxruntime": set(), "huggingface_hub": set()}
+    for path in SOURCES:
+        for library in importers.keys() & {module.split(".")[0] for module, _ in imports(path)}:
+            importers[library].add(path)
+    assert importers == {
+        "onnxruntime": {"node/images/onnx_sessions.py"},
+        "huggingface_hub": {"cli/operator/model_download.py"},
+    }
+
+
 def impurities(path):
     wrong = []
     for module, line in imports(path):

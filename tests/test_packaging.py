@@ -63,7 +63,8 @@ def test_the_image_contains_exactly_the_files_that_the_dockerfile_copies():
 
 def test_every_imported_package_is_required_with_a_lower_bound():
     required = {
-        pin.partition("==")[0].lower().replace("_", "-") for pin in pins(("video", "jxl", "classifier"))
+        pin.partition("==")[0].lower().replace("_", "-")
+        for pin in pins(("video", "jxl", "classifier", "picture-search"))
     }
     distributions = packages_distributions()
     for folder in OURS[:-1]:

@@ -35,6 +35,7 @@ FEATURES: Final = (
     "scores",
     "booking",
     "discovery",
+    "picture_search",
     "community",
     "group_pages",
     "atom",

@@ -15,6 +15,7 @@ UNLOADED = (
     *("httpx", "httpcore", "anyio", "rich", "pygments", "jwt", "nacl", "fido2", "segno", "smtplib", "quart"),
     *("werkzeug", "cryptography.x509", "cryptography.hazmat.primitives.serialization"),
     *("PIL", "pillow_heif", "av", "numpy", "onnxruntime", "cramjam", "crc32c", "tifffile", "imagecodecs"),
+    *("onnx", "sentencepiece", "safetensors", "huggingface_hub"),
     *("node.features.kafka.connection", "node.simulation", "cluster.simulation", "cli.admin", "cli.user"),
 )
 PROGRAM = """

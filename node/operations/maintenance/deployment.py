@@ -15,6 +15,14 @@ EXTRAS: Final = {
     "video": ("av>=18,<19",),
     "jxl": ("pillow-jxl-plugin>=1.3.8",),
     "classifier": ("onnxruntime>=1.20",),
+    "picture-search": (
+        "onnxruntime>=1.20",
+        "onnx>=1.18",
+        "sentencepiece>=0.2.1",
+        "safetensors>=0.6.2",
+        "huggingface_hub>=2.9",
+        "tqdm>=4.67",
+    ),
 }
 IMAGE_MARKER: Final = Path(sys.prefix, "is-image")  # the Dockerfile creates it
 LOCKS: Final = (  # in a checkout, and where pip installs it

@@ -1,0 +1,1 @@
+"""Search by what a picture shows."""

@@ -1,0 +1,1 @@
+"""Installs and runs the model that turns photos and queries into vectors."""

@@ -1,0 +1,35 @@
+"""Finds the installed model in a data directory. This needs none of the optional packages."""
+
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from storage.directory import PICTURE_SEARCH
+
+FORMAT: Final = 1  # of the converted files; a model in another format counts as not installed
+MANIFEST: Final = "manifest.json"
+TEXT_GRAPH: Final = "text.onnx"
+VISION_GRAPH: Final = "vision.onnx"
+TOKEN_VECTORS: Final = "tokens.bin"  # one row of `vectors.row_type` for each token
+
+
+class Manifest(msgspec.Struct, frozen=True):
+    format: int
+    repository: str
+    revision: str
+    digests: dict[str, str]  # SHA-256 of all other files, by name
+
+
+def model_folder(data: Path) -> Path:
+    """Invariant: this folder is complete or absent."""
+    return data / PICTURE_SEARCH / "model"
+
+
+def installed_model(data: Path) -> Manifest | None:
+    """Return the manifest; None if it is missing, unreadable or of another format."""
+    try:
+        manifest = msgspec.json.decode((model_folder(data) / MANIFEST).read_bytes(), type=Manifest)
+    except (OSError, ValueError):
+        return None
+    return manifest if manifest.format == FORMAT else None

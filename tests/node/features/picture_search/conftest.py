@@ -1,0 +1,33 @@
+"""A tiny model, and the command that installs it."""
+
+import pytest
+from click.testing import CliRunner
+
+from bench.content.tiny_model import write_tiny_model
+from cli.main import main
+
+
+@pytest.fixture
+def source(tmp_path):
+    return tmp_path / "Modell für Bilder"
+
+
+@pytest.fixture
+def release(source):
+    return write_tiny_model(source)
+
+
+@pytest.fixture
+def data(tmp_path):
+    return tmp_path / "data"
+
+
+@pytest.fixture
+def command(release, data, monkeypatch):
+    """Runs `heliograph picture-search …` with the tiny model as the pinned one."""
+    monkeypatch.setattr("cli.operator.picture_search.SIGLIP", release)
+    monkeypatch.setenv("HELIOGRAPH_DATA", str(data))
+    monkeypatch.setenv("HELIOGRAPH_STORAGE_RESERVE_BYTES", "0")
+    return lambda *words: CliRunner().invoke(
+        main, ["picture-search", *map(str, words)], catch_exceptions=False
+    )
