@@ -45,7 +45,7 @@ class Graph:
         """Add a node and return its output. Inputs other than names become constants."""
         names = [value if isinstance(value, str) else self._constant(value) for value in inputs]
         output = f"{operator}_{len(self._nodes)}"
-        self._nodes.append(onnx.helper.make_node(operator, names, [output], **attributes))
+        self._nodes.append(onnx.helper.make_node(operator, names, [output], name=output, **attributes))
         return output
 
     def exact_linear(self, tokens: str | Floats, weight: Floats, bias: Floats) -> str:
