@@ -1,6 +1,7 @@
 """Downloads a model from Hugging Face. This is part of the command line, so that no node can import it."""
 
 import os
+import re
 from pathlib import Path
 from typing import Any
 
@@ -53,4 +54,5 @@ def download(release: Release, into: Path, advance: Advance) -> None:
                 raise
             cause = error.__cause__ or error
             reason = str(cause).strip().partition("\n")[0] or type(cause).__name__
+            reason = re.sub(r"//[^/\s]*@", "//", reason)  # a mirror's URL may have a password
             raise DownloadFailed(f"{file.name} could not be downloaded: {reason}") from error

@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
 from functools import partial
-from importlib.util import find_spec
+from importlib import import_module
 from pathlib import Path
 from typing import Any, Final
 
@@ -19,7 +19,6 @@ from cli.client.output import (
     DENIED,
     NOT_FOUND,
     UNREACHABLE,
-    ProgressBar,
     fail,
     json_option,
     note,
@@ -30,10 +29,16 @@ from cli.operator.config import loaded
 from node.features.picture_search.model import installer
 from node.features.picture_search.model.files import model_folder
 from node.features.picture_search.model.release import SIGLIP
-from storage.directory import DirectoryForeign
+from storage.directory import DirectoryForeign, has_identity
 from storage.space import is_no_space
 
 EXTRA: Final = "picture-search"
+MODULES_WITH_EXTRA: Final = (
+    "cli.operator.model_download",
+    "node.features.picture_search.model.conversion",
+    "node.features.picture_search.model.reference",
+)
+ENDING_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 LINE_BYTES: Final = 256 << 20  # between two lines of progress, without a terminal
 
 
@@ -64,16 +69,18 @@ def install(folder: Path | None, data: Path, as_json: bool) -> None:
     from cli.operator.model_download import DownloadFailed, download
 
     try:
-        with _as_failures(data), progress() as bar:
+        with _as_failures(data), ExitStack() as bars:
             is_new = installer.install(
                 data,
                 SIGLIP,
                 folder or download,
-                partial(_begin_step, bar),
+                partial(_begin_step, bars),
                 reserve_bytes=settings.storage.reserve_bytes,
             )
     except DownloadFailed as error:
         fail(f"{error}\nTry again, or download the model on another machine and use --from.", UNREACHABLE)
+    if not has_identity(data):
+        note(f"no node has run in {data.absolute()} yet")
     path = str(model_folder(data).absolute())
     result = {"model": SIGLIP.repository, "revision": SIGLIP.revision, "folder": path, "changed": is_new}
     print_result(
@@ -100,18 +107,20 @@ def _settings_of(data: Path) -> Any:
 
 
 def _require_packages(settings: Any) -> None:
-    from node.operations.maintenance.deployment import EXTRAS, deployment_of
+    from node.operations.maintenance.deployment import deployment_of
 
-    names = (requirement.partition(">=")[0] for requirement in EXTRAS[EXTRA])
-    if missing := [name for name in names if find_spec(name) is None]:
-        advice = deployment_of(settings).install(EXTRA)
-        fail(f"the extra {EXTRA} is not installed (missing: {', '.join(missing)}); {advice}")
+    try:
+        for module in MODULES_WITH_EXTRA:
+            import_module(module)
+    except ImportError as error:
+        fail(f"the extra {EXTRA} is missing or broken ({error}); {deployment_of(settings).install(EXTRA)}")
 
 
-def _begin_step(bar: ProgressBar, name: str, total_bytes: int) -> Callable[[int], None]:
+def _begin_step(bars: ExitStack, name: str, total_bytes: int) -> Callable[[int], None]:
     """Show a step as a bar on a terminal, and otherwise as lines."""
-    done_bytes = 0
+    bars.close()  # first, because an open bar replaces stderr
     show_line = note if not sys.stderr.isatty() else lambda _text: None
+    bar, done_bytes = bars.enter_context(progress()), 0
 
     def advance(byte_count: int) -> None:
         nonlocal done_bytes
@@ -125,13 +134,20 @@ def _begin_step(bar: ProgressBar, name: str, total_bytes: int) -> Callable[[int]
     return advance
 
 
+def _interrupt_once(*_: object) -> None:
+    """Further signals are ignored, because they would interrupt the deletion of unfinished files."""
+    for number in ENDING_SIGNALS:
+        signal.signal(number, signal.SIG_IGN)
+    raise KeyboardInterrupt
+
+
 @contextmanager
 def _as_failures(data: Path) -> Iterator[None]:
     """Turn errors into one line. Signals act like Ctrl-C, so that unfinished files are deleted."""
     with ExitStack() as stack:
-        for number in (signal.SIGTERM, signal.SIGHUP):
-            if signal.getsignal(number) is signal.SIG_DFL:  # `nohup` ignores SIGHUP
-                stack.callback(signal.signal, number, signal.signal(number, signal.default_int_handler))
+        for number in ENDING_SIGNALS:
+            if signal.getsignal(number) is not signal.SIG_IGN:  # `nohup` ignores SIGHUP
+                stack.callback(signal.signal, number, signal.signal(number, _interrupt_once))
         try:
             yield
         except KeyboardInterrupt:

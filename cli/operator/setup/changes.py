@@ -9,6 +9,7 @@ from pathlib import Path
 
 from cli.client.output import USAGE, fail
 from cli.operator.setup.systemd import NAME, User
+from storage.directory import PICTURE_SEARCH
 from storage.system_entries import contents, walk
 
 
@@ -100,7 +101,7 @@ class Folder:
             fail(f"{self.path} is not a folder", USAGE)
         if not user or self.path.stat().st_uid == user.uid:
             return ""
-        names = {entry.name for entry in contents(self.path)}
+        names = {entry.name for entry in contents(self.path)} - {PICTURE_SEARCH}
         if names and self.marker not in names:
             fail(f"{self.path} has other files; choose an empty folder, such as {self.path / NAME}", USAGE)
         return f"give the folder {self.path} to the user {NAME}"

@@ -39,6 +39,7 @@ from node.social.blob_references import blob_partition
 from storage import origin
 from storage.blobs import BlobMismatch, Blobs, BlobsFull
 from storage.directory import (
+    PICTURE_SEARCH,
     UNFINISHED_RESTORE,
     DataDirectory,
     DirectoryInUse,
@@ -116,7 +117,7 @@ def restore(
 
 
 def _entries(folder: Path) -> list[Path]:
-    return [path for path in contents(folder) if path.name != UNFINISHED_RESTORE]
+    return [path for path in contents(folder) if path.name not in (UNFINISHED_RESTORE, PICTURE_SEARCH)]
 
 
 def _prepare(backup: Backup, data: Path) -> Path:

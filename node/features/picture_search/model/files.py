@@ -5,6 +5,7 @@ from typing import Final
 
 import msgspec
 
+from node.features.picture_search.model.release import TOKENIZER
 from storage.directory import PICTURE_SEARCH
 
 FORMAT: Final = 1  # of the converted files; a model in another format counts as not installed
@@ -12,6 +13,7 @@ MANIFEST: Final = "manifest.json"
 TEXT_GRAPH: Final = "text.onnx"
 VISION_GRAPH: Final = "vision.onnx"
 TOKEN_VECTORS: Final = "tokens.bin"  # one row of `vectors.row_type` for each token
+MODEL_FILES: Final = (MANIFEST, TOKENIZER, TOKEN_VECTORS, TEXT_GRAPH, "text.bin", VISION_GRAPH, "vision.bin")
 
 
 class Manifest(msgspec.Struct, frozen=True):

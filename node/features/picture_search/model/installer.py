@@ -14,13 +14,22 @@ from typing import Final
 
 import msgspec
 
-from node.features.picture_search.model.files import FORMAT, MANIFEST, Manifest, installed_model, model_folder
+from node.features.picture_search.model.files import (
+    FORMAT,
+    MANIFEST,
+    MODEL_FILES,
+    Manifest,
+    installed_model,
+    model_folder,
+)
 from node.features.picture_search.model.release import Release, SourceFile
 from storage.directory import PICTURE_SEARCH, require_data_directory, sync_directory, write_durably
 from storage.ownership import give_back
 from storage.space import measure, mib
 from storage.system_entries import contents
 
+UNFINISHED: Final = "unfinished"
+DOWNLOAD, CONVERTED, REPLACED = "download", "converted", "replaced"  # within UNFINISHED
 READ_BYTES: Final = 4 << 20
 POINTER_BYTES_MAX: Final = 1024  # of the file that Git leaves in place of a large one
 
@@ -40,26 +49,28 @@ def install(
 
     `reserve_bytes` stay free, so that the node keeps accepting writes. Raises InstallFailed,
     DirectoryForeign, OSError, and the errors of the download."""
+    if isinstance(source, Path) and source.resolve().is_relative_to(data.resolve() / PICTURE_SEARCH):
+        raise InstallFailed(f"the installation would delete {source}; move it elsewhere")
     with _locked(data) as work:
         if _is_intact(data, release):
             return False
         download_bytes = 0 if isinstance(source, Path) else release.source_bytes
-        _require_space(work.parent, download_bytes + release.converted_bytes, reserve_bytes)
+        _require_space(data, download_bytes + release.converted_bytes, reserve_bytes)
         work.mkdir(mode=0o700)
         if isinstance(source, Path):
             folder = _snapshot_in(source, release)
         else:
-            folder = work / "download"
+            folder = work / DOWNLOAD
             source(release, folder, begin("downloading", download_bytes))
         advance = begin("verifying", release.source_bytes)
         for file in release.files:
             _verify(folder / file.name, file, release, advance)
-        converted = work / "converted"
+        converted = work / CONVERTED
         _convert_and_check(folder, converted, release, begin)
         _write_manifest(converted, release)
         give_back(converted, data.stat())
         with suppress(FileNotFoundError):
-            model_folder(data).rename(work / "replaced")
+            model_folder(data).rename(work / REPLACED)
         converted.rename(model_folder(data))
         sync_directory(work.parent)
     return True
@@ -82,7 +93,9 @@ def remove(data: Path) -> bool:
 def _locked(data: Path) -> Iterator[Path]:
     """Keep other installations out. Yields the path of the work folder, which is deleted before and after."""
     home = data / PICTURE_SEARCH
-    data.mkdir(mode=0o700, parents=True, exist_ok=True)
+    if not data.exists():
+        data.mkdir(mode=0o700, parents=True, exist_ok=True)
+        give_back(data, data.absolute().parent.stat())
     require_data_directory(data)
     if home.is_symlink():  # root must not work where the node's user points it
         raise InstallFailed(f"{home} is a link; to use another disk, mount it there")
@@ -95,11 +108,21 @@ def _locked(data: Path) -> Iterator[Path]:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             raise InstallFailed(f"another command is changing {home}; wait until it ends") from None
-        work = home / "unfinished"
+        work = home / UNFINISHED
+        _require_only(home, (UNFINISHED, model_folder(data).name))
+        _require_only(model_folder(data), MODEL_FILES)
+        _require_only(work, (DOWNLOAD, CONVERTED, REPLACED, *MODEL_FILES))
         _delete(work)
         stack.callback(_delete, work)
         give_back(home, data.stat())
         yield work
+
+
+def _require_only(folder: Path, names: tuple[str, ...]) -> None:
+    """Refuse a folder with the operator's own files, which would be deleted or change their owner."""
+    for path in contents(folder) if folder.is_dir() and not folder.is_symlink() else ():
+        if path.name not in names:
+            raise InstallFailed(f"{path} is not part of an installed model; move it elsewhere")
 
 
 def _delete(folder: Path) -> None:
@@ -119,12 +142,14 @@ def _is_intact(data: Path, release: Release) -> bool:
         return False
 
 
-def _require_space(folder: Path, needed_bytes: int, reserve_bytes: int) -> None:
+def _require_space(data: Path, needed_bytes: int, reserve_bytes: int) -> None:
+    folder = data / PICTURE_SEARCH
     free_bytes = measure(folder).free_bytes
     if free_bytes < needed_bytes + reserve_bytes:
+        advice = ", or `remove` the damaged or outdated model first" if model_folder(data).exists() else ""
         raise InstallFailed(
             f"the disk of {folder} has {mib(free_bytes)} free, but the installation needs "
-            f"{mib(needed_bytes)}, and the node a reserve of {mib(reserve_bytes)}; free some space"
+            f"{mib(needed_bytes)}, and the node a reserve of {mib(reserve_bytes)}; free some space{advice}"
         )
 
 

@@ -6,6 +6,7 @@ import signal
 import subprocess
 import sys
 import threading
+from contextlib import ExitStack
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
@@ -33,7 +34,7 @@ class HubHandler(BaseHTTPRequestHandler):
         hub.requests.append((self.path, self.headers["Authorization"]))
         body = hub.files.get(self.path.removeprefix(hub.prefix), b"")
         start = int(self.headers.get("Range", "bytes=0-").removeprefix("bytes=").rstrip("-"))
-        self.send_response(403 if not body else 206 if start else 200)
+        self.send_response(404 if not body else 206 if start else 200)
         self.send_header("Content-Length", str(len(body) - start))
         self.send_header("ETag", f'"{len(body)}"')
         self.send_header("X-Repo-Commit", hub.revision)
@@ -76,7 +77,17 @@ def home(tmp_path):
 def start(hub, release, data, home):
     words = [sys.executable, "-c", WITH_RELEASE, "--data", data, pickle.dumps(release).hex()]
     environment = {"HOME": str(home), "HF_ENDPOINT": f"http://127.0.0.1:{hub.server_port}"}
-    return lambda: subprocess.Popen(words, env=environment, stderr=subprocess.PIPE, text=True)
+
+    def run(**variables):
+        variables = environment | {"HELIOGRAPH_STORAGE_RESERVE_BYTES": "0"} | variables
+        process = stack.enter_context(
+            subprocess.Popen(words, env=variables, stderr=subprocess.PIPE, text=True)
+        )
+        stack.callback(process.kill)
+        return process
+
+    with ExitStack() as stack:
+        yield run
 
 
 def finish(process, exit_code):
@@ -96,7 +107,7 @@ def test_only_the_pinned_files_are_requested_and_a_broken_connection_is_retried(
 
 @pytest.mark.parametrize(
     ("copies", "exit_code", "reason"),
-    [(0, UNREACHABLE, "403"), (1, FAILED, "wrong checksum"), (2, UNREACHABLE, "more bytes")],
+    [(0, UNREACHABLE, "404"), (1, FAILED, "wrong checksum"), (2, UNREACHABLE, "more bytes")],
 )
 def test_a_refused_or_wrong_download_leaves_nothing(hub, start, data, copies, exit_code, reason):
     hub.files[WEIGHTS] = bytes(copies * len(hub.files[WEIGHTS]))
@@ -115,3 +126,9 @@ def test_an_interrupted_installation_can_be_repeated(hub, start, data, number):
     assert os.listdir(data / PICTURE_SEARCH) == (["unfinished"] if is_killed else [])
     finish(start(), 0)
     assert os.listdir(data / PICTURE_SEARCH) == ["model"]
+
+
+def test_the_password_of_a_mirror_is_not_printed(hub, start):
+    hub.files.clear()
+    printed = finish(start(HF_ENDPOINT=f"http://ann:sesame@127.0.0.1:{hub.server_port}"), UNREACHABLE)
+    assert "127.0.0.1" in printed and "sesame" not in printed

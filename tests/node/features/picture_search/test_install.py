@@ -9,6 +9,7 @@ import pytest
 from msgspec.structs import replace
 
 from bench.content.tiny_model import write_tiny_model
+from cli.operator.setup.changes import Folder, User
 from node.features.picture_search.model.files import MANIFEST, installed_model, model_folder
 from node.features.picture_search.model.installer import InstallFailed, install
 from node.features.picture_search.model.reference import least_cosine
@@ -37,7 +38,8 @@ def test_the_model_is_installed_once_and_removed_while_a_node_has_the_directory(
 
 
 def test_a_node_starts_in_a_directory_that_has_only_the_model(command, source, data):
-    command("install", "--from", source)
+    assert "no node has run" in command("install", "--from", source).stderr
+    assert "give the folder" in Folder(data, "node.json").difference(User(4321, 4321))
     with DataDirectory.open(data, now=0):
         assert installed_model(data)
 
@@ -143,17 +145,30 @@ def test_removing_a_linked_model_keeps_its_files(command, source, data):
 
 
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
-def test_root_installs_for_the_owner_of_the_directory(command, source, data):
+@pytest.mark.parametrize("below", [".", "new"])
+def test_root_installs_for_the_owner_of_the_directory(command, source, data, below):
     data.mkdir()
     os.chown(data, 4321, 4321)
-    assert command("install", "--from", source).exit_code == 0
+    assert command("install", "--from", source, "--data", data / below).exit_code == 0
     assert {path.stat().st_uid for path in data.rglob("*")} == {4321}
 
 
 def test_missing_packages_are_named_with_the_command_that_adds_them(command, source, data, monkeypatch):
     monkeypatch.setitem(sys.modules, "sentencepiece", None)
+    for name in ("reference", "encoders"):
+        monkeypatch.delitem(sys.modules, f"node.features.picture_search.model.{name}")
     result = command("install", "--from", source)
     assert (
-        result.exit_code == 1 and "missing: sentencepiece" in result.stderr and "pip install" in result.stderr
+        result.exit_code == 1
+        and "import of sentencepiece" in result.stderr
+        and "pip install" in result.stderr
     )
     assert not data.exists()
+
+
+@pytest.mark.parametrize("name", ["model", "unfinished", "other"])
+def test_the_operators_own_files_are_never_deleted(command, source, data, name):
+    own = shutil.copytree(source, data / PICTURE_SEARCH / name)
+    for words in (["install", "--from", own], ["install", "--from", source], ["remove"]):
+        assert "move it elsewhere" in command(*words).stderr
+    assert (own / WEIGHTS).exists()

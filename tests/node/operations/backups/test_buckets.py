@@ -216,6 +216,7 @@ async def test_an_interrupted_restore_continues_and_no_node_starts_on_it(tmp_pat
         await backup(store, "create", "--data", node.data)
     last, data, read = names(store, "backups/encrypted/")[0], tmp_path / "volume", []
     (data / "lost+found").mkdir(parents=True)
+    (data / "picture-search/model").mkdir(parents=True)
     store.fault = lambda request: error(503, "SlowDown") if request.path.endswith(last) else None
     assert "repeat the command" in (await backup(store, "restore", "--data", data, status=1)).output
     with pytest.raises(DirectoryForeign, match="has not finished"):
@@ -223,6 +224,7 @@ async def test_an_interrupted_restore_continues_and_no_node_starts_on_it(tmp_pat
     kept = len(list(data.glob("*/*/blobs/*/*/*")))
     store.fault = lambda request: read.append(request.path)
     await backup(store, "restore", "--data", data)
+    assert (data / "picture-search/model").exists()
     assert not any("shards" in path for path in read) and not (data / "unfinished-restore").exists()
     assert sum("encrypted/" in path for path in read) == len(names(store, "backups/encrypted/")) - kept
     async with running(data) as node:
