@@ -25,6 +25,7 @@ from pathlib import Path
 import msgspec
 
 from node.features.checks.jobs import CheckJob, CheckResult, Classify, IndexHashes, ReadHashes
+from node.features.picture_search.jobs import Encoded, EncodePicture
 from node.features.video.jobs import (
     CopySegment,
     CopyStreams,
@@ -57,7 +58,7 @@ PR_SET_PDEATHSIG = 1  # linux/prctl.h
 PR_SET_NO_NEW_PRIVS = 38
 
 
-AnyJob = Job | VideoJob | CheckJob
+AnyJob = Job | VideoJob | CheckJob | EncodePicture
 
 
 _job_decoder: msgspec.msgpack.Decoder[AnyJob] = msgspec.msgpack.Decoder(AnyJob, dec_hook=path_from_wire)
@@ -93,7 +94,7 @@ def renew_cpu(cpu_s: int) -> None:
     resource.setrlimit(resource.RLIMIT_CPU, (math.ceil(_cpu_used()) + cpu_s, hard))
 
 
-def function_of(job: AnyJob) -> Callable[[], Result | VideoResult | CheckResult]:
+def function_of(job: AnyJob) -> Callable[[], Result | VideoResult | CheckResult | Encoded]:
     """The function that carries out a job. It is imported here because a worker without a job should stay
     small, and the node imports this module too."""
     match job:
@@ -153,6 +154,10 @@ def function_of(job: AnyJob) -> Callable[[], Result | VideoResult | CheckResult]
             from node.features.checks.model_worker import classify
 
             return partial(classify, job)
+        case EncodePicture():
+            from node.features.picture_search.vector_worker import encode_picture
+
+            return partial(encode_picture, job)
 
 
 def work(jobs: int, answers: int, cpu_s: int) -> int:

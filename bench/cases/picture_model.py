@@ -19,7 +19,7 @@ from node.features.picture_search.model.files import model_folder
 from node.features.picture_search.model.graph import Graph
 from node.features.picture_search.model.installer import install
 from node.features.picture_search.model.reference import COSINE_MIN, drawings, least_cosine
-from node.features.picture_search.model.release import SIGLIP
+from node.features.picture_search.model.release import SIGLIP, Release
 
 COSINE: Final = "least cosine to the reference vectors"
 
@@ -28,12 +28,18 @@ class FloatGraph(Graph):
     fast_linear = Graph.exact_linear
 
 
-def measure(run: Run) -> Iterator[Row]:
+def fetched_model(run: Run) -> tuple[Release, Path]:
+    """Return the release and the folder of its files. Raises DownloadFailed."""
     source = run.folder / ("tiny-model" if run.tiny else "picture-model")
     release = write_tiny_model(source) if run.tiny else SIGLIP
+    if not run.tiny:
+        download(release, source, _ignore)
+    return release, source
+
+
+def measure(run: Run) -> Iterator[Row]:
     try:
-        if not run.tiny:
-            download(release, source, _ignore)
+        release, source = fetched_model(run)
     except DownloadFailed as error:
         yield skipped(run.benchmark, COSINE, str(error))
         return

@@ -109,13 +109,15 @@ def create(port: int, tiny: bool = False) -> Content:
     return Content([user.token for user in users], posts)
 
 
-def wait_until(read: Callable[[], T], is_done: Callable[[T], bool], timeout_s: float = TIMEOUT_S) -> T:
+def wait_until(
+    read: Callable[[], T], is_done: Callable[[T], bool], timeout_s: float = TIMEOUT_S, interval_s: float = 0.1
+) -> T:
     """Return the first result of `read` for which `is_done`. Raises RuntimeError after the timeout."""
     deadline = time.monotonic() + timeout_s
     while not is_done(value := read()):
         if time.monotonic() > deadline:
             raise RuntimeError(f"still after {timeout_s:.0f} s: {str(value)[:500]}")
-        time.sleep(0.1)
+        time.sleep(interval_s)
     return value
 
 

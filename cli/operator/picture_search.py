@@ -13,7 +13,7 @@ from typing import Any, Final
 import click
 from click.core import ParameterSource
 
-from cli.client.admin_client import data_option
+from cli.client.admin_client import Target, admin, data_option, target_options
 from cli.client.installed_service import installation_root, service_data, service_option
 from cli.client.output import (
     DENIED,
@@ -22,6 +22,8 @@ from cli.client.output import (
     fail,
     json_option,
     note,
+    print_fields,
+    print_json,
     print_result,
     progress,
 )
@@ -40,6 +42,12 @@ MODULES_WITH_EXTRA: Final = (
 )
 ENDING_SIGNALS: Final = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 LINE_BYTES: Final = 256 << 20  # between two lines of progress, without a terminal
+STATES: Final = {
+    "off": "off; `heliograph picture-search install` adds the model to this node",
+    "upgrading": "waiting until all nodes are upgraded",
+    "failing": "failing; the node keeps trying",
+    "paused": "paused while uploads are processed",
+}
 
 
 @click.group("picture-search")
@@ -92,11 +100,30 @@ def install(folder: Path | None, data: Path, as_json: bool) -> None:
 @data_option
 @json_option
 def remove(data: Path, as_json: bool) -> None:
-    """Delete this node's model."""
+    """Delete this node's model. The vectors of indexed photos stay."""
     with _as_failures(data):
         was_installed = installer.remove(data)
     text = "the model was removed from" if was_installed else "no model is installed in"
     print_result({"changed": was_installed}, f"{text} {data.absolute()}", as_json)
+
+
+@picture_search.command("status")
+@target_options
+@json_option
+def status(target: Target, as_json: bool) -> None:
+    """Show a running node's model, and how many of the site's photos are indexed."""
+    with admin(target) as client:
+        report: dict[str, Any] = client.get("/v1/admin/picture-search", dict)
+    if as_json:
+        print_json(report)
+        return
+    fields = {
+        "state": STATES.get(report["state"], report["state"]),
+        "model": report["model"],
+        "indexed": f"{report['indexed']:,} of {report['photos']:,} photos",
+        "error": report["error"],
+    }
+    print_fields({name: value for name, value in fields.items() if value})
 
 
 def _settings_of(data: Path) -> Any:

@@ -229,6 +229,14 @@ class ForServers(msgspec.Struct, array_like=True, frozen=True, tag=1960):
     reposters: tuple[int, ...] = ()  # from rows that are about to end: who spread a post, or who wrote it
 
 
+class VectorChanged(msgspec.Struct, array_like=True, frozen=True, tag=2974):
+    """A medium got or lost its vector (`picture_vectors.py`). Only from level 12 on."""
+
+    owner: int
+    media: int
+    posts: tuple[int, ...]  # that show the medium, or did so until now
+
+
 class Unknown(msgspec.Struct, frozen=True):
     """A record of a type that this version of the program does not know."""
 
@@ -263,6 +271,7 @@ Change = (
     | AccountDeleted
     | Reported
     | ForServers
+    | VectorChanged
 )
 
 # Topics need these; `PostGone` is also a live event.

@@ -33,6 +33,7 @@ from node.social.keys import (
     UserKey,
     WaitingMediaKey,
 )
+from node.social.picture_vectors import delete_outdated_vector, delete_vector
 from node.social.records import (
     COUNTS,
     FAILED_JOBS,
@@ -257,6 +258,8 @@ def put(
     if before is after:
         return
     MEDIA.put(apply, MediaKey(owner, media_id), after)
+    if before is not None:
+        delete_outdated_vector(apply, owner, media_id, before, after)
     if growth := caption_bytes(after) - caption_bytes(before):
         add_bytes(apply, owner, growth)
     old = blob_visibility(before) if before else {}
@@ -329,6 +332,7 @@ def delete_medium(apply: Apply, owner: int, media_id: int, media: Media) -> None
         FAILED_JOBS.delete(apply, FailedJobKey(apply.partition, media_id))
     end_encoding(apply, media_id)
     checked_media.forget(apply, media_id)
+    delete_vector(apply, owner, media_id, media.posts)
     if media.original:
         add_bytes(apply, owner, -media.size - caption_bytes(media))
     _tell(apply, owner, media_id, blob_visibility(media), {})

@@ -12,6 +12,7 @@ from node.features.accounts.username_commands import USERNAMES, UsernamesKey
 from node.social import records
 from node.social.keys import CountsKey, CredentialKey, UserKey
 from node.social.people import rfc3339
+from node.social.picture_vectors import PICTURE_OPT_OUTS, allows_picture_search
 from node.social.records import DIRECTORY, HANDLES, NAMES, RESTING_NAMES, WAITING_UNTIL
 from node.social.sections import exclude, section, username_of
 from storage.rows import Reader
@@ -53,7 +54,7 @@ def account(rows: Reader, user: int) -> Iterator[Any]:
     }
 
 
-@section("account_settings", own=True)
+@section("account_settings", PICTURE_OPT_OUTS, own=True)
 def account_settings(rows: Reader, user: int) -> Iterator[Any]:
     row = records.USERS.get(rows, UserKey(user))
     more = (row and row.more) or records.UserMore()
@@ -63,6 +64,7 @@ def account_settings(rows: Reader, user: int) -> Iterator[Any]:
         "search_engines": not more.refuses_indexing,
         "federates": more.federates is not False and not more.members_only,
         "members_only": bool(more.members_only),
+        "picture_search": allows_picture_search(rows, user),
     }
 
 

@@ -7,6 +7,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from node.features.posts.commands import begin_deletion
+from node.social.changes import Edited, announce
 from node.social.entry_photos import ENTERED_POSTS, EnteredPostKey, EntryPhotoGone
 from node.social.keys import PostKey
 from node.social.records import POSTS
@@ -43,8 +44,12 @@ def entry_photo_released(apply: Apply, _: int, message: EntryPhotoReleased) -> N
     """A post that moderators have removed stays while an appeal is possible."""
     ENTERED_POSTS.delete(apply, EnteredPostKey(message.post))
     post = POSTS.get(apply, PostKey(message.post))
-    if message.deletes and post is not None and not is_gone(post):
+    if post is None or is_gone(post):
+        return
+    if message.deletes:
         begin_deletion(apply, message.post, post)
+    elif post.published:
+        announce(apply, Edited(post.author, message.post))  # The picture search may index it now.
 
 
 MESSAGES: Final[dict[type, Callable[..., Any]]] = {

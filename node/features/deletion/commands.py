@@ -44,6 +44,7 @@ from node.features.moderation import case_commands, decision_commands, removal_c
 from node.features.notifications import marker_commands, setting_commands
 from node.features.oidc import link_commands
 from node.features.people_tags.commands import delete_tags_piece
+from node.features.picture_search import commands as picture_search
 from node.features.pins import commands as pins
 from node.features.posts import commands as posts
 from node.features.posts import comment_commands, like_commands, preference_commands
@@ -158,6 +159,7 @@ def delete_account(apply: Apply, command: DeleteAccount) -> None:
     preference_commands.clear(apply, user)
     reader_commands.clear(apply, user)
     pins.clear(apply, user)
+    picture_search.clear(apply, user)
     decision_commands.clear(apply, user)
     report_commands.clear(apply, user)
     newcomers.clear(apply, user)

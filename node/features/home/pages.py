@@ -68,6 +68,7 @@ from node.social.conversation_rows import messaging_of
 from node.social.entry_photos import entered_in
 from node.social.grids import is_album_only
 from node.social.people import NOBODY, AvatarUrl, PeoplePage, UserView, rfc3339
+from node.social.picture_vectors import allows_picture_search
 from node.social.records import Post
 from node.web.dates import date
 from node.web.lists import list_of, user_named
@@ -410,6 +411,7 @@ def settings_page(node: ReadNode, web: Web, request: Request, rows: Reader, view
         deletion_needs_password=needs_password(rows, viewer),
         applicants=waiting_account_commands.count_undecided(rows, node.partitions) if decides else 0,
         receipts=not messaging_of(rows, viewer).hides_receipts, wants_indexing=wants_indexing(rows, viewer),
+        allows_picture_search=allows_picture_search(rows, viewer),
     )  # fmt: skip
 
 

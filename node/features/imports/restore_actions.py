@@ -36,6 +36,7 @@ from node.features.media.actions import set_rights
 from node.features.media.rights_commands import Downloads
 from node.features.messages.actions import set_read_receipts
 from node.features.people_tags.actions import require_approval
+from node.features.picture_search.actions import allow_picture_search
 from node.features.pins.actions import pin_post
 from node.features.pins.commands import PINS_MAX, pinned
 from node.features.posts import preference_commands
@@ -81,6 +82,8 @@ async def take_settings(caller: Caller, settings: PlannedSettings) -> tuple[list
     await set_rights(caller, settings.downloads if is_narrower else None, settings.keep_credits or None)
     if not settings.search_engines:
         await choose_indexing(caller, is_allowed=False)
+    if not settings.picture_search:
+        await allow_picture_search(caller, is_allowed=False)
     if (choices := _preferences(settings, usual, database.level)) != NONE:
         await change_preferences(caller, choices)
     if settings.approve_tags:
@@ -185,9 +188,7 @@ async def _take_album(
     audience, database = BY_NAME[planned.audience], caller.node.database
     with database.read() as rows:
         found = [
-            (post, media, item)
-            for post, item in items
-            if (media := _photo(rows, caller, post, item.number))
+            (post, media, item) for post, item in items if (media := _photo(rows, caller, post, item.number))
         ]
         known = _same_album(rows, caller.user, planned, {media for _, media, _ in found})
         if known and not _has_reach(rows, known, audience):

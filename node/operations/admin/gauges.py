@@ -36,6 +36,7 @@ from node.features.media.job_runner import JobRunner
 from node.features.media.upload_commands import ExpireUploads
 from node.features.moderation import case_commands
 from node.features.notifications.push_sender import PushSender
+from node.features.picture_search.indexer import PictureIndexer
 from node.features.topics.appends import BackgroundAppends
 from node.features.topics.streams import TopicStreams
 from node.features.video.runner import VideoRunner
@@ -107,6 +108,7 @@ class NodeCollector:
         yield from self._media()
         yield from self._checks()
         yield from self._videos()
+        yield from self._picture_search()
         yield from self._mails()
         yield from self._pushes()
         yield from self._webhooks()
@@ -415,6 +417,16 @@ class NodeCollector:
         )
         yield CounterMetricFamily(
             "heliograph_classifier_failures", "Attempts at which the classifier failed", classified.failed
+        )
+
+    def _picture_search(self) -> Iterator[Metric]:
+        indexer = self._node.get(PictureIndexer)
+        computed = indexer.pool.statistics().processed
+        yield CounterMetricFamily(
+            "heliograph_picture_vectors", "Vectors that this node has computed", computed
+        )
+        yield CounterMetricFamily(
+            "heliograph_picture_vector_failures", "Failed attempts to index a photo", indexer.failures
         )
 
     def _videos(self) -> Iterator[Metric]:

@@ -65,6 +65,7 @@ def test_every_text_is_used():
             "oidc_failed_",
             "state_",
             "theme_",
+            "picture_search_state_",
             "mode_",
             "role_",
             "member_is_",

@@ -46,7 +46,7 @@ from node.social.validation import IMPORT_MARK_BYTES
 _KEY: Final = re.compile(f"[0-9a-f]{{{2 * IMPORT_MARK_BYTES}}}")
 _SETTINGS: Final = (
     "audience", "license", "show_facts", "original_download", "downloads", "keep_credits", "search_engines",
-    "federates", "read_receipts", "members_only",
+    "federates", "read_receipts", "members_only", "picture_search",
 )  # fmt: skip
 _FOR_AUTHOR: Final = {"audience": "me", "hidden": True}
 

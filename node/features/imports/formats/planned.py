@@ -191,6 +191,7 @@ class PlannedSettings(msgspec.Struct, frozen=True, omit_defaults=True, forbid_un
     muted: Names = ()
     hashtags: Names = ()  # that the person follows
     members_only: bool = False
+    picture_search: bool = True
 
 
 NO_SETTINGS: Final = PlannedSettings()

@@ -1,5 +1,7 @@
 """Finds the installed model in a data directory. This needs none of the optional packages."""
 
+import hashlib
+from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Final
 
@@ -13,7 +15,9 @@ MANIFEST: Final = "manifest.json"
 TEXT_GRAPH: Final = "text.onnx"
 VISION_GRAPH: Final = "vision.onnx"
 TOKEN_VECTORS: Final = "tokens.bin"  # one row of `vectors.row_type` for each token
-MODEL_FILES: Final = (MANIFEST, TOKENIZER, TOKEN_VECTORS, TEXT_GRAPH, "text.bin", VISION_GRAPH, "vision.bin")
+VISION_FILES: Final = (VISION_GRAPH, "vision.bin")
+MODEL_FILES: Final = (MANIFEST, TOKENIZER, TOKEN_VECTORS, TEXT_GRAPH, "text.bin", *VISION_FILES)
+READ_BYTES: Final = 4 << 20
 
 
 class Manifest(msgspec.Struct, frozen=True):
@@ -35,3 +39,20 @@ def installed_model(data: Path) -> Manifest | None:
     except (OSError, ValueError):
         return None
     return manifest if manifest.format == FORMAT else None
+
+
+def has_files(data: Path, digests: Iterable[tuple[str, str]]) -> bool:
+    """Return whether the installed files with these names have these checksums."""
+    try:
+        return all(sha256_of(model_folder(data) / name) == digest for name, digest in digests)
+    except OSError:
+        return False
+
+
+def sha256_of(path: Path, advance: Callable[[int], None] = lambda _: None) -> str:
+    digest = hashlib.sha256()
+    with path.open("rb") as file:
+        while chunk := file.read(READ_BYTES):
+            digest.update(chunk)
+            advance(len(chunk))
+    return digest.hexdigest()

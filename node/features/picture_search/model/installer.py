@@ -4,7 +4,6 @@ All work happens in the folder `unfinished`. One rename publishes the model, aft
 """
 
 import fcntl
-import hashlib
 import os
 import shutil
 from collections.abc import Callable, Iterator
@@ -19,8 +18,10 @@ from node.features.picture_search.model.files import (
     MANIFEST,
     MODEL_FILES,
     Manifest,
+    has_files,
     installed_model,
     model_folder,
+    sha256_of,
 )
 from node.features.picture_search.model.release import Release, SourceFile
 from storage.directory import PICTURE_SEARCH, require_data_directory, sync_directory, write_durably
@@ -30,7 +31,6 @@ from storage.system_entries import contents
 
 UNFINISHED: Final = "unfinished"
 DOWNLOAD, CONVERTED, REPLACED = "download", "converted", "replaced"  # within UNFINISHED
-READ_BYTES: Final = 4 << 20
 POINTER_BYTES_MAX: Final = 1024  # of the file that Git leaves in place of a large one
 
 Advance = Callable[[int], None]  # gets the bytes that were processed since its last call
@@ -136,10 +136,7 @@ def _is_intact(data: Path, release: Release) -> bool:
     manifest = installed_model(data)
     if manifest is None or manifest.revision != release.revision:
         return False
-    try:
-        return all(_sha256(model_folder(data) / name) == digest for name, digest in manifest.digests.items())
-    except OSError:
-        return False
+    return has_files(data, manifest.digests.items())
 
 
 def _require_space(data: Path, needed_bytes: int, reserve_bytes: int) -> None:
@@ -167,22 +164,13 @@ def _verify(path: Path, file: SourceFile, release: Release, advance: Advance) ->
         fault = "is only a pointer of Git LFS"
     elif size != file.size:
         fault = f"has {size:,} bytes instead of {file.size:,}"
-    elif _sha256(path, advance) != file.sha256:
+    elif sha256_of(path, advance) != file.sha256:
         fault = "has the wrong checksum"
     else:
         return
     raise InstallFailed(
         f"{path} {fault}; get the file from {release.repository}, revision {release.revision}"
     )
-
-
-def _sha256(path: Path, advance: Advance = lambda _: None) -> str:
-    digest = hashlib.sha256()
-    with path.open("rb") as file:
-        while chunk := file.read(READ_BYTES):
-            digest.update(chunk)
-            advance(len(chunk))
-    return digest.hexdigest()
 
 
 def _convert_and_check(source: Path, into: Path, release: Release, begin: BeginStep) -> None:
@@ -206,6 +194,6 @@ def _write_manifest(folder: Path, release: Release) -> None:
     for path in contents(folder):
         with path.open("rb") as file:
             os.fsync(file.fileno())
-        digests[path.name] = _sha256(path)
+        digests[path.name] = sha256_of(path)
     manifest = Manifest(FORMAT, release.repository, release.revision, digests)
     write_durably(folder / MANIFEST, msgspec.json.encode(manifest))

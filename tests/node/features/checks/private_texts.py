@@ -45,6 +45,7 @@ REASONS = {
         SaveStatuses.statuses StoreActor.avatar StoreKey.public_key Subscribe.endpoint
     """,
     "the node writes it": """
+        PictureVector.model
         AlertAdmin.detail ClaimJob.worker DerivedBlob.name EndLinkedPost.reason EndOrder.node,trouble
         FailArchive.reason FailJob.reason FailStep.reason GivenUp.reason HoldOrder.domain,node,challenge
         Letter.subject,text ReportMail.reason Result.message,reason SaveDeliveries.paused ServerStatus.reason

@@ -52,6 +52,7 @@ from node.features.oauth.commands import GrantCode, RedeemCode
 from node.features.oidc.access_commands import Confirmation, RenewAccess
 from node.features.oidc.link_commands import LinkAccount, NewLink
 from node.features.people_tags.commands import SetTagApproval, TagPeople
+from node.features.picture_search.commands import ChoosePictureSearch, StoreVector
 from node.features.pins.commands import PinPost
 from node.features.posts import comment_commands as comments
 from node.features.posts import like_commands as likes
@@ -86,6 +87,7 @@ from node.social.media_jobs import FAILED_UPLOAD_MS
 from node.social.mentions import PersonTag
 from node.social.newcomers import Use, UseAllowance
 from node.social.people import credential, user_view
+from node.social.picture_vectors import PictureVector, picture_of
 from node.social.records import COUNTS, FOLLOWERS, FOLLOWING, NAMES, SESSIONS, USERS, VideoStep
 from node.social.site_texts import AcceptTexts
 from node.social.space_claims import ClaimSpace
@@ -150,6 +152,9 @@ def create_every_kind_of_row(network, user, other):
     )
     covered = Choices(is_covered=True, warning="Spiders")
     network.run(user, CreatePost(user, "Spiders", "", (), (network.ready_medium(user),), covered))
+    shown = network.row(network.post(user)).media[0]
+    network.run(user, StoreVector(user, shown.media, picture_of(shown), PictureVector("model", bytes(772))))
+    network.run(other, ChoosePictureSearch(other, is_allowed=False))
     network.run(user, AddCloseFriend(user, other))
     network.run(other, AddCloseFriend(other, user))
     network.photo(user)

@@ -294,6 +294,7 @@ async def furnished(node, folder):
     await ada.call("PATCH", "/v1/users/me/preferences", json=PREFERENCES)
     await ada.call("PUT", "/v1/users/me/tag-settings", json={"approve_first": True})
     await ada.call("PATCH", "/v1/settings/messages", json={"read_receipts": False})
+    await ada.ask("PUT", "/v1/users/me/picture-search", json={"allowed": False})  # only from level 12 on
     await typed(await at_terminal(ada, folder / "ada"), "export", "--output", folder / "ada.zip")
     return folder / "ada.zip"
 
@@ -372,6 +373,7 @@ async def test_a_private_account_comes_back_with_all_its_choices(node, tmp_path,
         assert not (await user.call("GET", "/v1/settings/messages"))["read_receipts"]
         preferences = await user.call("GET", "/v1/users/me/preferences")
         assert preferences["audience"] == "followers"
+        assert (await user.call("GET", "/v1/users/me/picture-search"))["allowed"] == (name == "old")
         if name == "new":
             assert preferences == PREFERENCES
             assert (album["cover"]["caption"], album["order"]) == ("Quiet", "newest_first")

@@ -5,6 +5,7 @@ from click.testing import CliRunner
 
 from bench.content.tiny_model import write_tiny_model
 from cli.main import main
+from node.features.picture_search.model.installer import install
 
 
 @pytest.fixture
@@ -31,3 +32,9 @@ def command(release, data, monkeypatch):
     return lambda *words: CliRunner().invoke(
         main, ["picture-search", *map(str, words)], catch_exceptions=False
     )
+
+
+@pytest.fixture
+def install_in(release, source):
+    """Installs the tiny model in a data directory."""
+    return lambda data: install(data, release, source, lambda *_: lambda _: None, reserve_bytes=0)
