@@ -29,8 +29,7 @@ from node.social.picture_vectors import (
     picture_of,
 )
 from node.social.records import POSTS, Post
-from storage.ids import partition_of
-from storage.keys import after
+from storage.ids import TIME_MAX, compose, partition_of
 from storage.rows import Reader
 
 SPAN_POSTS: Final = 100  # Requests wait while a span is counted.
@@ -106,8 +105,8 @@ class Census:
         """The first call reads all posts of the partition. Raises Postponed, and the errors in DAMAGE."""
         self._listen()
         if partition not in self._spans:
-            prefix = partition.to_bytes(2, "big") + bytes([PostKey.KIND])
-            self._spans[partition] = [_Span(prefix, after(prefix))]
+            first, last = PostKey(compose(0, partition, 0)), PostKey(compose(TIME_MAX, partition, 0))
+            self._spans[partition] = [_Span(first.encode(), last.encode())]
         spans, tallies = self._spans[partition], []
         for span in spans:  # Counting may split a span, whose rest then comes next.
             tallies.append(span.tally or self._count(span, spans))

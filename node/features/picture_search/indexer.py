@@ -38,9 +38,8 @@ PAUSE_S: Final = 0.1  # after a failure; doubles with each one in a row that may
 PAUSE_S_MAX: Final = 30.0
 RETRY_DELAY_S: Final = 5.0  # for one photo; doubles with each of its failures
 RETRY_DELAY_S_MAX: Final = 3600.0
-RETRY_REST_RATIO: Final = (
-    4  # Failed retries take at most a fifth of the time, so older photos get their turn.
-)
+# Failed retries take at most a fifth of the time, so older photos get their turn.
+RETRY_REST_RATIO: Final = 4
 RETRIES_MAX: Final = 10_000  # photos; beyond that, the earliest failure is retried at once
 NODE_FAULTS: Final = (WorkerHindered, StorageFull)
 
@@ -121,7 +120,7 @@ class PictureIndexer:
 
     async def _attempt(self, photo: WaitingPhoto) -> None:
         began, is_retry = trio.current_time(), photo in self._retries
-        await trio.lowlevel.checkpoint()
+        await trio.lowlevel.checkpoint()  # Thousands of obsolete retries may follow each other.
         try:
             if self._is_pending(photo):
                 await self._index(photo)

@@ -24,10 +24,13 @@ from node.operations.backups.restore import restore
 from node.social import changes
 from node.social.feature_levels import Level
 from tests.node.cluster_fixture import distributed_cluster
+from tests.node.features.albums.test_uploads import new_album
+from tests.node.features.albums.test_videos import send_video
 from tests.node.features.contests.clubs import enter, new_contest
 from tests.node.features.media.test_job_runner import until
 from tests.node.features.picture_search.progress import CHOICE, encoded_by, status_with, vector_of
 from tests.node.features.site.test_admin_api import admin_of
+from tests.node.features.video.sample_videos import video
 from tests.node.node_fixture import picture, running, small_landscape
 from tests.node.operations.backups.test_backup import NOW, PASSPHRASE, back_up, silent
 
@@ -100,6 +103,15 @@ async def test_album_uploads_are_indexed_but_no_entries_or_stories(node, started
     assert encoded_by(*started_nodes) == 1
     await root.call("DELETE", contest)  # The photo stays as a private upload, which albums can show.
     await status_with(node, state="complete", photos=2)
+
+
+@pytest.mark.slow
+async def test_a_video_is_indexed_once(node, started_nodes, install_in, tmp_path):
+    install_in(node.data)
+    ada = await node.sign_up("ada")
+    await send_video(ada, await new_album(ada), video(tmp_path / "clip.mp4", (160, 90), 1, 10).read_bytes())
+    await status_with(node, state="complete", indexed=1)
+    assert encoded_by(*started_nodes) == 1
 
 
 @pytest.mark.slow
