@@ -65,7 +65,10 @@ def measure(run: Run) -> Iterator[Row]:
         yield Row(run.benchmark, "photos indexed", "/s", rate, None, f"{waiting} photos")
         more_mb = max(samples_mb) - before_mb
         yield Row(run.benchmark, "more memory while photos are indexed", "MB", more_mb, at_most(400))
-        yield Row(run.benchmark, "more memory afterwards", "MB", _idle_memory_mb(run, node) - before_mb, None)
+        more_mb = _idle_memory_mb(run, node) - before_mb
+        yield Row(
+            run.benchmark, "more memory afterwards", "MB", more_mb, at_most(0), "includes the new posts"
+        )
 
 
 def _delay(run: Run, node: CliNode, author: User, photo: bytes, turns: int) -> Row:
@@ -99,10 +102,12 @@ def _waiting(node: CliNode) -> int:
 
 
 def _memory_mb(node: CliNode) -> float:
+    """Count the node and the model's worker. Other workers and the check of shards come and go."""
     total_bytes = 0
     for pid in with_children(node.pid):
         with suppress(FileNotFoundError, ProcessLookupError):  # Idle workers end.
-            total_bytes += resident_bytes(pid, node.data / "shards")
+            if pid == node.pid or b"onnxruntime" in Path(f"/proc/{pid}/maps").read_bytes():
+                total_bytes += resident_bytes(pid, node.data / "shards")
     return total_bytes / 1e6
 
 
