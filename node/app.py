@@ -298,6 +298,7 @@ def _make_node(
     )
     return Node(
         settings=settings,
+        data=directory.path,
         directory=directory,
         engine=database.router.engine,
         database=database,

@@ -25,7 +25,14 @@ from pathlib import Path
 import msgspec
 
 from node.features.checks.jobs import CheckJob, CheckResult, Classify, IndexHashes, ReadHashes
-from node.features.picture_search.jobs import Encoded, EncodePicture
+from node.features.picture_search.jobs import (
+    Encoded,
+    EncodePicture,
+    EncodeText,
+    PictureJob,
+    Scanned,
+    ScanVectors,
+)
 from node.features.video.jobs import (
     CopySegment,
     CopyStreams,
@@ -58,7 +65,7 @@ PR_SET_PDEATHSIG = 1  # linux/prctl.h
 PR_SET_NO_NEW_PRIVS = 38
 
 
-AnyJob = Job | VideoJob | CheckJob | EncodePicture
+AnyJob = Job | VideoJob | CheckJob | PictureJob
 
 
 _job_decoder: msgspec.msgpack.Decoder[AnyJob] = msgspec.msgpack.Decoder(AnyJob, dec_hook=path_from_wire)
@@ -94,7 +101,7 @@ def renew_cpu(cpu_s: int) -> None:
     resource.setrlimit(resource.RLIMIT_CPU, (math.ceil(_cpu_used()) + cpu_s, hard))
 
 
-def function_of(job: AnyJob) -> Callable[[], Result | VideoResult | CheckResult | Encoded]:
+def function_of(job: AnyJob) -> Callable[[], Result | VideoResult | CheckResult | Encoded | Scanned]:
     """The function that carries out a job. It is imported here because a worker without a job should stay
     small, and the node imports this module too."""
     match job:
@@ -158,6 +165,14 @@ def function_of(job: AnyJob) -> Callable[[], Result | VideoResult | CheckResult 
             from node.features.picture_search.vector_worker import encode_picture
 
             return partial(encode_picture, job)
+        case EncodeText():
+            from node.features.picture_search.vector_worker import encode_text
+
+            return partial(encode_text, job)
+        case ScanVectors():
+            from node.features.picture_search.scan_worker import scan_vectors
+
+            return partial(scan_vectors, job)
 
 
 def work(jobs: int, answers: int, cpu_s: int) -> int:

@@ -153,3 +153,8 @@ def checked_id(field: str, text: str) -> int:
         return parse_id(text)
     except IdError as error:
         raise Problem("invalid_field", f"{field}: {error}") from None
+
+
+def optional_id(field: str, text: str | None) -> int | None:
+    """The same for a field that may be absent or empty."""
+    return checked_id(field, text) if text else None

@@ -3,6 +3,7 @@
 from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cached_property, partial
+from pathlib import Path
 from typing import Any, TypeVar
 from urllib.parse import urlsplit
 
@@ -39,6 +40,7 @@ class ReadNode:
     """What handlers need that only read rows and blobs. Reader processes have only this."""
 
     settings: Settings
+    data: Path  # the data directory
     database: Reads
     hot: HotRows  # rows that were read recently
     blobs: Blobs

@@ -119,7 +119,7 @@ class Limits:
             )
             for name in (
                 *("sign_up", "sign_in", "writes", "uploads", "imports", "reads"),
-                *("topic_writes", "topic_reads", "album_uploads"),
+                *("topic_writes", "topic_reads", "album_uploads", "picture_searches"),
             )
         }
         # Limits guesses of one account's password from many addresses, and of many accounts' passwords from

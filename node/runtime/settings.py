@@ -524,6 +524,12 @@ class Limits(Struct, frozen=True, forbid_unknown_fields=True):
         Count, _note("requests that read records of topics, in topic_reads_window_s")
     ] = 6000
     topic_reads_window_s: Annotated[Seconds, _note("seconds in the window of topic_reads_count")] = 60.0
+    picture_searches_count: Annotated[
+        Count, _note("picture searches in picture_searches_window_s, and as many lists of similar photos")
+    ] = 300
+    picture_searches_window_s: Annotated[
+        Seconds, _note("seconds in the window of picture_searches_count")
+    ] = 300.0
     entries_max: Annotated[
         Count, _note("users and addresses kept in memory; the least recently seen are dropped")
     ] = 100_000
@@ -619,6 +625,17 @@ class Topics(Struct, frozen=True, forbid_unknown_fields=True):
     ] = 4 * GIB
 
 
+class PictureSearch(Struct, frozen=True, forbid_unknown_fields=True):
+    """Thresholds of the picture search. A score is the cosine of two vectors."""
+
+    score_min: Annotated[float, _note("least score of a photo for the words of a search", ge=-1, le=1)] = 0.09
+    gap_max: Annotated[float, _note("how far a score may be below the best visible one", ge=0, le=2)] = 0.03
+    loose_score_min: Annotated[float, _note("least score of looser matches, with any gap", ge=-1, le=1)] = (
+        0.07
+    )
+    similar_score_min: Annotated[float, _note("least score of a similar photo", ge=-1, le=1)] = 0.7
+
+
 class Web(Struct, frozen=True, forbid_unknown_fields=True):
     """The web app."""
 
@@ -656,6 +673,7 @@ class Settings(Struct, frozen=True):
     outgoing: Outgoing = Outgoing()
     federation: Federation = Federation()
     topics: Topics = Topics()
+    picture_search: PictureSearch = PictureSearch()
     web: Web = Web()
     logs: Logs = Logs()
     sources: dict[str, str] = {}  # key such as `http.port` → source of its value; defaults are absent

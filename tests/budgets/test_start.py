@@ -8,7 +8,7 @@ import pytest
 
 from tests.cli.operator.test_operator import FREE, SMALL, environment
 
-MODULES_BUDGET = 1833
+MODULES_BUDGET = 1839
 TOLERANCE = 1.1
 # Libraries and packages that are imported when they are first used, or only by other processes.
 UNLOADED = (

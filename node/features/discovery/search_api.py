@@ -1,13 +1,14 @@
-"""Search for people, posts, albums, hashtags, places and comments."""
+"""Search for people, posts, albums, hashtags, places, comments and pictures."""
 
 from collections.abc import Mapping
-from typing import Annotated, Any, Final
+from typing import Annotated, Any, Final, Literal
 
 import msgspec
 from msgspec import Meta
 
 from node.features.albums.views import AlbumView
 from node.features.booking.coming import ComingEvent
+from node.features.discovery.picture_results import PictureFilter, PictureFinder, PictureOutcome, PictureView
 from node.features.discovery.search import Kind, Rank, ResultKind
 from node.features.discovery.search_views import MIXED, PAGE, PlaceView, TagView, find, list_name, resolve
 from node.features.discovery.text import QUERY_MAX
@@ -15,11 +16,12 @@ from node.features.posts.reads import CommentView
 from node.features.posts.views import PostView
 from node.http.app_scopes import allows
 from node.http.pagination import ListCursors, PageQuery
-from node.http.problems import Body
+from node.http.problems import Body, optional_id
 from node.http.request import Request, Response, render
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
+from node.runtime.problems import Problem
 from node.social.people import UserView
 
 SUGGESTED: Final[dict[Kind, int]] = {"people": 5, "tags": 5, "places": 3}
@@ -31,7 +33,10 @@ SearchText = Annotated[str, Meta(max_length=QUERY_MAX)]
 
 class SearchQuery(PageQuery, frozen=True):
     q: SearchText = ""
-    kind: ResultKind | None = None  # None: the first results of each kind
+    kind: Literal[ResultKind, "pictures"] | None = None  # None: the first results of each kind but pictures
+    album_id: str | None = None  # these three only with the kind "pictures"
+    user_id: str | None = None
+    loose: bool = False  # with less likely matches
 
 
 class SuggestionQuery(Body, frozen=True):
@@ -48,6 +53,8 @@ class SearchResults(msgspec.Struct, frozen=True):
     comments: tuple[CommentView, ...]
     albums: tuple[AlbumView, ...]
     events: tuple[ComingEvent, ...]  # also past ones
+    pictures: tuple[PictureView, ...]  # by what they show
+    picture_search: PictureOutcome | None  # None for other kinds
     next_cursor: str | None  # only of a search for one kind
 
 
@@ -60,11 +67,20 @@ class Suggestions(msgspec.Struct, frozen=True):
 @routes.add(
     "GET", "/v1/search", "Search people, posts, albums, events, hashtags, places and comments, or one `kind`",
     query=SearchQuery, answers={200: SearchResults}, sign_in="optional",
-    problems=("invalid_cursor", "unavailable"),
+    problems=("invalid_cursor", "not_found", "unavailable"),
 )  # fmt: skip
 async def search_all(
     node: Node, request: Request, caller: Caller, viewer: int, query: SearchQuery
 ) -> Response:
+    within = PictureFilter(optional_id("album_id", query.album_id), optional_id("user_id", query.user_id))
+    if query.kind == "pictures":
+        request.end_turn()
+        pictures = await node.get(PictureFinder).described(
+            caller, query.q, within, is_loose=query.loose, cursor=query.cursor, limit=query.limit or PAGE
+        )
+        return render({**dict.fromkeys(MIXED, ()), **msgspec.structs.asdict(pictures)})
+    if query.loose or within != PictureFilter():
+        raise Problem("invalid_field", "album_id, user_id and loose need kind=pictures")
     cursors = ListCursors(node.cursors, list_name(query.kind, query.q), viewer)
     after = cursors.position(query.cursor, Rank) if query.kind else None
     limits: Mapping[Kind, int] = {query.kind: query.limit or PAGE} if query.kind else MIXED
@@ -73,7 +89,9 @@ async def search_all(
     results = await find(node, viewer, query.q, limits, after, resolved=await resolve(caller, query.q))
     shown: dict[str, Any] = {name: getattr(results, name) for name in MIXED}
     shown["posts"] = [msgspec.Raw(post) for post in results.posts]
-    return render({**shown, "next_cursor": cursors.next(results.after)})
+    return render(
+        {**shown, "pictures": (), "picture_search": None, "next_cursor": cursors.next(results.after)}
+    )
 
 
 @routes.add(

@@ -234,13 +234,13 @@ class _Visible:
     def _posts(self, matches: Sequence[Match]) -> Mapping[int, bytes]:
         post_ids = [match.id for match in matches]
         posts = self._node.get(Feeds).visible(self._rows, self._viewer, post_ids, now_ms(), suggested=True)
-        return self._not_banned(matches, _covered_by_id(self._rules, posts))
+        return self._not_banned(matches, covered_by_id(self._rules, posts))
 
     def _uploads(self, matches: Sequence[Match]) -> Mapping[int, bytes]:
         rows, viewer = self._rows, self._viewer
         post_ids = list(listed_uploads(rows, [match.id for match in matches], viewer))
         posts = self._node.get(Feeds).render(rows, viewer, post_ids, now_ms())
-        return self._not_banned(matches, _covered_by_id(self._rules, posts))
+        return self._not_banned(matches, covered_by_id(self._rules, posts))
 
     def _not_banned(self, matches: Sequence[Match], visible: Mapping[int, bytes]) -> Mapping[int, bytes]:
         """Leave out the posts that a banned hashtag of the search text would find."""
@@ -352,10 +352,10 @@ def visible_posts(node: Node, rows: Reader, viewer: int, posts: Iterable[int]) -
     """Return those of the posts that the viewer may see, as JSON, without those of muted people. Pictures
     with a sensitive hashtag are covered."""
     visible = node.get(Feeds).visible(rows, viewer, list(posts), now_ms(), suggested=True)
-    return _covered_by_id(tag_rule_commands.all_rules(rows), visible)
+    return covered_by_id(tag_rule_commands.all_rules(rows), visible)
 
 
-def _covered_by_id(rules: Mapping[str, str], posts: Iterable[bytes]) -> dict[int, bytes]:
+def covered_by_id(rules: Mapping[str, str], posts: Iterable[bytes]) -> dict[int, bytes]:
     sensitive = {tag for tag, rule in rules.items() if rule == tag_rule_commands.SENSITIVE}
     visible = {}
     for raw in posts:

@@ -1,10 +1,23 @@
-"""Installs the task that makes vectors, and the routes of the picture search."""
+"""Installs the indexer, the searcher and the routes of the picture search."""
 
-from node.features.installation import App
+import os
+from functools import partial
+
+from node.features.installation import App, ReadApp
 from node.features.media.job_runner import JobRunner
 from node.features.picture_search import api, pages
 from node.features.picture_search.indexer import VECTOR_POOL, PictureIndexer
+from node.features.picture_search.model.files import MANIFEST, model_folder
+from node.features.picture_search.search_actions import SEARCH_POOL, PictureSearcher
+from node.features.picture_search.vector_files import VectorFiles
 from node.images.worker_pool import Pool
+from node.social.picture_vectors import PictureVectorKey
+
+
+def install_reads(app: ReadApp) -> None:
+    """Operators may install or remove the model while the node runs."""
+    manifest = str(model_folder(app.node.data) / MANIFEST)
+    app.web.pages.environment.globals["has_picture_search"] = partial(os.access, manifest, os.R_OK)
 
 
 def install(app: App) -> None:
@@ -19,4 +32,11 @@ def install(app: App) -> None:
     app.add(indexer)
     node.engine.on_leader_status(indexer.wake)
     app.run(indexer.run)
-    app.serve(api.routes, api.admin_routes, pages.routes)
+
+    files = VectorFiles(node, app.open_pool(SEARCH_POOL))
+    app.add(files, PictureSearcher(node, app.open_pool(SEARCH_POOL)))
+    node.engine.on_rows(files.rows_changed, PictureVectorKey.KIND)
+    node.engine.on_installed(files.forget)
+    node.engine.holdings.on_change(lambda moved: files.forget(*moved))
+    app.run(files.run)
+    app.serve(api.routes, api.search_routes, api.admin_routes, pages.routes)

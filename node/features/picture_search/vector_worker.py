@@ -6,23 +6,45 @@ from pathlib import Path
 
 from PIL import Image
 
-from node.features.picture_search.jobs import Encoded, EncodePicture
-from node.features.picture_search.model.encoders import PictureEncoder
-from node.features.picture_search.model.files import VISION_FILES, has_files, installed_model, model_folder
+from node.features.picture_search.jobs import Encoded, EncodePicture, EncodeText
+from node.features.picture_search.model.encoders import PictureEncoder, TextEncoder
+from node.features.picture_search.model.files import (
+    VISION_FILES,
+    Manifest,
+    has_files,
+    installed_model,
+    model_folder,
+)
 from node.features.picture_search.model.vectors import quantise
 
 
 def encode_picture(job: EncodePicture) -> Encoded:
     """Raises OSError if the model is missing or damaged, which is no fault of the picture."""
-    manifest = installed_model(job.data)
-    if manifest is None:
-        raise OSError(errno.ENOENT, "the model was removed")
+    manifest = _require_model(job.data)
     encoder = _verified_encoder(
         job.data, tuple((name, manifest.digests.get(name, "")) for name in VISION_FILES)
     )
     with Image.open(job.source, formats=["JPEG"]) as picture:
         vector = encoder.encode(picture)
     return Encoded(manifest.revision, quantise(vector[None]).tobytes())
+
+
+def encode_text(job: EncodeText) -> Encoded:
+    revision = _require_model(job.source).revision
+    vector = _text_encoder(job.source, revision).encode(job.text)
+    return Encoded(revision, quantise(vector[None]).tobytes())
+
+
+def _require_model(data: Path) -> Manifest:
+    if (manifest := installed_model(data)) is None:
+        raise OSError(errno.ENOENT, "the model was removed")
+    return manifest
+
+
+@lru_cache(1)
+def _text_encoder(data: Path, _revision: str) -> TextEncoder:
+    """The checksums are not verified, because somebody waits, and the vector of a query is not stored."""
+    return TextEncoder(model_folder(data))
 
 
 @lru_cache(1)

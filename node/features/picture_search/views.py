@@ -1,15 +1,25 @@
-"""The progress of the picture search, for admins and operators."""
+"""The results of the picture search, and its progress for admins and operators."""
 
 from functools import partial
-from typing import Literal
+from typing import Final, Literal
 
 import msgspec
 
+from cluster.clock import now_ms
+from node.features.discovery.picture_results import PictureView
 from node.features.discovery.scope import Scope
+from node.features.discovery.search_views import covered_by_id
 from node.features.discovery.site_index import SiteIndex, index_query
+from node.features.feeds.reader import Feeds
+from node.features.feeds.tag_rule_commands import all_rules
+from node.features.picture_search.access import VisibleHit
 from node.features.picture_search.indexer import PictureIndexer
+from node.features.posts.views import decode_post
 from node.runtime.node import Node
 from node.social.feature_levels import Level
+from storage.rows import Reader
+
+SCORE_DIGITS: Final = 3  # 8-bit vectors are no more exact
 
 State = Literal["off", "upgrading", "failing", "paused", "indexing", "complete"]
 
@@ -24,6 +34,21 @@ class PictureSearchStatus(msgspec.Struct, frozen=True):
     indexed: int
     waiting: int
     error: str | None  # of the latest attempt that has yet to succeed
+
+
+def view_pictures(
+    node: Node, rows: Reader, viewer: int, matches: list[VisibleHit]
+) -> tuple[PictureView, ...]:
+    """The caller has checked the viewer's access in the same rows."""
+    rendered = node.get(Feeds).render(rows, viewer, list({match.post_id for match in matches}), now_ms())
+    posts = {post_id: decode_post(raw) for post_id, raw in covered_by_id(all_rules(rows), rendered).items()}
+    return tuple(
+        PictureView(medium, post, str(album_id) if album_id else None, round(hit.score, SCORE_DIGITS))
+        for hit, post_id, album_id in matches
+        if (post := posts.get(post_id))
+        for medium in post.media
+        if medium.id == str(hit.media)
+    )
 
 
 @index_query("picture_counts")

@@ -8,7 +8,7 @@ import os
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Final
+from typing import Final, get_args
 
 import trio
 from prometheus_client import Histogram
@@ -27,6 +27,7 @@ from cluster.routing.router import RouterStatistics
 from node.blobs.services import BlobServices
 from node.features.checks.site_checks import SiteChecks
 from node.features.discovery.index import DiscoveryIndex
+from node.features.discovery.picture_results import PictureOutcome
 from node.features.feeds.reader import Feeds
 from node.features.live_events.service import LiveEvents
 from node.features.mail.mailer import Mailer
@@ -37,6 +38,7 @@ from node.features.media.upload_commands import ExpireUploads
 from node.features.moderation import case_commands
 from node.features.notifications.push_sender import PushSender
 from node.features.picture_search.indexer import PictureIndexer
+from node.features.picture_search.search_actions import PictureSearcher
 from node.features.topics.appends import BackgroundAppends
 from node.features.topics.streams import TopicStreams
 from node.features.video.runner import VideoRunner
@@ -428,6 +430,12 @@ class NodeCollector:
         yield CounterMetricFamily(
             "heliograph_picture_vector_failures", "Failed attempts to index a photo", indexer.failures
         )
+        searches = CounterMetricFamily(
+            "heliograph_picture_searches", "Picture searches, by outcome", labels=["outcome"]
+        )
+        for outcome in get_args(PictureOutcome):
+            searches.add_metric([outcome], self._node.get(PictureSearcher).outcomes[outcome])
+        yield searches
 
     def _videos(self) -> Iterator[Metric]:
         """Tasks that encode videos: pieces, sound and joined files."""

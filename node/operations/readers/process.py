@@ -168,6 +168,7 @@ class Reader:
 
         return ReadNode(
             settings=settings,
+            data=path,
             database=database,
             blobs=Blobs(path / "blobs", path / "staging", path / "quarantine", reads_only=True),
             blob_cache=self._blob_cache,

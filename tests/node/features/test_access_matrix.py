@@ -13,6 +13,7 @@ from tests.node.features.albums.test_uploads import new_album
 from tests.node.features.albums.test_videos import send_video
 from tests.node.features.federation.peers import actor_of, base_of, federating
 from tests.node.features.mastodon.test_statuses import post as post_status
+from tests.node.features.picture_search.progress import ALL_MATCH, index_with_tiny_model
 from tests.node.features.video.sample_videos import video
 from tests.node.node_fixture import SETTLED_TIMEOUT_S, picture, running
 
@@ -125,6 +126,11 @@ notifications    x        x      .       x      x       x    .     x      x
 albums           x        .      .       x      x       x    .     x      x
 events           x        .      .       x      x       x    .     x      x
 """
+# The picture search, by words and by an example. Each kind of photo is seen as in a row above.
+PICTURES_SEEN = {
+    "site": {"quokka": "search posts", "emu": "search uploads", "galah": "given uploads"},
+    "opened": {"quokka": "grid", "emu": "upload"},  # a person or an album
+}
 FOR_VISITORS = ("atom feed", "sitemap people", "sitemap posts")
 UNREAD = 9  # conversations: those above with each of them but muted, and the group
 
@@ -407,6 +413,39 @@ async def test_a_video_in_an_album_has_the_rights_of_a_photo(node, tmp_path):
         statuses = {(await cast.vic.ask("GET", path)).status_code for path in paths[name]}
         assert statuses == {200 if name in table(SEEN)["upload"] else 404}, name
     assert cast.named_in(await cast.cards("/v1/feed", "Clips")) == table(SEEN)["cards"]
+
+
+@pytest.mark.slow
+async def test_both_picture_searches_find_what_each_relation_sees(tmp_path):
+    async with running(tmp_path / "node", *ALL_MATCH) as node:
+        cast, seen = await new_cast(node), table(SEEN)
+        await cast.share()
+        await node.settled()
+        await index_with_tiny_model(node, tmp_path / "model")
+
+        async def pictures(path):
+            return (await cast.vic.ask("GET", f"{path}&limit=100")).json().get("pictures", [])
+
+        def check(matches, where):
+            for word, row in PICTURES_SEEN[where].items():
+                posts = [match["post"] for match in matches if word in match["post"]["caption"]]
+                assert cast.named_in(posts) == seen[row], word
+
+        described = "/v1/search?kind=pictures&q=heron"
+        assert cast.named_in(await pictures(described)) == set(RELATIONS)
+        await cast.part()
+        check(await pictures(described), "site")
+        check(await pictures(f"/v1/posts/{cast.own['id']}/similar?"), "site")
+        albums = [*cast.albums.values(), *(path for path, _ in cast.uploads.values())]
+        for filters in (
+            [f"user_id={user.id}" for user in cast.people.values()],
+            [f"album_id={path.rpartition('/')[2]}" for path in albums],
+        ):
+            check([match for only in filters for match in await pictures(f"{described}&{only}")], "opened")
+        for name in RELATIONS:
+            for row, post in (("post", cast.posts[name]["id"]), ("upload", cast.uploads[name][1]["post_id"])):
+                answer = await cast.vic.ask("GET", f"/v1/posts/{post}/similar")
+                assert answer.status_code == (200 if name in seen[row] else 404), (name, row)
 
 
 async def new_cast(node):

@@ -35,7 +35,9 @@ def test_every_setting_is_used():
     ]
     names = {row.key.partition(".")[2] for row in rows}
     # Rate limits are looked up by name: reads_count and reads_window_s belong to the limit `reads`.
-    looked_up = re.compile("(sign_up|sign_in|uploads|imports|(topic_)?(reads|writes))_(count|window_s)")
+    looked_up = re.compile(
+        "(sign_up|sign_in|uploads|imports|picture_searches|(topic_)?(reads|writes))_(count|window_s)"
+    )
     unread = {name for name in names if name not in words and not looked_up.fullmatch(name)}
     assert not unread
 

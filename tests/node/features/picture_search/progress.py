@@ -2,12 +2,15 @@
 
 import trio
 
+from bench.content.tiny_model import write_tiny_model
 from node.features.picture_search.indexer import PictureIndexer
+from node.features.picture_search.model.installer import install
 from node.social.picture_vectors import PICTURE_VECTORS, PictureVectorKey
 from tests.node.node_fixture import POLL_S, SETTLED_TIMEOUT_S
 
 STATUS = "/v1/admin/picture-search"
 CHOICE = "/v1/users/me/picture-search"
+ALL_MATCH = ("picture_search.score_min=-1", "picture_search.gap_max=2", "picture_search.similar_score_min=-1")
 
 
 async def status_with(node, **expected):
@@ -18,6 +21,11 @@ async def status_with(node, **expected):
             await trio.sleep(POLL_S)
     assert expected.items() <= status.items(), status
     return status
+
+
+async def index_with_tiny_model(node, folder):
+    install(node.data, write_tiny_model(folder), folder, lambda *_: lambda _: None, reserve_bytes=0)
+    await status_with(node, state="complete")
 
 
 def vector_of(services, post):
