@@ -4,7 +4,7 @@ them."""
 from functools import partial
 from itertools import chain
 from typing import Final, get_args
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 
 from cluster.partition.commands import Refused
 from cluster.row_cache.exactness import exactness
@@ -42,6 +42,9 @@ routes = Routes(WEB)
 async def explore(
     node: Node, caller: Caller, web: Web, html: PostHtml, request: Request, viewer: int
 ) -> Response:
+    if request.query.get("kind") == "pictures":
+        query = {name: value for name, value in request.query.items() if name != "kind"}
+        return web.redirect(f"/explore/pictures?{urlencode(query)}")
     text = request.query.get("q", "").strip()[:QUERY_MAX]
     if not text:
         return await start_page(node, web, html, request)

@@ -68,7 +68,7 @@ from node.social.conversation_rows import messaging_of
 from node.social.entry_photos import entered_in
 from node.social.grids import is_album_only
 from node.social.people import NOBODY, AvatarUrl, PeoplePage, UserView, rfc3339
-from node.social.picture_vectors import allows_picture_search
+from node.social.picture_vectors import allows_picture_search, gets_vectors
 from node.social.records import Post
 from node.web.dates import date
 from node.web.lists import list_of, user_named
@@ -206,7 +206,7 @@ def _show_post(
         is_pinned=row.author == viewer and post_id in pinned(rows, viewer, viewer),
         is_reposted=has_reposted(rows, viewer, post_id), may_repost=may_repost(rows, post_id, row, viewer),
         switches=switches_for(rows, post_id, row.author, viewer), origin=origin,
-        guest=guest_of(rows, post_id),
+        guest=guest_of(rows, post_id), gets_vectors=gets_vectors(rows, post_id, row),
         photos=view_guest_photos(node, rows, post_id, int(post.user.id), viewer) if is_addressed else (),
         story=find_author(rows, int(post.user.id), viewer, now_ms()) if viewer else None,
     )  # fmt: skip

@@ -85,13 +85,14 @@ class SearchPage extends HTMLElement {
         return h("section", {}, h("h2", {}, t(heading), " ", all), view(results[kind], views));
       });
     const count = Object.keys(KINDS).reduce((sum, kind) => sum + results[kind].length, 0);
-    this.querySelector("[role=status]").textContent = count ? t("explore_count", { count }) : t("explore_none");
-    this.found.replaceChildren(...(count ? sections : [h("p", { class: "empty-line" }, t("explore_none"))]));
+    const none = t(this.querySelector("described-pictures") ? "explore_no_words" : "explore_none");
+    this.querySelector("[role=status]").textContent = count ? t("explore_count", { count }) : none;
+    this.found.replaceChildren(...(count ? sections : [h("p", { class: "empty-line" }, none)]));
   }
 
   /** Move the focus with the arrow keys; Escape leads back to the field. */
   move(event) {
-    const links = [this.field, ...this.found.querySelectorAll("a.who, .tags a, .album-cards a, a.tile")];
+    const links = [this.field, ...this.querySelectorAll(".found :is(a.who, .tags a, .album-cards a, a.tile), described-pictures a.tile")];
     const here = links.indexOf(event.target);
     const next = { ArrowDown: links[here + 1], ArrowUp: links[here - 1], Escape: here > 0 ? this.field : undefined }[event.key];
     if (here < 0 || !next) return;

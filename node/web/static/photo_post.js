@@ -169,6 +169,8 @@ class PhotoPost extends HTMLElement {
       event.preventDefault();
       turn(by);
     });
+    // Moving the frame has undone the browser's scrolling to the photo that the address names.
+    shots.find(({ id }) => location.hash === `#${id}`)?.scrollIntoView();
     requestAnimationFrame(mark);
   }
 }
