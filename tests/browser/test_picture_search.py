@@ -65,6 +65,7 @@ def test_a_tile_opens_its_photo_whose_similar_ones_load_in_view(visit, site):
         assert not serious_findings(page)
         page.get_by_role("link", name="Photo 3").click()
         expect(page.get_by_role("group", name="Photo 3 of 3")).to_be_in_viewport()
+        assert not any(post["id"] in stored for stored in page.evaluate("Object.values(localStorage)"))
         section = page.get_by_role("region", name="Similar photos")
         expect(section.locator("[aria-current=true]")).to_have_text("Photo 3 of 3")
         expect(section.get_by_role("status")).to_be_empty()

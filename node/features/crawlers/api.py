@@ -23,7 +23,15 @@ NAMESPACE: Final = "http://www.sitemaps.org/schemas/sitemap/0.9"
 CACHING: Final = "public, max-age=600"
 SITE_PAGE: Final = "site"  # has the front page and the site's texts
 # Guest links and pages of authors are not among them: a crawler must fetch a page to see its `noindex`.
-DISALLOWED: Final = ("/v1/", "/admin/", "/settings", "/sign-in", "/explore?")
+DISALLOWED: Final = (
+    "/v1/",
+    "/admin/",
+    "/settings",
+    "/sign-in",
+    "/explore?",
+    "/explore/pictures",
+    "/p/*/similar",
+)
 
 routes = Routes("crawlers")
 

@@ -10,7 +10,7 @@ const GUEST_LINKS = location.origin + href("/p/shared/"); // their addresses are
 
 /** The paths of the posts on a page, or in one of its suggestions, and the address of the following page. */
 export function listIn(root, address) {
-  const links = [...root.querySelectorAll(LINKS)].filter((link) => (link.closest("[hidden], .suggestions > li") ?? root) === root);
+  const links = [...root.querySelectorAll(LINKS)].filter((link) => (link.closest("[hidden], .suggestions > li, .no-steps") ?? root) === root);
   const rest = root.querySelector(".rest:not([hidden] *)");
   const paged = new URL(address);
   paged.searchParams.set("cursor", rest?.dataset.cursor);
