@@ -10,6 +10,7 @@ from node.features.feeds.tag_rule_commands import BANNED, rule_of
 from node.features.picture_search.jobs import Hit
 from node.social import media as media_rows
 from node.social.album_uses import guest_of, is_upload
+from node.social.grids import is_album_only
 from node.social.keys import PostKey
 from node.social.picture_vectors import (
     PICTURE_VECTORS,
@@ -64,20 +65,22 @@ def find_visible(rows: Reader, hit: Hit, within: PictureFilter, viewer: int) -> 
 def find_in_post(
     rows: Reader, hit: Hit, post_id: int, within: PictureFilter, viewer: int
 ) -> VisibleHit | None:
-    """Muting hides what comes unasked, so it does not apply in an album or among a person's photos."""
+    """Mutes and banned hashtags hide what comes unasked, so they do not apply in an album or among a person's
+    photos. A guest's upload is a post of the album's owner, even before it is accepted."""
     post = POSTS.get(rows, PostKey(post_id))
     if post is None or all(entry.media != hit.media for entry in post.media):
         return None
     album_id = _showing_album(rows, post_id, post, hit.media, within, viewer)
     if not album_id and (within.album_id is not None or find_post(rows, post_id, viewer) is None):
         return None
+    is_site_wide, is_from_guest = within == PictureFilter(), guest_of(rows, post_id) is not None
     # All are read before the decision, so that one round fetches their rows.
     objections = (
         not gets_vectors(rows, post_id, post),
         not allows_picture_search(rows, post.author),
-        within == PictureFilter() and muted(rows, viewer, [post.author]),
-        within.user_id is not None and guest_of(rows, post_id) is not None,
-        *(rule_of(rows, tag) == BANNED for tag in post.hashtags),
+        is_site_wide and muted(rows, viewer, [post.author]),
+        is_from_guest and (within.user_id is not None or (not album_id and is_album_only(post))),
+        is_site_wide and BANNED in [rule_of(rows, tag) for tag in post.hashtags],
     )
     return None if any(objections) else VisibleHit(hit, post_id, album_id)
 

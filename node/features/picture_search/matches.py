@@ -4,7 +4,7 @@ No limit applies before the check of access, so hidden photos crowd out nothing.
 holder walks its own photos, because it has their rows.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Awaitable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import partial
 from typing import Final
@@ -29,6 +29,7 @@ from storage.rows import Reader
 SEARCH_TIMEOUT_S: Final = 20.0  # with the loading of the model
 CHECKED_AT_ONCE: Final = 50  # hits; requests wait meanwhile
 REST_S: Final = 0.001  # after each such step
+TICK_S: Final = 0.05  # suffices for checking some hundred hits
 
 
 class NotSearched(Postponed):
@@ -73,7 +74,15 @@ async def picture_matches(node: Node, query: PictureQuery, scope: Scope) -> list
         partitions &= set(map(partition_of, media))
         scan = scan._replace(media=pack_order(media))
     with searching():
-        return await _walk(node, query, partitions, scan)
+        return await in_whole_ticks(_walk(node, query, partitions, scan))
+
+
+async def in_whole_ticks(walk: Awaitable[list[VisibleHit]]) -> list[VisibleHit]:
+    """Round the time up. It would otherwise reveal whether a person has a hidden photo that matches."""
+    began = trio.current_time()
+    matches = await walk
+    await trio.sleep((began - trio.current_time()) % TICK_S)
+    return matches
 
 
 async def _walk(node: Node, query: PictureQuery, partitions: set[int], scan: Scan) -> list[VisibleHit]:

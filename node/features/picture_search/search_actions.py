@@ -1,7 +1,7 @@
 """Searches photos by words or by an example. A failure becomes an outcome that pages can name."""
 
 import math
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Awaitable, Callable
 from functools import partial
 from itertools import chain
@@ -48,7 +48,7 @@ log = get_logger("picture_search")
 SEARCH_POOL: Final = PoolSettings(
     workers=1, nice=5, still_s=4.0, wall_s=SEARCH_TIMEOUT_S, idle_s=120.0, jobs_per_worker=100_000
 )
-SEARCHES_MAX: Final = 32  # at once; they take about three seconds together
+SEARCHES_MAX: Final = 32  # of one kind at once; they take about three seconds together
 SEARCHES_PER_CLIENT_MAX: Final = 16  # so that one client leaves room for others
 QUERY_VECTORS_BYTES_MAX: Final = 1 << 20
 
@@ -61,7 +61,7 @@ class Position(NamedTuple):
 class _List(NamedTuple):
     """The results of one search, over all of its pages."""
 
-    kind: str  # Each has its own rate limit, so that browsing does not use up that of searching.
+    kind: str  # Each has its own limits, so that browsing does not use up those of searching.
     subject: str
     vector: Callable[[str], Awaitable[PictureVector | None]]  # takes the revision of the installed model
     score_min: float
@@ -78,7 +78,7 @@ class PictureSearcher(PictureFinder):
         self.outcomes = Counter[PictureOutcome]()  # since the start
         self._node = node
         self._settings = node.settings.picture_search
-        self._clients: list[str] = []  # one entry for each search in progress
+        self._clients = defaultdict[str, list[str]](list)  # by kind: one entry for each search in progress
         self._encoding = trio.Lock()
         self._vectors = ByteCache[PictureVector](QUERY_VECTORS_BYTES_MAX)
 
@@ -118,15 +118,15 @@ class PictureSearcher(PictureFinder):
         return await self._search(caller, results, cursor, limit)
 
     async def _search(self, caller: Caller, results: _List, cursor: str | None, limit: int) -> PictureResults:
-        node, client = self._node, _client(caller)
+        node, client, clients = self._node, _client(caller), self._clients[results.kind]
         if (manifest := installed_model(node.data)) is None:
             return self._counted(PictureResults("off"))
         caller.on_limit(node.limits.take("picture_searches", [f"{results.kind}:{client}"], now_s()))
-        self._clients.append(client)
+        clients.append(client)
         try:
             if node.database.level < Level.VERSION_1_2:
                 raise NotSearched("all nodes must be upgraded first")
-            if len(self._clients) > SEARCHES_MAX or self._clients.count(client) > SEARCHES_PER_CLIENT_MAX:
+            if len(clients) > SEARCHES_MAX or clients.count(client) > SEARCHES_PER_CLIENT_MAX:
                 raise NotSearched("too many searches are in progress")
             with searching():
                 return self._counted(await self._page(caller.user, results, manifest.revision, cursor, limit))
@@ -134,7 +134,7 @@ class PictureSearcher(PictureFinder):
             log.warning("pictures_not_searched", reason=str(error))
             return self._counted(PictureResults("unavailable"))
         finally:
-            self._clients.remove(client)
+            clients.remove(client)
 
     def _counted(self, page: PictureResults) -> PictureResults:
         self.outcomes[page.picture_search] += 1

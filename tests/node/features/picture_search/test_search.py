@@ -28,11 +28,13 @@ from storage.ids import ID_MAX, partition_of
 from tests.node.cluster_fixture import distributed_cluster
 from tests.node.features.albums.test_uploads import new_album, send
 from tests.node.features.contests.clubs import enter, new_contest
+from tests.node.features.guests.test_albums import decide, link_to, offer, waiting
 from tests.node.features.media.test_job_runner import until
 from tests.node.features.member_groups.groups import new_group
 from tests.node.features.picture_search.progress import ALL_MATCH, CHOICE, status_with, vector_of
 from tests.node.features.site.test_admin_api import admin_of
 from tests.node.node_fixture import picture, running, small_landscape
+from tests.node.web.visitors import Visitor
 
 pytestmark = pytest.mark.usefixtures("started_nodes")
 
@@ -47,6 +49,7 @@ def small_steps(monkeypatch):
     monkeypatch.setattr(vector_files, "HITS_MAX", 3)
     monkeypatch.setattr(matches, "HITS_MAX", 3)
     monkeypatch.setattr(matches, "CHECKED_AT_ONCE", 2)
+    monkeypatch.setattr(matches, "TICK_S", 0.001)
 
 
 async def set_score(services, user, media_id, score, model=None):
@@ -187,6 +190,25 @@ async def test_each_photo_is_found_once_under_the_rules_of_its_post(data, instal
         for rule, expected in (("sensitive", [True, True]), ("banned", [])):
             await root.call("POST", "/v1/admin/tags", json={"tag": "eel", "rule": rule})
             assert [match["post"]["sensitive"] for match in await all_pages(bob)] == expected
+        assert len(await all_pages(bob, user_id=ada.id)) == 2
+
+
+@pytest.mark.slow
+async def test_the_owner_finds_the_upload_of_a_guest_only_once_it_is_accepted(
+    node, started_nodes, install_in
+):
+    install_in(node.data)
+    ada = await node.sign_up("ada")
+    album, _ = await new_album(ada), await scored_post(started_nodes[0], ada, 0.12, "a")
+    async with Visitor(node) as guest:
+        await offer(guest, await link_to(ada, album, may_add=True), 5)
+    await status_with(node, state="complete", indexed=2)
+    [photo] = await waiting(ada, album)
+    await set_score(started_nodes[0], ada, photo["id"], 0.5)
+    assert await captions(ada) == "a"
+    await decide(ada, album, "accept", [photo])
+    assert [match["media"]["id"] for match in await all_pages(ada)] == [photo["id"]]
+    assert await captions(ada, user_id=ada.id) == "a"
 
 
 @pytest.mark.slow
@@ -295,6 +317,13 @@ async def test_distributed_rows_give_all_nodes_the_same_results(tmp_path, starte
             user.node = member.node
             assert await captions(user) == "abcde" and await captions(user, user_id=user.id) == "h"
             assert sorted(await captions(user, f"/v1/posts/{post['id']}/similar")) == list("abcdefg")
+
+
+@pytest.mark.parametrize(("worked", "expected"), [(0.1, 1), (0.9, 1), (1.1, 2)])
+async def test_the_time_of_a_walk_is_rounded_up(autojump_clock, worked, expected):
+    began = trio.current_time()
+    await matches.in_whole_ticks(trio.sleep(worked * matches.TICK_S))
+    assert trio.current_time() - began == pytest.approx(expected * matches.TICK_S)
 
 
 def test_a_scan_is_exact_and_fits_into_frames(tmp_path):
