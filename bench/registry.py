@@ -70,6 +70,7 @@ BENCHMARKS: Final = (
     Benchmark("picture-lists", "bench.cases.picture_lists", 300, needs_data=False),
     Benchmark("picture-model", "bench.cases.picture_model", 1800, needs_data=False),
     Benchmark("picture-indexing", "bench.cases.picture_indexing", 1800, needs_data=False),
+    Benchmark("picture-search", "bench.cases.picture_search", 2400, needs_data=False),
     Benchmark("video", "bench.cases.video", 1200, needs_data=False),
     Benchmark("create-posts", "bench.cases.create_posts", 900),
     Benchmark("messages", "bench.cases.messages", 300, needs_data=False),

@@ -28,6 +28,7 @@ POLL_INTERVAL_S: Final = 0.01
 PAUSE_S: Final = (0.5, 1.0)  # before a post, so that it arrives at any moment of the work on a vector
 OLD_PHOTOS_PER_TURN: Final = 70
 INDEXING_TIMEOUT_S: Final = 600.0
+WORKER_LIBRARY: Final = b"onnxruntime"
 
 
 def measure(run: Run) -> Iterator[Row]:
@@ -50,22 +51,22 @@ def measure(run: Run) -> Iterator[Row]:
             node, author, new_photo
         )  # A large upload and the admin API take memory without the model, too.
         node.command("cluster", "status")
-        before_mb = _idle_memory_mb(run, node)
+        before_mb = idle_memory_mb(run, node, WORKER_LIBRARY)
         install(node.data, release, source, lambda *_: lambda _: None, reserve_bytes=0)
         yield _delay(run, node, author, new_photo, turns)
-        began, waiting, samples_mb = time.monotonic(), _waiting(node), list[float]()
+        began, waiting, samples_mb = time.monotonic(), waiting_count(node), list[float]()
         if not waiting and not run.tiny:
             raise RuntimeError("the old photos ran out during the measurement; raise OLD_PHOTOS_PER_TURN")
-        while not samples_mb or _waiting(node):
+        while not samples_mb or waiting_count(node):
             if time.monotonic() - began > INDEXING_TIMEOUT_S:
                 raise RuntimeError(f"photos still wait after {INDEXING_TIMEOUT_S:.0f} s")
-            samples_mb.append(_memory_mb(node))
+            samples_mb.append(sum(memory_mb(node, WORKER_LIBRARY)))
             time.sleep(0 if run.tiny else 1)
         rate = waiting / (time.monotonic() - began)
         yield Row(run.benchmark, "photos indexed", "/s", rate, None, f"{waiting} photos")
         more_mb = max(samples_mb) - before_mb
         yield Row(run.benchmark, "more memory while photos are indexed", "MB", more_mb, at_most(400))
-        more_mb = _idle_memory_mb(run, node) - before_mb
+        more_mb = idle_memory_mb(run, node, WORKER_LIBRARY) - before_mb
         yield Row(
             run.benchmark, "more memory afterwards", "MB", more_mb, at_most(0), "includes the new posts"
         )
@@ -78,9 +79,9 @@ def _delay(run: Run, node: CliNode, author: User, photo: bytes, turns: int) -> R
     _post_s(node, author, photo)  # starts a worker
     for times, old, new in [(idle, folder, aside), (busy, aside, folder)] * turns:
         old.rename(new)
-        waiting = _waiting(node)  # The node notices the change with this.
+        waiting = waiting_count(node)  # The node notices the change with this.
         if times is busy:
-            wait_until(partial(_waiting, node), partial(gt, max(waiting, 1)))
+            wait_until(partial(waiting_count, node), partial(gt, max(waiting, 1)))
         for _ in range(1 if run.tiny else 6):
             time.sleep(chance.uniform(*PAUSE_S))
             times.append(_post_s(node, author, photo))
@@ -97,24 +98,25 @@ def _post_s(node: CliNode, author: User, photo: bytes) -> float:
     return time.perf_counter() - began
 
 
-def _waiting(node: CliNode) -> int:
+def waiting_count(node: CliNode) -> int:
     return int(node.command("picture-search", "status")["waiting"])
 
 
-def _memory_mb(node: CliNode) -> float:
-    """Count the node and the model's worker. Other workers and the check of shards come and go."""
-    total_bytes = 0
+def memory_mb(node: CliNode, library: bytes) -> list[float]:
+    """Return the memory of the node, and of each worker that has loaded the library. Other workers and the
+    check of shards come and go."""
+    sizes_mb = []
     for pid in with_children(node.pid):
         with suppress(FileNotFoundError, ProcessLookupError):  # Idle workers end.
-            if pid == node.pid or b"onnxruntime" in Path(f"/proc/{pid}/maps").read_bytes():
-                total_bytes += resident_bytes(pid, node.data / "shards")
-    return total_bytes / 1e6
+            if pid == node.pid or library in Path(f"/proc/{pid}/maps").read_bytes():
+                sizes_mb.append(resident_bytes(pid, node.data / "shards") / 1e6)
+    return sizes_mb
 
 
-def _idle_memory_mb(run: Run, node: CliNode) -> float:
+def idle_memory_mb(run: Run, node: CliNode, library: bytes) -> float:
     """Return the least memory within half a minute, in which idle workers end."""
-    samples_mb = [_memory_mb(node)]
+    samples_mb = [memory_mb(node, library)]
     for _ in range(0 if run.tiny else 30):
         time.sleep(1)
-        samples_mb.append(_memory_mb(node))
-    return min(samples_mb)
+        samples_mb.append(memory_mb(node, library))
+    return min(map(sum, samples_mb))

@@ -47,6 +47,7 @@ NO_PASSWORD: Final = "$argon2id$v=19$m=65536,t=3,p=4$bm9ib2R5IHNpZ25zIGlu$AAAAAA
 CAPTION: Final = "a bridge over the river at dusk with friends who brought tea and a small dog #sunday #river"
 WORDS: Final = CAPTION.split()
 PLACE: Final = "Bilbao"  # of all posts
+PLACEHOLDER: Final = "LEHV6nWB2yk8pyo0adR*.7kCMdnj"  # of all media
 
 
 class Scale(msgspec.Struct, frozen=True):
@@ -247,8 +248,8 @@ class DataGenerator:
                 1,
                 4000,
                 3000,
-                "LEHV6nWB2yk8pyo0adR*.7kCMdnj",
-                _variant_pairs(blobs[member.user]),
+                PLACEHOLDER,
+                variant_pairs(blobs[member.user]),
             )
             await self._bulk.propose(partition_of(member.user), done, None, self._now)
         return [Member(m.user, m.session, m.username, media[m.user]) for m in members]
@@ -348,7 +349,7 @@ def blob_content(name: str, number: int) -> bytes:
     return f"{name}/{number}".encode()
 
 
-def _variant_pairs(blobs: list[bytes]) -> tuple[VariantPair, ...]:
+def variant_pairs(blobs: list[bytes]) -> tuple[VariantPair, ...]:
     hashes = blobs[1:]
     return tuple(
         VariantPair(hashes[2 * number], hashes[2 * number + 1], *size) for number, size in enumerate(SIZES)
