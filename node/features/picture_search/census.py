@@ -1,4 +1,4 @@
-"""Counts the photos with and without a vector, and finds the newest one without.
+"""Lists the photos with a vector, counts those without, and finds the newest of these.
 
 No queue is stored, so a site without the model writes nothing. The posts of a partition are divided into
 spans of consecutive ids, each with its tally. A change of a post discards one tally, and the next question
@@ -6,10 +6,12 @@ counts only that span again.
 """
 
 import time
+from array import array
 from bisect import bisect, insort
-from collections.abc import Callable, Iterable, Mapping
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass
-from functools import cache, partial
+from functools import cache, lru_cache, partial
 from itertools import islice
 from operator import attrgetter
 from typing import Final, NamedTuple
@@ -19,6 +21,8 @@ import trio
 from cluster.partition.change_stream import StreamRecord
 from node.runtime.database import Database
 from node.social import changes
+from node.social.album_uses import ALBUM_USES, AlbumUseKey, is_upload
+from node.social.audiences import audience_of
 from node.social.keys import PostKey
 from node.social.picture_vectors import (
     PICTURE_VECTORS,
@@ -34,6 +38,8 @@ from storage.rows import Reader
 
 SPAN_POSTS: Final = 100  # Requests wait while a span is counted.
 STEP_S: Final = 0.002  # of counting, before a rest that is as long
+SHARED_GATES_MAX: Final = 50_000  # Beyond that, equal gates may be stored several times.
+IN_ALBUM: Final = "album"  # in place of an audience
 
 
 class WaitingPhoto(NamedTuple):
@@ -46,12 +52,23 @@ class WaitingPhoto(NamedTuple):
     picture: bytes
 
 
+@dataclass(frozen=True, slots=True, eq=False)  # Hashing by identity is several times quicker.
+class Gate:
+    """One way to see a photo: through its post's audience, or through an album."""
+
+    owner: int
+    audience: str
+    album: int = 0
+
+
 class Tally(NamedTuple):
     """A photo that is in several posts counts once for each."""
 
     indexed: int
     waiting: int
     newest: WaitingPhoto | None  # of the waiting photos that are not deferred
+    media: "array[int]"  # the indexed ones, once for each of their gates
+    gates: tuple[Gate, ...]
 
 
 @dataclass(slots=True)
@@ -66,6 +83,9 @@ class Census:
 
     def __init__(self, database: Database, on_change: Callable[[], None]) -> None:
         self.model = ""  # the revision whose vectors count; empty: any
+        # For `masks.py`: by partition, stranger and owner. It is discarded when an account is restricted.
+        self.public_owners = defaultdict[int, dict[int, dict[int, bool]]](dict)
+        self._gate = lru_cache(SHARED_GATES_MAX)(Gate)
         self._database = database
         self._on_change = on_change
         self._spans: dict[int, list[_Span]] = {}  # by partition, oldest first
@@ -125,18 +145,37 @@ class Census:
                 insort(spans, rest, key=attrgetter("start"))
             posts = {PostKey.decode(key).post: POSTS.codec.decode(key, value) for key, value in stored}
             indexed, waiting = self._examine(rows, posts)
-        span.tally = Tally(indexed, len(waiting), max(set(waiting) - self._deferred, default=None))
+            gated = [
+                (media, gate)
+                for post_id, media in indexed
+                for gate in self._gates(rows, post_id, posts[post_id], media)
+            ]
+        span.tally = Tally(
+            indexed=len(indexed),
+            waiting=len(waiting),
+            newest=max(set(waiting) - self._deferred, default=None),
+            media=array("Q", [media for media, _ in gated]),
+            gates=tuple(gate for _, gate in gated),
+        )
         self._worked_s += time.thread_time() - began
         return span.tally
 
-    def _examine(self, rows: Reader, posts: Mapping[int, Post]) -> tuple[int, list[WaitingPhoto]]:
-        """Return the number of photos with a vector, and those without."""
-        indexed, waiting, is_allowed = 0, [], cache(partial(allows_picture_search, rows))
+    def _gates(self, rows: Reader, post_id: int, post: Post, media: int) -> Iterator[Gate]:
+        yield self._gate(post.author, audience_of(post))
+        for use, _ in ALBUM_USES.scan(rows, post_id) if is_upload(post) else ():
+            if use.media == media:
+                yield self._gate(post.author, IN_ALBUM, use.album)
+
+    def _examine(
+        self, rows: Reader, posts: Mapping[int, Post]
+    ) -> tuple[list[tuple[int, int]], list[WaitingPhoto]]:
+        """Return the photos with a vector, as ids of post and medium, and those without."""
+        indexed, waiting, is_allowed = [], [], cache(partial(allows_picture_search, rows))
         for post_id, post in posts.items():
             for entry in post.media if gets_vectors(rows, post_id, post) and is_allowed(post.author) else ():
                 vector = PICTURE_VECTORS.get(rows, PictureVectorKey(post.author, entry.media))
                 if vector is not None and self.model in ("", vector.model):
-                    indexed += 1
+                    indexed.append((post_id, entry.media))
                 elif picture := picture_of(entry):
                     waiting.append(WaitingPhoto(post.published, post_id, post.author, entry.media, picture))
         return indexed, waiting
@@ -148,7 +187,9 @@ class Census:
             engine = self._database.router.engine
             engine.on_changes(self._posts_changed)
             engine.on_rows(self._choices_changed, PictureOptOutKey.KIND)
+            engine.on_rows(self._albums_changed, AlbumUseKey.KIND)
             engine.on_installed(self._forget)
+            engine.holdings.on_change(lambda moved: self._forget(*moved))
 
     def _posts_changed(self, records: Iterable[StreamRecord]) -> None:
         for change in changes.decode_all(records):
@@ -157,11 +198,18 @@ class Census:
                     self._recount(change.post)
                 case changes.VectorChanged():
                     self._recount(*change.posts)
+                case changes.Restricted():
+                    self.public_owners.pop(partition_of(change.author), None)
+
+    def _albums_changed(self, keys: Iterable[bytes]) -> None:
+        self._recount(*(AlbumUseKey.decode(key).post for key in keys))
 
     def _choices_changed(self, keys: Iterable[bytes]) -> None:
         for key in keys:
             self._forget(partition_of(PictureOptOutKey.decode(key).user))
 
-    def _forget(self, partition: int) -> None:
-        self._spans.pop(partition, None)
+    def _forget(self, *partitions: int) -> None:
+        for partition in partitions:
+            self._spans.pop(partition, None)
+            self.public_owners.pop(partition, None)
         self._on_change()

@@ -57,8 +57,6 @@ class Scan(NamedTuple):
     values: bytes
     score_min: float
     after: Hit | None = None
-    owner: int | None = None
-    media: bytes | None = None  # only these ids, as 8 bytes each, big-endian
 
 
 class ScanVectors(_Job[Scanned], frozen=True, tag="scan vectors"):
@@ -67,6 +65,7 @@ class ScanVectors(_Job[Scanned], frozen=True, tag="scan vectors"):
     RESULT = Scanned
 
     file_numbers: list[int]
+    mask_number: int  # of a file with the ids of those media that may be hits; it is not empty
     scan: Scan
     limit: int
 

@@ -13,17 +13,17 @@ import msgspec
 import trio
 
 from cluster.replication.waiters import Postponed
-from node.features.album_access.rows import pack_order, stored_order
 from node.features.discovery.picture_results import PictureFilter
 from node.features.discovery.scope import Scope
 from node.features.discovery.site_index import index_query
 from node.features.picture_search.access import VisibleHit, find_visible
+from node.features.picture_search.indexer import PictureIndexer
 from node.features.picture_search.jobs import Hit, Scan
+from node.features.picture_search.masks import Mask
 from node.features.picture_search.vector_files import HITS_MAX, VectorFiles
 from node.images.worker_pool import WorkerDied, WorkerHindered
 from node.runtime.node import Node
 from node.social.picture_vectors import PictureVector
-from storage.ids import partition_of
 from storage.rows import Reader
 
 SEARCH_TIMEOUT_S: Final = 20.0  # with the loading of the model
@@ -64,31 +64,25 @@ def searching() -> Iterator[None]:
 @index_query("picture_matches")
 async def picture_matches(node: Node, query: PictureQuery, scope: Scope) -> list[VisibleHit]:
     """Return up to one more than the limit, the best first. Raises Postponed."""
-    album_id, user_id = query.within
     partitions = set(range(node.partitions) if scope.partitions is None else scope.partitions)
-    scan = Scan(query.vector.values, query.score_min, query.after, owner=user_id)
-    if user_id is not None:
-        partitions &= {partition_of(user_id)}
-    if album_id is not None:
-        media = await node.database.with_rows(partial(stored_order, album=album_id))
-        partitions &= set(map(partition_of, media))
-        scan = scan._replace(media=pack_order(media))
+    mask = Mask(node.database, node.get(PictureIndexer).census, query.viewer)
     with searching():
-        return await in_whole_ticks(_walk(node, query, partitions, scan))
+        return await in_whole_ticks(_walk(node, query, await mask.select(partitions, query.within)))
 
 
 async def in_whole_ticks(walk: Awaitable[list[VisibleHit]]) -> list[VisibleHit]:
-    """Round the time up. It would otherwise reveal whether a person has a hidden photo that matches."""
+    """Round the time up. It would otherwise reveal a match among the few hidden photos that pass a mask."""
     began = trio.current_time()
     matches = await walk
     await trio.sleep((began - trio.current_time()) % TICK_S)
     return matches
 
 
-async def _walk(node: Node, query: PictureQuery, partitions: set[int], scan: Scan) -> list[VisibleHit]:
+async def _walk(node: Node, query: PictureQuery, mask: dict[int, bytes]) -> list[VisibleHit]:
+    scan = Scan(query.vector.values, query.score_min, query.after)
     matches: list[VisibleHit] = []
     while True:
-        hits = await node.get(VectorFiles).scan(partitions, query.vector.model, scan)
+        hits = await node.get(VectorFiles).scan(mask, query.vector.model, scan)
         for start in range(0, len(hits), CHECKED_AT_ONCE):
             step = hits[start : start + CHECKED_AT_ONCE]
             matches += await node.database.with_rows(partial(_visible, query, step))

@@ -18,20 +18,18 @@ def scan_vectors(job: ScanVectors) -> Scanned:
     entry_type = numpy.dtype([("owner", ">u8"), ("media", ">u8"), ("vector", vector_type)])
     (query,) = numpy.frombuffer(scan.values, vector_type)
     query_values, matches = query["values"].astype("f4"), []
+    mask = numpy.sort(numpy.fromfile(job.source / str(job.mask_number), "u8"))
     for number in job.file_numbers:
         entries = numpy.fromfile(job.source / str(number), entry_type)
         values, scores = entries["vector"]["values"], entries["vector"]["scale"].astype("f8") * query["scale"]
         for start in range(0, len(entries), BLOCK_ROWS):
             block = slice(start, start + BLOCK_ROWS)
             scores[block] *= values[block].astype("f4") @ query_values
-        is_match = scores >= scan.score_min
-        matches.append((scores[is_match], entries["media"][is_match], entries["owner"][is_match]))
+        media = entries["media"].astype("u8")
+        is_match = (scores >= scan.score_min) & (mask.take(mask.searchsorted(media), mode="clip") == media)
+        matches.append((scores[is_match], media[is_match], entries["owner"][is_match]))
     scores, media, owners = map(numpy.concatenate, zip(*matches, strict=True))
     is_selected = numpy.full(len(scores), True)
-    if scan.owner is not None:
-        is_selected &= owners == scan.owner
-    if scan.media is not None:
-        is_selected &= numpy.isin(media, numpy.frombuffer(scan.media, ">u8").astype("u8"))
     if after := scan.after:
         is_selected &= (scores < after.score) | ((scores == after.score) & (media < after.media))
     selected = numpy.flatnonzero(is_selected)

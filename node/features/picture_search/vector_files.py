@@ -6,7 +6,7 @@ file, and the next search writes it again. No file outlasts a restart, so none n
 
 import struct
 from bisect import bisect, insort
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from itertools import count, islice
 from operator import attrgetter
@@ -25,7 +25,7 @@ from storage.ids import partition_of
 from storage.keys import after
 
 SPAN_VECTORS_MAX: Final = 1000  # Requests wait while a span is read. A longer one is split at half of this.
-FILES_PER_JOB: Final = 3000  # A job's frame has room for these and an album's ids.
+FILES_PER_JOB: Final = 3000  # A job's frame has room for these.
 HITS_MAX: Final = 2000  # of one scan; they fit into a frame, too
 _PREFIX: Final = struct.Struct(">HB")  # of a key: partition and kind; the ids of owner and medium follow
 
@@ -49,22 +49,24 @@ class VectorFiles:
         self._has_obsolete = trio.Event()
         self._in_use = trio.Lock()  # Invariant: no file is deleted during a scan.
 
-    async def scan(self, partitions: Iterable[int], model: str, scan: Scan) -> list[Hit]:
-        """Return the best hits, whoever may see them; HITS_MAX if there may be more. Raises Postponed, and
-        the errors of `Pool.run`."""
+    async def scan(self, mask: Mapping[int, bytes], model: str, scan: Scan) -> list[Hit]:
+        """Return the best hits among the result of `Mask.select`; HITS_MAX if there may be more. Raises
+        Postponed, OSError, and the errors of `Pool.run`."""
         async with self._in_use:
             if self._form != (form := (model, len(scan.values))):
                 self._form = form
                 self.forget(*self._spans)
-            numbers = [number for partition in partitions for number in await self._files_of(partition)]
+            numbers = [number for partition in mask for number in await self._files_of(partition)]
             hits: list[Hit] = []
             for start in range(0, len(numbers), FILES_PER_JOB):
-                files = numbers[start : start + FILES_PER_JOB]
-                hits += await self._run(ScanVectors(self._folder, self._folder, files, scan, HITS_MAX))
+                hits += await self._run(numbers[start : start + FILES_PER_JOB], b"".join(mask.values()), scan)
             return sorted(hits, reverse=True)[:HITS_MAX]
 
-    async def _run(self, job: ScanVectors) -> list[Hit]:
+    async def _run(self, numbers: list[int], mask: bytes, scan: Scan) -> list[Hit]:
+        job = ScanVectors(self._folder, self._folder, numbers, next(self._numbers), scan, HITS_MAX)
+        self._delete_later(job.mask_number)
         try:
+            await trio.Path(self._folder / str(job.mask_number)).write_bytes(mask)
             with trio.CancelScope(shield=True):  # A cancellation would kill the worker.
                 scanned = await self.pool.run(job)
         except Exception:  # Somebody may have emptied the cache.
@@ -122,9 +124,12 @@ class VectorFiles:
 
     def _discard(self, span: _Span) -> None:
         if span.file_number:
-            self._obsolete.append(span.file_number)
-            self._has_obsolete.set()
+            self._delete_later(span.file_number)
         span.file_number = None
+
+    def _delete_later(self, number: int) -> None:
+        self._obsolete.append(number)
+        self._has_obsolete.set()
 
     async def run(self) -> None:
         """Delete obsolete files, so that deleted vectors leave the disk. Runs until cancelled."""

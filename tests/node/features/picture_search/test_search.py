@@ -10,8 +10,8 @@ import pytest
 import trio
 
 from cluster.members import meta_rows
-from node.features.albums.commands import PHOTOS_MAX
 from node.features.picture_search import indexer, matches, search_actions, vector_files
+from node.features.picture_search.access import find_visible
 from node.features.picture_search.commands import StoreVector
 from node.features.picture_search.jobs import Hit, Scan, Scanned, ScanVectors
 from node.features.picture_search.model.encoders import TextEncoder
@@ -106,6 +106,46 @@ async def test_hidden_photos_take_no_place_and_set_no_threshold(node, started_no
     assert await captions(ada) == "xx"
     assert sorted(await captions(ada, similar)) == list("abcdefxxxx")
     assert started_nodes[0].get(PictureSearcher).pool.statistics().processed == 2  # once for each member
+
+
+@pytest.mark.slow
+async def test_a_scan_yields_only_photos_for_the_viewer(data, install_in, monkeypatch):
+    """Checking hidden hits would take time, and thereby reveal them."""
+    checked = set()
+
+    def check(rows, hit, *arguments):
+        checked.add(str(hit.media))
+        return find_visible(rows, hit, *arguments)
+
+    async def expect(expected):
+        checked.clear()
+        pictures = await all_pages(bob)
+        assert "".join(sorted(match["post"]["caption"] for match in pictures)) == expected
+        assert checked == {match["media"]["id"] for match in pictures}
+
+    monkeypatch.setattr(matches, "find_visible", check)
+    install_in(data)
+    async with running(data, *ALL_MATCH) as node:
+        ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
+        for audience in ("everyone", "followers", "close_friends", "me"):
+            post = await ada.post_photo(caption=audience[0], audience=audience)
+        secret, shared = await new_album(ada, audience="me"), await new_album(bob, open=True)
+        upload, _ = await send(ada, secret, 1, caption="s"), await send(ada, shared, 2, caption="u")
+        await status_with(node, state="complete", indexed=6)
+        await expect("eu")
+        for user, method, path, body, expected in (
+            (ada, "PATCH", "/v1/users/me", {"private": True}, "u"),
+            (ada, "PATCH", "/v1/users/me", {"private": False}, "eu"),
+            (bob, "POST", f"/v1/users/{ada.id}/follow", None, "efu"),
+            (ada, "PATCH", f"/v1/posts/{post['id']}", {"audience": "followers"}, "efmu"),
+            (ada, "PATCH", secret, {"audience": "everyone"}, "efmsu"),
+            (ada, "PATCH", secret, {"audience": "me"}, "efmu"),
+            (ada, "POST", f"{shared}/photos", {"post_ids": [upload["post_id"]]}, "efmsu"),
+            (ada, "POST", f"/v1/users/{bob.id}/block", None, ""),
+        ):
+            await user.call(method, path, json=body)
+            await node.settled()
+            await expect(expected)
 
 
 async def test_a_filter_has_its_own_threshold_and_keeps_the_audience(node, started_nodes, install_in):
@@ -328,7 +368,7 @@ async def test_the_time_of_a_walk_is_rounded_up(autojump_clock, worked, expected
 
 def test_a_scan_is_exact_and_fits_into_frames(tmp_path):
     vectors = quantise(numpy.random.default_rng(0).uniform(0.9, 1, (HITS_MAX + 1, 768)).astype("f4"))
-    media = [ID_MAX - number for number in range(PHOTOS_MAX)]
+    media = [ID_MAX - number for number in range(HITS_MAX + 1)]
     entries = [struct.pack(">QQ", ID_MAX, media[at]) + row.tobytes() for at, row in enumerate(vectors)]
     (tmp_path / "1").write_bytes(b"".join(entries))
     products = vectors["values"].astype(int) @ vectors["values"][0].astype(int)
@@ -336,7 +376,8 @@ def test_a_scan_is_exact_and_fits_into_frames(tmp_path):
     best, *others = sorted(
         (Hit(float(score), media[at], ID_MAX) for at, score in enumerate(scores)), reverse=True
     )
-    scan = Scan(vectors[0].tobytes(), 0.0, best, ID_MAX, struct.pack(f">{PHOTOS_MAX}Q", *media))
-    assert scan_vectors(ScanVectors(tmp_path, tmp_path, [1], scan, HITS_MAX)).hits == others
-    largest = ScanVectors(tmp_path, tmp_path, [2**32 - 1] * FILES_PER_JOB, scan, HITS_MAX)
+    scan = Scan(vectors[0].tobytes(), 0.0, best)
+    (tmp_path / "2").write_bytes(struct.pack(f"={len(media)}Q", *media))
+    assert scan_vectors(ScanVectors(tmp_path, tmp_path, [1], 2, scan, HITS_MAX)).hits == others
+    largest = ScanVectors(tmp_path, tmp_path, [2**32 - 1] * FILES_PER_JOB, 2, scan, HITS_MAX)
     assert max(len(frame(largest)), len(frame(Done(Scanned(others), 0.1)))) < FRAME_BYTES_MAX
