@@ -111,19 +111,23 @@ def remove(data: Path, as_json: bool) -> None:
 @target_options
 @json_option
 def status(target: Target, as_json: bool) -> None:
-    """Show a running node's model, and how many of the site's photos are indexed."""
+    """Show a running node's model, how many photos are indexed, and which nodes lack the model."""
     with admin(target) as client:
         report: dict[str, Any] = client.get("/v1/admin/picture-search", dict)
     if as_json:
         print_json(report)
         return
+    lacking = [f"{node['address']} ({node['node_id'][:8]})" for node in report["nodes_without_model"]]
     fields = {
         "state": STATES.get(report["state"], report["state"]),
         "model": report["model"],
         "indexed": f"{report['indexed']:,} of {report['photos']:,} photos",
         "error": report["error"],
+        "no model on": ", ".join(lacking),
     }
     print_fields({name: value for name, value in fields.items() if value})
+    if lacking and report["model"]:
+        note("run `heliograph picture-search install` on these nodes; their share of the photos waits for it")
 
 
 def _settings_of(data: Path) -> Any:

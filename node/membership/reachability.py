@@ -43,6 +43,7 @@ class Reachability:
     def __init__(self, me: bytes, boot: int, engine: Engine, disk_free: Callable[[], int]) -> None:
         """`disk_free` returns the free bytes of the disk with the data directory."""
         self.bad_messages = 0  # that could not be decoded
+        self.has_picture_model: Callable[[], bool] = lambda: False  # The picture search replaces it.
         self._me = me
         self._engine = engine
         self._disk_free = disk_free
@@ -166,6 +167,7 @@ class Reachability:
             level=FEATURE_LEVEL,
             layout=layout,
             committed=engine.holdings.progress(engine.partitions, engine.committed_index),
+            has_picture_model=self.has_picture_model(),
         )
 
     def description(self, node: bytes) -> Description | None:

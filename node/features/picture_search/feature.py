@@ -1,23 +1,20 @@
 """Installs the indexer, the searcher and the routes of the picture search."""
 
-import os
-from functools import partial
-
 from node.features.installation import App, ReadApp
 from node.features.media.job_runner import JobRunner
 from node.features.picture_search import api, pages
 from node.features.picture_search.indexer import VECTOR_POOL, PictureIndexer
-from node.features.picture_search.model.files import MANIFEST, model_folder
+from node.features.picture_search.installations import Installations, check_for_readers
 from node.features.picture_search.search_actions import SEARCH_POOL, PictureSearcher
 from node.features.picture_search.vector_files import VectorFiles
 from node.images.worker_pool import Pool
+from node.membership.reachability import Reachability
 from node.social.picture_vectors import PictureVectorKey
 
 
 def install_reads(app: ReadApp) -> None:
     """Operators may install or remove the model while the node runs."""
-    manifest = str(model_folder(app.node.data) / MANIFEST)
-    app.web.pages.environment.globals["has_picture_search"] = partial(os.access, manifest, os.R_OK)
+    app.web.pages.environment.globals["has_picture_search"] = check_for_readers(app.node.data)
 
 
 def install(app: App) -> None:
@@ -27,6 +24,10 @@ def install(app: App) -> None:
     def has_uploads() -> bool:
         """A crop uses the pool, but is no job."""
         return bool(jobs.statistics().running or photos.statistics().busy)
+
+    app.add(installations := Installations(node))
+    app.web.pages.environment.globals["has_picture_search"] = installations.is_anywhere
+    node.get(Reachability).has_picture_model = installations.is_here
 
     indexer = PictureIndexer(node, app.open_pool(VECTOR_POOL), has_uploads)
     app.add(indexer)

@@ -16,6 +16,7 @@ from cluster.replication.waiters import StorageFull
 from node.blobs.worker_files import HINDERED, ORIGINAL, PhotoFiles, remove_folder
 from node.features.picture_search.census import Census, WaitingPhoto
 from node.features.picture_search.commands import StoreVector
+from node.features.picture_search.installations import Installations
 from node.features.picture_search.jobs import EncodePicture
 from node.features.picture_search.model.files import Manifest, installed_model
 from node.features.video.brake import BACKGROUND, Brake
@@ -89,6 +90,7 @@ class PictureIndexer:
     async def run(self) -> None:
         """Run until cancelled."""
         while True:
+            self._node.get(Installations).check_peers()  # here, so that an idle node needs no further timer
             is_on = self.check_model() is not None and self._database.level >= Level.VERSION_1_2
             if is_on and self.has_uploads():
                 await trio.sleep(UPLOADS_INTERVAL_S)

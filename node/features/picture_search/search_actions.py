@@ -22,6 +22,7 @@ from node.features.discovery.picture_results import (
 )
 from node.features.discovery.site_index import SiteIndex
 from node.features.picture_search.access import VisibleHit, example_vector, find_in_post, require_filter
+from node.features.picture_search.installations import Installations
 from node.features.picture_search.jobs import EncodeText, Hit
 from node.features.picture_search.matches import (
     SEARCH_TIMEOUT_S,
@@ -63,7 +64,8 @@ class _List(NamedTuple):
 
     kind: str  # Each has its own limits, so that browsing does not use up those of searching.
     subject: str
-    vector: Callable[[str], Awaitable[PictureVector | None]]  # takes the revision of the installed model
+    model: str | None  # its revision; None: this search is off
+    vector: Callable[[str], Awaitable[PictureVector | None]]  # takes that revision
     score_min: float
     gap_max: float = math.inf
     within: PictureFilter = PictureFilter()
@@ -97,6 +99,7 @@ class PictureSearcher(PictureFinder):
         results = _List(
             kind="described",
             subject=f"{within.album_id}/{within.user_id}/{is_loose}/{text}",
+            model=self._installed_revision(),
             vector=partial(self._encode, _client(caller), text),
             score_min=min(settings.score_min, settings.loose_score_min) if is_loose else settings.score_min,
             gap_max=math.inf if is_loose else settings.gap_max,
@@ -114,12 +117,21 @@ class PictureSearcher(PictureFinder):
         async def vector(model: str) -> PictureVector | None:
             return stored if stored and stored.model == model else None
 
-        results = _List("similar", str(example), vector, self._settings.similar_score_min, example=example)
+        model = self._installed_revision()
+        if model is None and self._node.get(Installations).check_peers():  # Comparing needs no model.
+            model = stored.model if stored else ""
+        results = _List(
+            "similar", str(example), model, vector, self._settings.similar_score_min, example=example
+        )
         return await self._search(caller, results, cursor, limit)
+
+    def _installed_revision(self) -> str | None:
+        manifest = installed_model(self._node.data)
+        return manifest.revision if manifest else None
 
     async def _search(self, caller: Caller, results: _List, cursor: str | None, limit: int) -> PictureResults:
         node, client, clients = self._node, _client(caller), self._clients[results.kind]
-        if (manifest := installed_model(node.data)) is None:
+        if results.model is None:
             return self._counted(PictureResults("off"))
         caller.on_limit(node.limits.take("picture_searches", [f"{results.kind}:{client}"], now_s()))
         clients.append(client)
@@ -129,7 +141,7 @@ class PictureSearcher(PictureFinder):
             if len(clients) > SEARCHES_MAX or clients.count(client) > SEARCHES_PER_CLIENT_MAX:
                 raise NotSearched("too many searches are in progress")
             with searching():
-                return self._counted(await self._page(caller.user, results, manifest.revision, cursor, limit))
+                return self._counted(await self._page(caller.user, results, results.model, cursor, limit))
         except Postponed as error:
             log.warning("pictures_not_searched", reason=str(error))
             return self._counted(PictureResults("unavailable"))

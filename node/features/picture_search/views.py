@@ -14,6 +14,7 @@ from node.features.feeds.reader import Feeds
 from node.features.feeds.tag_rule_commands import all_rules
 from node.features.picture_search.access import VisibleHit
 from node.features.picture_search.indexer import PictureIndexer
+from node.features.picture_search.installations import Installations, NodeWithoutModel
 from node.features.posts.views import decode_post
 from node.runtime.node import Node
 from node.social.feature_levels import Level
@@ -25,7 +26,7 @@ State = Literal["off", "upgrading", "failing", "paused", "indexing", "complete"]
 
 
 class PictureSearchStatus(msgspec.Struct, frozen=True):
-    """The numbers are those of the whole site; all else is about the node that answers."""
+    """The numbers and nodes are those of the whole site; all else is about the node that answers."""
 
     state: State  # upgrading: the cluster has older nodes; paused: uploads come first
     model: str | None
@@ -34,6 +35,7 @@ class PictureSearchStatus(msgspec.Struct, frozen=True):
     indexed: int
     waiting: int
     error: str | None  # of the latest attempt that has yet to succeed
+    nodes_without_model: tuple[NodeWithoutModel, ...]  # in a cluster; the photos of their partitions wait
 
 
 def view_pictures(
@@ -82,4 +84,5 @@ async def view_picture_search(node: Node) -> PictureSearchStatus:
         indexed=indexed,
         waiting=waiting,
         error=error or None,
+        nodes_without_model=node.get(Installations).lacking(),
     )
