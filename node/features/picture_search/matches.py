@@ -4,8 +4,8 @@ No limit applies before the check of access, so hidden photos crowd out nothing.
 holder walks its own photos, because it has their rows.
 """
 
-from collections.abc import Awaitable, Iterable, Iterator
-from contextlib import contextmanager
+from collections.abc import AsyncIterator, Iterable, Iterator
+from contextlib import asynccontextmanager, contextmanager
 from functools import partial
 from typing import Final
 
@@ -29,7 +29,7 @@ from storage.rows import Reader
 SEARCH_TIMEOUT_S: Final = 20.0  # with the loading of the model
 CHECKED_AT_ONCE: Final = 50  # hits; requests wait meanwhile
 REST_S: Final = 0.001  # after each such step
-TICK_S: Final = 0.05  # suffices for checking some hundred hits
+TICK_S: Final = 0.02  # suffices for checking about a hundred hits
 
 
 class NotSearched(Postponed):
@@ -67,15 +67,15 @@ async def picture_matches(node: Node, query: PictureQuery, scope: Scope) -> list
     partitions = set(range(node.partitions) if scope.partitions is None else scope.partitions)
     mask = Mask(node.database, node.get(PictureIndexer).census, query.viewer)
     with searching():
-        return await in_whole_ticks(_walk(node, query, await mask.select(partitions, query.within)))
+        return await _walk(node, query, await mask.select(partitions, query.within))
 
 
-async def in_whole_ticks(walk: Awaitable[list[VisibleHit]]) -> list[VisibleHit]:
-    """Round the time up. It would otherwise reveal a match among the few hidden photos that pass a mask."""
+@asynccontextmanager
+async def in_whole_ticks() -> AsyncIterator[None]:
+    """Round the block's time up, which would reveal a match among the few hidden photos that pass a mask."""
     began = trio.current_time()
-    matches = await walk
+    yield
     await trio.sleep((began - trio.current_time()) % TICK_S)
-    return matches
 
 
 async def _walk(node: Node, query: PictureQuery, mask: dict[int, bytes]) -> list[VisibleHit]:
@@ -83,12 +83,13 @@ async def _walk(node: Node, query: PictureQuery, mask: dict[int, bytes]) -> list
     matches: list[VisibleHit] = []
     while True:
         hits = await node.get(VectorFiles).scan(mask, query.vector.model, scan)
-        for start in range(0, len(hits), CHECKED_AT_ONCE):
-            step = hits[start : start + CHECKED_AT_ONCE]
-            matches += await node.database.with_rows(partial(_visible, query, step))
-            if len(matches) > query.limit or step[-1].score < least_score(query, matches):
-                return matches[: query.limit + 1]
-            await trio.sleep(REST_S)
+        async with in_whole_ticks():
+            for start in range(0, len(hits), CHECKED_AT_ONCE):
+                step = hits[start : start + CHECKED_AT_ONCE]
+                matches += await node.database.with_rows(partial(_visible, query, step))
+                if len(matches) > query.limit or step[-1].score < least_score(query, matches):
+                    return matches[: query.limit + 1]
+                await trio.sleep(REST_S)
         if len(hits) < HITS_MAX:
             return matches
         scan = scan._replace(after=hits[-1])

@@ -362,7 +362,8 @@ async def test_distributed_rows_give_all_nodes_the_same_results(tmp_path, starte
 @pytest.mark.parametrize(("worked", "expected"), [(0.1, 1), (0.9, 1), (1.1, 2)])
 async def test_the_time_of_a_walk_is_rounded_up(autojump_clock, worked, expected):
     began = trio.current_time()
-    await matches.in_whole_ticks(trio.sleep(worked * matches.TICK_S))
+    async with matches.in_whole_ticks():
+        await trio.sleep(worked * matches.TICK_S)
     assert trio.current_time() - began == pytest.approx(expected * matches.TICK_S)
 
 
