@@ -17,7 +17,7 @@ def scan_vectors(job: ScanVectors) -> Scanned:
     vector_type = row_type(len(scan.values) - row_type(0).itemsize)
     entry_type = numpy.dtype([("owner", ">u8"), ("media", ">u8"), ("vector", vector_type)])
     (query,) = numpy.frombuffer(scan.values, vector_type)
-    query_values, columns = query["values"].astype("f4"), []
+    query_values, matches = query["values"].astype("f4"), []
     mask = numpy.sort(numpy.fromfile(job.source / str(job.mask_number), "u8"))
     for number in job.file_numbers:
         entries = numpy.fromfile(job.source / str(number), entry_type)
@@ -25,10 +25,11 @@ def scan_vectors(job: ScanVectors) -> Scanned:
         for start in range(0, len(entries), BLOCK_ROWS):
             block = slice(start, start + BLOCK_ROWS)
             scores[block] *= values[block].astype("f4") @ query_values
-        columns.append((scores, entries["media"].astype("u8"), entries["owner"].astype("u8")))
-    scores, media, owners = map(numpy.concatenate, zip(*columns, strict=True))
-    is_selected, order = scores >= scan.score_min, media.argsort()  # Sorted ids are looked up much faster.
-    is_selected[order] &= mask.take(mask.searchsorted(media[order]), mode="clip") == media[order]
+        media = entries["media"].astype("u8")
+        is_match = (scores >= scan.score_min) & (mask.take(mask.searchsorted(media), mode="clip") == media)
+        matches.append((scores[is_match], media[is_match], entries["owner"][is_match]))
+    scores, media, owners = map(numpy.concatenate, zip(*matches, strict=True))
+    is_selected = numpy.full(len(scores), True)
     if after := scan.after:
         is_selected &= (scores < after.score) | ((scores == after.score) & (media < after.media))
     selected = numpy.flatnonzero(is_selected)
