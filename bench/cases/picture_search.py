@@ -7,7 +7,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from functools import partial
-from itertools import count, takewhile
+from itertools import chain, count, takewhile
 from pathlib import Path
 from statistics import median
 from typing import Final, Literal
@@ -52,6 +52,7 @@ SCENES: Final = (
 )
 TEXTS: Final = tuple(f"{subject} {scene}" for scene in SCENES for subject in SUBJECTS)
 OTHER_CLIENTS: Final = 4
+TURNS: Final = 5  # through the texts that hidden photos match
 SEARCHING_PROCESSES: Final = 3  # the node, and the workers for texts and scans
 WORKER_LIBRARY: Final = b"numpy"  # All workers of the picture search load it.
 # The index of words is built without pauses, before anything is measured.
@@ -134,7 +135,10 @@ def measure(run: Run) -> Iterator[Row]:
             yield _median(run, what, times_ms, QUERY_GOAL)
             yield Row(run.benchmark, "… 95th percentile", "ms", percentile(times_ms, 95), QUERY_GOAL)
             what = f"a new query that {PRIVATE_SHARE * photo_count:,.0f} hidden photos match best"
-            yield _median(run, what, searchers.times_ms(crowded), QUERY_GOAL)
+            times_ms = searchers.times_ms(chain(*zip(crowded * TURNS, repeated * TURNS, strict=True)))
+            yield _median(run, what, times_ms[::2], QUERY_GOAL)
+            ratio = median(times_ms[::2]) / median(times_ms[1::2])
+            yield Row(run.benchmark, "… relative to one that none matches", "×", ratio)
             similar = [f"/v1/posts/{post_id}/similar" for post_id in site.public_post_ids[part : len(texts)]]
             yield _median(run, "similar photos", searchers.times_ms(similar))
             yield from _words(run, searchers, word_paths)
