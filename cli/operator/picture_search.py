@@ -127,7 +127,7 @@ def status(target: Target, as_json: bool) -> None:
     }
     print_fields({name: value for name, value in fields.items() if value})
     if lacking and report["model"]:
-        note("run `heliograph picture-search install` on these nodes; their share of the photos waits for it")
+        note("these nodes neither index nor search pictures; run `heliograph picture-search install` there")
 
 
 def _settings_of(data: Path) -> Any:

@@ -51,9 +51,8 @@ class Description(msgspec.Struct, array_like=True, frozen=True, gc=False):
     level: Counter = 0  # the feature level that it supports
     layout: Counter = 0  # the version of the layout that it knows
     committed: Counter = 0  # sum of the indexes up to which its partitions are readable
-    has_picture_model: bool | None = (
-        None  # None: a node below level 12 sent or relayed this, without the field
-    )
+    # None: a node below level 12 sent or relayed the description, and does not know this field.
+    has_picture_model: bool | None = None
 
 
 class DescriptionNews(msgspec.Struct, array_like=True, frozen=True, gc=False):
