@@ -70,6 +70,12 @@ def test_an_example_equals_the_output_of_the_code(meant, data):
     assert written == data, f"{meant} is {written.hex(' ')}"
 
 
+def test_a_description_of_level_11_leaves_the_picture_model_unknown():
+    released = bytes.fromhex(f"9305909193c410{'6e' * 16}0597a86462313a37343030a1610ccd08000304cd0384")
+    [news] = gossip_messages.decode(released).descriptions
+    assert (news.description.committed, news.description.has_picture_model) == (900, None)
+
+
 def test_every_message_has_an_example():
     given = {meant.partition("(")[0] for meant, _ in EXAMPLES}
     unions = (
