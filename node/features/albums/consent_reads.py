@@ -33,7 +33,7 @@ from storage.rows import Reader
 def with_narrower_consent(rows: Reader, listed: Listed) -> Iterator[AlbumPhoto]:
     """Yield the photos that others added for fewer people than see the album now, also those from posts.
     Reads the owner's rows only."""
-    if _was_widened(rows, listed):
+    if was_widened(rows, listed):
         owner, present = listed[1].owner, reach_of(rows, *listed)
         yield from _of_others(rows, listed, lambda consent: is_narrower(rows, consent, owner, present))
 
@@ -44,7 +44,7 @@ def awaits_consent(rows: Reader, listed: Listed, viewer: int, link: int = 0) -> 
     owner = listed[1].owner
     if viewer == owner:
         return any(needs_consent(rows, photo.post) for photo in with_narrower_consent(rows, listed))
-    if not _was_widened(rows, listed):
+    if not was_widened(rows, listed):
         return False
     return any(
         (post := POSTS.get(rows, PostKey(photo.post)))
@@ -67,7 +67,7 @@ def count_unlisted(rows: Reader, album_id: int, user: int) -> int:
     return sum(needs_consent(rows, photo.post) for photo in own if not is_listed(rows, album_id, photo))
 
 
-def _was_widened(rows: Reader, listed: Listed) -> bool:
+def was_widened(rows: Reader, listed: Listed) -> bool:
     """Return False if the album's reach has not grown since it got photos, which spares reading them."""
     owner = listed[1].owner
     opening = max((last_opening(rows, owner), *members_only_switches(USERS.get(rows, UserKey(owner)))))

@@ -19,6 +19,7 @@ from typing import Final, NamedTuple
 import trio
 
 from cluster.partition.change_stream import StreamRecord
+from node.runtime.byte_cache import ByteCache
 from node.runtime.database import Database
 from node.social import changes
 from node.social.album_uses import ALBUM_USES, AlbumUseKey, is_upload
@@ -39,6 +40,7 @@ from storage.rows import Reader
 SPAN_POSTS: Final = 100  # Requests wait while a span is counted.
 STEP_S: Final = 0.002  # of counting, before a rest that is as long
 SHARED_GATES_MAX: Final = 50_000  # Beyond that, equal gates may be stored several times.
+CONSENTS_BYTES_MAX: Final = 8 << 20
 IN_ALBUM: Final = "album"  # in place of an audience
 
 
@@ -85,6 +87,8 @@ class Census:
         self.model = ""  # the revision whose vectors count; empty: any
         # For `masks.py`: by partition, stranger and owner. It is discarded when an account is restricted.
         self.public_owners = defaultdict[int, dict[int, dict[int, bool]]](dict)
+        # For `masks.py`, by an album's version: the authors of the media whose consent may exclude a viewer.
+        self.narrow_consents = ByteCache[dict[int, int]](CONSENTS_BYTES_MAX)
         self._gate = lru_cache(SHARED_GATES_MAX)(Gate)
         self._database = database
         self._on_change = on_change

@@ -5,14 +5,28 @@ reveal that they match. Invariant: a mask contains all that `access.py` accepts,
 """
 
 from array import array
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Container, Iterable
 from functools import partial
-from itertools import chain, compress, islice
-from typing import Final, TypeVar
+from itertools import chain, islice
+from typing import Final, NamedTuple, TypeVar
 
+import msgspec
 import trio
+from blake3 import blake3
 
-from node.features.album_access.rows import ALBUMS, may_see, stored_order
+from node.features.accounts.opening_rows import last_opening
+from node.features.album_access.consent_rows import AGREED, consent_for, includes
+from node.features.album_access.reads import Listed
+from node.features.album_access.rows import (
+    ALBUM_PHOTOS,
+    ALBUMS,
+    WAITING_PHOTOS,
+    Album,
+    may_add,
+    may_see,
+    stored_order,
+)
+from node.features.albums.consent_reads import was_widened, with_narrower_consent
 from node.features.discovery.picture_results import PictureFilter
 from node.features.picture_search.census import IN_ALBUM, Census, Gate
 from node.runtime.database import Database
@@ -20,15 +34,30 @@ from node.social.album_uses import AlbumKey
 from node.social.audiences import EVERYONE, ME
 from node.social.keys import UserKey
 from node.social.records import BLOCKS, USERS
-from node.social.visibility import ANY_MEMBER, NOBODY, account_access, audiences, is_limited
+from node.social.visibility import (
+    ANY_MEMBER,
+    NOBODY,
+    account_access,
+    audiences,
+    hidden_between,
+    is_limited,
+)
 from storage.ids import partition_of
 from storage.rows import Reader
 
-READ_AT_ONCE: Final = 50  # accounts or albums; requests wait meanwhile
+READ_AT_ONCE: Final = 50  # accounts, albums or photos; requests wait meanwhile
 BLOCKS_READ_MAX: Final = 1000  # The public photos of further accounts are dropped after the scan.
+CONSENT_BYTES: Final = 100  # of memory, for each medium in the cache
 OF_PUBLIC_ACCOUNT: Final = (EVERYONE, IN_ALBUM)
 
+K = TypeVar("K")
 T = TypeVar("T")
+
+
+class _OpenAlbum(NamedTuple):
+    row: Album
+    version: bytes  # of its reach, photos and agreements; empty if it was never widened
+    withheld: set[int]  # media that wait for its owner, or for their author's consent
 
 
 class Mask:
@@ -38,7 +67,7 @@ class Mask:
         self._database = database
         self._census = census
         self._viewer = viewer
-        self._open_albums = {0: True}
+        self._albums: dict[int, _OpenAlbum | None] = {}  # None: it is hidden
 
     async def select(self, partitions: set[int], within: PictureFilter) -> dict[int, bytes]:
         """Return the ids of media by partition, as `array("Q")` stores them. Raises Postponed."""
@@ -49,7 +78,7 @@ class Mask:
         if album_id is not None:
             in_album = set(await self._database.with_rows(partial(stored_order, album=album_id)))
             partitions = partitions & set(map(partition_of, in_album))
-        blocked = await self._database.with_rows(self._blocked)
+        blocked = await self._database.with_rows(partial(_blocked, user=self._viewer))
         for partition in partitions:
             tallies = await self._census.tallies(partition)
             gates = list(chain.from_iterable(tally.gates for tally in tallies))
@@ -58,19 +87,19 @@ class Mask:
                 for gate in set(gates)
                 if user_id in (None, gate.owner) and (album_id is None or gate.album in (0, album_id))
             ]
-            is_open = (await self._open_among(relevant, partition, blocked)).__contains__
-            media = compress(chain.from_iterable(tally.media for tally in tallies), map(is_open, gates))
+            withheld = await self._open_among(relevant, partition, blocked)
+            gated = zip(chain.from_iterable(tally.media for tally in tallies), gates, strict=True)
+            media = [medium for medium, gate in gated if gate in withheld and medium not in withheld[gate]]
             if ids := array("Q", media if in_album is None else in_album.intersection(media)):
                 selected[partition] = ids.tobytes()
             await trio.lowlevel.checkpoint()
         return selected
 
-    def _blocked(self, rows: Reader) -> set[int]:
-        blocks = () if self._viewer == NOBODY else BLOCKS.scan(rows, self._viewer)
-        return {key.other for key, _ in islice(blocks, BLOCKS_READ_MAX)}
-
-    async def _open_among(self, gates: list[Gate], partition: int, blocked: set[int]) -> set[Gate]:
-        """Most accounts show the same to everybody, so their rows are not read for each search."""
+    async def _open_among(
+        self, gates: list[Gate], partition: int, blocked: set[int]
+    ) -> dict[Gate, Container[int]]:
+        """Return the open gates, each with the media that it still withholds. Most accounts show the same to
+        everybody, so their rows are not read for each search."""
         viewer, stranger = self._viewer, NOBODY if self._viewer == NOBODY else ANY_MEMBER
         is_public = self._census.public_owners[partition].setdefault(stranger, {})
         await self._read(is_public, (gate.owner for gate in gates), partial(_is_public, stranger))
@@ -84,14 +113,32 @@ class Mask:
         )
         granted: dict[int, tuple[str, ...]] = {}
         await self._read(granted, doubtful, partial(_audiences, viewer))
-        await self._read(self._open_albums, (gate.album for gate in gates), partial(_is_open_album, viewer))
-        return {
-            gate
-            for gate in gates
-            if gate.audience in granted.get(gate.owner, OF_PUBLIC_ACCOUNT) and self._open_albums[gate.album]
-        }
+        gates = [gate for gate in gates if gate.audience in granted.get(gate.owner, OF_PUBLIC_ACCOUNT)]
+        direct: dict[Gate, Container[int]] = {gate: () for gate in gates if not gate.album}
+        return direct | await self._open_in_albums([gate for gate in gates if gate.album])
 
-    async def _read(self, known: dict[int, T], ids: Iterable[int], read: Callable[[Reader, int], T]) -> None:
+    async def _open_in_albums(self, gates: list[Gate]) -> dict[Gate, Container[int]]:
+        album_ids = {gate.album for gate in gates}.difference(self._albums)
+        await self._read(self._albums, album_ids, partial(_open_album, self._viewer))
+        for album_id in album_ids:
+            if (album := self._albums[album_id]) and album.version:
+                album.withheld.update(await self._without_consent((album_id, album.row), album.version))
+        albums = {gate: album for gate in gates if (album := self._albums[gate.album])}
+        pairs = {gate: (album.row.owner, gate.owner) for gate, album in albums.items()}
+        is_blocked: dict[tuple[int, int], bool] = {}
+        await self._read(is_blocked, pairs.values(), lambda rows, pair: hidden_between(rows, *pair))
+        return {gate: album.withheld for gate, album in albums.items() if not is_blocked[pairs[gate]]}
+
+    async def _without_consent(self, listed: Listed, version: bytes) -> list[int]:
+        cache, consents = self._census.narrow_consents, dict[int, bool]()
+        if (authors := cache.find(version)) is None:
+            authors = await self._database.with_rows(partial(_narrower, listed))
+            cache.keep(version, authors, CONSENT_BYTES * (1 + len(authors)))
+            await trio.lowlevel.checkpoint()
+        await self._read(consents, authors, partial(_has_consent, self._viewer, listed, authors))
+        return [media for media, is_given in consents.items() if not is_given]
+
+    async def _read(self, known: dict[K, T], ids: Iterable[K], read: Callable[[Reader, K], T]) -> None:
         """Add the values of those ids that are not known yet."""
         missing = iter(set(ids).difference(known))
         while step := list(islice(missing, READ_AT_ONCE)):
@@ -112,6 +159,36 @@ def _audiences(viewer: int, rows: Reader, owner: int) -> tuple[str, ...]:
     return (IN_ALBUM,) if account and not is_limited(account) else ()
 
 
-def _is_open_album(viewer: int, rows: Reader, album_id: int) -> bool:
+def _blocked(rows: Reader, user: int) -> set[int]:
+    blocks = () if user == NOBODY else BLOCKS.scan(rows, user)
+    return {key.other for key, _ in islice(blocks, BLOCKS_READ_MAX)}
+
+
+def _open_album(viewer: int, rows: Reader, album_id: int) -> _OpenAlbum | None:
     album = ALBUMS.get(rows, AlbumKey(album_id))
-    return album is not None and may_see(rows, album, viewer)
+    if album is None or not may_see(rows, album, viewer):
+        return None
+    listed, withheld = (album_id, album), {key.media for key, _ in WAITING_PHOTOS.scan(rows, album_id)}
+    if viewer == album.owner and not may_add(rows, album, viewer):  # The owner has left the album's group.
+        authors = {
+            key.media: photo.by for key, photo in ALBUM_PHOTOS.scan(rows, album_id) if photo.by != viewer
+        }
+        withheld.update(media for media in authors if not _has_consent(viewer, listed, authors, rows, media))
+    return _OpenAlbum(album, _version(rows, *listed) if was_widened(rows, listed) else b"", withheld)
+
+
+def _version(rows: Reader, album_id: int, album: Album) -> bytes:
+    owner = USERS.get(rows, UserKey(album.owner)), last_opening(rows, album.owner)
+    agreements = [consent.id for _, consent in AGREED.scan(rows, album_id)]
+    state = album_id, album, owner, agreements, stored_order(rows, album_id)
+    return blake3(msgspec.msgpack.encode(state)).digest()
+
+
+def _narrower(listed: Listed, rows: Reader) -> dict[int, int]:
+    """Return the authors of the media that were added for fewer people than see the album now."""
+    posts = {photo.post for photo in with_narrower_consent(rows, listed)}
+    return {key.media: photo.by for key, photo in ALBUM_PHOTOS.scan(rows, listed[0]) if photo.post in posts}
+
+
+def _has_consent(viewer: int, listed: Listed, authors: dict[int, int], rows: Reader, media: int) -> bool:
+    return includes(rows, consent_for(rows, *listed, media, authors[media]), listed[1].owner, viewer, link=0)

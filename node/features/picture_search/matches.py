@@ -72,7 +72,7 @@ async def picture_matches(node: Node, query: PictureQuery, scope: Scope) -> list
 
 @asynccontextmanager
 async def in_whole_ticks() -> AsyncIterator[None]:
-    """Round the block's time up, which would reveal a match among the few hidden photos that pass a mask."""
+    """Round the block's time up, which would reveal a match among photos that pass a mask but are omitted."""
     began = trio.current_time()
     yield
     await trio.sleep((began - trio.current_time()) % TICK_S)

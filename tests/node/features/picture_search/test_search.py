@@ -147,6 +147,26 @@ async def test_a_scan_yields_only_photos_for_the_viewer(data, install_in, monkey
             await node.settled()
             await expect(expected)
 
+        owner, dan = await node.sign_up("owner"), await node.sign_up("dan")
+        album = await new_album(owner, open=True)
+        for number, audience in enumerate(("everyone", "followers", "everyone")):
+            await dan.follow(owner)
+            await owner.call("PATCH", album, json={"audience": audience})
+            await send(dan, album, 3 + number, caption=str(number))
+            await status_with(node, state="complete", indexed=7 + number)
+            await expect(("0", "", "02")[number])
+        async with Visitor(node) as guest:
+            await offer(guest, await link_to(owner, album, may_add=True), 9)
+        await status_with(node, state="complete", indexed=10)
+        await expect("02")
+        await decide(owner, album, "accept", await waiting(owner, album))
+        assert len(await all_pages(bob)) == 3
+        await bob.follow(owner)
+        await node.settled()
+        await expect("012")
+        await owner.call("POST", f"/v1/users/{dan.id}/block")
+        await expect("")
+
 
 async def test_a_filter_has_its_own_threshold_and_keeps_the_audience(node, started_nodes, install_in):
     install_in(node.data)
