@@ -13,7 +13,7 @@ from cli.operator.config import loaded, settings_options
 from cli.operator.po_files import from_po, parse_po, to_po
 from node.web import translations
 from node.web.i18n import translated_texts
-from node.web.locales import BadLanguage, language_tag, native_name, plural_counts
+from node.web.locales import BadLanguage, language_tag, plural_counts, traits_of
 from node.web.translations import BadText, Text, forms_of
 from storage.directory import write_durably
 
@@ -167,7 +167,7 @@ def _report(
         counts = {"total": len(keys), "translated": translated}
         print_json({"language": tag, "file": str(path), **counts, "missing": missing, "broken": faults})
         return
-    note(f"Wrote {path}: {native_name(tag)} has {translated} of {len(keys)} texts.")
+    note(f"Wrote {path}: {traits_of(tag).name} has {translated} of {len(keys)} texts.")
     if missing:
         rest = ", … (--json names all)" if len(missing) > MISSING_NAMED_MAX else ""
         note(f"{len(missing)} missing, and shown in English: {', '.join(missing[:MISSING_NAMED_MAX])}{rest}")

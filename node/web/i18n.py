@@ -12,7 +12,7 @@ from typing import Final
 from markupsafe import Markup, escape
 
 from node.http.negotiation import best_language
-from node.web.locales import FALLBACK, lineage, locale_of, native_name
+from node.web.locales import FALLBACK, lineage, traits_of
 from node.web.translations import Text, Translations, read_folder, shipped
 
 # The form for exactly one, whatever the rules of the page's language are. `static/words.js` knows it too.
@@ -25,11 +25,11 @@ class Words:
     """The texts of one language: `words("likes", count=3)`. Raises KeyError for an unknown text."""
 
     def __init__(self, language: str, texts: Mapping[str, Text]) -> None:
-        locale = locale_of(language)
+        traits = traits_of(language)
         self.language = language
-        self.direction = locale.text_direction  # "ltr" or "rtl"
+        self.direction = traits.direction
         self.texts = texts
-        self._plural_form = locale.plural_form
+        self._plural_form = traits.plural_form
         self._named: Words = self
 
     def named(self, name: str) -> "Words":
@@ -65,7 +65,7 @@ class Catalogue:
         fallback = {key: _with_english_rule(text) for key, text in english.items()}
         for tag in sorted({tag for source in sources for tag in source.languages} - {FALLBACK}):
             texts = fallback
-            if locale_of(tag).text_direction == "rtl":
+            if traits_of(tag).direction == "rtl":
                 texts = {key: _with_english_direction(text) for key, text in fallback.items()}
             self.languages[tag] = Words(tag, texts | translated_texts(tag, *sources))
 
@@ -81,7 +81,7 @@ class Catalogue:
 
     def names(self) -> list[tuple[str, str]]:
         """Return the tag of each language, and its name in that language."""
-        return [(tag, native_name(tag)) for tag in self.languages]
+        return [(tag, traits_of(tag).name) for tag in self.languages]
 
 
 def translated_texts(tag: str, *sources: Translations) -> dict[str, Text]:

@@ -3,15 +3,35 @@
 import re
 from contextlib import suppress
 from functools import cache
-from typing import Final
+from typing import Final, NamedTuple
 
 from babel import Locale, UnknownLocaleError
+from babel.plural import PluralRule
 
 FALLBACK: Final = "en"
 # A language, a script and a region (BCP 47). Invariant: `Intl` in browsers accepts every such tag.
 _TAG: Final = re.compile(r"([a-z]{2,3})(-[a-z]{4})?(-[a-z]{2}|-[0-9]{3})?")
 MILLION: Final = 1_000_000  # has a form of its own in French and Spanish
 COUNTS: Final = (*range(200), MILLION)  # enough to meet the forms of whole numbers
+_ONE: Final = "i in 1 and v in 0"
+_MILLIONS: Final = "e in 0 and i not in 0 and i mod 1000000 in 0 and v in 0 or e not in 0..5"
+
+
+class LanguageTraits(NamedTuple):
+    """What every page needs to know about a language."""
+
+    name: str  # in that language, as an entry of a list
+    direction: str  # "ltr" or "rtl"
+    plural_form: PluralRule
+
+
+# Babel would load 7 MB of locale data for these, in each process. A test compares them with its results.
+INCLUDED_TRAITS: Final = {
+    "en": LanguageTraits("English", "ltr", PluralRule({"one": _ONE})),
+    "de": LanguageTraits("Deutsch", "ltr", PluralRule({"one": _ONE})),
+    "es": LanguageTraits("Español", "ltr", PluralRule({"one": "n in 1", "many": _MILLIONS})),
+    "fr": LanguageTraits("Français", "ltr", PluralRule({"one": "i in 0..1", "many": _MILLIONS})),
+}
 
 
 class BadLanguage(ValueError):
@@ -41,15 +61,19 @@ def locale_of(tag: str) -> Locale:
     raise BadLanguage(f"the language {tag!r} is not in Unicode's CLDR; use a code such as fr or pt-BR")
 
 
+def traits_of(tag: str) -> LanguageTraits:
+    return INCLUDED_TRAITS.get(tag) or traits_in_cldr(tag)
+
+
 @cache
-def native_name(tag: str) -> str:
-    """Return the name of a language in that language, as an entry of a list."""
+def traits_in_cldr(tag: str) -> LanguageTraits:
     language, *parts = tag.split("-")
     locale = locale_of(tag)
     name: str = locale.languages.get(language, language)
     name = name[0].title() + name[1:]
     details = ", ".join(locale.scripts.get(part) or locale.territories.get(part, part) for part in parts)
-    return f"{name} ({details})" if details else name
+    name = f"{name} ({details})" if details else name
+    return LanguageTraits(name, locale.text_direction, locale.plural_form)
 
 
 @cache
@@ -57,7 +81,7 @@ def plural_counts(tag: str) -> dict[str, list[int]]:
     """Return the plural forms of whole numbers, each with its `COUNTS` in ascending order."""
     counts: dict[str, list[int]] = {}
     for count in COUNTS:
-        counts.setdefault(locale_of(tag).plural_form(count), []).append(count)
+        counts.setdefault(traits_of(tag).plural_form(count), []).append(count)
     return counts
 
 

@@ -61,10 +61,11 @@ def originals() -> dict[str, Text]:
 
 @cache
 def shipped() -> Translations:
-    """Return the languages that come with Heliograph."""
+    """Return the languages that come with Heliograph. A test checks their texts, so a start need not."""
     translations = Translations({FALLBACK: originals()})
     for file in (file for folder in FOLDERS for file in language_files(folder) if file.stem != FALLBACK):
-        _add_file(translations, file)
+        texts = msgspec.json.decode(file.read_bytes(), type=dict[str, Text])
+        translations.languages.setdefault(file.stem, {}).update(texts)
     return translations
 
 

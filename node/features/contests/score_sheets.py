@@ -31,17 +31,20 @@ HEADINGS: Final = {
     "held": "hold held holdback zuruckstellen",
     "judge": "juror jurorin",
 }
-HELD: Final = dict.fromkeys(("x", "h", "1", "y", "yes", "true", "j", "ja", "wahr", "✓", "✔"), True)
-RELEASED: Final = dict.fromkeys(("0", "n", "no", "false", "nein", "falsch"), False)
+NOTE_HEADINGS: Final = frozenset({"note", "nota"})  # the mark in French and Spanish, elsewhere a remark
+TRUE: Final = ("true", "wahr", "vrai", "verdadero")  # as spreadsheets write it
+FALSE: Final = ("false", "falsch", "faux", "falso")
+HELD: Final = dict.fromkeys(("x", "h", "1", "y", "yes", "j", "ja", "oui", "sí", "si", "✓", "✔", *TRUE), True)
+RELEASED: Final = dict.fromkeys(("0", "n", "no", "nein", "non", *FALSE), False)
 _NUMBER: Final = re.compile(r"['#]?(\d{1,5}|1[.,'\s]\d{3})(?:[.,]0{0,2})?")
 _MARK: Final = re.compile(
     r"'?\+?(?=[\d½]|[.,]5)(\d{0,3})(?:([.,]50*|\s*½|\s+1/2)|[.,]0*)?(?:\s*/\s*(\d{1,3}))?"
 )
 _GUARD: Final = re.compile("""((?:^|[,;|])[\\s"']*)'(?=[=+@\uff1d\uff0b\uff0d\uff20-])""")  # of `plain`
 _VALUE_WORD: Final = re.compile(
-    r"(jan|feb|m[aä]r|mrz|apr|ma[iy]|ju[nl]|aug|sep|o[ck]t|nov|de[cz]).{0,6}|[ap]m|[et]"
+    r"(jan|feb|m[aä]r|mrz|apr|ma[iy]|ju[nl]|aug|sep|o[ck]t|nov|de[cz]"
+    r"|fév|avr|jui|aoû|déc|ene|abr|ago|dic).{0,6}|[ap]m|[et]"
 )
-_TRUTHS: Final = ("true", "false", "wahr", "falsch")
 
 
 # --- writing -------------------------------------------------------------------------------------------
@@ -156,9 +159,10 @@ def _read_table(data: bytes, languages: Sequence[Words]) -> tuple[Row, list[str]
     known = {name: column for column, names in HEADINGS.items() for name in names.split()}
     written = [column for column in HEADINGS if column != "remarks"]
     known |= {_folded(t(f"contests_sheet_{column}")): column for t in languages for column in written}
+    notes = NOTE_HEADINGS - {_folded(languages[0]("contests_sheet_mark"))}
 
     def column_of(cell: str) -> str:
-        return known.get(_folded(re.split(r"[(\[/]", cell[:TITLE_MAX])[0]) or cell, "")  # as in "Mark (1-20)"
+        return known.get(_heading(cell), "")
 
     try:
         text = _decode(data, languages[0].language)
@@ -169,6 +173,8 @@ def _read_table(data: bytes, languages: Sequence[Words]) -> tuple[Row, list[str]
         raise SheetFault(0, "size")
     for index, row in enumerate(rows):
         columns = [cell and column_of(cell) for cell in row.cells]
+        if columns.count("mark") > 1:
+            columns = ["" if _heading(cell) in notes else column_of(cell) for cell in row.cells]
         if "number" in columns and "mark" in columns:
             if any(
                 {t("contests_sheet_award"), t("contests_sheet_username")} <= {*row.cells} for t in languages
@@ -181,6 +187,10 @@ def _read_table(data: bytes, languages: Sequence[Words]) -> tuple[Row, list[str]
                     raise SheetFault(row.line, "columns", first=row.cells[first], cell=row.cells[position])
             return row, columns, rows[index + 1 :]
     raise SheetFault(0, "headings")
+
+
+def _heading(cell: str) -> str:
+    return _folded(re.split(r"[(\[/]", cell[:TITLE_MAX])[0]) or cell  # as in "Mark (1-20)"
 
 
 def _number(line: int, cell: str, highest: int) -> int:
@@ -252,6 +262,6 @@ def _is_title(cell: str, title: str, titles: set[str]) -> bool:
 def _is_value(text: str) -> bool:
     """Return whether the text looks like a number, a date, a time or a truth value."""
     words = re.findall(r"[^\W\d_]+", text.casefold())
-    return text.casefold() in _TRUTHS or (
+    return text.casefold() in TRUE + FALSE or (
         any(map(str.isdecimal, text)) and all(map(_VALUE_WORD.fullmatch, words))
     )

@@ -30,7 +30,7 @@ def demo_url(tmp_path_factory):
         yield site["url"]
 
 
-@pytest.mark.parametrize("locale", ["en", "de"])
+@pytest.mark.parametrize("locale", ["en", "de", "fr", "es"])
 @pytest.mark.parametrize(("device", "share"), [(PHONE, 1 / 3), (WIDE_DESK, 1 / 4)], ids=["phone", "desk"])
 def test_the_feed_and_a_profile_begin_with_a_photo(visit, demo_url, device, share, locale):
     height = device["viewport"]["height"]

@@ -1,4 +1,4 @@
-"""The demo in a generated language that runs from right to left, and in a partial one."""
+"""The demo in a generated language that runs from right to left, in a partial one, and in long ones."""
 
 import pytest
 from playwright.sync_api import expect
@@ -55,6 +55,17 @@ def test_arabic_pages_begin_at_the_right_and_fit_the_screen(visit, demo_url, dev
             assert page.locator(".top .corner").bounding_box()["x"] < width / 2, path
         page.click(".corner summary")
         expect(page.get_by_role("link", name=in_arabic_letters("Settings")).first).to_be_in_viewport(ratio=1)
+
+
+@pytest.mark.no_service_worker
+@pytest.mark.parametrize("locale", ["fr-CA", "es-MX"])
+def test_french_and_spanish_pages_fit_a_small_phone(visit, demo_url, locale):
+    with visit(PHONE | {"viewport": {"width": 320, "height": 640}}, at=demo_url, locale=locale) as browser:
+        page = browser.sign_in(READER)
+        for path in PATHS:
+            page.goto(demo_url + path)
+            expect(page.locator("html")).to_have_attribute("lang", locale[:2])
+            assert page.evaluate("document.documentElement.scrollWidth") <= 320, path
 
 
 @pytest.mark.no_service_worker

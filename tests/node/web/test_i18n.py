@@ -9,7 +9,8 @@ from node.http.admin_routes import AdminRoutes
 from node.web import icons
 from node.web.assets import FOLDERS, Assets, texts_of
 from node.web.i18n import Catalogue
-from node.web.translations import check_entries, originals, shipped
+from node.web.locales import INCLUDED_TRAITS, language_tag, traits_in_cldr
+from node.web.translations import Translation, check_entries, originals, shipped
 from tests.node.all_routes import API
 
 WEB = Path(icons.__file__).parent
@@ -19,9 +20,26 @@ SCRIPTS = [path for folder in FOLDERS for path in folder.rglob("*.js")]
 
 
 def test_no_shipped_text_is_broken_and_german_is_complete():
-    assert CATALOGUE.faults == []
+    for tag in shipped().languages.keys() - {"en"}:
+        assert language_tag(tag) == tag
+        texts = {key: text for key, text in shipped().languages[tag].items() if originals()[key]}
+        assert check_entries(tag, texts) == Translation(texts, {})
     assert check_entries("en", originals()).faults == {}
-    assert set(shipped().languages["de"]) == {key for key, text in originals().items() if text}
+    assert set(shipped().languages["de"]) >= {key for key, text in originals().items() if text}
+
+
+@pytest.mark.parametrize("language", ["fr", "es"])
+def test_members_have_all_their_texts_in_french_and_spanish(language):
+    missing = {key for key, text in originals().items() if text} - shipped().languages[language].keys()
+    assert [key for key in missing if not key.startswith(("admin_", "cluster_", "log_"))] == []
+    assert not missing & {"admin_reason", "admin_old_session", "admin_invalid"}  # members see these too
+
+
+@pytest.mark.parametrize("tag", INCLUDED_TRAITS)
+def test_the_included_traits_are_those_of_the_cldr(tag):
+    ours, expected = INCLUDED_TRAITS[tag], traits_in_cldr(tag)
+    assert (ours.name, ours.direction) == (expected.name, expected.direction)
+    assert ours.plural_form.rules == expected.plural_form.rules
 
 
 def sources():

@@ -32,19 +32,19 @@ def catalogue(tmp_path):
 @pytest.mark.parametrize(
     "text",
     [
-        *("{nom} aime", "aime", "{name} {", "{{name}}", "{name} {0}", "{name} {}", "{name.__class__}"),
+        *("{nome} curtiu", "curtiu", "{name} {", "{{name}}", "{name} {0}", "{name} {}", "{name.__class__}"),
         *("{name!r}", "{name:>999999999}", "{name}\0", "{name}\ud800", 7, ["{name}"], {"other": "{name}"}),
         pytest.param("{name}" * 999, id="long"),
     ],
     ids=ascii,
 )
 def test_a_broken_text_is_named_and_shown_in_english(catalogue, text):
-    loaded = catalogue(fr={"did_like": text, "home": "Accueil", "people": " ", "explore": None})
-    t = loaded.languages["fr"]
+    loaded = catalogue(pt={"did_like": text, "home": "Início", "people": " ", "explore": None})
+    t = loaded.languages["pt"]
     assert t("did_like", name="Ada") == "Ada liked your post"
-    assert (t("home"), t("people"), t("explore")) == ("Accueil", "People", "Explore")
+    assert (t("home"), t("people"), t("explore")) == ("Início", "People", "Explore")
     [fault] = loaded.faults
-    assert "fr.json: did_like: " in fault
+    assert "pt.json: did_like: " in fault
 
 
 def test_plurals_follow_the_rules_of_the_texts_language(catalogue):
@@ -55,17 +55,17 @@ def test_plurals_follow_the_rules_of_the_texts_language(catalogue):
         },
         ar={"too_many": {"two": "صورتان", "other": "{count} صورة"}},
         ja={"likes": "{count}件"},
-        fr={"likes": {"one": "{count} j’aime"}},
+        pt={"likes": {"one": "{count} curtida"}},
     )
-    ru, ar, ja, fr = (loaded.languages[tag] for tag in ("ru", "ar", "ja", "fr"))
+    ru, ar, ja, pt = (loaded.languages[tag] for tag in ("ru", "ar", "ja", "pt"))
     assert [ru("likes", count=count) for count in (21, 22, 11)] == ["21 лайк", "22 лайка", "11 лайков"]
     assert [ru("comments", count=count) for count in (1, 21)] == ["1 comment", "21 comments"]
     assert [ar("too_many", count=count) for count in (2, 3)] == ["صورتان", "3 صورة"]
     assert (ja("likes", count=1), ja("comments", count=1)) == ("1件", "1 comment")
-    assert fr("likes", count=0) == "0 likes"
+    assert pt("likes", count=0) == "0 likes"
     assert [fault.rpartition("/")[2] for fault in loaded.faults] == [
         "ar.json: too_many: plural forms are missing: zero, one, few, many",
-        "fr.json: likes: plural forms are missing: other",
+        "pt.json: likes: plural forms are missing: other",
         "ru.json: comments: missing placeholder {count}",
     ]
 
@@ -77,11 +77,11 @@ def test_english_texts_keep_their_direction_in_hebrew_pages(catalogue):
 
 
 def test_a_region_builds_on_its_language_and_changes_build_on_ours(catalogue):
-    loaded = catalogue(en={"home": "Start"}, de={"people": "Verein"}, de_at={"home": "Daheim"}, fr={})
-    at, de, fr = (loaded.languages[tag] for tag in ("de-AT", "de", "fr"))
+    loaded = catalogue(en={"home": "Start"}, de={"people": "Verein"}, de_at={"home": "Daheim"}, pt={})
+    at, de, pt = (loaded.languages[tag] for tag in ("de-AT", "de", "pt"))
     assert (at("home"), at("people"), at("settings")) == ("Daheim", "Verein", "Einstellungen")
     assert de("home") == Catalogue().languages["de"]("home")
-    assert (fr("home"), Catalogue().languages["en"]("home")) == ("Start", "Home")
+    assert (pt("home"), Catalogue().languages["en"]("home")) == ("Start", "Home")
 
 
 def test_readers_get_the_nearest_language(catalogue):

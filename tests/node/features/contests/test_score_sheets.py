@@ -10,7 +10,7 @@ from node.features.contests.rows import Ballot, Contest, ContestTerms
 from node.features.contests.score_sheets import read_score_sheet, write_score_sheet
 from node.web.i18n import Catalogue
 
-LANGUAGES = [Catalogue().languages[language] for language in ("en", "de")]
+LANGUAGES = list(Catalogue().languages.values())
 ACCESS = ContestAccess(1, Contest(1, ContestTerms("Water", 0, half_marks=True), ()), None, 1)
 SHEET = MarkSheet(ACCESS, 0, Ballot(), order=(1, 2, 0), entries={}, first=1, numbers=[1, 2])
 
@@ -40,6 +40,14 @@ def test_rows_and_columns_may_move(encoding, separator):
     assert reading == ({4: MarkChange(2, 18), 5: MarkChange(1, 35, "- grün\nschön")}, [3], [])
 
 
+@pytest.mark.parametrize(
+    "text",
+    ["Number;Mark;Held;Note\n1;9;x;3", "Numéro;Note;Mise de côté\n1;9;OUI", "Número;Nota;Apartada\n1;9;Sí"],
+)
+def test_a_note_is_the_mark_unless_another_column_has_it(text):
+    assert read(text) == ({2: MarkChange(1, 18, held=True)}, [], [])
+
+
 @pytest.mark.parametrize("cell", ["17.5", "17,50", "17½", "17 ½", "17 1/2", "'17.5", "17.5/20"])
 def test_spellings_of_a_half_mark(cell):
     assert read(f"Number;Mark\n1;{cell}", encoding="cp1252").changes == {2: MarkChange(1, 35)}
@@ -50,6 +58,7 @@ def test_spellings_of_a_half_mark(cell):
     [
         ("1/2", "01. Feb"), ("007", "7"), ("May 5", "05/05/2027"), ("5 am", "05:00:00"), ("true", "WAHR"),
         ("1234567890123", "1,23E+12"), ("Łódź 🦢", "?ód? ??"), ("-ish", "#NAME?"), ("It's me", "ITS ME"),
+        ("1/2", "01-févr"), ("1/4", "01-abr"), ("true", "VRAI"),
     ],
 )  # fmt: skip
 def test_a_spreadsheet_may_mangle_a_title(title, cell):

@@ -347,7 +347,7 @@ async def test_the_theme_and_language_settings_are_kept(node):
 
 
 async def test_the_default_language_is_the_browsers(node):
-    for accepted, language in (("de-AT,en;q=0.5", "de"), ("fr, de;q=0.2, en;q=0.9", "en"), ("x;q=z,,", "en")):
+    for accepted, language in (("de-AT,en;q=0.5", "de"), ("it, de;q=0.2, en;q=0.9", "en"), ("x;q=z,,", "en")):
         page = await node.http.get("/", headers={"Accept-Language": accepted})
         assert Elements(page.text).named("html")[0]["lang"] == language
 
