@@ -5,6 +5,7 @@
     python -m tests.upgrade.make_data 31237fda tests/fixtures/format-1-level-9
     python -m tests.upgrade.make_data 56f4824c tests/fixtures/format-1-level-10
     python -m tests.upgrade.make_data 37b35c35 tests/fixtures/format-1-level-11
+    python -m tests.upgrade.make_data 591514d6 tests/fixtures/format-1-level-12
 
 Runs that release, lets a few people use it, and kills it.
 
@@ -33,13 +34,16 @@ from urllib.parse import urlsplit
 import httpx
 from blake3 import blake3
 
+from cluster.partition.commands import FEATURE_LEVEL
 from tests.chaos.processes import heliograph
 from tests.crash.load_clients import photograph
 from tests.crash.node_process import NodeProcess
 from tests.node.features.federation.peers import ACTIVITY
 from tests.node.features.oauth.apps import CALLBACK, answer_in, fields_of
+from tests.node.features.picture_search.progress import ALL_MATCH
 from tests.node.node_fixture import NO_LIMITS_FOR_NEW_ACCOUNTS
 from tests.node.web.visitors import HTML, csrf_of
+from tests.upgrade import level_12
 from tests.upgrade.other_servers import SITE_URL, eventually, other_servers
 from tests.upgrade.releases import LEVELS, require_tree, unpacked
 from tests.upgrade.surroundings import environment
@@ -52,7 +56,7 @@ PASSWORDS = {
 PASSPHRASE = "a passphrase of the first release"
 FLAGS = ("storage.segment_bytes=1048576", "storage.map_bytes=268435456")
 YEARS_AHEAD = 4  # of an event, which is thus still open in the tests of later years
-LEFT_OUT = {"reserve", "lock"}  # a file of zeros, and the process that ran
+LEFT_OUT = {"reserve", "lock", "picture-search"}  # a file of zeros, the process that ran, and the model
 
 
 class Person:
@@ -361,6 +365,8 @@ def make_site(root, level, servers, folder, out):
     """The blobs of the node's first run move to the bucket, and those of its second run stay on the disk."""
     data = folder / "data"
     flags = (*FLAGS, *servers.flags, *NO_LIMITS_FOR_NEW_ACCOUNTS, "http.processes=1", "storage.cache_bytes=1")
+    if level >= 12:
+        flags += (*servers.provider_flags, *ALL_MATCH)
     options = {"root": root, "env": environment(servers.ports)}
     with NodeProcess(data, *flags, "storage.bucket_after_days=0", **options) as node:
         people, posts = use(node, has_bucket=True)
@@ -383,6 +389,12 @@ def make_site(root, level, servers, folder, out):
             paths += use_restricted_comments(node, people)
             paths += use_album_reactions_and_guests(node, people)
             paths += use_photo_details_and_events(node, people)
+        if level >= 12:
+            group_paths, issued["video"] = level_12.use_groups(node, people, folder)
+            contest_paths, issued["contest"] = level_12.use_contests(node, people)
+            issued["linked_user"] = level_12.use_provider(node, servers.provider)
+            issued["vectors"] = level_12.use_picture_search(node, people, posts[0], folder)
+            paths += [*group_paths, *contest_paths, f"/v1/users/{issued['linked_user']}"]
         everything = (*addresses(people, posts), *paths, *remote_paths)
         back_up(node, root, folder)
         write_json(folder / "backup" / "seen.json", seen_by(people, everything))
@@ -433,11 +445,12 @@ def main(release, out):
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         root = unpacked(release, folder / "release")
-        if LEVELS[release] < 9:
-            make_early_site(root, LEVELS[release], folder, out)
+        level = LEVELS.get(release, FEATURE_LEVEL)  # also of a commit that is not released yet
+        if level < 9:
+            make_early_site(root, level, folder, out)
         else:
             with other_servers(folder / "servers") as servers:
-                make_site(root, LEVELS[release], servers, folder, out)
+                make_site(root, level, servers, folder, out)
         note_place(folder / "data")
         pack(folder / "data", out)
         pack(folder / "backup", out)

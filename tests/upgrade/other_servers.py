@@ -1,4 +1,5 @@
-"""The bucket and the remote server of the stored site. Its node reaches them by name (`surroundings.py`)."""
+"""The bucket, remote server and identity provider of the stored site. Its node reaches them by name
+(`surroundings.py`)."""
 
 import time
 from contextlib import ExitStack, closing, contextmanager
@@ -14,9 +15,11 @@ from node.buckets.client import Bucket
 from node.buckets.signature import read_key
 from tests.buckets import running_moto
 from tests.node.features.federation.peers import Peer
+from tests.node.features.oidc.fake_provider import FakeProvider
+from tests.node.features.oidc.sites import provider_flags
 
 SITE_URL = "http://photos.test"
-PEER_HOST = "far.test"
+PEER_HOST, PROVIDER_HOST = "far.test", "id.test"
 BUCKET_HOST, BUCKET_NAME = "objects", "stored-site"  # moto takes a host with dots for the name of a bucket
 SITE_FLAGS = (f"http.public_url={SITE_URL}", f"outgoing.allowed_hosts={PEER_HOST}")
 TIMEOUT_S = 30.0
@@ -31,11 +34,13 @@ class OtherServers(NamedTuple):
     peer: NamedPeer
     ports: dict[str, int]  # by host name
     flags: tuple[str, ...]  # for the node
+    provider: FakeProvider
+    provider_flags: tuple[str, ...]  # from level 12
 
 
 @contextmanager
 def other_servers(folder):
-    """Run an empty bucket and a peer without accounts."""
+    """Run an empty bucket, a peer without accounts, and a provider."""
     with ExitStack() as stack:
         store, peer = stack.enter_context(running_moto(folder)), stack.enter_context(_running_peer())
         port = urlsplit(store.url).port
@@ -44,7 +49,10 @@ def other_servers(folder):
         for listed in list(bucket.list()):  # all servers of moto in a process share their buckets
             bucket.delete(listed.name)
         flags = (*SITE_FLAGS, *store.flags, f"storage.bucket_url=http://{BUCKET_HOST}/{BUCKET_NAME}")
-        yield OtherServers(bucket, peer, {BUCKET_HOST: port, PEER_HOST: peer.port}, flags)
+        provider = stack.enter_context(FakeProvider(issuer=f"http://{PROVIDER_HOST}"))
+        ports = {BUCKET_HOST: port, PEER_HOST: peer.port, PROVIDER_HOST: provider.server_port}
+        sign_in_flags = (*provider_flags(provider, folder), "oidc.member_groups=7a")
+        yield OtherServers(bucket, peer, ports, flags, provider, sign_in_flags)
 
 
 @contextmanager

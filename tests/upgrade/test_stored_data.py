@@ -20,6 +20,8 @@ from tests.chaos.processes import heliograph
 from tests.cli.live import Person as Terminal
 from tests.crash.node_process import ROOT, NodeProcess
 from tests.node.features.oauth.apps import bearer
+from tests.node.features.picture_search.progress import ALL_MATCH
+from tests.upgrade import level_12
 from tests.upgrade.make_data import (
     FLAGS,
     PASSPHRASE,
@@ -37,8 +39,8 @@ from tests.upgrade.releases import extract
 from tests.upgrade.surroundings import environment
 
 FIXTURES = ROOT / "tests" / "fixtures"
-LEVEL_1, LEVEL_8 = "format-1", "format-1-level-8"
-LATER_LEVELS = ["format-1-level-9", "format-1-level-10", "format-1-level-11"]
+LEVEL_1, LEVEL_8, LEVEL_12 = "format-1", "format-1-level-8", "format-1-level-12"
+LATER_LEVELS = ["format-1-level-9", "format-1-level-10", "format-1-level-11", LEVEL_12]
 LATER_SITES = pytest.mark.parametrize("name", LATER_LEVELS)
 SOON_S = 60  # nothing has expired by then
 YEARS_S = 3 * 365 * 86400
@@ -76,7 +78,9 @@ class StoredSite:
             objects = self.folder / "bucket"
             for path in filter(lambda path: path.is_file(), objects.rglob("*")):
                 servers.bucket.put(path.relative_to(objects).as_posix(), path.read_bytes())
-            with self.run(*servers.flags, ports=servers.ports) as node:
+            servers.provider.clock_ahead_s = self.shift_s
+            flags = (*servers.provider_flags, *ALL_MATCH) if "linked_user" in self.issued else ()
+            with self.run(*servers.flags, *flags, ports=servers.ports) as node:
                 yield node, servers
 
     def restore(self):
@@ -264,6 +268,21 @@ def test_a_backup_of_a_site_with_a_bucket_is_restored_without_the_bucket(name, t
         check_app(site.issued["oauth"], ada)
         assert node.stop() == 0
     heliograph("node", "check", "--data", site.data)
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("is_restored", [False, True], ids=["data", "backup"])
+def test_vectors_a_video_a_contest_and_a_linked_account_still_work(is_restored, tmp_path):
+    site = StoredSite(LEVEL_12, tmp_path)
+    if is_restored:
+        site.restore()
+    level_12.install_model(site.data, tmp_path / "model")
+    with site.run_with_servers() as (node, servers):
+        ada = Person(node.url, "ada")
+        level_12.check_vectors(node, ada, site.issued["vectors"])
+        level_12.check_video(ada, site.issued["video"])
+        level_12.check_contest(node, ada, site.issued["contest"])
+        level_12.check_linked_account(node, servers.provider, site.issued["linked_user"])
 
 
 @pytest.mark.slow

@@ -31,11 +31,11 @@ class FakeProvider(ThreadingHTTPServer):
 
     request_queue_size = 128
 
-    def __init__(self, tls=None):
+    def __init__(self, tls=None, issuer=None):
         super().__init__(("127.0.0.1", 0), Handler)
         if tls:
             self.socket = tls.wrap_socket(self.socket, server_side=True)
-        self.issuer = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}"
+        self.issuer = issuer or f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}"
         self.secret = "s3cret: +/%&ü"
         self.is_down = False
         self.reuses_codes = False
