@@ -11,6 +11,7 @@ from pathlib import Path
 import pytest
 
 from cli import reference
+from node.features import FEATURES
 from tests.cli.live import environment, running
 from tests.hangs import killed_if_late
 
@@ -68,6 +69,11 @@ def test_the_reference_is_current():
 def test_the_readme_and_the_benchmarks_stay_short():
     assert (ROOT / "README.md").read_text().count("\n") <= 150
     assert len((ROOT / "docs/benchmarks.md").read_text().split()) <= 1500
+
+
+def test_the_architecture_lists_each_feature_once():
+    index = (ROOT / "ARCHITECTURE.md").read_text().partition("| subject | features |")[2].partition("\n\n")[0]
+    assert sorted(re.findall(r"`(\w+)`", index)) == sorted(FEATURES)
 
 
 def test_each_index_lists_its_pages():
