@@ -1,6 +1,6 @@
 """Merges the results of runs, so that the benchmarks can run in parts, and one of them can be repeated."""
 
-import msgspec
+from msgspec.structs import replace
 
 from bench.registry import AGAINST, AGAINST_PARTS, BENCHMARKS
 from bench.results import Report, Row
@@ -13,16 +13,20 @@ def can_merge(earlier: Report, later: Report) -> bool:
 
 def merge(earlier: Report, later: Report) -> Report:
     """Return the later report with the earlier rows of all that it has not measured, in the order of a whole
-    run."""
+    run. Comparisons with other versions are kept, so that none of their goals disappears."""
     against = later.against or earlier.against
     order = [(benchmark.name, "") for benchmark in BENCHMARKS]
     order += [(AGAINST.name, part) for part in ("", *AGAINST_PARTS)]  # a failed comparison names no part
     replaced = {(row.benchmark, part) for row in later.rows for part in ("", row.part)}
 
+    def with_version(row: Row) -> Row:
+        version = row.against or earlier.against
+        return replace(row, against="" if version == against else version) if row.part else row
+
     def is_kept(row: Row) -> bool:
         key = row.benchmark, row.part
-        return key in order and key not in replaced and (not row.part or against == earlier.against)
+        return key in order and (key not in replaced or bool(row.against))
 
-    rows = [*filter(is_kept, earlier.rows), *later.rows]
-    rows.sort(key=lambda row: order.index((row.benchmark, row.part)))
-    return msgspec.structs.replace(later, rows=rows, against=against)
+    rows = [*filter(is_kept, map(with_version, earlier.rows)), *later.rows]
+    rows.sort(key=lambda row: (row.against, order.index((row.benchmark, row.part))))
+    return replace(later, rows=rows, against=against)

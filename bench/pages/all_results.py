@@ -2,9 +2,13 @@
 
 from collections import Counter
 from collections.abc import Iterable
+from itertools import groupby
+from typing import Final
 
 from bench.registry import AGAINST, AGAINST_PARTS, BENCHMARKS
 from bench.results import Report, Row, Verdict
+
+DETAILS_TITLE: Final = "compared with, and details"
 
 
 def page(report: Report) -> str:
@@ -15,14 +19,16 @@ def page(report: Report) -> str:
         f"{verdicts[Verdict.MET]} goals are met, and "
         f"{verdicts[Verdict.MISSED]} are missed.\n"
         "[Benchmarks](benchmarks.md) has the ten main figures, the method and reasons for some misses.\n"
-        'Each heading but the last is a name for `--only`. A row with "…" continues the one above.\n'
+        'A heading of one word is a name for `--only`. A row with "…" continues the one above.\n'
         "Most ratios come from alternating rounds, so they differ from the quotients of other rows.\n"
         "`make figures` writes this page.",
     ]
-    for benchmark in (*BENCHMARKS, AGAINST):
+    for benchmark in BENCHMARKS:
         rows = [row for row in report.rows if row.benchmark == benchmark.name]
-        title = f"Against the other version, {report.against}" if benchmark is AGAINST else benchmark.name
-        sections += f"## {title}", table(rows, "compared with, and details") if rows else "Not measured."
+        sections += f"## {benchmark.name}", table(rows, DETAILS_TITLE) if rows else "Not measured."
+    comparisons = (row for row in report.rows if row.benchmark == AGAINST.name)
+    for version, compared in groupby(comparisons, lambda row: row.against or report.against):
+        sections += f"## Against the other version, {version}", table(compared, DETAILS_TITLE)
     if absent := [part for part in AGAINST_PARTS if all(row.part != part for row in report.rows)]:
         sections.append(f"Not compared: {', '.join(absent)}.")
     return "\n\n".join(sections) + "\n"

@@ -1,9 +1,12 @@
 """The results of several runs end in one file."""
 
+import re
+
 import pytest
 from rich.console import Console
 
 from bench.__main__ import save
+from bench.pages.all_results import page
 from bench.results import Report, Row, failed
 
 
@@ -38,9 +41,14 @@ def test_parts_of_a_comparison_are_merged_and_replace_its_failure(saved):
     assert saved(feed, against="earlier") == [row("video", 3), feed, like]
 
 
-def test_comparisons_with_different_versions_are_not_mixed(saved):
-    saved(row("against", 1, "like"), against="earlier")
-    assert saved(row("against", 2, "feed"), against="earliest") == [row("against", 2, "feed")]
+def test_comparisons_with_different_versions_are_kept_apart(saved, path):
+    saved(row("against", 1, "feed"), row("against", 2, "like"), against="earlier")
+    saved(row("against", 3, "like"), against="earliest")
+    saved(row("video", 4))
+    saved(row("against", 5, "like"), against="earlier")
+    sections = page(Report.read(path)).split("## Against the other version, ")[1:]
+    values = [(section.split()[0], re.findall(r"(\d) ms", section)) for section in sections]
+    assert values == [("earlier", ["1", "5"]), ("earliest", ["3"])]
 
 
 @pytest.mark.parametrize("difference", [{"machine": "another machine"}, {"tiny": True}])

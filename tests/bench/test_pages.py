@@ -3,7 +3,7 @@
 import pytest
 
 from bench import capacity
-from bench.pages import all_results
+from bench.pages import all_results, headlines
 from bench.pages.__main__ import fill, pages
 from bench.results import PUBLISHED, Report, Row, at_least, at_most, failed, skipped
 
@@ -33,6 +33,15 @@ def test_misses_failures_and_absent_benchmarks_are_shown():
     assert "| records | **skipped** | ≥ 1× | no client |" in page
     assert "| video | **failed** | none | stopped |" in page
     assert "## topics\n\nNot measured." in page and "Not compared: feed, home" in page
+
+
+def test_headlines_share_their_units_and_keep_their_verdicts():
+    report = Report.read(PUBLISHED)
+    for headline in (*headlines.TEN, *headlines.OF_README):
+        shown, measured = headlines.headline_row(report, headline), report.find(*headline.source)
+        assert shown.unit in ("ms", "×", "MB") and shown.verdict is measured.verdict
+        if measured.goal:
+            assert shown.goal.factor(shown.value) == pytest.approx(measured.goal.factor(measured.value))
 
 
 def test_a_row_is_found_below_the_one_that_it_continues():
