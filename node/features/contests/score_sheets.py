@@ -25,13 +25,15 @@ ROWS_MAX: Final = 2 * ENTRIES_MAX  # with room for notes between the entries
 HEADINGS: Final = {
     "number": "# no nr num entrynumber entryno imagenumber bildnummer bildnr startnummer",
     "title": "imagetitle bildtitel",
-    "mark": "marks score points punkte punktzahl bewertung",
-    "comment": "comments critique kommentare",
-    "remarks": "remarks bemerkung bemerkungen anmerkung",  # the comments, unless another column has them
+    "mark": "marks score points punkte punktzahl bewertung notes notas puntos puntuacion",
+    "comment": "comments critique kommentare commentaires comentarios",
+    # These are the comments, unless another column has them.
+    "remarks": "remarks bemerkung bemerkungen anmerkung remarque remarques observations observaciones",
     "held": "hold held holdback zuruckstellen",
     "judge": "juror jurorin",
 }
-NOTE_HEADINGS: Final = frozenset({"note", "nota"})  # the mark in French and Spanish, elsewhere a remark
+# The mark in French and Spanish. Next to another column of marks, they head somebody's own notes.
+NOTE_HEADINGS: Final = frozenset({"note", "notes", "nota", "notas"})
 TRUE: Final = ("true", "wahr", "vrai", "verdadero")  # as spreadsheets write it
 FALSE: Final = ("false", "falsch", "faux", "falso")
 HELD: Final = dict.fromkeys(("x", "h", "1", "y", "yes", "j", "ja", "oui", "sí", "si", "✓", "✔", *TRUE), True)
@@ -42,8 +44,8 @@ _MARK: Final = re.compile(
 )
 _GUARD: Final = re.compile("""((?:^|[,;|])[\\s"']*)'(?=[=+@\uff1d\uff0b\uff0d\uff20-])""")  # of `plain`
 _VALUE_WORD: Final = re.compile(
-    r"(jan|feb|m[aä]r|mrz|apr|ma[iy]|ju[nl]|aug|sep|o[ck]t|nov|de[cz]"
-    r"|fév|avr|jui|aoû|déc|ene|abr|ago|dic).{0,6}|[ap]m|[et]"
+    r"(jan|feb|m[aä]r|mrz|apr|ma[iy]|ju[nl]|aug|sep|o[ck]t|nov|de[cz]).{0,6}|[ap]m|[et]"
+    r"|févr|avr|juin|juil|août|déc|ene|abr|ago|dic"
 )
 
 
@@ -190,7 +192,8 @@ def _read_table(data: bytes, languages: Sequence[Words]) -> tuple[Row, list[str]
 
 
 def _heading(cell: str) -> str:
-    return _folded(re.split(r"[(\[/]", cell[:TITLE_MAX])[0]) or cell  # as in "Mark (1-20)"
+    """Return "mark" for "Mark (1-20)", and "no" for "N°"."""
+    return _folded(re.split(r"[(\[/]", cell[:TITLE_MAX])[0].replace("°", "o")) or cell
 
 
 def _number(line: int, cell: str, highest: int) -> int:

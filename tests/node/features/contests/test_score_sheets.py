@@ -48,6 +48,13 @@ def test_a_note_is_the_mark_unless_another_column_has_it(text):
     assert read(text) == ({2: MarkChange(1, 18, held=True)}, [], [])
 
 
+@pytest.mark.parametrize(
+    "headings", ["N°;Notes;Commentaires", "Numéro;Note /20;Remarques", "N.º;Puntuación;Comentarios"]
+)
+def test_french_and_spanish_headings(headings):
+    assert read(f"{headings}\n1;9;bien") == ({2: MarkChange(1, 18, "bien")}, [], [])
+
+
 @pytest.mark.parametrize("cell", ["17.5", "17,50", "17½", "17 ½", "17 1/2", "'17.5", "17.5/20"])
 def test_spellings_of_a_half_mark(cell):
     assert read(f"Number;Mark\n1;{cell}", encoding="cp1252").changes == {2: MarkChange(1, 35)}
