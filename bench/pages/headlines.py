@@ -18,6 +18,7 @@ class Headline(NamedTuple):
 
 # Comparable figures have one unit: a result's unit → the one that is shown, and the factor.
 UNITS: Final = {"s": ("ms", 1000.0), "%": ("×", 0.01)}
+VERSION_1_1: Final = "37b35c35"
 MEMORY: Final = Headline("memory after a start with 200,000 posts", ("cold-start", "memory"))
 KILLED: Final = Headline("pause of writes when one of three nodes is killed, p99", ("replication", "killed"))
 TEN: Final = (
@@ -60,6 +61,8 @@ OF_README: Final = (
 
 def headline_row(report: Report, headline: Headline) -> Row:
     """Return the result and its goal in the unit that is shown."""
+    rows = [row for row in report.rows if not row.part or (row.against or report.against) == VERSION_1_1]
+    report = replace(report, rows=rows)
     row = report.find(*headline.source)
     unit, factor = UNITS.get(row.unit, (row.unit, 1.0))
 
