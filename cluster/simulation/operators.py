@@ -8,6 +8,7 @@ from functools import partial
 from typing import Final
 
 from cluster.members import meta, meta_rows
+from cluster.members.reconcile import is_needed
 from cluster.partition.apply import Applied
 from cluster.partition.commands import Declined, Outcome
 from cluster.partition.keys import META_PARTITION
@@ -92,7 +93,17 @@ class Operators:
     def may_lose(self) -> bool:
         """Return whether the cluster can lose a node now, because all data is fully replicated. Otherwise the
         loss of a second node could destroy data, which would not be a bug."""
-        return self.may_copy() and not any(self.world.blob_invariants.misplaced(is_strict=False))
+        if not self.may_copy() or self._is_any_node_needed():
+            return False
+        return not any(self.world.blob_invariants.misplaced(is_strict=False))
+
+    def _is_any_node_needed(self) -> bool:
+        """Return whether `cluster revoke` would refuse a node. If all but two nodes are drained, groups have
+        a single voter."""
+        nodes, partitions = self.world.nodes, self.world.partitions
+        alive = {node.id for node in nodes}
+        groups = (node.configuration(n) for node in nodes for n in partitions if node.service.leads(n))
+        return any(is_needed(group, voter, alive) for group in groups for voter in group.voters)
 
     def may_copy(self) -> bool:
         """Return whether the rows are fully replicated, and no other node is lost or copied now."""

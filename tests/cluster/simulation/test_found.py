@@ -15,6 +15,7 @@ from cluster.simulation.options import Options
 from cluster.simulation.runner import run_one
 from node.simulation.booking_workload import BookingApplication
 from node.simulation.workload import NotificationApplication, SocialApplication
+from node.simulation.workloads import BUILDS, WORKLOADS
 from tests.cluster.raft.replica_fixture import node
 
 A, B, C, D, E = map(node, (1, 2, 3, 4, 5))
@@ -187,3 +188,10 @@ def test_a_copy_is_refused_before_the_later_start_is_reported_to_a_blocked_loop(
     result = run_one(NotificationApplication, options, PRODUCTION, 27)
     assert not result.detail, result.detail
     assert result.history.copies_refused
+
+
+@pytest.mark.slow
+def test_simulated_admins_keep_the_only_voter_of_a_drained_cluster():
+    options = Options(nodes=5, seconds=30, operations_ms=3_000)
+    result = run_one(WORKLOADS["rows"], options, BUILDS["rows"], 1_200_484)
+    assert not result.detail, result.detail
