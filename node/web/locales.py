@@ -18,7 +18,7 @@ _MILLIONS: Final = "e in 0 and i not in 0 and i mod 1000000 in 0 and v in 0 or e
 
 
 class LanguageTraits(NamedTuple):
-    """What every page needs to know about a language."""
+    """The properties of a language that every page needs."""
 
     name: str  # in that language, as an entry of a list
     direction: str  # "ltr" or "rtl"
