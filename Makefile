@@ -139,8 +139,8 @@ screenshots: test-web-needs  ## the pictures in docs/web, taken anew
 reference: $(STAMP)  ## the reference of settings and commands in docs/operators, written anew
 	$(BIN)/python -m cli.reference
 
-figures: $(STAMP)  ## the figures in the docs, written anew from the results in bench/published
-	$(BIN)/python -m bench.pages
+figures: $(STAMP)  ## the figures in the docs, written anew from the results in bench/published; RESULTS=file adds to these
+	$(BIN)/python -m bench.pages $(RESULTS)
 
 bench-needs: $(STAMP)
 	@$(PIP) --editable '.[bench]' \

@@ -77,7 +77,8 @@ def draw(report: Report) -> str:
 
 def _subtitle(report: Report) -> str:
     size = ", a tenth of the data" if report.quick else ""
-    return report.machine + size
+    others = "; some results are from another machine" if any(row.machine for row in report.rows) else ""
+    return report.machine + size + others
 
 
 def _x(factor: float) -> float:

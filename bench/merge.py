@@ -13,7 +13,11 @@ def can_merge(earlier: Report, later: Report) -> bool:
 
 def merge(earlier: Report, later: Report) -> Report:
     """Return the later report with the earlier rows of all that it has not measured, in the order of a whole
-    run. Comparisons with other versions are kept, so that none of their goals disappears."""
+    run. Comparisons with other versions are kept, so that none of their goals disappears. The earlier
+    machine stays that of the report, and rows from another one name it."""
+    if later.machine != earlier.machine:
+        named = [replace(row, machine=later.machine) for row in later.rows]
+        later = replace(later, machine=earlier.machine, rows=named)
     against = later.against or earlier.against
     order = [(benchmark.name, "") for benchmark in BENCHMARKS]
     order += [(AGAINST.name, part) for part in ("", *AGAINST_PARTS)]  # a failed comparison names no part

@@ -45,6 +45,7 @@ class Row(msgspec.Struct, frozen=True):
     has_failed: bool = False
     part: str = ""  # of the comparison of versions
     against: str = ""  # the other version, if it is not that of the report
+    machine: str = ""  # if it is not that of the report
 
     @property
     def verdict(self) -> Verdict:
@@ -99,7 +100,7 @@ def with_unit(value: float, unit: str) -> str:
 
 
 class Report(msgspec.Struct, frozen=True):
-    """The results of one or more runs on the same machine, as written to JSON."""
+    """The results of one or more runs, as written to JSON."""
 
     machine: str
     began: str  # of the last run; RFC 3339, UTC

@@ -1,14 +1,17 @@
 """`python -m bench.pages`: writes the figures of the docs from the results in `bench/published`.
+Files of results that are given as arguments are merged into these first, even if they are of another machine.
 
 A page that people edit gets each passage between `<!-- figures: NAME -->` and `<!-- end -->`.
 """
 
 import re
+import sys
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
 
 from bench import capacity
+from bench.merge import merge
 from bench.pages import all_results, headlines
 from bench.results import PUBLISHED, Report
 from bench.servers.cli_node import ROOT
@@ -37,6 +40,15 @@ def pages(report: Report) -> dict[Path, str]:
     }
 
 
+def publish(results: Path, published: Path = PUBLISHED) -> None:
+    report = Report.read(results)
+    if report.quick:
+        sys.exit(f"{results} is from a run with --quick or --tiny; only full runs are published")
+    merge(Report.read(published), report).write(published)
+
+
 if __name__ == "__main__":
+    for _name in sys.argv[1:]:
+        publish(Path(_name))
     for _path, _text in pages(Report.read(PUBLISHED)).items():
         _path.write_text(_text)

@@ -9,13 +9,14 @@ from bench.registry import AGAINST, AGAINST_PARTS, BENCHMARKS
 from bench.results import Report, Row, Verdict
 
 DETAILS_TITLE: Final = "compared with, and details"
+OTHER_MACHINE: Final = "†"
 
 
 def page(report: Report) -> str:
     verdicts = Counter(row.verdict for row in report.rows)
     sections = [
         "# All results",
-        f"Measured in parts, on one kind of machine unless a row names another: {report.machine}.\n"
+        f"{machines(report)}\n"
         f"{verdicts[Verdict.MET]} goals are met, and "
         f"{verdicts[Verdict.MISSED]} are missed.\n"
         "[Benchmarks](benchmarks.md) has the ten main figures, the method and reasons for some misses.\n"
@@ -34,11 +35,21 @@ def page(report: Report) -> str:
     return "\n\n".join(sections) + "\n"
 
 
+def machines(report: Report) -> str:
+    text = f"Measured on a virtual machine: {report.machine}."
+    if others := sorted({row.machine for row in report.rows} - {""}):
+        text += f"\nResults with {OTHER_MACHINE} are from another: {'; or '.join(others)}."
+    return text
+
+
+def result_text(row: Row) -> str:
+    return (row.value_text or f"**{row.verdict.value}**") + (f" {OTHER_MACHINE}" if row.machine else "")
+
+
 def table(rows: Iterable[Row], details_title: str) -> str:
     lines = [f"| what | result | goal | {details_title} |", "|---|---|---|---|"]
     for row in rows:
         verdict = {Verdict.MET: ": met", Verdict.MISSED: ": **missed**"}.get(row.verdict, "")
-        result = row.value_text or f"**{row.verdict.value}**"
-        cells = row.what, result, (row.goal_text or "none") + verdict, row.details or row.note
+        cells = row.what, result_text(row), (row.goal_text or "none") + verdict, row.details or row.note
         lines.append("| " + " | ".join(" ".join(cell.split()).replace("|", r"\|") for cell in cells) + " |")
     return "\n".join(lines)

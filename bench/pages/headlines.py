@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from bench import chart
-from bench.pages.all_results import table
+from bench.pages.all_results import machines, result_text, table
 from bench.results import Goal, Report, Row
 
 
@@ -71,7 +71,7 @@ def headline_row(report: Report, headline: Headline) -> Row:
 
     goal = row.goal and Goal(convert(row.goal.value), at_most=row.goal.at_most != headline.is_cost_ratio)
     value = convert(report.value(*headline.source))
-    return Row(row.benchmark, headline.what, unit, value, goal, headline.compared_with)
+    return Row(row.benchmark, headline.what, unit, value, goal, headline.compared_with, machine=row.machine)
 
 
 def draw(report: Report) -> str:
@@ -79,9 +79,10 @@ def draw(report: Report) -> str:
 
 
 def passages(report: Report) -> dict[str, str]:
-    lines = [f"| {headline.what} | {headline_row(report, headline).value_text} |" for headline in OF_README]
+    rows = (headline_row(report, headline) for headline in OF_README)
+    lines = [f"| {row.what} | {result_text(row)} |" for row in rows]
     return {
-        "machine": f"These figures are from one virtual machine: {report.machine}.",
+        "machine": machines(report),
         "ten": table((headline_row(report, headline) for headline in TEN), "compared with"),
         "readme": "\n".join(["| what | result |", "|---|---|", *lines]),
     }

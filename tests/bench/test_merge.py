@@ -6,6 +6,7 @@ import pytest
 from rich.console import Console
 
 from bench.__main__ import save
+from bench.pages.__main__ import publish
 from bench.pages.all_results import page
 from bench.results import Report, Row, failed
 
@@ -56,6 +57,26 @@ def test_results_of_another_machine_or_size_are_kept_in_their_own_file(saved, pa
     saved(row("video", 1))
     assert saved(row("kafka", 2), **difference) == [row("kafka", 2)]
     assert Report.read(path.with_suffix(".json.old")).rows == [row("video", 1)]
+
+
+def test_published_rows_name_another_machine_until_they_are_measured_again(saved, path, tmp_path):
+    saved(row("video", 1), row("kafka", 2))
+    results = tmp_path / "results.json"
+    Report("a slow machine", "", 1.0, False, [row("kafka", 3)], []).write(results)
+    publish(results, path)
+    text = page(Report.read(path))
+    assert "| 1 ms |" in text and "| 3 ms † |" in text and "2 ms" not in text
+    assert "a machine.\nResults with † are from another: a slow machine." in text
+
+    Report("a machine", "", 1.0, False, [row("kafka", 4)], []).write(results)
+    publish(results, path)
+    assert "†" not in page(Report.read(path))
+
+
+def test_a_quick_run_is_not_published(saved, path, tmp_path):
+    saved(row("video", 1))
+    with pytest.raises(SystemExit, match="only full runs"):
+        publish(path, tmp_path / "published.json")
 
 
 def test_a_damaged_file_is_kept(saved, path):
