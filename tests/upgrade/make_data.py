@@ -5,7 +5,7 @@
     python -m tests.upgrade.make_data 31237fda tests/fixtures/format-1-level-9
     python -m tests.upgrade.make_data 56f4824c tests/fixtures/format-1-level-10
     python -m tests.upgrade.make_data 37b35c35 tests/fixtures/format-1-level-11
-    python -m tests.upgrade.make_data 591514d6 tests/fixtures/format-1-level-12
+    python -m tests.upgrade.make_data 04185a82 tests/fixtures/format-1-level-12
 
 Runs that release, lets a few people use it, and kills it.
 
@@ -34,7 +34,6 @@ from urllib.parse import urlsplit
 import httpx
 from blake3 import blake3
 
-from cluster.partition.commands import FEATURE_LEVEL
 from tests.chaos.processes import heliograph
 from tests.crash.load_clients import photograph
 from tests.crash.node_process import NodeProcess
@@ -445,7 +444,7 @@ def main(release, out):
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         root = unpacked(release, folder / "release")
-        level = LEVELS.get(release, FEATURE_LEVEL)  # also of a commit that is not released yet
+        level = LEVELS[release]
         if level < 9:
             make_early_site(root, level, folder, out)
         else:

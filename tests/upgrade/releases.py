@@ -15,8 +15,16 @@ SECOND_RELEASE = "310c4d2"  # data format 1 with more tables
 THIRD_RELEASE = "31237fda"  # version 1.0: distributed rows, buckets, federation
 FOURTH_RELEASE = "56f4824c"  # consent in albums, bound mentions, marks of a bucket's owner
 FIFTH_RELEASE = "37b35c35"  # version 1.1
+SIXTH_RELEASE = "04185a82"  # version 1.2
 # The feature level of each release, oldest first.
-LEVELS = {FIRST_RELEASE: 1, SECOND_RELEASE: 8, THIRD_RELEASE: 9, FOURTH_RELEASE: 10, FIFTH_RELEASE: 11}
+LEVELS = {
+    FIRST_RELEASE: 1,
+    SECOND_RELEASE: 8,
+    THIRD_RELEASE: 9,
+    FOURTH_RELEASE: 10,
+    FIFTH_RELEASE: 11,
+    SIXTH_RELEASE: 12,
+}
 # The latest release from which an upgrade raises the level.
 *_, PREVIOUS_RELEASE = (release for release, level in LEVELS.items() if level < FEATURE_LEVEL)
 
