@@ -34,6 +34,7 @@ from urllib.parse import urlsplit
 import httpx
 from blake3 import blake3
 
+from cluster.partition.commands import FEATURE_LEVEL
 from tests.chaos.processes import heliograph
 from tests.crash.load_clients import photograph
 from tests.crash.node_process import NodeProcess
@@ -444,7 +445,7 @@ def main(release, out):
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         root = unpacked(release, folder / "release")
-        level = LEVELS[release]
+        level = LEVELS.get(release, FEATURE_LEVEL)  # also of a commit that is not released yet
         if level < 9:
             make_early_site(root, level, folder, out)
         else:

@@ -11,7 +11,7 @@ from tests.chaos import checks
 from tests.chaos.distributed import get, rows_moved
 from tests.chaos.small_site import node_id
 from tests.node.features.picture_search.progress import ALL_MATCH
-from tests.upgrade.releases import PREVIOUS_RELEASE
+from tests.upgrade.releases import FIFTH_RELEASE
 from tests.upgrade.test_rolling_upgrade import more_posts, upgrade, used_cluster
 
 pytestmark = pytest.mark.proof
@@ -64,7 +64,7 @@ async def test_pictures_are_found_after_an_upgrade_and_during_faults(tmp_path, m
     def install_on(node):
         install(node.data, release, source, lambda *_: lambda _: None, reserve_bytes=0)
 
-    async with used_cluster(PREVIOUS_RELEASE, tmp_path, monkeypatch, nodes=4, rows="distributed") as site:
+    async with used_cluster(FIFTH_RELEASE, tmp_path, monkeypatch, nodes=4, rows="distributed") as site:
         cluster, clients = site
         first, second, third, last = nodes = cluster.up
         await more_posts(clients)
