@@ -9,7 +9,7 @@ from collections.abc import Iterator
 from typing import Final
 from xml.sax.saxutils import escape
 
-from bench.results import Report, Row, Verdict
+from bench.results import OTHER_MACHINE, Report, Row, Verdict
 
 WIDTH: Final = 1180
 ROW_HEIGHT: Final = 42
@@ -77,7 +77,7 @@ def draw(report: Report) -> str:
 
 def _subtitle(report: Report) -> str:
     size = ", a tenth of the data" if report.quick else ""
-    others = "; some results are from another machine" if any(row.machine for row in report.rows) else ""
+    others = f"; {OTHER_MACHINE} marks another machine" if any(row.machine for row in report.rows) else ""
     return report.machine + size + others
 
 
@@ -113,7 +113,8 @@ def _row(number: int, row: Row) -> Iterator[str]:
     what, details = _short(row.what, LABEL_CHARACTERS), _short(row.details, DETAILS_CHARACTERS)
     yield f'<text class="end" x="{LABELS - 8}" y="{top + 17}">{escape(what)}</text>'
     yield f'<text class="soft end" x="{LABELS - 8}" y="{top + 31}">{escape(details)}</text>'
-    yield f'<text class="value" x="{WIDTH - VALUES + 16}" y="{top + 17}">{escape(row.value_text)}</text>'
+    result = row.value_text + row.machine_mark
+    yield f'<text class="value" x="{WIDTH - VALUES + 16}" y="{top + 17}">{escape(result)}</text>'
     yield f'<text class="soft" x="{WIDTH - VALUES + 16}" y="{top + 31}">{escape(row.goal_text)}</text></g>'
 
 

@@ -16,7 +16,8 @@ def merge(earlier: Report, later: Report) -> Report:
     run. Comparisons with other versions are kept, so that none of their goals disappears. The earlier
     machine stays that of the report, and rows from another one name it."""
     if later.machine != earlier.machine:
-        named = [replace(row, machine=later.machine) for row in later.rows]
+        machines = {"": later.machine, earlier.machine: ""}
+        named = [replace(row, machine=machines.get(row.machine, row.machine)) for row in later.rows]
         later = replace(later, machine=earlier.machine, rows=named)
     against = later.against or earlier.against
     order = [(benchmark.name, "") for benchmark in BENCHMARKS]

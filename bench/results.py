@@ -9,6 +9,7 @@ from typing import Final
 
 import msgspec
 
+OTHER_MACHINE: Final = "†"
 PUBLISHED: Final = Path(__file__).parent / "published" / "bench.json"  # the results that the docs quote
 
 
@@ -65,6 +66,10 @@ class Row(msgspec.Struct, frozen=True):
     @property
     def value_text(self) -> str:
         return "" if self.value is None else with_unit(self.value, self.unit)
+
+    @property
+    def machine_mark(self) -> str:
+        return f" {OTHER_MACHINE}" if self.machine else ""
 
 
 def at_least(value: float) -> Goal:

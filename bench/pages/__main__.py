@@ -6,6 +6,7 @@ A page that people edit gets each passage between `<!-- figures: NAME -->` and `
 
 import re
 import sys
+from collections import Counter
 from collections.abc import Mapping
 from pathlib import Path
 from typing import Final
@@ -44,7 +45,18 @@ def publish(results: Path, published: Path = PUBLISHED) -> None:
     report = Report.read(results)
     if report.quick:
         sys.exit(f"{results} is from a run with --quick or --tiny; only full runs are published")
-    merge(Report.read(published), report).write(published)
+    earlier = Report.read(published)
+    merged = merge(earlier, report)
+    if failed := [row.benchmark for row in report.rows if row.has_failed]:
+        sys.exit(f"{', '.join(failed)} failed; repeat that before you publish {results}")
+    if lost := _judged_goals(earlier) - _judged_goals(merged):
+        sys.exit(f"{results} lacks goals of {', '.join(lost)}; measure them, or copy their published rows")
+    merged.write(published)
+
+
+def _judged_goals(report: Report) -> Counter[str]:
+    """Count the goals of each benchmark that are met or missed."""
+    return Counter(row.benchmark for row in report.rows if row.goal and row.value is not None)
 
 
 if __name__ == "__main__":

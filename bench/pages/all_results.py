@@ -6,10 +6,9 @@ from itertools import groupby
 from typing import Final
 
 from bench.registry import AGAINST, AGAINST_PARTS, BENCHMARKS
-from bench.results import Report, Row, Verdict
+from bench.results import OTHER_MACHINE, Report, Row, Verdict
 
 DETAILS_TITLE: Final = "compared with, and details"
-OTHER_MACHINE: Final = "†"
 
 
 def page(report: Report) -> str:
@@ -43,7 +42,7 @@ def machines(report: Report) -> str:
 
 
 def result_text(row: Row) -> str:
-    return (row.value_text or f"**{row.verdict.value}**") + (f" {OTHER_MACHINE}" if row.machine else "")
+    return (row.value_text or f"**{row.verdict.value}**") + row.machine_mark
 
 
 def table(rows: Iterable[Row], details_title: str) -> str:

@@ -8,7 +8,7 @@ from rich.console import Console
 from bench.__main__ import save
 from bench.pages.__main__ import publish
 from bench.pages.all_results import page
-from bench.results import Report, Row, failed
+from bench.results import Report, Row, at_most, failed
 
 
 def row(benchmark, value, part=""):
@@ -71,6 +71,16 @@ def test_published_rows_name_another_machine_until_they_are_measured_again(saved
     Report("a machine", "", 1.0, False, [row("kafka", 4)], []).write(results)
     publish(results, path)
     assert "†" not in page(Report.read(path))
+
+
+@pytest.mark.parametrize("later", [failed("video", "crashed"), row("video", None), row("video", 1)])
+def test_a_run_that_would_remove_a_goal_is_not_published(later, saved, path, tmp_path):
+    earlier = saved(Row("video", "a time", "ms", 3, at_most(2)))
+    results = tmp_path / "results.json"
+    Report("a machine", "", 1.0, False, [later], []).write(results)
+    with pytest.raises(SystemExit, match="video"):
+        publish(results, path)
+    assert Report.read(path).rows == earlier
 
 
 def test_a_quick_run_is_not_published(saved, path, tmp_path):

@@ -31,7 +31,9 @@ CPU_GOALS: Final = {  # relative to commit 56f4824c
     (1, "comment"): at_most(0.75),
     (3, "like"): at_most(0.45),
 }
-RATE_GOALS: Final = {  # relative to one node; the other version is commit 37b35c35
+RATE_GOALS: Final = {  # relative to one node; the other version is 56f4824c for likes, else 37b35c35
+    (6, "like", "the other"): at_least(1.5),
+    (12, "like", "the other"): at_least(2.5),
     (12, "like", "this"): at_least(1.5),
     (24, "like", "this"): at_least(2.8),
     (12, VISIT, "the other"): at_least(2.0),
