@@ -93,7 +93,12 @@ async def _follow(node: Node, author: int, host: str) -> None:
     actor, inbox, handle = f"http://{host}/users/sam", f"http://{host}/inbox", f"sam@{host}"
     mark = (await node.get(Activation).load()).actors.mark(actor)
     account = RemoteAccount(
-        actor, inbox, marks=(mark,), handle=handle, handle_partition=node.partition_of_name(handle)
+        actor,
+        inbox,
+        page=actor,  # an account without one counts as suspended
+        marks=(mark,),
+        handle=handle,
+        handle_partition=node.partition_of_name(handle),
     )
     store = StoreActor(account, "Sam", "", "", now_ms(), "", None)
     viewer = (await node.database.do(mark.partition, store, int)).result
