@@ -7,6 +7,7 @@ loses all packets, and is delivered when the fault ends. A cut closes connection
 
 import os
 from collections import defaultdict
+from contextlib import suppress
 from pathlib import Path
 
 import trio
@@ -23,7 +24,6 @@ class LinkProxy:
     def __init__(self, pid_of):
         self.pid_of = pid_of  # node → the id of its current process, or None
         self.refused = 0
-        self.carried = 0
         self._held = set()  # (from, to)
         self._cut = set()
         self._delay_s = defaultdict(float)
@@ -86,21 +86,30 @@ class LinkProxy:
                     self._open[link].discard(scope)
 
     async def _one_way(self, source, sink, pair, scope):
-        """Deliver each chunk after its delay, and not while the pair is blocked."""
+        """Deliver each chunk after its delay, and not while the pair is blocked. Without a fault, chunks
+        bypass the queue, because its task switches cost as much as the work of a node."""
         to_wire, from_wire = trio.open_memory_channel(PIECES_MAX)
+        queued = 0
 
         async def receive():
+            nonlocal queued
             async with to_wire:
-                while piece := await source.receive_some(PIECE_BYTES):
-                    await to_wire.send((trio.current_time() + self._delay_s[pair], piece))
+                while piece := await _read(source.socket):
+                    if not (queued or self._delay_s[pair] or pair in self._held):
+                        with suppress(BlockingIOError):
+                            piece = piece[os.write(sink.socket.fileno(), piece) :]
+                    if piece:
+                        queued += 1
+                        await to_wire.send((trio.current_time() + self._delay_s[pair], piece))
 
         async def send():
+            nonlocal queued
             async for due, piece in from_wire:
                 await trio.sleep_until(due)
                 while pair in self._held:
                     await self._healed.wait()
                 await sink.send_all(piece)
-                self.carried += len(piece)
+                queued -= 1
 
         try:
             async with trio.open_nursery() as nursery:
@@ -119,6 +128,13 @@ class LinkProxy:
             if pid is not None and _holds(pid, inode):
                 return node
         return None
+
+
+async def _read(socket):
+    while True:
+        await trio.lowlevel.wait_readable(socket)
+        with suppress(BlockingIOError):
+            return os.read(socket.fileno(), PIECE_BYTES)
 
 
 def _inode_of(port, to_port):

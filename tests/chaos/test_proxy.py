@@ -45,6 +45,18 @@ async def test_data_blocked_in_one_direction_is_delivered_later(pair):
         nursery.cancel_scope.cancel()
 
 
+async def test_data_keeps_its_order_when_a_delay_ends_and_buffers_are_full(nursery):
+    proxy, port = await wired(nursery)
+    stream = await trio.open_tcp_stream("127.0.0.1", port)
+    data, received = os.urandom(16 << 20), bytearray()
+    proxy.delay(0.05, (1, 2))
+    nursery.start_soon(stream.send_all, data)
+    while len(received) < len(data):
+        received += await stream.receive_some(16 << 10)
+        proxy.heal()
+    assert received == data
+
+
 async def test_a_cut_closes_connections_and_refuses_new_ones(nursery):
     proxy, port = await wired(nursery)
     stream = await trio.open_tcp_stream("127.0.0.1", port)
