@@ -27,7 +27,7 @@ ROOT = Path(__file__).parent.parent
 PR_SET_CHILD_SUBREAPER = 36  # linux/prctl.h
 START_TIMEOUT_S = 60
 REQUEST_BYTES_MAX = 1 << 17
-STARTS_PROCESSES = ("bench", "bench.registry")
+STARTS_PROCESSES = {"bench", "bench.registry", "demo"}  # modules and commands
 PRELOADED = {
     "command": (
         "cli.main",
@@ -58,9 +58,13 @@ def install():
 def _start(*arguments):
     """Return the id of a new process. The arguments are those that `Popen` passes to `fork_exec`."""
     words, _, _, kept, cwd, variables, stdin, _, _, stdout, _, stderr = arguments[:12]
-    session, group, user, prepare = arguments[15], arguments[16], arguments[19], arguments[21]
     words = [*map(os.fspath, words)]
     kind = _server_kind(words)
+    if is_on and arguments[15] and words[3:5] == ["node", "run"]:
+        # Linux divides the cores evenly between sessions, so three such nodes would leave a quarter to all
+        # other tests. A process group also keeps the terminal's signals away.
+        arguments = (*arguments[:15], False, 0, *arguments[17:])
+    session, group, user, prepare = arguments[15], arguments[16], arguments[19], arguments[21]
     environment = dict(os.environ if variables is None else (os.fsdecode(v).split("=", 1) for v in variables))
     is_special = len(kept) > 1 or user is not None or prepare or "LD_PRELOAD" in environment
     if is_on and kind and words[1] == "-c" and "SLOW_CLOCK" in environment:
@@ -144,9 +148,9 @@ def _serve(connection):
     return words
 
 
-def _serve_benchmark(words):
-    """Give a benchmark a server for the processes that it starts. Returns a command line: `words` in the
-    benchmark, and their own in those processes."""
+def _serve_children(words):
+    """Give a program a server for the processes that it starts. Returns a command line: `words` in the
+    program, and their own in those processes."""
     global is_on
     ours, theirs = socket.socketpair(type=socket.SOCK_SEQPACKET)
     if os.fork() == 0:
@@ -165,11 +169,12 @@ if __name__ == "__main__":
     if sys.argv[1] == "command":
         importlib.import_module("node.features.finding").modules_named("feature", "export")
         sys.modules["tests.quick"].keep_workers_priority()
+        sys.modules["tests.quick"].share_compiled_templates()
     gc.freeze()
     gc.enable()
     sys.orig_argv = _serve(socket.socket(fileno=os.dup(0)))
-    while not is_on and sys.orig_argv[2] in STARTS_PROCESSES:
-        sys.orig_argv = _serve_benchmark(sys.orig_argv)
+    while not is_on and STARTS_PROCESSES.intersection(sys.orig_argv[2:4]):
+        sys.orig_argv = _serve_children(sys.orig_argv)
     few_partitions.install()
     option, program, *sys.argv[1:] = (word for word in sys.orig_argv[1:] if word not in ("-s", "-P"))
     if option == "-c":

@@ -8,7 +8,7 @@ hashed at low cost, and worker processes do not give way to other tests.
 
 import logging
 import os
-from functools import cache, wraps
+from functools import cache, partial, wraps
 from itertools import count
 from types import SimpleNamespace
 
@@ -18,7 +18,7 @@ import msgspec
 import structlog
 import zxcvbn
 from cryptography.hazmat.primitives.asymmetric import rsa
-from jinja2 import Environment
+from jinja2 import Environment, FileSystemBytecodeCache
 
 from cluster.peers import certificates
 from node.features import installation
@@ -31,8 +31,10 @@ from node.runtime.settings import Http
 from node.server import listener_routes, quart_adapter
 from node.server.application import Application, make_application
 from node.server.endpoints import Endpoint
-from node.web import assets
+from node.web import assets, rendering
 from tests import syncs
+
+TEMPLATES_VARIABLE = "COMPILED_TEMPLATES"  # names their folder
 
 _rsa_keys = []
 _rsa_keys_used = count()
@@ -112,6 +114,13 @@ def _reuse_actor_keys():
 def keep_workers_priority():
     """With their low priority, workers would get almost no time while other tests run."""
     pool.Limits = lambda **limits: Limits(**limits | {"nice": 0, "policy": os.SCHED_OTHER})
+
+
+def share_compiled_templates():
+    """Let the processes of a run compile each template once."""
+    if folder := os.environ.get(TEMPLATES_VARIABLE):
+        compiled = FileSystemBytecodeCache(folder)
+        rendering._Environment = partial(rendering._Environment, bytecode_cache=compiled)
 
 
 def _texts_digest(catalogue):

@@ -98,7 +98,7 @@ def published(client, people):
 
 
 @pytest.mark.proof
-def test_two_of_three_demo_nodes_continue_after_one_is_killed(photos, temporary):
+def test_two_of_three_demo_nodes_continue_after_one_is_killed(photos, temporary, fewer_partitions):
     process = start(temporary, "--photos", photos, "--nodes", 3, "--http", "127.0.0.1:0", "--json")
     try:
         made = json.loads(until(process, "}"))
@@ -106,7 +106,7 @@ def test_two_of_three_demo_nodes_continue_after_one_is_killed(photos, temporary)
         assert len(nodes) == 3 and made["posts"] == 2
         os.kill(nodes[2]["pid"], signal.SIGKILL)
         for node in nodes[:2]:
-            with httpx.Client(base_url=node["url"]) as client:
+            with httpx.Client(base_url=node["url"], timeout=60) as client:
                 assert PASSWORD in client.get("/sign-in").text
                 signed_in = client.post("/v1/sessions", json={"username": PEOPLE[0], "password": PASSWORD})
                 assert signed_in.json()["user"]["role"] == "admin"
@@ -126,7 +126,7 @@ def test_two_of_three_demo_nodes_continue_after_one_is_killed(photos, temporary)
 
 
 @pytest.mark.proof
-def test_the_live_demo_names_only_its_organiser(temporary):
+def test_the_live_demo_names_only_its_organiser(temporary, fewer_partitions):
     with start(temporary, "--live", "--http", "127.0.0.1:0", "--json") as process:
         try:
             for node in json.loads(until(process, "}"))["nodes"]:
