@@ -10,6 +10,13 @@ from click.testing import CliRunner
 from bench.__main__ import main
 from bench.registry import AGAINST_PARTS, BENCHMARKS, DATA
 from bench.servers.cli_node import ROOT
+from tests.proof_scale import IS_SMALL
+
+# Each part with clusters is a test of its own, so that it has its own time limit and second try.
+WITH_CLUSTERS = ("three-nodes", "six-nodes", "write-scaling")
+COMPARISONS = ([part for part in AGAINST_PARTS if part not in WITH_CLUSTERS], *zip(WITH_CLUSTERS))
+# These parts repeat a benchmark's clusters and load for a second version.
+SIMILAR_BENCHMARKS = {"six-nodes": "many-nodes", "write-scaling": "write-scaling"}
 
 
 @pytest.fixture(scope="module")
@@ -39,10 +46,13 @@ def test_a_benchmark_runs_with_tiny_data(bench, name):
 
 
 @pytest.mark.proof
-def test_a_version_is_compared_with_itself(bench):
-    done, rows = bench("--against", ROOT)
+@pytest.mark.parametrize("parts", COMPARISONS, ids=lambda parts: parts[0])
+def test_a_version_is_compared_with_itself(bench, parts):
+    if IS_SMALL and parts[0] in SIMILAR_BENCHMARKS:
+        pytest.skip(f"left to `make proofs` at full size; `{SIMILAR_BENCHMARKS[parts[0]]}` runs one version")
+    done, rows = bench("--against", ROOT, *(f"--only={part}" for part in parts))
     assert done.exit_code == 0, done.stderr
-    assert len(rows) >= len(AGAINST_PARTS)
+    assert {row["part"] for row in rows} == set(parts)
     assert all(row["value"] > 0 or row["goal"] == {"value": 0, "at_most": True} for row in rows)
 
 
