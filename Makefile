@@ -102,11 +102,11 @@ $(NPM_STAMP): package.json package-lock.json
 npm-programs:
 	@$(MAKE) --silent $(NPM_STAMP) || echo 'some tests are left out; install npm'
 
-# One more than there are cores, because proofs wait for disks, elections and restarts most of the time. Each process
-# gets one proof at a time, in the order of tests/proof_scale.py.
+# One process per core: starved nodes spend more on heartbeats, elections and retries, so further processes take longer.
+# Each gets one proof at a time, in the order of tests/proof_scale.py.
 proofs-real: $(STAMP) test-programs conda-programs npm-programs bench-needs
 	$(WITH_PROGRAMS) PROOFS=$(PROOFS) \
-		$(call PYTEST,$$(nproc) + 1,$(addprefix --ignore ,$(SIMULATED))) --dist load --maxschedchunk 1 -m proof
+		$(call PYTEST,$$(nproc),$(addprefix --ignore ,$(SIMULATED))) --dist load --maxschedchunk 1 -m proof
 
 proofs-simulated: $(STAMP)
 	$(KEEP_MEMORY) PROOFS=$(PROOFS) $(call PYTEST,$$(nproc),$(SIMULATED)) -m proof

@@ -12,6 +12,7 @@ import shutil
 import subprocess
 import sys
 import tempfile
+from contextlib import nullcontext
 from pathlib import Path
 
 import pytest
@@ -21,7 +22,7 @@ from hypothesis.internal.conjecture import providers
 
 from node.runtime import supervision
 from tests import almost_nothing, forks, hangs, late, proof_scale, quick, syncs
-from tests.landing import outcome
+from tests.landing import outcome, stages
 from tests.node.node_fixture import PARTITIONS, spread_blobs
 
 COUNTED = "counted"
@@ -91,19 +92,22 @@ def pytest_configure(config):
     config.stash[TEMPORARY] = tempfile.mkdtemp(prefix="run-", dir=TEST_DATA)
     os.environ["PYTEST_DEBUG_TEMPROOT"] = os.fspath(TEST_DATA)
     os.environ["TMPDIR"] = tempfile.tempdir = config.stash[TEMPORARY]
+    os.environ[quick.TEMPLATES_VARIABLE] = tempfile.mkdtemp(prefix="templates-")
 
 
 @pytest.hookimpl(wrapper=True)
 def pytest_runtest_protocol(item):
     timeout_s = hangs.TEST_TIMEOUT_S
     if item.get_closest_marker("proof"):
-        small_s = hangs.SIMULATION_TIMEOUT_S if "simulation" in item.nodeid else hangs.LONG_TEST_TIMEOUT_S
+        is_simulation = item.nodeid.startswith(stages.SIMULATIONS)
+        small_s = hangs.SIMULATION_TIMEOUT_S if is_simulation else hangs.LONG_TEST_TIMEOUT_S
         timeout_s = small_s if proof_scale.IS_SMALL else 0
     elif "browser" in item.path.parts:
         timeout_s = hangs.LONG_TEST_TIMEOUT_S
     elif item.config.getoption("hypothesis_profile") or item.config.getoption("usepdb"):
         timeout_s = 0
-    with hangs.limited(item.nodeid, timeout_s, item.config.stash[TERMINAL]):
+    turn = proof_scale.turn_of(item) if item.get_closest_marker("proof") else nullcontext()
+    with turn, hangs.limited(item.nodeid, timeout_s, item.config.stash[TERMINAL]):
         return (yield)
 
 

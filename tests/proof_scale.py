@@ -4,7 +4,11 @@
 from the latest release.
 """
 
+import fcntl
 import os
+import tempfile
+from contextlib import contextmanager
+from pathlib import Path
 
 IS_SMALL = os.environ.get("PROOFS") == "small"
 # The proofs that take longest, most of them with several nodes under load.
@@ -19,6 +23,19 @@ LONGEST = (
     "test_a_cluster_is_upgraded_node_by_node_under_load",
     "test_a_cluster_switches_over_and_back_while_nodes_write_restart_and_join",
 )
+# These keep two cores busy and accept no timeout of any request, so no other proof runs meanwhile.
+ALONE = ("test_six_partial_nodes_keep_all_promises",)
+
+
+@contextmanager
+def turn_of(test):
+    """Wait until the other processes of this run have no test that conflicts with this one."""
+    with Path(tempfile.gettempdir(), "turn").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX if test.name in ALONE else fcntl.LOCK_SH)
+        try:
+            yield
+        finally:
+            fcntl.flock(lock, fcntl.LOCK_UN)  # a forked child may still have the file open
 
 
 def share(count):

@@ -52,6 +52,6 @@ def test_a_changed_list_of_npm_packages_is_installed(tmp_path):
 
 
 def test_every_commit_gets_all_checks():
-    stages = re.findall(r"(?m)^ +'make (.*)'", (ROOT / ".ci" / "run").read_text())
+    stages = re.findall(r"(?m)^ +'make (.*?)(?: &)?'", (ROOT / ".ci" / "run").read_text())
     proofs = {f"proofs-{kind} PROOFS=small" for kind in ("real", "simulated")}
     assert set(stages) >= {"lint", "lint-scripts", "test", "test-slow", "test-web", *proofs}

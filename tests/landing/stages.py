@@ -1,6 +1,7 @@
 """Runs the stages of `.ci/run` one after the other, repeats failed tests, and prints a summary.
 
-Each argument is a shell command. If it runs tests, `ONLY=TEST` before it must run that test alone.
+Each argument is a shell command. If it runs tests, `ONLY=TEST` before it must run that test alone. A
+command that ends with `&` runs during the later ones, and gets only the processor time that they leave.
 
 Tests share the cores with several others, which can starve their nodes. So a failed test gets a second try,
 after all stages. Simulations get none, because they run in virtual time, and neither does a failure outside
@@ -14,7 +15,9 @@ import subprocess
 import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -56,15 +59,35 @@ class Failure(NamedTuple):
     reason: str
 
 
-def run(command):
-    print(f"\n=== {command}", flush=True)
+def run(command, *, in_background=False):
+    """In the background, the output is printed at the end, in one piece."""
+    print(f"\n=== {command}{' &' * in_background}", flush=True)
     began = time.monotonic()
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "outcome.json")
         environment = os.environ | {VARIABLE: str(path)}
-        status = subprocess.call(command, shell=True, env=environment, stdin=subprocess.DEVNULL)
+        call = partial(subprocess.call, command, shell=True, env=environment, stdin=subprocess.DEVNULL)
+        if in_background:
+            os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))  # of this thread and its children
+            with (log := Path(folder, "output")).open("w") as output:
+                status = call(stdout=output, stderr=output)
+            print(f"\n=== {command} has ended:\n{log.read_text(errors='replace')}", flush=True)
+        else:
+            status = call()
         outcome = json.loads(path.read_text()) if path.exists() else {}
     return Run(command, status, time.monotonic() - began, **outcome)
+
+
+def run_all(commands):
+    """Return the runs when all have ended, those of the background last."""
+    runs, futures = [], []
+    with ThreadPoolExecutor() as pool:
+        for command in commands:
+            if command.endswith("&"):
+                futures.append(pool.submit(run, command.rstrip(" &"), in_background=True))
+            else:
+                runs.append(run(command))
+    return runs + [future.result() for future in futures]
 
 
 def judge(stage, repeats_deadline):
@@ -85,7 +108,7 @@ def judge(stage, repeats_deadline):
             yield Failure(FAILED_TWICE, command, repeat.failed.get(test, reason))
 
 
-def print_summary(stages, failures, repeats_s):
+def print_summary(stages, failures, stages_s, repeats_s):
     def print_row(seconds, name, result=""):
         print(f"{seconds // 60:3.0f}:{int(seconds % 60):02}  {name:36} {result}".rstrip())
 
@@ -95,7 +118,7 @@ def print_summary(stages, failures, repeats_s):
         result = counts if stage.is_complete else "failed" if stage.status else "passed"
         print_row(stage.seconds, stage.command, result)
     print_row(repeats_s, "second tries")
-    print_row(repeats_s + sum(stage.seconds for stage in stages), "total")
+    print_row(stages_s + repeats_s, "total")
     for verdict in (PASSED_ALONE, NOT_REPEATED, FAILED_TWICE, NO_SECOND_TRY):
         if lines := [f"  {it.command}\n      # {it.reason}" for it in failures if it.verdict == verdict]:
             print(f"\n{verdict}:", *lines, sep="\n")
@@ -103,10 +126,11 @@ def print_summary(stages, failures, repeats_s):
 
 def main(commands):
     """Return the exit status."""
-    stages = [run(command) for command in commands]
+    started = time.monotonic()
+    stages = run_all(commands)
     began = time.monotonic()
     failures = [failure for stage in stages for failure in judge(stage, began + REPEATS_S_MAX)]
-    print_summary(stages, failures, time.monotonic() - began)
+    print_summary(stages, failures, began - started, time.monotonic() - began)
     has_failed = any(failure.verdict != PASSED_ALONE for failure in failures)
     print("\nThe run has failed." if has_failed else "\nThe run has passed.")
     return int(has_failed)

@@ -1,5 +1,6 @@
 """The verdicts of `.ci/run`, with the real Makefile and pytest on a few broken tests."""
 
+import os
 import subprocess
 import sys
 from pathlib import Path
@@ -90,6 +91,14 @@ def test_innocent(): pass
 """
     status, verdicts, _ = land({"test_a.py": source, "test_b.py": "def test_last(): pass"}, "make test")
     assert (status, verdicts[verdict]) == (1, [command])
+
+
+def test_a_stage_in_the_background_gives_way_to_later_ones_and_can_fail_the_run(tmp_path, monkeypatch, capfd):
+    monkeypatch.chdir(tmp_path)
+    os.mkfifo("pipe")
+    policy = f"{sys.executable} -c 'import os; print(os.sched_getscheduler(0))'"
+    assert stages.main([f"cat pipe; {policy}; false &", f"{policy} > pipe"]) == 1
+    assert f"has ended:\n{os.sched_getscheduler(0)}\n{os.SCHED_IDLE}\n" in capfd.readouterr().out
 
 
 def test_a_test_that_hangs_leaves_no_process():
