@@ -16,6 +16,7 @@ import sys
 import tempfile
 import time
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import suppress
 from dataclasses import dataclass, field
 from functools import partial
 from pathlib import Path
@@ -68,7 +69,8 @@ def run(command, *, in_background=False):
         environment = os.environ | {VARIABLE: str(path)}
         call = partial(subprocess.call, command, shell=True, env=environment, stdin=subprocess.DEVNULL)
         if in_background:
-            os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))  # of this thread and its children
+            with suppress(OSError):  # some sandboxes know only one policy
+                os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))  # of this thread and its children
             with (log := Path(folder, "output")).open("w") as output:
                 status = call(stdout=output, stderr=output)
             print(f"\n=== {command} has ended:\n{log.read_text(errors='replace')}", flush=True)
