@@ -1,4 +1,4 @@
-"""Runs the stages of `.ci/run` one after the other, repeats failed tests, and prints a summary.
+"""Runs the stages of `.ci/run` or `make test-release`, repeats failed tests, and prints a summary.
 
 Each argument is a shell command. If it runs tests, `ONLY=TEST` before it must run that test alone. A
 command that ends with `&` runs during the later ones, and gets only the processor time that they leave.
@@ -11,14 +11,15 @@ any test. Only the standard library is imported, because the first stage install
 import json
 import os
 import shlex
+import signal
 import subprocess
 import sys
 import tempfile
 import time
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, field
-from functools import partial
 from pathlib import Path
 from typing import NamedTuple
 
@@ -33,7 +34,10 @@ SIMULATIONS = (  # and replays of logs, which reveal a fault if they fail only s
     "tests/cluster/test_replay.py",
     "tests/upgrade/test_recorded_commands.py",
 )
-REPEATS_S_MAX = 900  # no repeat begins later, so that hundreds of failures still get their summary
+# Second tries end this long after the start, so that the summary appears within CI's limit of 90 minutes.
+REPEATS_END_S = 85 * 60
+INTERRUPT_TIMEOUT_S = 20  # for an interrupted test to stop its nodes
+DEAREST_FILES = 20
 
 PASSED_ALONE = "Failed, then passed alone. Each is a fault to fix"
 FAILED_TWICE = "FAILED twice"
@@ -46,12 +50,13 @@ class Run:
     """The result of a command. The fields with defaults come from `outcome.py`, if pytest has finished."""
 
     command: str
-    status: int
+    status: int | None  # None if the deadline has ended the command
     seconds: float
     is_complete: bool = False
     passed: int = 0
     failed: dict[str, str] = field(default_factory=dict)  # test, or module after a failed teardown: reason
     uncollected: dict[str, str] = field(default_factory=dict)  # module: reason
+    file_seconds: dict[str, float] = field(default_factory=dict)  # module: its share of the run's time
 
 
 class Failure(NamedTuple):
@@ -60,23 +65,41 @@ class Failure(NamedTuple):
     reason: str
 
 
-def run(command, *, in_background=False):
+def call(command, deadline, **options):
+    """Return the exit status. At the deadline, end the command with its children and return None."""
+    options |= {"shell": True, "stdin": subprocess.DEVNULL}
+    if deadline is None:
+        return subprocess.call(command, **options)
+    with subprocess.Popen(command, process_group=0, **options) as process:
+        try:
+            return process.wait(deadline - time.monotonic())
+        except subprocess.TimeoutExpired:
+            return None
+        finally:  # also after Ctrl-C, which does not reach another process group
+            if process.poll() is None:
+                os.killpg(process.pid, signal.SIGINT)
+                with suppress(subprocess.TimeoutExpired):
+                    process.wait(INTERRUPT_TIMEOUT_S)
+                with suppress(ProcessLookupError):
+                    os.killpg(process.pid, signal.SIGKILL)
+
+
+def run(command, *, in_background=False, deadline=None):
     """In the background, the output is printed at the end, in one piece."""
     print(f"\n=== {command}{' &' * in_background}", flush=True)
     began = time.monotonic()
     with tempfile.TemporaryDirectory() as folder:
         path = Path(folder, "outcome.json")
         environment = os.environ | {VARIABLE: str(path)}
-        call = partial(subprocess.call, command, shell=True, env=environment, stdin=subprocess.DEVNULL)
         if in_background:
             with suppress(OSError):  # some sandboxes know only one policy
                 os.sched_setscheduler(0, os.SCHED_IDLE, os.sched_param(0))  # of this thread and its children
             with (log := Path(folder, "output")).open("w") as output:
-                status = call(stdout=output, stderr=output)
+                status = call(command, deadline, env=environment, stdout=output, stderr=output)
             print(f"\n=== {command} has ended:\n{log.read_text(errors='replace')}", flush=True)
         else:
-            status = call()
-        outcome = json.loads(path.read_text()) if path.exists() else {}
+            status = call(command, deadline, env=environment)
+        outcome = json.loads(path.read_text()) if status is not None and path.exists() else {}
     return Run(command, status, time.monotonic() - began, **outcome)
 
 
@@ -102,17 +125,22 @@ def judge(stage, repeats_deadline):
         command = f"ONLY={shlex.quote(test)} {stage.command}"
         if test in stage.uncollected or test.startswith(SIMULATIONS):
             yield Failure(NO_SECOND_TRY, command, reason)
-        elif time.monotonic() >= repeats_deadline:
+        elif (
+            time.monotonic() >= repeats_deadline
+            or (repeat := run(command, deadline=repeats_deadline)).status is None
+        ):
             yield Failure(NOT_REPEATED, command, reason)
-        elif (repeat := run(command)).status == 0 and repeat.passed:  # a skipped test has not passed
+        elif repeat.status == 0 and repeat.passed:  # a skipped test has not passed
             yield Failure(PASSED_ALONE, command, reason)
         else:
             yield Failure(FAILED_TWICE, command, repeat.failed.get(test, reason))
 
 
 def print_summary(stages, failures, stages_s, repeats_s):
+    width = max(len(stage.command) for stage in stages)
+
     def print_row(seconds, name, result=""):
-        print(f"{seconds // 60:3.0f}:{int(seconds % 60):02}  {name:36} {result}".rstrip())
+        print(f"{seconds // 60:3.0f}:{int(seconds % 60):02}  {name:{width}}  {result}".rstrip())
 
     print("\n=== Summary")
     for stage in stages:
@@ -121,6 +149,10 @@ def print_summary(stages, failures, stages_s, repeats_s):
         print_row(stage.seconds, stage.command, result)
     print_row(repeats_s, "second tries")
     print_row(stages_s + repeats_s, "total")
+    if file_seconds := sum((Counter(stage.file_seconds) for stage in stages), Counter()):
+        print("\nThe dearest test files, by the time of their tests divided by their stage's processes:")
+        for file, seconds in file_seconds.most_common(DEAREST_FILES):
+            print_row(seconds, file)
     for verdict in (PASSED_ALONE, NOT_REPEATED, FAILED_TWICE, NO_SECOND_TRY):
         if lines := [f"  {it.command}\n      # {it.reason}" for it in failures if it.verdict == verdict]:
             print(f"\n{verdict}:", *lines, sep="\n")
@@ -131,7 +163,7 @@ def main(commands):
     started = time.monotonic()
     stages = run_all(commands)
     began = time.monotonic()
-    failures = [failure for stage in stages for failure in judge(stage, began + REPEATS_S_MAX)]
+    failures = [failure for stage in stages for failure in judge(stage, started + REPEATS_END_S)]
     print_summary(stages, failures, began - started, time.monotonic() - began)
     has_failed = any(failure.verdict != PASSED_ALONE for failure in failures)
     print("\nThe run has failed." if has_failed else "\nThe run has passed.")

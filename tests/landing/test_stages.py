@@ -3,7 +3,10 @@
 import os
 import subprocess
 import sys
+import time
+from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -45,6 +48,7 @@ def land(tmp_path, monkeypatch, capfd):
         print(output := capfd.readouterr().out)
         table, *sections, _ = output.partition("=== Summary\n")[2].split("\n\n")
         assert all(command in row for command, row in zip(commands, table.splitlines()[:-2], strict=True))
+        sections = [section for section in sections if not section.startswith("The dearest")]
         lists = [[line.strip() for line in section.splitlines()] for section in sections]
         return status, {lines[0][:-1]: lines[1::2] for lines in lists}, Path("tries").read_text().split()
 
@@ -134,6 +138,45 @@ def test_a_stage_that_left_tests_out_fails_although_its_failed_test_passes_alone
 
 
 def test_a_failure_stands_when_the_time_for_second_tries_is_over(land, monkeypatch):
-    monkeypatch.setattr(stages, "REPEATS_S_MAX", 0)
+    monkeypatch.setattr(stages, "REPEATS_END_S", 0)
     expected = 1, {stages.NOT_REPEATED: ["ONLY=tests/test_a.py::test_busy make test"]}, ["busy"]
     assert land({"test_a.py": "def test_busy(): assert not is_first_try('busy')"}, "make test") == expected
+
+
+def test_the_stages_use_up_the_time_for_second_tries(land, monkeypatch):
+    clock = SimpleNamespace(monotonic=lambda: time.monotonic() + 85 * 60 * Path("late").exists())
+    monkeypatch.setattr(stages, "time", clock)
+    source = "def test_busy(): assert not is_first_try('busy')"
+    status, verdicts, tries = land({"test_a.py": source}, "make test", "touch late")
+    assert (status, verdicts.keys(), tries) == (1, {stages.NOT_REPEATED}, ["busy"])
+
+
+def test_a_second_try_is_ended_at_the_deadline_with_its_children(monkeypatch):
+    monkeypatch.setattr(stages, "INTERRUPT_TIMEOUT_S", 0.1)
+    stage = stages.Run("trap '' INT; sleep 1000 & wait", 1, 0, is_complete=True, failed={"test": "reason"})
+    reading, writing = os.pipe()
+    monkeypatch.setattr(subprocess, "Popen", partial(subprocess.Popen, stdout=writing))
+    [failure] = stages.judge(stage, time.monotonic() + 1)
+    assert (failure.verdict, failure.reason) == (stages.NOT_REPEATED, "reason")
+    os.close(writing)
+    with open(reading) as output:
+        assert output.read() == ""  # it ends only when every process that shares it has ended
+
+
+def test_the_summary_names_the_twenty_dearest_files_of_all_stages(capsys):
+    quick = stages.Run("make test", 0, 1, file_seconds={f"test_{number}.py": number for number in range(30)})
+    slow = stages.Run("make test-slow", 0, 1, file_seconds={"test_2.py": 60})
+    stages.print_summary([quick, slow], [], 2, 0)
+    rows = [row.split() for row in capsys.readouterr().out.partition("The dearest")[2].splitlines()[1:]]
+    assert rows == [["1:02", "test_2.py"], *([f"0:{n}", f"test_{n}.py"] for n in range(29, 10, -1))]
+
+
+def test_only_processor_time_counts_in_the_background(land):
+    with Path("conftest.py").open("a") as conftest:  # with the real policy, other tests would starve this one
+        print("os.sched_getscheduler = lambda _: os.SCHED_IDLE", file=conftest)
+    Path("test_waits.py").write_text("import time\ndef test_waits(): time.sleep(1)")
+    work = "import time\nwhile time.process_time() < 0.3: pass"
+    source = f"import subprocess, sys\ndef test_works(): subprocess.run([sys.executable, '-c', {work!r}])"
+    Path("test_works.py").write_text(source)
+    seconds = stages.run("make test").file_seconds
+    assert seconds["test_waits.py"] < 0.25 < seconds["test_works.py"]
