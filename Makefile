@@ -24,6 +24,15 @@ QUICK  := tests/storage tests/node/http tests/node/images tests/node/web tests/c
 SIMULATED := tests/cluster/simulation tests/cluster/raft
 # $(call PYTEST,processes,paths). ONLY=… names one test or file to run instead, alone; only the shell reads it, so any name works.
 PYTEST = $(BIN)/python -m pytest --dist worksteal -rfEs $(if $(value ONLY),"$$ONLY",--numprocesses $$(($(1))) $(2))
+# The tests form two sets: those with the marker `release`, and those of a landing. SET=… runs only one.
+SET    :=
+# Paths or options with which `proofs-real` and `test-web` run only some of their files.
+WITHIN :=
+MARKS_landing := not release
+MARKS_release := release
+IN_SET = $(or $(MARKS_$(SET)),$(error SET is landing or release, not $(SET)))
+# $(call MARKED,expression). tests/conftest.py imports only the files that have a marker of its first term.
+MARKED = -m '$(1)$(if $(SET), and $(IN_SET))'
 # Tests make and drop hundreds of nodes. If malloc keeps freed memory, in large pages, they have far fewer page faults.
 KEEP_MEMORY := GLIBC_TUNABLES=glibc.malloc.hugetlb=1:glibc.malloc.trim_threshold=268435456:glibc.malloc.mmap_threshold=33554432
 SUDO   := $(if $(filter 0,$(shell id -u)),,sudo)
@@ -31,7 +40,7 @@ SUDO   := $(if $(filter 0,$(shell id -u)),,sudo)
 # A second node on this machine needs an admin listener of its own: a free port, which the commands find by its data.
 ADMIN_PORT := $(if $(filter-out 8000,$(PORT)),--admin 127.0.0.1:0)
 
-.PHONY: help install run demo check check-tests test test-slow test-programs conda-programs npm-programs proofs proofs-real proofs-simulated test-lowest test-web test-web-needs test-web-programs screenshots reference figures lint lint-scripts bench bench-needs simulate fuzz chaos clean
+.PHONY: help install run demo check check-tests test test-slow test-release test-programs conda-programs npm-programs proofs proofs-real proofs-simulated test-lowest test-web test-web-needs test-web-programs screenshots reference figures lint lint-scripts bench bench-needs simulate fuzz chaos clean
 help:
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1	/p' $(MAKEFILE_LIST) | expand -t 20
 
@@ -67,20 +76,33 @@ lint-scripts: $(NPM_STAMP)  ## ESLint and TypeScript on new scripts
 	$(PYTHON) -m tests.landing.scripts
 
 IS_SLOW := $(filter-out 0,$(SLOW))
-check: $(STAMP) $(if $(IS_SLOW),test-programs conda-programs npm-programs bench-needs)  ## lint, and the quick tests of what differs from BASE=HEAD; SLOW=1 adds slow tests and small proofs
-	@$(MAKE) --no-print-directory --keep-going --jobs 2 lint check-tests
+check: $(STAMP) $(if $(IS_SLOW),test-programs conda-programs npm-programs bench-needs)  ## lint, and the quick tests of what differs from BASE=HEAD; SLOW=1 adds slow tests, small proofs and the release set
+	@$(MAKE) --no-print-directory --keep-going --jobs 2 lint check-tests; status=$$?; \
+		$(if $(IS_SLOW),tests=$$($(BIN)/python -m tests.landing.changes --browser '$(or $(BASE),HEAD)') \
+		&& { test -z "$$tests" || $(MAKE) --no-print-directory test-web WITHIN="$$tests"; } &&) exit $$status
 
 # Fewer processes with proofs, because these run in any order here, and three large ones overload their nodes.
 check-tests:
 	@tests=$$($(BIN)/python -m tests.landing.changes '$(or $(BASE),HEAD)') && $(if $(IS_SLOW),$(WITH_PROGRAMS) PROOFS=small,$(KEEP_MEMORY)) \
-		$(call PYTEST,$$(nproc) $(if $(IS_SLOW),,+ 2),$$tests) $(if $(IS_SLOW),,-m 'not proof and (budget or not slow)')
+		$(call PYTEST,$$(nproc) $(if $(IS_SLOW),,+ 2),$$tests) $(if $(IS_SLOW),,-m 'not proof and not release and (budget or not slow)')
 
 # More than two tests per core, because quick tests wait half of their time for disks and other processes.
-test: $(STAMP)  ## the quick tests: about four minutes on two cores
-	$(KEEP_MEMORY) $(call PYTEST,2 * $$(nproc) + 1) -m 'not proof and not slow'
+test: $(STAMP)  ## the quick tests: two to five minutes on two cores
+	$(KEEP_MEMORY) $(call PYTEST,2 * $$(nproc) + 1) -m 'not proof and not slow and not release'
 
-test-slow: $(STAMP)  ## the tests that take a second or more each, most of them with a cluster
-	$(KEEP_MEMORY) $(call PYTEST,2 * $$(nproc)) -m 'slow and not proof'
+test-slow: $(STAMP)  ## the tests that take half a second or more each, most of them with a node or a cluster
+	$(KEEP_MEMORY) $(call PYTEST,2 * $$(nproc)) $(call MARKED,(slow or release) and not proof)
+
+# Each part takes at most half an hour on two slow cores.
+RELEASE_PARTS := slow simulated proofs benchmarks web
+PART_slow       := test-slow
+PART_simulated  := proofs-simulated PROOFS=small
+PART_proofs     := proofs-real PROOFS=small WITHIN=--ignore=tests/bench
+PART_benchmarks := proofs-real PROOFS=small WITHIN=tests/bench
+PART_web        := test-web
+test-release: $(STAMP)  ## the tests that .ci/run leaves out; PART=slow, simulated, proofs, benchmarks or web for one part
+	$(BIN)/python -m tests.landing.stages $(foreach part,$(or $(PART),$(RELEASE_PARTS)),\
+		'make $(or $(PART_$(part)),$(error PART is one of $(RELEASE_PARTS), not $(part))) SET=release')
 
 # What cannot be installed is left out, and the summary of the tests names what was skipped.
 test-programs:
@@ -106,10 +128,10 @@ npm-programs:
 # Each gets one proof at a time, in the order of tests/proof_scale.py.
 proofs-real: $(STAMP) test-programs conda-programs npm-programs bench-needs
 	$(WITH_PROGRAMS) PROOFS=$(PROOFS) \
-		$(call PYTEST,$$(nproc),$(addprefix --ignore ,$(SIMULATED))) --dist load --maxschedchunk 1 -m proof
+		$(call PYTEST,$$(nproc),$(addprefix --ignore ,$(SIMULATED)) $(WITHIN)) --dist load --maxschedchunk 1 $(call MARKED,proof)
 
 proofs-simulated: $(STAMP)
-	$(KEEP_MEMORY) PROOFS=$(PROOFS) $(call PYTEST,$$(nproc),$(SIMULATED)) -m proof
+	$(KEEP_MEMORY) PROOFS=$(PROOFS) $(call PYTEST,$$(nproc),$(SIMULATED)) $(call MARKED,proof)
 
 proofs: proofs-simulated proofs-real  ## the long proofs: kills, power cuts, simulated histories, upgrades; PROOFS=small for their small form
 
@@ -131,7 +153,8 @@ test-web-programs:
 		chromium chromium-headless-shell firefox-esr libavcodec-extra fonts-noto-core nginx-light $(WEBKIT_PACKAGES); }
 
 test-web: test-web-needs npm-programs  ## the web app in Debian's Chromium, Firefox and WebKit; PHOTOS=dir for your own photographs
-	HELIOGRAPH_BROWSER=$$(command -v chromium) HELIOGRAPH_PHOTOS=$(PHOTOS) $(call PYTEST,$$(nproc) + 1,tests/browser)
+	HELIOGRAPH_BROWSER=$$(command -v chromium) HELIOGRAPH_PHOTOS=$(PHOTOS) $(call PYTEST,$$(nproc) + 1,$(or $(WITHIN),tests/browser)) \
+		$(if $(SET),-m '$(IN_SET)')
 
 screenshots: test-web-needs  ## the pictures in docs/web, taken anew
 	HELIOGRAPH_BROWSER=$$(command -v chromium) $(BIN)/python -m tests.browser.screenshots

@@ -43,6 +43,7 @@ OF_NEW_PROCESSES = (
     "test_playback.py",
     "test_cluster_encoding.py",
 )
+MARKS_OF_TERM = {"proof": "proof", "slow": "slow", "(slow or release)": "slow|release"}
 NEW_MODULES_MIN = 100  # fewer are compiled sooner than pytest starts
 PROOFS_LEFT_OUT = pytest.StashKey[int]()
 TEMPORARY = pytest.StashKey[str]()
@@ -128,14 +129,14 @@ def pytest_unconfigure(config):
 
 
 def has_only_proofs(config):
-    return config.option.markexpr == "proof"
+    return config.option.markexpr.partition(" and ")[0] == "proof"
 
 
 def pytest_ignore_collect(collection_path, config):
     """If only proofs or slow tests run, import only their modules, because importing all takes seconds."""
-    mark = config.option.markexpr.partition(" ")[0]
+    marks = MARKS_OF_TERM.get(config.option.markexpr.partition(" and ")[0])
     is_tests = collection_path.suffix == ".py" and collection_path.name.startswith("test_")
-    if mark in ("proof", "slow") and is_tests and f"mark.{mark}" not in collection_path.read_text():
+    if marks and is_tests and not re.search(rf"mark\.({marks})", collection_path.read_text()):
         return True
     return None
 

@@ -1,7 +1,7 @@
 """How many kills, cuts and seeds the proofs try, and in which order they start.
 
-`make proofs` runs them in full. With `PROOFS=small`, as in `.ci/run`, they try less, and upgrade only
-from the latest release.
+`make proofs` runs them in full. With `PROOFS=small`, as in `.ci/run` and `make test-release`, they try less,
+and upgrade only from the latest release.
 """
 
 import fcntl
@@ -9,6 +9,8 @@ import os
 import tempfile
 from contextlib import contextmanager
 from pathlib import Path
+
+import pytest
 
 IS_SMALL = os.environ.get("PROOFS") == "small"
 # The proofs that take longest, most of them with several nodes under load.
@@ -41,6 +43,22 @@ def turn_of(test):
 def share(count):
     """Return how many of `count` kills, cuts or seeds this run tries."""
     return -(-count // 10) if IS_SMALL else count
+
+
+def share_of_landing(count):
+    """Return half of what the small form tries."""
+    return -(-count // 20)
+
+
+# For a proof with many seeds, which takes `share` as an argument. It runs whole in the release set, so that
+# its totals are checked, and with its first seeds in a landing.
+in_both_sets = pytest.mark.parametrize(
+    "share",
+    [
+        pytest.param(share, id=pytest.HIDDEN_PARAM, marks=pytest.mark.release),
+        pytest.param(share_of_landing, id="landing"),
+    ],
+)
 
 
 def in_order(tests):

@@ -116,6 +116,7 @@ def test_a_domain_moves_the_node_to_the_published_ports(tmp_path):
     assert settings["acme.agree_terms"] and settings["http.public_url"] == "https://photos.example.org"
 
 
+@pytest.mark.release
 def test_three_nodes_form_a_cluster_that_survives_down_and_up(tmp_path):
     project = Project("compose.cluster.yaml", tmp_path)
     for name in ("First", "Second"):

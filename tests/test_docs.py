@@ -82,6 +82,7 @@ def test_each_index_lists_its_pages():
         assert pages <= set(LINK.findall(index.read_text())), index
 
 
+@pytest.mark.slow
 @needs_curl
 def test_the_first_steps(node, tmp_path):
     fences = FENCE.findall((ROOT / "docs/developers/first-steps.md").read_text())
@@ -122,6 +123,7 @@ def test_the_examples_for_clients(node, tmp_path):
     names["http"].close()
 
 
+@pytest.mark.slow
 @needs_curl
 def test_the_examples_for_topics(node, tmp_path):
     fences = FENCE.findall((ROOT / "docs/developers/topics.md").read_text())
@@ -189,6 +191,7 @@ def plain(text):
     return re.sub(r"\d+", "N", text)
 
 
+@pytest.mark.slow
 def test_what_differs_is_known():
     assert plain(json.dumps({"id": "12", "at": f"/media/{'0a' * 32}.webp"})) == (
         '{"id": "N", "at": "/media/HASH.webp"}'

@@ -91,6 +91,7 @@ def on_terminal(script, folder, variables):
 @needs_root
 @needs_pebble
 @pytest.mark.proof
+@pytest.mark.release
 @pytest.mark.parametrize("kind", ["git"] if IS_SMALL else ["wheel", "git", "release"])
 def test_the_guide_leads_to_a_public_site(kind, server, tmp_path, tell):  # noqa: F811
     """From git, pip builds a wheel. With "release", the site runs the previous release until its upgrade."""

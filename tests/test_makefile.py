@@ -3,11 +3,13 @@
 import os
 import re
 import subprocess
+from functools import cache
 from pathlib import Path
 
 import pytest
 
 ROOT = Path(__file__).parent.parent
+MARKERS = ("slow", "proof", "release")
 
 
 @pytest.mark.parametrize(
@@ -26,8 +28,9 @@ def test_make_starts_the_node_on_the_given_port(words, command):
     assert command in done.stdout
 
 
+@cache
 def commands(target):
-    words = ["make", "--dry-run", "--always-make", target]
+    words = ["make", "--dry-run", "--always-make", *target.split()]
     return subprocess.run(words, cwd=ROOT, capture_output=True, text=True, check=True).stdout
 
 
@@ -51,7 +54,36 @@ def test_a_changed_list_of_npm_packages_is_installed(tmp_path):
     assert b"npm install" in subprocess.check_output(words, cwd=tmp_path)
 
 
+def stages_in(text):
+    return re.findall(r"'make (.*?)(?: &)?'", text)
+
+
+LANDING = stages_in((ROOT / ".ci" / "run").read_text())
+
+
 def test_every_commit_gets_all_checks():
-    stages = re.findall(r"(?m)^ +'make (.*?)(?: &)?'", (ROOT / ".ci" / "run").read_text())
-    proofs = {f"proofs-{kind} PROOFS=small" for kind in ("real", "simulated")}
-    assert set(stages) >= {"lint", "lint-scripts", "test", "test-slow", "test-web", *proofs}
+    proofs = {f"proofs-{kind} PROOFS=small SET=landing" for kind in ("real", "simulated")}
+    tests = {"test", "test-slow SET=landing", "test-web SET=landing"}
+    assert set(LANDING) >= {"lint", "lint-scripts", *tests, *proofs}
+
+
+def runs_of(stages, file, marks):
+    """Count the stages whose pytest selects a test with these markers in this file."""
+    count = 0
+    for stage in (stage for stage in stages if not stage.startswith("lint")):
+        for line in re.findall(r"(?m)^.*-m pytest.*", commands(stage).replace("\\\n", "")):
+            ignored = tuple(re.findall(r"--ignore[ =](\S+)", line))
+            folders = tuple(re.findall(r"(?<!--ignore) (tests\S*)", line)) or "tests"
+            has_browser = "HELIOGRAPH_BROWSER" in line or not file.startswith("tests/browser")
+            is_marked = eval(re.search("-m '(.*?)'", line)[1], {name: name in marks for name in MARKERS})
+            count += file.startswith(folders) and not file.startswith(ignored) and has_browser and is_marked
+    return count
+
+
+@pytest.mark.parametrize("folder", ["node", "bench", "cluster/simulation", "browser"])
+def test_each_test_runs_once_and_the_marker_release_decides_in_which_set(folder):
+    release, file = stages_in(commands("test-release")), f"tests/{folder}/test_new.py"
+    for marks in ([], ["slow"], ["proof"], ["slow", "proof"]):
+        assert (runs_of(LANDING, file, marks), runs_of(release, file, marks)) == (1, 0)
+        marks.append("release")
+        assert (runs_of(LANDING, file, marks), runs_of(release, file, marks)) == (0, 1)

@@ -111,6 +111,7 @@ def test_the_path_of_a_url_has_no_host_and_no_query(url):
     assert path_of(url) == "/media/a.webp?x=1"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [60_000, 60_001, 200_000])
 def test_a_test_photo_has_exactly_the_requested_size_and_can_be_decoded(size):
     photo = photograph_of(size, (320, 240))

@@ -3,6 +3,8 @@
 import subprocess
 import sys
 
+import pytest
+
 from bench.servers.cli_node import ROOT
 from tests.hangs import killed_if_late
 
@@ -25,6 +27,7 @@ trio.run(main)
 """
 
 
+@pytest.mark.slow
 def test_a_node_keeps_running_while_nobody_reads_its_result():
     pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
     with subprocess.Popen([sys.executable, "-c", NODE], cwd=ROOT, **pipes) as node, killed_if_late(node):

@@ -34,6 +34,10 @@ PHONE = {
     "has_touch": True,
 }
 DESK = {"viewport": {"width": 1280, "height": 800}}
+# A landing tests the phone, and the release set the desk.
+on_both_devices = pytest.mark.parametrize(
+    "device", [pytest.param(PHONE, id="phone"), pytest.param(DESK, id="desk", marks=pytest.mark.release)]
+)
 # Whatever it would ask of its maker's hosts at the start only costs time.
 FLAGS = (
     "--no-sandbox", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",

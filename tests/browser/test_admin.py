@@ -20,7 +20,11 @@ def fill_account(page, name):
     page.fill("#password", PASSWORD)
 
 
-@pytest.mark.parametrize(("device", "scripts"), [(PHONE, False), (DESK, True)], ids=["phone", "desk"])
+@pytest.mark.parametrize(
+    ("device", "scripts"),
+    [pytest.param(PHONE, False, marks=pytest.mark.release), (DESK, True)],
+    ids=["phone", "desk"],
+)
 def test_an_admin_can_set_up_and_moderate_a_site(visit, tmp_path, device, scripts):
     data = tmp_path / "data"
     with running(data) as url:

@@ -78,6 +78,7 @@ def test_posts_move_from_instagram_and_into_an_archive(visit, people, tmp_path):
         assert kept(again) == kept(ada)
 
 
+@pytest.mark.release
 def test_archives_of_three_networks_import_completely(visit, tmp_path):
     site = tmp_path / "pixelfed"
     site.mkdir()
@@ -141,6 +142,7 @@ def kept(person):
     ]
 
 
+@pytest.mark.release
 def test_a_private_account_comes_back_with_its_crop_switches_pin_and_album(visit, people, tmp_path):
     media = [{"file": "a.jpg", "edit": {"crop": [0, 0, 2500, 10_000]}}]
     post = {"key": "ab" * 16, "id": "7", "published_at": None, "created_at": "2020-01-01T00:00:00Z"}
@@ -165,6 +167,7 @@ def test_a_private_account_comes_back_with_its_crop_switches_pin_and_album(visit
     assert (album["audience"], album["photo_count"]) == ("me", 1)
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("case", ["missing", "one of two", "archived posts cut", "actor cut", "blocks cut"])
 def test_the_preselected_audience_makes_drafts_if_the_old_one_is_unknown(visit, people, tmp_path, case):
     ada, archive = people("ada"), packed(tmp_path / "a.zip", UNKNOWN[case] | {PHOTO: landscape(1)})
@@ -174,6 +177,7 @@ def test_the_preselected_audience_makes_drafts_if_the_old_one_is_unknown(visit, 
     assert (posts_of(ada), len(ada.call("GET", "/v1/drafts")["posts"])) == ([], 1)
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("is_older", [False, True])
 @pytest.mark.parametrize("case", ["threads", "only threads", "html", "html cut", "outbox"])
 def test_only_the_real_privacy_file_decides_with_any_node(visit, people, tmp_path, case, is_older):
@@ -191,6 +195,7 @@ def test_only_the_real_privacy_file_decides_with_any_node(visit, people, tmp_pat
     assert bool(ada.call("GET", "/v1/drafts")["posts"]) == ("damaged" in report) == (case in UNKNOWN)
 
 
+@pytest.mark.release
 def test_the_report_names_all_that_lists_leave_out(visit, people, tmp_path):
     for name, text in LISTS.items():
         (tmp_path / name).write_text(text)

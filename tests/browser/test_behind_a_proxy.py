@@ -62,7 +62,11 @@ def nginx(folder, port, node, passing):
         process.stderr.close()
 
 
-@pytest.fixture(scope="module", params=[PASSES, REMOVES], ids=["passes-the-path-on", "removes-the-path"])
+@pytest.fixture(
+    scope="module",
+    params=[PASSES, pytest.param(REMOVES, marks=pytest.mark.release)],
+    ids=["passes-the-path-on", "removes-the-path"],
+)
 def site(request, tmp_path_factory):
     folder = tmp_path_factory.mktemp("proxied")
     port = free_port()
@@ -143,6 +147,7 @@ def test_the_whole_web_app_works_below_a_path(site, visit, tmp_path):
         assert kept.count("theirs") == 2 and not [name for name in kept if name.endswith(f"-{ada.id}")], kept
 
 
+@pytest.mark.release
 def test_the_command_line_accepts_an_address_with_a_path(site, tmp_path):
     ada = Person(site, tmp_path / "home").sign_up("terminal")
     photo = tmp_path / "photo.jpg"

@@ -7,7 +7,7 @@ from playwright.sync_api import expect
 
 from tests.browser.api_users import speck
 
-pytestmark = pytest.mark.no_service_worker
+pytestmark = [pytest.mark.no_service_worker, pytest.mark.release]
 
 
 @pytest.mark.parametrize(

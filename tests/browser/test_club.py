@@ -70,6 +70,7 @@ def test_an_admin_sees_the_whole_site_and_suspends_a_member(visit, club):
         expect(page.locator("photo-post")).to_have_count(0)
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("scripts", [True, False], ids=["scripts", "plain"])
 def test_a_suspended_member_reads_why_and_appeals(visit, club, scripts):
     url, ada, bob = club
@@ -112,6 +113,7 @@ def test_a_suspended_member_reads_why_and_appeals(visit, club, scripts):
         expect(member.locator("photo-post").first).to_be_visible()
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("has_clipboard", [True, False], ids=["tls", "lan"])
 def test_an_invitation_is_copied(visit, club, has_clipboard):
     url, ada, _ = club

@@ -124,6 +124,7 @@ def test_the_page_shows_a_killed_and_a_restarted_node(visit, nodes):
         expect(card.locator("[data-fact=cluster_load]")).to_have_text(re.compile(r"\d+ commands/s, \d+% CPU"))
 
 
+@pytest.mark.release
 def test_the_page_reports_that_writes_are_paused_without_a_majority(visit, nodes):
     first, *others = nodes
     wait_until_well(nodes)
@@ -155,6 +156,7 @@ def test_the_page_reports_that_writes_are_paused_without_a_majority(visit, nodes
         expect(row).to_have_text(re.compile(r"^0[ABC]A B C"))
 
 
+@pytest.mark.release
 def test_matches_go_on_at_another_node_if_that_of_the_page_is_killed(visit, nodes):
     """No event is missing, there twice or out of order."""
     first, second, _ = nodes
@@ -196,6 +198,7 @@ def test_matches_go_on_at_another_node_if_that_of_the_page_is_killed(visit, node
             second.start()
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("device", [PHONE, DESK], ids=["phone", "desk"])
 def test_the_page_is_accessible(visit, nodes, device):
     with visit(device, at=nodes[0].url) as browser:
@@ -206,6 +209,7 @@ def test_the_page_is_accessible(visit, nodes, device):
         assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
 
 
+@pytest.mark.release
 def test_the_layout_is_changed_with_the_keyboard_and_kept_current(visit, nodes):
     first = nodes[0]
     with visit(at=first.url) as browser:
@@ -228,6 +232,7 @@ def test_the_layout_is_changed_with_the_keyboard_and_kept_current(visit, nodes):
         expect(page.get_by_text("staged:")).to_have_count(0)
 
 
+@pytest.mark.release
 def test_a_hidden_page_sends_no_requests(visit, nodes):
     hide = "Object.defineProperty(document, 'hidden', {value: %s, configurable: true})"
     with visit(at=nodes[1].url) as browser:
@@ -247,6 +252,7 @@ def test_a_hidden_page_sends_no_requests(visit, nodes):
             page.evaluate("document.dispatchEvent(new Event('visibilitychange'))")
 
 
+@pytest.mark.release
 def test_a_single_node_shows_its_dead_letters(visit, tmp_path, plain):
     trio.run(run_with_services, tmp_path / "node1", create_dead_letters)
     node = started(tmp_path, 1)
@@ -285,6 +291,7 @@ def test_a_single_node_shows_its_dead_letters(visit, tmp_path, plain):
         node.kill()
 
 
+@pytest.mark.release
 def test_a_former_admin_cannot_see_the_page(visit, nodes):
     with visit(at=nodes[0].url) as browser:
         page = watching(browser)

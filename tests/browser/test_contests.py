@@ -193,6 +193,7 @@ def test_a_judge_marks_and_the_club_sees_the_winners(visit, people, tmp_path):
     ada.call("DELETE", api_of(contest))  # it would appear in the feeds of other tests
 
 
+@pytest.mark.release
 @pytest.mark.no_service_worker
 def test_members_vote_with_and_without_scripts(visit, people):
     ada, ben, cyd, dee = map(people, ("ada", "ben", "cyd", "dee"))

@@ -6,7 +6,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.api_users import photographs
-from tests.browser.conftest import DESK, PHONE
+from tests.browser.conftest import PHONE, on_both_devices
 
 pytestmark = pytest.mark.no_service_worker
 PICTURES = os.environ.get("HELIOGRAPH_PICTURES", "")  # a folder for pictures of the pages
@@ -17,7 +17,7 @@ def look(page, name):
         page.screenshot(path=f"{PICTURES}/{name}.png")
 
 
-@pytest.mark.parametrize("device", [PHONE, DESK], ids=["phone", "desk"])
+@on_both_devices
 def test_results_appear_while_typing(visit, people, device):
     size = "phone" if device is PHONE else "desk"
     ada, bob = people("ada", "Ada Lovelace"), people("bob")

@@ -46,6 +46,7 @@ def look(page):
     page.evaluate("new Promise((resolve) => setTimeout(resolve))")
 
 
+@pytest.mark.release
 def test_a_deleted_post_is_not_announced_as_new(visit, people):
     ada = people("ada")
     posts = [ada.post(speck(number), caption=f"No. {number}") for number in range(3)]
@@ -75,6 +76,7 @@ def test_new_posts_are_announced_and_get_the_focus(visit, people):
         expect(page.locator("photo-feed").get_by_role("status").first).to_have_text("")
 
 
+@pytest.mark.release
 def test_an_older_page_that_arrives_late_is_not_inserted_below_new_posts(visit, author):
     with visit(service_workers="block") as browser:
         page = browser.page()
@@ -101,6 +103,7 @@ def test_an_older_page_that_arrives_late_is_not_inserted_below_new_posts(visit, 
         assert captions(page) == [f"No. {number}" for number in reversed(range(POSTS + 1))]
 
 
+@pytest.mark.release
 def test_the_old_posts_stay_if_new_ones_cannot_be_loaded(visit, people):
     ada = people("ada")
     ada.post(speck(0), caption="Old")
@@ -131,6 +134,7 @@ FULL = """
 """
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("room", ["few", "full"])
 def test_going_back_shows_posts_that_could_not_be_stored(visit, author, url, room):
     with visit(PHONE, service_workers="block") as browser:
@@ -172,6 +176,7 @@ def changed(route, words):
     route.fulfill(response=answer, body=text)
 
 
+@pytest.mark.release
 def test_a_double_tap_on_a_photo_does_not_zoom(visit, people):
     ada = people("ada")
     ada.post(speck(0))
@@ -181,6 +186,7 @@ def test_a_double_tap_on_a_photo_does_not_zoom(visit, people):
         assert action == "manipulation"
 
 
+@pytest.mark.release
 def test_a_reloaded_feed_begins_at_the_top(visit, author):
     with visit() as browser:
         page = browser.sign_in(author)

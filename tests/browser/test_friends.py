@@ -68,6 +68,7 @@ def see_story(page, url, name, number):
     expect(page.get_by_alt_text(f"Story {number}")).to_be_visible(timeout=LATER_MS)
 
 
+@pytest.mark.release
 @pytest.mark.whole_browser
 def test_two_people_become_friends_at_two_nodes(visit, nodes, service):
     one, two, third = nodes

@@ -19,6 +19,7 @@ def added(author, post):
     return author.call("GET", f"/v1/posts/{post['id']}/guest-photos")["photos"]
 
 
+@pytest.mark.release
 def test_a_guest_adds_photos_to_an_album_and_its_author_downloads_all(visit, people, url, tmp_path):
     ada = people("ada", "Ada L.")
     post = ada.album(2, caption="Summer party")

@@ -6,7 +6,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.api_users import photographs, speck
-from tests.browser.conftest import DESK, PHONE
+from tests.browser.conftest import PHONE, on_both_devices
 from tests.browser.menus import open_menu, unfold
 
 SCRIPT = "<script>document.title = 'taken over'</script>"
@@ -19,7 +19,7 @@ def jpeg(number, name=None):
     return {"name": name or f"photo{number}.jpg", "mimeType": "image/jpeg", "buffer": data}
 
 
-@pytest.mark.parametrize("device", [PHONE, DESK], ids=["phone", "desk"])
+@on_both_devices
 def test_a_new_user_can_sign_up_and_see_a_feed(visit, people, url, device):
     name = people("host").name + "_new"
     with visit(device) as browser:
@@ -68,6 +68,7 @@ def test_two_users_can_follow_each_other(visit, people, url):
         expect(page.locator("photo-post")).to_have_count(1)
 
 
+@pytest.mark.release
 def test_photos_of_an_album_can_be_reordered_and_described(visit, people, url):
     ada = people("ada")
     with visit({"viewport": {"width": 1280, "height": 2800}}) as browser:
@@ -96,6 +97,7 @@ def test_photos_of_an_album_can_be_reordered_and_described(visit, people, url):
         expect(page.get_by_role("button", name="Next photo")).to_be_hidden()
 
 
+@pytest.mark.release
 def test_a_failed_upload_keeps_the_texts_and_explains_the_failure(visit, people, url):
     ada = people("ada")
     with visit() as browser:
@@ -133,6 +135,7 @@ def cut_second(route, sent):
         route.continue_()
 
 
+@pytest.mark.release
 def test_an_upload_can_be_stopped(visit, people, url):
     ada = people("ada")
     with visit() as browser:
@@ -169,6 +172,7 @@ def test_html_in_user_texts_is_shown_as_text(visit, people, url):
         assert page.title() != "taken over"
 
 
+@pytest.mark.release
 def test_an_unfinished_post_updates_itself_on_its_authors_page(visit, people, url):
     ada = people("ada")
     data = photographs()[0]
@@ -320,6 +324,7 @@ def test_notifications_are_shown_and_marked_as_seen(visit, people, url):
         page.wait_for_url(f"{url}/p/{post['id']}#comments")
 
 
+@pytest.mark.release
 def test_checking_for_notifications_does_not_redirect(visit, people, url):
     ada, bob, eve = people("ada"), people("bob"), people("eve")
     with visit() as browser:
@@ -356,6 +361,7 @@ def test_users_can_block_and_unblock_others(visit, people, url):
         expect(page.get_by_text("No one here yet")).to_be_visible()
 
 
+@pytest.mark.release
 def test_users_can_set_an_avatar(visit, people, url):
     ada = people("ada")
     with visit(PHONE) as browser:

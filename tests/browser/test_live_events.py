@@ -8,7 +8,9 @@ from tests.browser.faulty_network import reload_without
 WITHOUT_LOCKS = "delete Navigator.prototype.locks"  # as in pages without TLS
 
 
-@pytest.mark.parametrize("script", ["", WITHOUT_LOCKS], ids=["tabs", "worker"])
+@pytest.mark.parametrize(
+    "script", ["", pytest.param(WITHOUT_LOCKS, marks=pytest.mark.release)], ids=["tabs", "worker"]
+)
 def test_open_pages_show_what_happens(visit, people, url, script):
     ada, bob = people("ada"), people("bob")
     ada.call("POST", "/v1/follows", json={"followed_id": bob.id})
@@ -42,6 +44,7 @@ def test_open_pages_show_what_happens(visit, people, url, script):
         expect(second.locator(".news")).to_be_hidden()
 
 
+@pytest.mark.release
 def test_events_and_keys_wait_for_the_scripts_of_the_feed(visit, people):
     ada, bob = people("ada"), people("bob")
     ada.follow(bob)
@@ -62,6 +65,7 @@ def test_events_and_keys_wait_for_the_scripts_of_the_feed(visit, people):
         expect(page.locator(".likers .count")).to_have_text("2")
 
 
+@pytest.mark.release
 def test_an_empty_feed_announces_its_first_post(visit, people):
     ada, bob = people("ada"), people("bob")
     ada.follow(bob)

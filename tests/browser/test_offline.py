@@ -128,6 +128,7 @@ def test_the_next_user_of_a_device_finds_no_data_of_the_previous_one(visit, peop
         expect(page.get_by_text("Of Eve alone")).to_have_count(0)
 
 
+@pytest.mark.release
 def test_photos_requested_by_an_old_tab_are_not_available_to_the_next_user(visit, people, url):
     eve, bob = people("eve"), people("bob")
     eve.call("PATCH", "/v1/users/me", json={"private": True})
@@ -152,6 +153,7 @@ def test_photos_requested_by_an_old_tab_are_not_available_to_the_next_user(visit
         assert other.evaluate(unsigned, urlsplit(photo).path) in (403, 404)
 
 
+@pytest.mark.release
 def test_an_old_feed_that_is_still_shown_gives_the_next_user_no_photos(visit, people, gate):
     """The node is slow, so Eve's stored feed is shown. When the node responds, Bob is signed in."""
     eve, bob = people("eve"), people("bob")
@@ -178,6 +180,7 @@ def test_an_old_feed_that_is_still_shown_gives_the_next_user_no_photos(visit, pe
         assert urlsplit(photo).path not in other.evaluate(KEPT)
 
 
+@pytest.mark.release
 def test_a_page_that_was_loading_during_the_installation_gets_the_service_worker(visit, people, url):
     with visit() as browser:
         browser.open_session(people("ada"))
@@ -193,6 +196,7 @@ def test_a_page_that_was_loading_during_the_installation_gets_the_service_worker
         until(slow, "navigator.serviceWorker.controller !== null")
 
 
+@pytest.mark.release
 def test_a_restarted_service_worker_knows_whose_pages_are_open(visit, people, url):
     ada = people("ada")
     post = ada.post(caption="Kept on the device")
@@ -216,6 +220,7 @@ def test_a_restarted_service_worker_knows_whose_pages_are_open(visit, people, ur
             assert page.evaluate(seen, urlsplit(sizes["thumbnail"][kind]).path) == 200
 
 
+@pytest.mark.release
 def test_signing_in_from_an_old_form_does_not_show_a_stored_feed_of_another_user(visit, people, gate):
     """The form was loaded before Eve's feed was stored. The node fails after Bob has submitted the form."""
     eve, bob = people("eve"), people("bob")
@@ -235,6 +240,7 @@ def test_signing_in_from_an_old_form_does_not_show_a_stored_feed_of_another_user
         assert "Of Eve alone" not in page.evaluate(KEPT)
 
 
+@pytest.mark.release
 def test_an_old_tab_reloads_only_if_no_text_is_lost(visit, people, url):
     eve, bob = people("eve"), people("bob")
     post = eve.post(caption="A post")
@@ -263,6 +269,7 @@ def test_an_old_tab_reloads_only_if_no_text_is_lost(visit, people, url):
         expect(writes.locator(f'.places a[href="/@{bob.name}"]')).to_have_count(1)
 
 
+@pytest.mark.release
 def test_likes_are_repeated_while_the_node_is_overloaded(visit, people, gate):
     ada, bob = people("ada"), people("bob")
     post = ada.post()
@@ -283,6 +290,7 @@ def test_likes_are_repeated_while_the_node_is_overloaded(visit, people, gate):
         assert page.evaluate("Object.keys(localStorage).filter((name) => name.includes('likes'))") == []
 
 
+@pytest.mark.release
 def test_likes_are_sent_although_another_tab_hangs(visit, people, url):
     """One tab at a time sends likes, and each of its requests has a timeout."""
     ada, bob = people("ada"), people("bob")
@@ -308,6 +316,7 @@ def test_likes_are_sent_although_another_tab_hangs(visit, people, url):
         page.unroute_all(behavior="ignoreErrors")
 
 
+@pytest.mark.release
 def test_a_like_that_cannot_be_stored_displaces_no_other(visit, people):
     ada, bob = people("ada"), people("bob")
     ada.post()
@@ -326,6 +335,7 @@ def test_a_like_that_cannot_be_stored_displaces_no_other(visit, people):
         assert page.evaluate("(name) => JSON.parse(localStorage.getItem(name))", queue) == wishes
 
 
+@pytest.mark.release
 def test_queued_likes_wait_until_their_user_signs_in_again(visit, people, url):
     ada, bob = people("ada"), people("bob")
     post = ada.post()
@@ -345,6 +355,7 @@ def test_queued_likes_wait_until_their_user_signs_in_again(visit, people, url):
         assert bob.call("GET", f"/v1/posts/{post['id']}")["liked_by_me"] is True
 
 
+@pytest.mark.release
 def test_a_refused_like_shows_the_last_state_of_the_node(visit, people):
     ada, bob = people("ada"), people("bob")
     post = ada.post()
@@ -366,6 +377,7 @@ def test_a_refused_like_shows_the_last_state_of_the_node(visit, people):
         expect(like).to_have_attribute("aria-pressed", "true")
 
 
+@pytest.mark.release
 def test_a_queued_like_that_is_refused_is_undone(visit, people):
     ada, bob = people("ada"), people("bob")
     post = ada.post()
@@ -383,6 +395,7 @@ def test_a_queued_like_that_is_refused_is_undone(visit, people):
         assert page.evaluate("Object.keys(localStorage).filter((name) => name.includes('likes'))") == []
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("trouble", [BUSY, SILENT])
 def test_the_stored_feed_is_shown_if_the_node_does_not_respond(visit, people, gate, trouble):
     ada = people("ada")
@@ -403,6 +416,7 @@ def test_the_stored_feed_is_shown_if_the_node_does_not_respond(visit, people, ga
         expect(page.get_by_text("Since then")).to_be_visible()
 
 
+@pytest.mark.release
 def test_an_incomplete_page_does_not_replace_the_stored_one(visit, people, gate):
     ada = people("ada")
     ada.post(caption="Kept on the device")
@@ -418,6 +432,7 @@ def test_an_incomplete_page_does_not_replace_the_stored_one(visit, people, gate)
         expect(page.get_by_text("Kept on the device")).to_be_visible()
 
 
+@pytest.mark.release
 def test_the_stored_feed_keeps_its_style_after_an_update(visit, people, url):
     """The feed was stored by an earlier version. A new service worker is installed, and then the network
     fails."""
@@ -457,6 +472,7 @@ def test_the_stored_feed_keeps_its_style_after_an_update(visit, people, url):
         assert page.evaluate("getComputedStyle(document.querySelector('.post')).display") == "block"
 
 
+@pytest.mark.release
 def test_an_incomplete_response_is_requested_again(visit, people, gate):
     ada = people("ada")
     for number in range(PER_PAGE + 3):
@@ -483,6 +499,7 @@ def test_an_incomplete_response_is_requested_again(visit, people, gate):
         assert page.evaluate("document.activeElement.className") == "rest", "the focus stays"
 
 
+@pytest.mark.release
 def test_deleted_posts_are_not_shown_from_the_storage(visit, people, url):
     ada = people("ada")
     ada.post(speck(40), caption="Stays")
@@ -506,6 +523,7 @@ def test_deleted_posts_are_not_shown_from_the_storage(visit, people, url):
         expect(page.get_by_role("heading", name="People")).to_be_visible()
 
 
+@pytest.mark.release
 def test_the_feed_does_not_end_early_if_its_next_posts_cannot_be_shown(visit, people, url):
     ada = people("ada")
     for number in range(PER_PAGE + 1):
@@ -518,6 +536,7 @@ def test_the_feed_does_not_end_early_if_its_next_posts_cannot_be_shown(visit, pe
         expect(page.get_by_text("Couldn’t load more.")).to_be_visible()
 
 
+@pytest.mark.release
 def test_a_scroll_before_the_scripts_are_loaded_prepares_the_next_posts(visit, people, url):
     ada = people("ada")
     for number in range(PER_PAGE):

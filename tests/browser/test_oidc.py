@@ -102,6 +102,7 @@ def test_an_admin_signs_up_is_signed_out_by_the_provider_and_returns(browser, ur
     assert status(page, f"{url}/admin") == 200
 
 
+@pytest.mark.release
 @pytest.mark.no_service_worker
 def test_an_account_is_deleted_without_a_password(browser, url):
     page = browser.page()
@@ -115,6 +116,7 @@ def test_an_account_is_deleted_without_a_password(browser, url):
     assert status(page, f"{url}/@bob") == 404
 
 
+@pytest.mark.release
 @pytest.mark.no_service_worker
 def test_an_existing_account_is_linked(browser, url):
     cleo = Newcomers(url)("cleo")

@@ -10,7 +10,7 @@ from playwright.sync_api import expect
 
 from node.images import probe
 from tests.browser.api_users import Newcomers, photographs
-from tests.browser.conftest import DESK, PHONE
+from tests.browser.conftest import DESK, PHONE, on_both_devices
 from tests.browser.menus import unfold
 from tests.browser.test_journeys import jpeg
 from tests.browser.test_quality import serious_findings
@@ -29,7 +29,7 @@ def take(page, name):
         page.screenshot(path=Path(PICTURES) / f"{name}.png", full_page=True)
 
 
-@pytest.mark.parametrize("device", [PHONE, DESK], ids=["phone", "desk"])
+@on_both_devices
 def test_a_draft_is_changed_and_published(visit, people, url, device):
     ada, bob = people("ada"), people("bob")
     name = "phone" if device is PHONE else "desk"
@@ -65,6 +65,7 @@ def test_a_draft_is_changed_and_published(visit, people, url, device):
     assert post["date"] == "1954-07"
 
 
+@pytest.mark.release
 def test_a_draft_can_be_published_before_its_time_or_deleted(visit, people, url):
     ada = people("ada")
     medium = ada.post(photographs()[0])["media"][0]["id"]
@@ -85,6 +86,7 @@ def test_a_draft_can_be_published_before_its_time_or_deleted(visit, people, url)
         expect(page.get_by_text("No drafts")).to_be_visible()
 
 
+@pytest.mark.release
 def test_the_focal_point_is_chosen_with_the_keyboard_or_a_finger(visit, people, url):
     ada = people("ada")
     post = ada.post(photographs()[0])
@@ -103,6 +105,7 @@ def test_the_focal_point_is_chosen_with_the_keyboard_or_a_finger(visit, people, 
         expect(page.locator(".shot")).to_have_attribute("data-y", "0")
 
 
+@pytest.mark.release
 def test_the_focal_point_of_a_new_photo_is_saved_with_its_post(visit, people, url):
     ada = people("ada")
     with visit(PHONE) as browser:
@@ -119,6 +122,7 @@ def test_the_focal_point_of_a_new_photo_is_saved_with_its_post(visit, people, ur
     assert focus["x"] < 5 and focus["y"] < 5
 
 
+@pytest.mark.release
 def test_preferences_apply_to_new_posts(visit, people, url):
     ada = people("ada")
     with visit() as browser:
@@ -188,6 +192,7 @@ def test_an_album_with_a_cropped_photo_and_a_tagged_friend(visit, people, url):
         assert ada.feed()[0]["media"][1]["width"] == 600
 
 
+@pytest.mark.release
 def test_a_small_preview_stops_an_author_who_posts_before_it_is_known(visit, people, url):
     ada = people("ada")
     with visit(PHONE) as browser:
@@ -206,6 +211,7 @@ def test_a_small_preview_stops_an_author_who_posts_before_it_is_known(visit, peo
         page.wait_for_url(f"{url}/")
 
 
+@pytest.mark.release
 def test_raw_files_and_animations_on_a_phone(visit, people, url):
     ada = people("ada")
     with visit(PHONE, color_scheme="dark") as browser:
@@ -243,6 +249,7 @@ def open_site(tmp_path):
             yield url
 
 
+@pytest.mark.release
 def test_an_author_is_warned_before_a_crop_and_can_post_again(visit, open_site):
     url, offer = open_site, "Delete it on other servers and post it again"
     with visit(PHONE, at=url) as browser:
@@ -271,6 +278,7 @@ def test_an_author_is_warned_before_a_crop_and_can_post_again(visit, open_site):
         page.wait_for_url(f"{url}/p/{post['id']}")
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("device", [PHONE, DESK], ids=["phone", "desk"])
 def test_the_details_of_each_photo_are_edited(visit, people, url, device):
     name = "phone" if device is PHONE else "desk"

@@ -5,7 +5,7 @@ from PIL import Image
 from playwright.sync_api import expect
 
 from tests.browser.api_users import speck
-from tests.browser.conftest import DESK, PHONE
+from tests.browser.conftest import DESK, PHONE, on_both_devices
 from tests.node.images.sample_images import encode
 from tests.node.node_fixture import picture
 
@@ -23,6 +23,7 @@ SHOWN = ".stage img:not(.coming)"
 MADE_MS = 60_000  # for a large file that is made on the first request, on a busy machine
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("device", [PHONE, DESK], ids=["phone", "desk"])
 def test_a_tile_loads_the_smallest_sufficient_variant(visit, people, url, device):
     ada = people("ada")
@@ -39,6 +40,7 @@ def test_a_tile_loads_the_smallest_sufficient_variant(visit, people, url, device
             assert min(1080, drawn) * 0.98 <= chosen <= 3.5 * drawn
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("first", [(900, 300), (600, 600), (300, 900)], ids=["wide", "square", "tall"])
 def test_all_photos_of_an_album_have_the_same_shape(visit, people, url, first):
     ada = people("ada")
@@ -55,7 +57,7 @@ def test_all_photos_of_an_album_have_the_same_shape(visit, people, url, first):
             assert frame.bounding_box()["height"] == before["height"] == pytest.approx(shown["height"], abs=1)
 
 
-@pytest.mark.parametrize("device", [PHONE, DESK], ids=["phone", "desk"])
+@on_both_devices
 def test_a_photo_can_be_shown_on_the_full_screen(visit, people, url, device):
     ada = people("ada")
     ada.post(speck(1))  # so that the page can be scrolled
@@ -101,6 +103,7 @@ def box_of(page):
     return page.evaluate(f"document.querySelector('{SHOWN}').getBoundingClientRect().toJSON()")
 
 
+@pytest.mark.release
 def test_wheel_keys_and_fingers_zoom_around_a_point(visit, people, url):
     ada = people("ada")
     ada.post(picture(size=(3000, 2000)))
@@ -156,6 +159,7 @@ def swipe(page, start, end, y=400):
     finger.send("Input.dispatchTouchEvent", {"type": "touchEnd", "touchPoints": []})
 
 
+@pytest.mark.release
 def test_an_album_continues_from_the_visible_photo(visit, people):
     """Some browsers send no event when scrolling ends."""
     ada = people("ada")
@@ -172,6 +176,7 @@ def test_an_album_continues_from_the_visible_photo(visit, people):
         expect(album).to_be_focused()
 
 
+@pytest.mark.release
 def test_a_single_panorama_is_not_shown_as_an_album_and_has_a_name(visit, people):
     ada = people("ada", "Ada")
     ada.post(picture(size=(2000, 100)))
@@ -180,6 +185,7 @@ def test_a_single_panorama_is_not_shown_as_an_album_and_has_a_name(visit, people
         assert photo.bounding_box()["height"] > 0.4 * 390
 
 
+@pytest.mark.release
 def test_photos_with_expired_signatures_get_new_urls(visit, people, url):
     ada = people("ada")
     ada.call("PATCH", "/v1/users/me", json={"private": True})
@@ -204,6 +210,7 @@ def test_photos_with_expired_signatures_get_new_urls(visit, people, url):
         expect(page.locator(SHOWN)).not_to_have_js_property("naturalWidth", 0)
 
 
+@pytest.mark.release
 @pytest.mark.parametrize(
     ("name", "declared", "form"),
     [("photo.png", "image/png", "webp"), ("photo", "", "heic"), ("photo.txt", "text/plain", "webp")],

@@ -30,6 +30,7 @@ def site(tmp_path_factory):
         yield url, post
 
 
+@pytest.mark.release
 def test_words_do_not_wait_for_pictures(visit, site):
     url, _ = site
     with visit(at=url) as browser:

@@ -137,18 +137,21 @@ def watch(page, url):
     return lambda post: (page.goto(f"{url}/p/{post['id']}"), run(page, WATCH))[1]
 
 
+@pytest.mark.release
 def test_an_upright_video_of_a_phone_plays_upright(watch, people, tmp_path):
     clip = video(tmp_path / "a.mp4", (320, 180), seconds=2, turn=matrix(0, 1, -1, 0))
     seen = watch(post_video(people("ada"), clip.read_bytes()))
     assert seen == {"size": [180, 320], "red": ["topRight"], "seconds": 2}
 
 
+@pytest.mark.release
 def test_a_screen_recording_plays_through_its_pause(watch, people, tmp_path):
     times = [*range(0, 1000, 100), *range(11_000, 12_000, 100)]
     clip = video(tmp_path / "a.mp4", times=times, rate=10)
     assert watch(post_video(people("ada"), clip.read_bytes()))["seconds"] == 12
 
 
+@pytest.mark.release
 def test_a_large_video_is_posted_sought_in_and_liked_over_http2(page, people, url, tmp_path):
     ada, bob = people("ada"), people("bob")
     page.sign_in(url, ada)

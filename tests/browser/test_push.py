@@ -71,6 +71,7 @@ def test_notifications_appear_on_a_phone_until_they_are_read_on_the_desk(visit, 
         expect(page.get_by_text("This device gets no notifications.")).to_be_visible()
 
 
+@pytest.mark.release
 @pytest.mark.whole_browser
 def test_a_subscription_that_the_browser_lost_is_renewed(visit, site, service):
     ada = Newcomers(site)("ada")

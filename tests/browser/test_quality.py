@@ -7,7 +7,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.api_users import photographs
-from tests.browser.conftest import DESK, PATIENCE_MS, PHONE, POLL_MS
+from tests.browser.conftest import DESK, PATIENCE_MS, PHONE, POLL_MS, on_both_devices
 
 SHIFT_MAX = 0.1
 BEFORE_PHOTO_BYTES_MAX = 60 * 1024
@@ -65,7 +65,7 @@ def serious_findings(page):
 
 
 @pytest.mark.no_service_worker
-@pytest.mark.parametrize("device", [PHONE, DESK], ids=["phone", "desk"])
+@on_both_devices
 def test_axe_finds_no_serious_problems(visit, active_user, url, device):
     with visit(device) as browser:
         page = browser.page()
@@ -106,6 +106,7 @@ WATCH = """
 """
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("device", [PHONE, DESK], ids=["phone", "desk"])
 def test_the_layout_is_stable_on_slow_4g_and_the_photo_needs_two_round_trips(
     visit, active_user, device, tell

@@ -55,6 +55,7 @@ def test_the_feed_loads_more_posts_and_going_back_keeps_the_position(visit, prol
         expect(message).to_be_visible()
 
 
+@pytest.mark.release
 def test_going_back_misses_no_posts_if_the_page_was_not_cached(visit, prolific, url):
     """If the browser has dropped the page from its cache, it loads a new one with other posts."""
     with visit(PHONE, service_workers="block") as browser:
@@ -90,6 +91,7 @@ def test_going_back_misses_no_posts_if_the_page_was_not_cached(visit, prolific, 
         expect(page.locator(f'.tile[href="{address}"]')).to_be_in_viewport()
 
 
+@pytest.mark.release
 @pytest.mark.no_service_worker
 def test_the_end_of_the_feed_is_shown(visit, people, url):
     ada = people("ada")
@@ -102,6 +104,7 @@ def test_the_end_of_the_feed_is_shown(visit, people, url):
         expect(page.locator("photo-post")).to_have_count(PER_PAGE + 2)
 
 
+@pytest.mark.release
 @pytest.mark.no_service_worker
 def test_posts_that_could_not_be_loaded_can_be_requested_again(visit, people, url):
     ada = people("ada")
@@ -122,6 +125,7 @@ def test_posts_that_could_not_be_loaded_can_be_requested_again(visit, people, ur
         expect(page.get_by_text("You’re all caught up.")).to_be_visible()
 
 
+@pytest.mark.release
 @pytest.mark.no_service_worker
 def test_new_posts_are_announced_and_shown_on_request(visit, people, url):
     ada, bob = people("ada"), people("bob")
@@ -192,6 +196,7 @@ def test_server_and_scripts_render_the_same_post(visit, people, url):
         assert ours == theirs
 
 
+@pytest.mark.release
 @pytest.mark.no_service_worker
 def test_server_and_scripts_render_the_same_notifications(visit, people, url):
     ada, bob = people("ada"), people("bob", "Bob <b>")
@@ -205,6 +210,7 @@ def test_server_and_scripts_render_the_same_notifications(visit, people, url):
     assert len(server) == 3 and script == server
 
 
+@pytest.mark.release
 @pytest.mark.no_service_worker
 def test_the_web_app_can_be_used_with_the_keyboard_alone(visit, people, url):
     ada = people("ada")
@@ -290,6 +296,7 @@ def test_without_a_network_the_last_feed_is_shown_and_likes_are_queued(visit, pe
         assert bob.call("GET", f"/v1/posts/{post['id']}")["liked_by_me"] is True
 
 
+@pytest.mark.release
 def test_signing_out_deletes_all_data_on_the_device(visit, people, url):
     ada = people("ada")
     ada.post()
@@ -333,6 +340,7 @@ def test_pages_can_be_read_without_scripts(visit, people, url):
         expect(page.get_by_role("heading", name="Share photos with people you know.")).to_be_visible()
 
 
+@pytest.mark.release
 @pytest.mark.no_service_worker
 def test_a_tap_before_the_scripts_are_loaded_counts_as_a_like(visit, people, url):
     ada, bob = people("ada"), people("bob")
@@ -358,6 +366,7 @@ def test_a_tap_before_the_scripts_are_loaded_counts_as_a_like(visit, people, url
         expect(page.locator(".when")).to_have_text("2h")
 
 
+@pytest.mark.release
 @pytest.mark.no_service_worker
 def test_no_page_is_wider_than_the_screen(visit, people, url):
     ada = people("ada", "A" * 60)
@@ -400,6 +409,7 @@ def assert_narrow(page, address):
         assert is_narrow, (address, width, page.evaluate(WIDE))
 
 
+@pytest.mark.release
 @pytest.mark.no_service_worker
 def test_with_large_text_all_navigation_links_are_visible_and_large_enough(visit, people, url):
     ada, bob = people("ada"), people("bob")
@@ -419,6 +429,7 @@ def test_with_large_text_all_navigation_links_are_visible_and_large_enough(visit
         assert page.locator("[data-place=profile]").bounding_box()["x"] < 390 - 44
 
 
+@pytest.mark.release
 @pytest.mark.no_service_worker
 def test_the_chosen_theme_applies_from_the_first_frame(visit, people, url):
     ada = people("ada")

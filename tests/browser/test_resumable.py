@@ -85,6 +85,7 @@ def test_an_upload_continues_after_interruptions(visit, people, url, certificate
     assert len(created) == 1
 
 
+@pytest.mark.release
 def test_finished_uploads_are_not_sent_again_until_there_is_a_post(visit, people, url, photo):
     """After a broken file in the same album, and after a failed post and a reload."""
     ada = people("ada")
@@ -123,6 +124,7 @@ def refuse(page, status, code, detail=""):
     page.route("**/v1/uploads", lambda route: route.fulfill(status=status, json=problem))
 
 
+@pytest.mark.release
 def test_a_large_photo_is_posted_while_nodes_are_being_upgraded(visit, people, url, photo):
     ada = people("ada")
     photo.write_bytes(large_picture(9_000_000))
@@ -136,6 +138,7 @@ def test_a_large_photo_is_posted_while_nodes_are_being_upgraded(visit, people, u
         assert len(ada.feed()) == 1
 
 
+@pytest.mark.release
 def test_a_full_disk_ends_an_upload(visit, people, url, photo):
     ada = people("ada")
     photo.write_bytes(large_picture(9_000_000))

@@ -53,6 +53,7 @@ def grid(person):
     return person.call("GET", f"/v1/users/{person.id}/photos")["photos"]
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("change", ["nothing", "words", "photos"])
 def test_a_lost_response_creates_no_second_post(visit, people, url, change):
     ada = people("ada")
@@ -79,6 +80,7 @@ def save_draft(page):
     page.get_by_role("button", name="Save as draft").click()
 
 
+@pytest.mark.release
 def test_a_draft_whose_response_was_lost_is_published_once(visit, people, url):
     ada = people("ada")
     with visit() as browser:
@@ -99,6 +101,7 @@ def test_a_draft_whose_response_was_lost_is_published_once(visit, people, url):
         assert ada.call("GET", "/v1/drafts")["posts"] == []
 
 
+@pytest.mark.release
 def test_a_post_whose_response_was_lost_can_become_a_draft(visit, people, url):
     ada = people("ada")
     with visit() as browser:
@@ -126,6 +129,7 @@ def test_a_draft_stays_private_if_post_is_pressed_during_the_upload(visit, peopl
         assert grid(ada) == []
 
 
+@pytest.mark.release
 def test_a_post_that_is_cancelled_while_it_is_created_is_deleted(visit, people, url):
     ada = people("ada")
     with visit() as browser:
@@ -144,6 +148,7 @@ def test_a_post_that_is_cancelled_while_it_is_created_is_deleted(visit, people, 
         assert len(grid(ada)) == 1
 
 
+@pytest.mark.release
 def test_a_post_that_is_cancelled_while_the_node_is_offline_is_deleted_later(visit, people, url):
     ada = people("ada")
 
@@ -167,6 +172,7 @@ def test_a_post_that_is_cancelled_while_the_node_is_offline_is_deleted_later(vis
         assert grid(ada) == []
 
 
+@pytest.mark.release
 def test_a_failed_change_of_a_description_creates_no_second_post(visit, people, url):
     ada = people("ada")
     with visit() as browser:
@@ -188,6 +194,7 @@ def test_a_failed_change_of_a_description_creates_no_second_post(visit, people, 
         assert len([one for one in posts if one.url.endswith("/v1/posts")]) == 1
 
 
+@pytest.mark.release
 def test_the_page_asks_before_unsent_texts_are_lost(visit, people, url):
     ada = people("ada")
     with visit() as browser:
@@ -205,6 +212,7 @@ def test_the_page_asks_before_unsent_texts_are_lost(visit, people, url):
         expect(page.locator(".piece")).to_have_count(1)
 
 
+@pytest.mark.release
 def test_the_texts_of_a_draft_are_kept_after_leaving_the_page(visit, people, url):
     ada = people("ada")
     with visit() as browser:
@@ -226,6 +234,7 @@ def test_the_texts_of_a_draft_are_kept_after_leaving_the_page(visit, people, url
         expect(page.locator("#caption")).to_have_value("")
 
 
+@pytest.mark.release
 def test_a_post_can_be_finished_after_its_session_has_ended(visit, people, url):
     ada = people("ada")
     with visit() as browser:
@@ -248,6 +257,7 @@ def test_a_post_can_be_finished_after_its_session_has_ended(visit, people, url):
         assert [post["caption"] for post in grid(ada)] == ["Kept"]
 
 
+@pytest.mark.release
 def test_a_draft_is_not_published_by_another_user_who_signed_in(visit, people, url):
     ada, bob = people("ada"), people("bob")
     with visit() as browser:
@@ -261,6 +271,7 @@ def test_a_draft_is_not_published_by_another_user_who_signed_in(visit, people, u
         assert grid(ada) == grid(bob) == []
 
 
+@pytest.mark.release
 def test_a_comment_with_a_lost_response_is_created_once(visit, people, url):
     ada = people("ada")
     post = ada.post(speck(9))
@@ -280,6 +291,7 @@ def test_a_comment_with_a_lost_response_is_created_once(visit, people, url):
         assert [comment["text"] for comment in said] == ["Lovely"]
 
 
+@pytest.mark.release
 def test_an_unsent_comment_is_kept_after_leaving_the_page(visit, people, url):
     ada = people("ada")
     post = ada.post(speck(25))
@@ -305,6 +317,7 @@ def test_an_unsent_comment_is_kept_after_leaving_the_page(visit, people, url):
         assert len(ada.call("GET", f"/v1/posts/{post['id']}/comments")["comments"]) == 1
 
 
+@pytest.mark.release
 def test_an_incomplete_response_is_reported_as_missing(visit, people, url):
     ada = people("ada")
     post = ada.post(speck(24))
@@ -318,6 +331,7 @@ def test_an_incomplete_response_is_reported_as_missing(visit, people, url):
         expect(page.locator("#say")).to_have_value("Lovely")
 
 
+@pytest.mark.release
 def test_a_failed_comment_does_not_replace_text_typed_since(visit, people, url):
     ada = people("ada")
     post = ada.post(speck(10))
@@ -341,6 +355,7 @@ def test_a_failed_comment_does_not_replace_text_typed_since(visit, people, url):
         expect(page.locator(".comment", has_text="First")).to_have_count(1)
 
 
+@pytest.mark.release
 def test_earlier_comments_are_loaded_once(visit, people, url):
     ada = people("ada")
     post = ada.post(speck(11))
@@ -354,6 +369,7 @@ def test_earlier_comments_are_loaded_once(visit, people, url):
         expect(page.locator(".comment")).to_have_count(35)
 
 
+@pytest.mark.release
 def test_keyboard_shortcuts_work_below_the_last_post(visit, people, url):
     ada = people("ada")
     post = ada.post(speck(12))
@@ -371,6 +387,7 @@ def test_keyboard_shortcuts_work_below_the_last_post(visit, people, url):
         expect(page.locator("photo-post")).to_be_focused()
 
 
+@pytest.mark.release
 def test_errors_are_shown_in_german(visit, people, url):
     ada, bob = people("ada"), people("bob")
     with visit(locale="de-DE") as browser:
@@ -386,6 +403,7 @@ def test_errors_are_shown_in_german(visit, people, url):
         expect(page.get_by_text("Vielleicht wurde sie gelöscht, oder")).to_be_visible()
 
 
+@pytest.mark.release
 def test_only_failed_photos_are_sent_again(visit, people, url):
     ada = people("ada")
     with visit() as browser:
@@ -417,6 +435,7 @@ def cut_third(route, sent):
         route.continue_()
 
 
+@pytest.mark.release
 def test_an_upload_without_progress_is_cancelled(visit, people, url):
     ada = people("ada")
     with visit() as browser:
@@ -432,6 +451,7 @@ def test_an_upload_without_progress_is_cancelled(visit, people, url):
         page.unroute_all(behavior="ignoreErrors")
 
 
+@pytest.mark.release
 def test_a_dragged_photo_moves_to_the_half_under_the_pointer(visit, people, url):
     """The half of the whole row counts, not that of the element under the pointer."""
     ada = people("ada")
@@ -448,6 +468,7 @@ def test_a_dragged_photo_moves_to_the_half_under_the_pointer(visit, people, url)
         expect(rows).to_contain_text(["one.jpg", "three.jpg", "two.jpg"])
 
 
+@pytest.mark.release
 def test_an_avatar_can_be_chosen_on_a_phone(visit, people, url):
     ada = people("ada")
     with visit(PHONE) as browser:
@@ -472,6 +493,7 @@ def test_an_avatar_can_be_chosen_on_a_phone(visit, people, url):
         expect(page.locator("profile-form span.avatar")).to_be_visible()
 
 
+@pytest.mark.release
 def test_buttons_in_a_list_are_labelled_with_the_user(visit, people, url):
     ada, bob, eve = people("ada"), people("bob"), people("eve")
     ada.call("PATCH", "/v1/users/me", json={"private": True})
@@ -485,6 +507,7 @@ def test_buttons_in_a_list_are_labelled_with_the_user(visit, people, url):
         expect(page.get_by_role("button", name=f"Decline @{eve.name}")).to_be_visible()
 
 
+@pytest.mark.release
 def test_a_failed_edit_keeps_the_typed_text(visit, people, url):
     ada = people("ada")
     post = ada.post(speck(21), caption="Before")
@@ -505,6 +528,7 @@ def test_a_failed_edit_keeps_the_typed_text(visit, people, url):
         expect(page.locator(".caption")).to_have_text("After")
 
 
+@pytest.mark.release
 def test_an_unreadable_photo_is_named_and_no_post_is_created(visit, people, url):
     ada = people("ada")
     half = {"name": "half.jpg", "mimeType": "image/jpeg", "buffer": speck(22)[:300]}
@@ -522,6 +546,7 @@ def test_an_unreadable_photo_is_named_and_no_post_is_created(visit, people, url)
         assert len(grid(ada)[0]["media"]) == 1
 
 
+@pytest.mark.release
 def test_an_unreadable_photo_that_is_added_to_a_post_is_named(visit, people, url):
     ada = people("ada")
     post = ada.post(speck(34))
@@ -547,6 +572,7 @@ def test_an_unreadable_photo_that_is_added_to_a_post_is_named(visit, people, url
         assert grid(ada)[0]["caption"] == "After"
 
 
+@pytest.mark.release
 def test_photos_can_be_chosen_and_dropped(visit, people, url):
     ada = people("ada")
     tall = BytesIO()
@@ -599,6 +625,7 @@ DROP = """(bytes) => {
 }"""
 
 
+@pytest.mark.release
 def test_an_older_browser_shows_all_lines_and_offers_a_link(visit, people, url):
     """The browser cannot size fields with styles, and the address is not secure."""
     ada = people("ada")
@@ -626,6 +653,7 @@ def test_an_older_browser_shows_all_lines_and_offers_a_link(visit, people, url):
         assert 50 < page.get_by_label("Caption").evaluate(whole) < six
 
 
+@pytest.mark.release
 def test_changing_the_theme_keeps_typed_text(visit, people, url):
     ada = people("ada")
     with visit(color_scheme="light") as browser:

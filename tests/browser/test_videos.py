@@ -64,6 +64,7 @@ def plays(player):
     player.page.wait_for_function(PLAYS, arg=handle)
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("hls", [True, False], ids=["hls", "stream"])
 def test_only_the_visible_video_plays_silently_until_it_is_touched(visit, people, clips, hls):
     ada = people("ada")
@@ -86,6 +87,7 @@ def test_only_the_visible_video_plays_silently_until_it_is_touched(visit, people
         assert not wide.locator("video").evaluate("(video) => video.muted")
 
 
+@pytest.mark.release
 def test_videos_start_only_on_request_with_reduced_motion(visit, people, clips):
     ada = people("ada")
     post_video(ada, clips["wide"], caption="Wide")
@@ -166,6 +168,7 @@ def test_reels_are_turned_with_keys_and_liked_over_the_picture(visit, people, cl
     assert bob.call("GET", f"/v1/posts/{old['id']}")["liked_by_me"]
 
 
+@pytest.mark.release
 def test_videos_can_be_played_without_scripts(visit, people, clips, url):
     ada = people("ada")
     post = post_video(ada, clips["wide"])
@@ -178,6 +181,7 @@ def test_videos_can_be_played_without_scripts(visit, people, clips, url):
         assert answer.headers["content-type"] == "video/mp4"
 
 
+@pytest.mark.release
 def test_server_and_scripts_render_the_same_videos(visit, people, clips, url):
     ada = people("ada")
     post_video(ada, clips["wide"], caption="One")
@@ -186,6 +190,7 @@ def test_server_and_scripts_render_the_same_videos(visit, people, clips, url):
     assert len(server) == 2 and script == server
 
 
+@pytest.mark.release
 def test_a_video_continues_after_a_lost_connection(visit, people, clips):
     ada = people("ada")
     post_video(ada, clips["wide"])
@@ -206,6 +211,7 @@ def test_a_video_continues_after_a_lost_connection(visit, people, clips):
         assert len(lost) == 4
 
 
+@pytest.mark.release
 def test_the_form_explains_why_a_video_is_refused(visit, people, url, clips):
     ada = people("ada")
     half = {"name": "half.mp4", "mimeType": "video/mp4", "buffer": clips["wide"][: len(clips["wide"]) // 2]}
@@ -233,6 +239,7 @@ def test_the_form_explains_why_a_video_is_refused(visit, people, url, clips):
         expect(page.get_by_role("button", name="Schedule")).to_be_visible()
 
 
+@pytest.mark.release
 def test_a_draft_with_a_video_that_is_still_processed_can_be_sorted(visit, people, url, clips):
     ada = people("ada")
     media = post_video(ada, speck(1), clips["wide"])["media"]

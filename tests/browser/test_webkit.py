@@ -132,6 +132,7 @@ def own_id(window):
     return window.driver.execute_script("return document.querySelector('meta[name=me]').content")
 
 
+@pytest.mark.release
 def test_script_errors_fail_a_test_even_after_their_page_was_left(tmp_path):
     head = """<html data-ready><head><meta http-equiv="Content-Security-Policy" content="img-src 'none'">"""
     (tmp_path / "sound.html").write_text(head)

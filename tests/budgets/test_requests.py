@@ -3,6 +3,8 @@
 import threading
 from queue import SimpleQueue
 
+import pytest
+
 from storage.ids import partition_of
 from storage.shard import Shard
 from tests import late
@@ -16,6 +18,8 @@ PROOFS_NEEDED = 3
 SAMPLES_MAX = 100
 
 
+@pytest.mark.slow
+@pytest.mark.budget
 async def test_the_commonest_requests_stay_within_their_budgets(tmp_path):
     late.switch(False)
     budgets = load_budgets()

@@ -47,6 +47,7 @@ async def check_current(write_and_read, *cases):
             is_stale |= STALE in answer.headers
 
 
+@pytest.mark.release
 async def test_reads_at_a_distant_edge_node_are_current_and_need_no_round_trip(tmp_path):
     async with small_site(tmp_path, 1) as site:
         (core,), http = site.nodes, site.http

@@ -139,6 +139,7 @@ class LayoutFaults(Faults):
         return urls
 
 
+@pytest.mark.release
 async def test_layouts_change_under_load_while_nodes_fail(tmp_path, tell):
     cluster = Cluster(tmp_path)
     clients = LoadClients(cluster, writers=3, readers=2, seed=12)

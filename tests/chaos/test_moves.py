@@ -13,7 +13,7 @@ from tests.crash.load_clients import photograph
 from tests.node.node_fixture import PARTITIONS, PASSWORD
 from tests.proof_scale import share
 
-pytestmark = pytest.mark.proof
+pytestmark = [pytest.mark.proof, pytest.mark.release]
 
 KILLS = share(18)
 PHOTOS = 12

@@ -18,6 +18,7 @@ STEPS = 1 if IS_SMALL else 2  # in each direction
 AVAILABILITY_MIN = 0.85  # of the requests to running nodes
 
 
+@pytest.mark.release
 async def test_distributed_rows_survive_growing_and_shrinking_with_kills(tmp_path, monkeypatch, tell):
     async with small_cluster(tmp_path, monkeypatch) as cluster:
         clients = LoadClients(cluster, writers=2, readers=1, seed=28)

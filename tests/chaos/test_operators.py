@@ -6,7 +6,7 @@ import trio
 from tests.chaos.processes import wipe
 from tests.chaos.small_site import files_of, node_id, small_site
 
-pytestmark = [pytest.mark.proof, pytest.mark.usefixtures("fewer_partitions")]
+pytestmark = [pytest.mark.proof, pytest.mark.usefixtures("fewer_partitions"), pytest.mark.release]
 
 
 def is_cut(status):

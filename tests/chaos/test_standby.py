@@ -45,6 +45,7 @@ async def are_all_alive(site):
     return await trio.to_thread.run_sync(site.nodes[0].process.metric, name) == len(site.cluster.nodes)
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("size", [1, 3])
 async def test_a_distant_standby_loses_little_and_takes_over(tmp_path, size):
     passphrase = tmp_path / "passphrase"

@@ -70,6 +70,7 @@ def test_nothing_waits_for_a_stopped_beat(beat):
     assert beat.called == [1, 2]
 
 
+@pytest.mark.slow
 async def test_real_nodes_with_a_beat_lose_their_leader_but_no_command(tmp_path):
     async with formed(tmp_path) as cluster:
         leader, node, beats = cluster.leader(0), cluster.follower(0), []

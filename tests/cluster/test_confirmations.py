@@ -24,6 +24,7 @@ async def read_everywhere(cluster):
         assert node.balance(P) == leader.balance(P)
 
 
+@pytest.mark.slow
 async def test_two_of_three_voters_need_no_round(tmp_path, monkeypatch):
     monkeypatch.setattr("cluster.routing.read_index.COMPARE_TIMEOUT_S", 10.0)
     async with three(tmp_path) as (cluster, leader, *_):
@@ -32,6 +33,7 @@ async def test_two_of_three_voters_need_no_round(tmp_path, monkeypatch):
         assert rounds == []
 
 
+@pytest.mark.slow
 async def test_older_nodes_confirm_with_a_round_and_are_not_asked_again(tmp_path, monkeypatch):
     monkeypatch.setattr("cluster.routing.read_index.COMPARE_TIMEOUT_S", 10.0)
     monkeypatch.setattr("cluster.routing.read_index.AVOID_S", 3600)
@@ -57,6 +59,7 @@ async def test_learners_and_five_voters_need_a_round(tmp_path, monkeypatch, node
         assert len(rounds) == with_a_round
 
 
+@pytest.mark.slow
 async def test_a_leader_asks_its_group_after_a_silence_and_then_prefers_the_other_follower(
     tmp_path, monkeypatch
 ):

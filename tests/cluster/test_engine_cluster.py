@@ -16,6 +16,7 @@ def balances(engine):
         return [balance(rows, partition) for partition in range(PARTITIONS)]
 
 
+@pytest.mark.slow
 async def test_a_command_reaches_all_three_nodes(tmp_path):
     async with running_engines(tmp_path) as cluster:
         for partition in range(PARTITIONS):
@@ -24,6 +25,7 @@ async def test_a_command_reaches_all_three_nodes(tmp_path):
         assert {tuple(balances(one)) for one in cluster.engines.values()} == {tuple(range(PARTITIONS))}
 
 
+@pytest.mark.slow
 async def test_messages_reach_destinations_led_by_other_nodes(tmp_path):
     async with running_engines(tmp_path) as cluster:
         await cluster.engines[0].transfer(1, identity(1))
@@ -44,6 +46,7 @@ async def test_messages_reach_destinations_led_by_other_nodes(tmp_path):
         assert {tuple(balances(one)[:2]) for one in cluster.engines.values()} == {(30, 20)}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("number", [0, 1])
 async def test_a_restarted_node_catches_up(tmp_path, number):
     async with running_engines(tmp_path) as cluster:
@@ -57,6 +60,7 @@ async def test_a_restarted_node_catches_up(tmp_path, number):
         assert balances(cluster.engines[number]) == [11] * PARTITIONS
 
 
+@pytest.mark.slow
 async def test_without_a_majority_commands_fail_and_reads_work(tmp_path):
     async with running_engines(tmp_path) as cluster:
         await cluster.do(3, "add", 7)
@@ -73,6 +77,7 @@ async def test_without_a_majority_commands_fail_and_reads_work(tmp_path):
         assert balances(left)[3] == 7
 
 
+@pytest.mark.slow
 async def test_a_watch_finds_commands_of_another_leader(tmp_path):
     async with running_engines(tmp_path) as cluster:
         leader = await cluster.leader(2)
@@ -84,6 +89,7 @@ async def test_a_watch_finds_commands_of_another_leader(tmp_path):
         assert (seen.index, seen.outcome) == (applied.index, applied.outcome)
 
 
+@pytest.mark.slow
 async def test_a_watch_detects_a_lost_command(tmp_path):
     async with running_engines(tmp_path) as cluster:
         leader = await cluster.leader(2)
@@ -94,6 +100,7 @@ async def test_a_watch_detects_a_lost_command(tmp_path):
                 await watch.outcome()
 
 
+@pytest.mark.slow
 async def test_a_command_of_a_disconnected_leader_has_one_outcome(tmp_path):
     async with running_engines(tmp_path) as cluster:
         leader = await cluster.leader(4)
@@ -126,6 +133,7 @@ async def test_a_read_index_covers_all_acknowledged_writes(tmp_path):
             assert balances(other)[5] == total == amount
 
 
+@pytest.mark.slow
 async def test_a_disconnected_leader_confirms_no_read(tmp_path):
     """Only the members of the group know whether they elected another leader. The members of the cluster are
     stored in other rows, which may be older or newer."""

@@ -139,6 +139,7 @@ def test_waiters_are_woken_once_on_delivery():
     assert woken == [0]
 
 
+@pytest.mark.slow
 @given(st.data())
 def test_every_message_arrives_in_order_with_any_responses(data):
     relay = OutboxRelay()

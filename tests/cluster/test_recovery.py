@@ -187,6 +187,7 @@ async def test_messages_and_work_continue_after_a_restart(tmp_path):
         assert node.balances() == [0, 0, 104, 0, 6, 6, 0, 0]
 
 
+@pytest.mark.slow
 async def test_segments_that_all_shards_have_applied_are_released(tmp_path, monkeypatch):
     monkeypatch.setattr(engine, "RELEASE_INTERVAL_S", 0.02)
     async with running(Node(tmp_path / "n", segment_bytes=16 << 10)) as node:

@@ -20,6 +20,7 @@ def patient_deliveries(monkeypatch):
         monkeypatch.setattr(f"cluster.routing.{module}.DELIVERY_TIMEOUT_S", 30.0)
 
 
+@pytest.mark.slow
 async def test_a_reported_delivery_can_be_read_at_every_node(tmp_path, monkeypatch):
     async with three(tmp_path) as (cluster, leader, follower, other):
         await cluster.hand_over(HOME, other)
@@ -51,6 +52,7 @@ async def leader_that_cannot_deliver(path):
         yield cluster, leader, follower
 
 
+@pytest.mark.slow
 async def test_a_leader_that_is_replaced_during_the_wait_reports_no_delivery(tmp_path):
     async with leader_that_cannot_deliver(tmp_path) as (cluster, leader, follower):
 
@@ -68,6 +70,7 @@ async def test_a_leader_that_is_replaced_during_the_wait_reports_no_delivery(tmp
         await cluster.until(lambda: follower.balance(HOME) == 1)
 
 
+@pytest.mark.slow
 async def test_the_sender_does_not_wait_again_after_the_leader_has(tmp_path, monkeypatch):
     monkeypatch.setattr("cluster.routing.forwarding.DELIVERY_TIMEOUT_S", 0.02)
     async with leader_that_cannot_deliver(tmp_path) as (_, _leader, follower):

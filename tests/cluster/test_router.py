@@ -80,6 +80,7 @@ async def test_a_command_takes_effect_once_from_any_node(tmp_path):
             assert sum(node.balances()) == 2**30 - 1
 
 
+@pytest.mark.slow
 async def test_results_and_refusals_are_returned_by_the_leader(tmp_path):
     async with three(tmp_path) as (_, leader, follower, _other):
         for node in (leader, follower):
@@ -99,6 +100,7 @@ async def test_messages_of_forwarded_commands_are_waited_for(tmp_path):
             assert follower.balance(destination) >= 1
 
 
+@pytest.mark.slow
 async def test_a_retry_at_another_node_gets_the_first_result(tmp_path):
     async with three(tmp_path) as (cluster, *_):
         results = [
@@ -108,6 +110,7 @@ async def test_a_retry_at_another_node_gets_the_first_result(tmp_path):
         assert results == [3, 3, 3]
 
 
+@pytest.mark.slow
 async def test_a_follower_shows_its_own_writes(tmp_path):
     async with three(tmp_path) as (_, _leader, follower, _other):
         for number in range(1, 20):
@@ -128,6 +131,7 @@ async def test_catch_up_shows_writes_of_other_nodes(tmp_path):
         assert follower.router.statistics().stale == 0
 
 
+@pytest.mark.slow
 async def test_positions_of_a_token_are_waited_for(tmp_path):
     async with three(tmp_path) as (_, leader, follower, _other):
         done = await leader.router.execute(P, add(7))
@@ -164,6 +168,7 @@ async def test_a_node_without_links_is_not_current(tmp_path, way):
                 (network.join if way == "cut" else network.thaw)(lost, node)
 
 
+@pytest.mark.slow
 async def test_readers_share_a_request_that_is_not_sent_yet(tmp_path):
     async with three(tmp_path) as (_, leader, follower, _other):
         await follower.router.catch_up(P)
@@ -209,6 +214,7 @@ async def test_a_request_in_progress_does_not_serve_later_readers(tmp_path):
         assert len(asked) == 2
 
 
+@pytest.mark.slow
 async def test_decisions_wait_longer_than_readers_for_a_distant_leader(tmp_path, monkeypatch):
     async with three(tmp_path) as (_, leader, follower, _other):
         arrived, go_on = trio.Event(), trio.Event()
@@ -384,6 +390,7 @@ async def test_a_request_lost_with_its_link_is_repeated(tmp_path, never_given_up
             assert follower.router.statistics().repeated >= 1
 
 
+@pytest.mark.slow
 async def test_a_response_lost_with_its_link_is_found_among_applied_commands(tmp_path):
     """However late the command is applied on the asking node, it is not reported as lost before."""
     async with three(tmp_path) as (cluster, leader, follower, _other):
@@ -530,6 +537,7 @@ async def test_a_follower_without_space_forwards_commands(tmp_path):
             await node.router.execute(P, add(1), grows=False)
 
 
+@pytest.mark.slow
 async def test_overload_of_the_leader_is_reported_to_the_caller(tmp_path, monkeypatch):
     async with three(tmp_path) as (_, _leader, follower, _other):
         monkeypatch.setattr("cluster.replication.engine.PROPOSALS_MAX", 0)
@@ -537,6 +545,7 @@ async def test_overload_of_the_leader_is_reported_to_the_caller(tmp_path, monkey
             await follower.router.execute(P, add(1))
 
 
+@pytest.mark.slow
 async def test_only_valid_requests_of_members_are_served(tmp_path):
     async with three(tmp_path) as (_, leader, follower, other):
         term = leader.engine.leader_status(P).term
@@ -562,6 +571,7 @@ async def test_only_valid_requests_of_members_are_served(tmp_path):
         assert {OVERLOADED, STORAGE_FULL}.isdisjoint({NOT_LEADER, UNKNOWN_REQUEST})
 
 
+@pytest.mark.slow
 async def test_repeatable_commands_and_messages_reach_the_leader(tmp_path):
     async with three(tmp_path) as (_, leader, follower, _other):
         outcome = await follower.router.execute_repeatable(P, DropDeadLetter(99))

@@ -268,6 +268,7 @@ async def test_unknown_partitions_are_refused(tmp_path):
                     raise AssertionError("bytes of a partition that there is not")
 
 
+@pytest.mark.slow
 async def test_a_receiver_that_disconnects_leaves_no_open_reader(tmp_path):
     async with nodes(tmp_path) as (a, b):
         a.fill(PARTITION, some_notes(50_000, 1))

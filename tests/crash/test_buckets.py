@@ -80,6 +80,7 @@ def downloads(node, paths):
         return {path: http.get(path).raise_for_status().content for path in paths}
 
 
+@pytest.mark.release
 def test_a_photo_survives_a_kill_at_each_step_of_a_move(tmp_path):
     data, program, photo = tmp_path / "node", tmp_path / "kill.py", large_picture(PART_BYTES + 1000)
     program.write_text(KILL_AFTER_A_STEP)

@@ -143,6 +143,7 @@ INJECTED_BUGS = {
 }
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("bug", INJECTED_BUGS)
 def test_an_injected_bug_is_detected(scratch, bug):
     data, injected = scratch / "data", scratch / "injected.py"
@@ -184,6 +185,7 @@ class _Agreeable(int):
     __hash__ = int.__hash__
 
 
+@pytest.mark.release
 def test_a_journal_without_checksums_is_detected(scratch, monkeypatch):
     """Without checksums, the journal mistakes a torn write for records."""
     data = scratch / "data"

@@ -39,6 +39,7 @@ async def refused(person):
         assert time.monotonic() < deadline
 
 
+@pytest.mark.release
 async def test_a_full_btrfs_refuses_writes_and_serves_reads_and_deletes_also_after_a_start(disk, tmp_path):
     clients = LoadClients(1, seed=11)
     (ada,) = clients.people

@@ -71,6 +71,7 @@ def test_synced_data_is_always_there(scratch):
     assert outcomes(scratch, GOOD, new_file) == {DATA}
 
 
+@pytest.mark.slow
 def test_data_that_was_not_synced_is_lost_or_torn(scratch):
     found = outcomes(scratch, NO_SYNC_OF_DATA, new_file)
     assert {b"", DATA} <= found

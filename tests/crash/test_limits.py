@@ -78,11 +78,13 @@ async def fill_and_delete(node, limit, before=None):
     assert node.process.poll() is None
 
 
+@pytest.mark.release
 async def test_deletes_free_space_when_the_configured_quota_is_reached(tmp_path):
     with NodeProcess(tmp_path / "node", f"storage.quota_bytes={60 * MIB}") as node:
         await fill_and_delete(node, "storage.quota_bytes")
 
 
+@pytest.mark.release
 async def test_a_quota_of_the_operating_system_has_the_effect_of_a_full_disk(tmp_path):
     """If a quota group has no page left, btrfs answers a write to LMDB's mapped lock file with SIGBUS. The
     node then has to come back by itself, although the quota is still used up."""
@@ -132,6 +134,7 @@ def test_a_start_releases_the_reserve_if_a_quota_leaves_too_little_for_the_journ
         assert not (disk / "reserve").exists()
 
 
+@pytest.mark.release
 async def test_a_full_map_has_the_effect_of_a_full_disk(tmp_path):
     """Uses the smallest allowed map, and fills it with comments."""
     with NodeProcess(tmp_path / "node", f"storage.map_bytes={16 * MIB}", "storage.shards=1") as node:

@@ -1,7 +1,9 @@
 """Prints the test files that `make check` runs for a change: `python -m tests.landing.changes BASE`.
 
+With `--browser` before `BASE`, it prints the browser tests that `SLOW=1` adds.
+
 `tests/` mirrors the source, so a changed file selects the nearest folder of tests. The map is rough on
-purpose, because `.ci/run` runs everything.
+purpose, because `.ci/run` and `make test-release` together run everything.
 """
 
 import subprocess
@@ -71,13 +73,28 @@ def tests_for(files):
     return sorted({str(test) for place in places - {BROWSER} for test in tests_in(place)})
 
 
+def browser_tests_for(files):
+    """Return the changed browser tests, those next to their changed modules, and those that are named after a
+    changed feature."""
+    places = []
+    for path in map(Path, files):
+        if BROWSER in path.parents:
+            places.append(path if path.name.startswith("test_") else path.parent)
+        elif path.parts[:2] == ("node", "features") and path.suffix != ".md":
+            places += [BROWSER / path.parts[2], BROWSER / f"test_{path.parts[2]}.py"]
+    return sorted({str(test) for place in places for test in tests_in(place)})
+
+
 def main(base):
     files = changed_files(base)
     print(f"Files that differ from BASE={base}: {len(files)}", file=sys.stderr)
     if any(BROWSER in Path(file).parents or "/static/" in file for file in files):
-        print("No browser test runs here. For one: make test-web ONLY=tests/browser/…", file=sys.stderr)
+        print("Browser tests need SLOW=1, or: make test-web ONLY=tests/browser/…", file=sys.stderr)
     print(*tests_for(files))
 
 
 if __name__ == "__main__":
-    main(sys.argv[1])
+    if sys.argv[1] == "--browser":
+        print(*browser_tests_for(changed_files(sys.argv[2])))
+    else:
+        main(sys.argv[1])

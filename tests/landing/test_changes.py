@@ -35,6 +35,22 @@ def test_a_file_selects_its_folder_next_to_the_budgets_and_the_structure(file, f
     assert {str(Path(test).parent.relative_to("tests")) for test in selected - always} == folders
 
 
+@pytest.mark.parametrize(
+    ("file", "selected", "left_out"),
+    [
+        ("tests/browser/test_feed.py", ["test_feed.py"], "test_reading.py"),
+        ("tests/browser/conftest.py", ["test_feed.py", "albums/test_cards.py"], "conftest.py"),
+        ("node/features/albums/static/new.js", ["albums/test_cards.py"], "test_feed.py"),
+        ("node/features/contests/pages.py", ["test_contests.py"], "test_feed.py"),
+        ("node/features/contests/README.md", [], "test_contests.py"),
+        ("tests/browser/test_deleted.py", [], "test_deleted.py"),
+    ],
+)
+def test_a_file_selects_its_browser_tests(file, selected, left_out):
+    names = {test.removeprefix("tests/browser/") for test in changes.browser_tests_for([file])}
+    assert names >= set(selected) and left_out not in names and bool(names) == bool(selected)
+
+
 def test_the_map_names_only_tests_that_exist():
     names = set(changes.ALWAYS).union(*changes.ELSEWHERE.values())
     assert [name for name in names if not changes.tests_in(changes.TESTS / name)] == []

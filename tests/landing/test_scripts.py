@@ -20,6 +20,7 @@ def test_only_files_that_exist_are_exempt():
 
 
 @pytest.mark.proof
+@pytest.mark.release
 @pytest.mark.skipif(not (ROOT / scripts.PROGRAMS).exists(), reason="run `make npm-programs`")
 def test_faults_of_new_scripts_are_named_and_exempt_scripts_pass(tmp_path, monkeypatch, capfd):
     for folder in ("node/web/static", "tests/landing"):

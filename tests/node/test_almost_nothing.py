@@ -14,6 +14,7 @@ ALL = ["tests/node/features", "tests/node/http", "tests/node/web"]
 
 
 @pytest.mark.proof
+@pytest.mark.release
 def test_every_route_works_on_a_node_that_holds_almost_nothing(tmp_path):
     chosen = (
         [*EVERY_ROUTE, "-m", "not proof"] if proof_scale.IS_SMALL else [*ALL, "-m", "not proof and not slow"]

@@ -11,6 +11,7 @@ from tests.node.cluster_fixture import distributed_cluster
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_mixed_writes_need_no_missing_portal_and_sessions_still_end(tmp_path, monkeypatch):
     portals, wait = [], RowCache._wait
 

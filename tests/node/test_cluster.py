@@ -154,6 +154,7 @@ async def _settled(a, b):
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_two_nodes_have_one_voter_and_its_death_stops_writes(tmp_path):
     async with running_cluster(tmp_path, "ab") as (a, b):
         found = await well(b, 2)
@@ -176,6 +177,7 @@ async def test_two_nodes_have_one_voter_and_its_death_stops_writes(tmp_path):
             assert (await alone.http.get(f"/v1/posts/{post['id']}")).status_code == 200
 
 
+@pytest.mark.slow
 async def test_only_a_node_that_has_left_says_that_its_data_can_be_deleted(tmp_path):
     async with node(tmp_path / "node") as services:
         await services.get(ClusterMember).create_cluster()
@@ -267,6 +269,7 @@ async def test_a_revoked_node_ends_and_its_part_is_taken_over(tmp_path):
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_a_restored_copy_is_refused_and_a_restarted_node_catches_up(tmp_path):
     async with running_cluster(tmp_path, "ab") as (a, b):
         await well(a, 2)

@@ -162,6 +162,7 @@ async def test_a_new_account_can_be_blocked_at_another_node_at_once(tmp_path):
             )
 
 
+@pytest.mark.slow
 async def test_an_invalid_token_is_refused(tmp_path):
     async with three_nodes(tmp_path) as nodes:
         ada = await nodes[0].sign_up("ada")

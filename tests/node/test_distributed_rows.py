@@ -37,6 +37,7 @@ async def metric(member, name):
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_a_cluster_switches_over_and_back_while_nodes_write_restart_and_join(tmp_path):
     async with running_cluster(tmp_path, "abc") as members:
         a = members[0]

@@ -19,6 +19,7 @@ from tests.node.test_any_node import session_at
 from tests.node.test_cluster import well
 
 
+@pytest.mark.slow
 async def test_a_node_without_a_leader_asks_clients_to_try_again(tmp_path):
     async with running_cluster(tmp_path, "a") as (a,):
         ada, photo = await a.node.sign_up("ada"), picture()

@@ -6,6 +6,7 @@ from cluster.partition.commands import Refused
 from tests.node.node_fixture import addresses_of, picture, running
 
 
+@pytest.mark.slow
 async def test_a_restarted_node_has_the_same_data(tmp_path):
     async with running(tmp_path / "node") as node:
         assert (await node.http.get("/healthz")).json() == {"status": "ok"}

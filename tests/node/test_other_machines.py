@@ -49,6 +49,7 @@ async def test_offline_commands_need_little_address_space(tmp_path):
         assert done.returncode == 0, command
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(os.geteuid() != 0, reason="only root can work in the directory of another user")
 async def test_root_leaves_no_files_that_the_service_cannot_open(tmp_path):
     async with running(tmp_path / "node") as node:

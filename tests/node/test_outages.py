@@ -145,7 +145,9 @@ async def events_of(user, names, task_status):
                 names.append(line.removeprefix("event: "))
 
 
-@pytest.mark.parametrize("rows", ["distributed", pytest.param("everywhere", marks=pytest.mark.proof)])
+@pytest.mark.parametrize(
+    "rows", ["distributed", pytest.param("everywhere", marks=[pytest.mark.proof, pytest.mark.release])]
+)
 async def test_tasks_go_on_with_the_reachable_partitions_and_catch_up(tmp_path, site_of, rows):
     def logged():
         return {line["event"] for line in logs}

@@ -45,6 +45,7 @@ async def test_a_node_whose_copy_of_the_post_lags_shows_the_like(tmp_path, monke
             assert await marks_of(reader, post, comment) == [is_liked] * 6
 
 
+@pytest.mark.slow
 async def test_an_app_gets_the_result_of_its_favourite_although_the_message_is_late(node, monkeypatch):
     ada = await node.sign_up("ada")
     post = await ada.post_photo()

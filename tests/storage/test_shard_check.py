@@ -42,6 +42,7 @@ def test_an_intact_shard_has_no_findings(path, rows):
     assert (found.rows, found.finding, found.is_usable) == (len(rows), "", True)
 
 
+@pytest.mark.slow
 def test_damaged_branch_pages_lose_no_record(path, rows, tmp_path):
     Pages(path).change_separators()
     found = check(path)
@@ -81,6 +82,7 @@ def test_a_page_that_kills_its_reader_is_reported(path):
     assert f"page {pages.leaves[4]} " in found.structure and not found.is_usable
 
 
+@pytest.mark.slow
 def test_a_damaged_record_leaves_the_others_usable(path, rows):
     pages = Pages(path)
     leaf = pages.leaves[4]
@@ -104,6 +106,7 @@ def test_a_damaged_meta_page_is_replaced(path, rows, at):
     assert there == {key: rows[key] for key in there} and len(there) >= len(rows) - 300  # one commit less
 
 
+@pytest.mark.slow
 def test_a_file_is_unchanged_if_no_meta_page_helps(path):
     pages = Pages(path)
     for leaf in pages.leaves:

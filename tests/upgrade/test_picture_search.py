@@ -58,6 +58,7 @@ async def until_all_are_found(clients, nodes):
     return expected
 
 
+@pytest.mark.release
 async def test_pictures_are_found_after_an_upgrade_and_during_faults(tmp_path, monkeypatch):
     release = write_tiny_model(source := tmp_path / "model")
 

@@ -119,6 +119,7 @@ async def require_partial_nodes(cluster):
         assert not absent & (await in_thread(StoredRows, node)).partitions
 
 
+@pytest.mark.release
 async def test_a_single_node_is_upgraded_under_load(tmp_path, monkeypatch):
     async with small_cluster(tmp_path, monkeypatch, *NO_LIMITS_FOR_NEW_ACCOUNTS) as site:
         monkeypatch.delenv("FEW_PARTITIONS")
@@ -137,6 +138,7 @@ async def test_a_single_node_is_upgraded_under_load(tmp_path, monkeypatch):
         checks.no_failed_requests([node])
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("release", releases_from(8))
 async def test_a_cluster_is_upgraded_node_by_node_under_load(release, tmp_path, monkeypatch):
     async with used_cluster(release, tmp_path, monkeypatch) as (cluster, clients):

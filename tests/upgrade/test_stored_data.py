@@ -225,6 +225,7 @@ def test_a_backup_of_an_early_release_is_restored(name, tmp_path):
         assert post["comment_count"] == 2  # the third came after the backup
 
 
+@pytest.mark.slow
 @LATER_SITES
 def test_a_site_with_albums_an_app_remote_accounts_and_a_bucket_opens(name, tmp_path):
     site = StoredSite(name, tmp_path)

@@ -21,6 +21,7 @@ def comment(person, photo, text, **fields):
     return person.call("POST", f"/v1/posts/{photo['post_id']}/comments", json={"text": text, **fields})
 
 
+@pytest.mark.release
 def test_a_draft_and_its_refusal_stay_with_their_photo(visit, people):
     ada, ben = people("ada"), people("ben")
     path, photos = album_with(ada, [speck(1), speck(2)])
@@ -90,6 +91,7 @@ def test_the_owner_pages_likes_reports_and_removes_comments(visit, people):
             expect(page.get_by_role("button", name=f"{count} comments")).to_be_visible()
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("has_scripts", [True, False])
 def test_viewing_and_selecting_stay_within_the_filter(visit, people, has_scripts):
     ada, ben = people("ada"), people("ben")

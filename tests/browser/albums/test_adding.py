@@ -34,6 +34,7 @@ def order(person, album):
     return "".join(photo["name"][0] for photo in person.call("GET", f"/v1{album}/photos")["photos"])
 
 
+@pytest.mark.release
 def test_an_upload_outlasts_the_connection_and_names_unusable_files(visit, people):
     ada = people("ada")
     album = new_album(ada)
@@ -58,6 +59,7 @@ def test_an_upload_outlasts_the_connection_and_names_unusable_files(visit, peopl
         assert order(ada, album) == "123456789" and not serious_findings(page)
 
 
+@pytest.mark.release
 def test_the_same_files_fill_the_gaps_after_a_reload(visit, people):
     ada = people("ada")
     album = new_album(ada)
@@ -94,6 +96,7 @@ def drop(page, *paths):
         session.send("Input.dispatchDragEvent", {"type": step, "x": 300, "y": 300, "data": data})
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("way", ["drop", "button"])
 def test_a_folder_adds_each_photo_once(visit, people, tmp_path, way):
     ada = people("ada")
@@ -121,6 +124,7 @@ def test_a_folder_adds_each_photo_once(visit, people, tmp_path, way):
     assert [photo["name"] for photo in photos] == [path.rpartition("/")[2] for path in added]
 
 
+@pytest.mark.release
 def test_a_guest_drops_a_folder_and_sees_thumbnails(visit, people, tmp_path):
     ada = people("ada")
     album = new_album(ada)

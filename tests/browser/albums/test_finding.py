@@ -6,7 +6,7 @@ from playwright.sync_api import expect
 from tests.browser.api_users import photographs
 from tests.browser.test_quality import serious_findings
 
-pytestmark = pytest.mark.no_service_worker
+pytestmark = [pytest.mark.no_service_worker, pytest.mark.release]
 
 
 def album_of(person, title):

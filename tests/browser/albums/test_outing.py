@@ -2,6 +2,7 @@
 
 from zipfile import ZipFile
 
+import pytest
 from PIL import Image
 from playwright.sync_api import expect
 
@@ -69,6 +70,7 @@ def test_an_outing_from_a_dropped_folder_to_a_guests_download(visit, people, tmp
             assert archive.namelist() == [f"0001-{ben.name}.jpg", f"0003-{ben.name}.jpg"]
 
 
+@pytest.mark.release
 def test_120_photos_are_added_sorted_viewed_and_downloaded(visit, certificate, tmp_path):
     with running(tmp_path / "data", *certificate.settings, is_small=False, has_limits=True) as url:
         ada, ben, cem = map(Newcomers(url, certificate.trusted), ("ada", "ben", "cem"))

@@ -9,7 +9,7 @@ from node.http.pagination import PAGE_LIMIT
 from tests.browser.test_quality import serious_findings
 from tests.node.node_fixture import picture
 
-pytestmark = pytest.mark.no_service_worker
+pytestmark = [pytest.mark.no_service_worker, pytest.mark.release]
 
 
 def contributed(owner, author):

@@ -17,7 +17,7 @@ def expect_playing(page, within):
     )
 
 
-@pytest.mark.parametrize("reader", ["member", "guest"])
+@pytest.mark.parametrize("reader", ["member", pytest.param("guest", marks=pytest.mark.release)])
 def test_a_video_plays_in_the_viewer_the_slideshow_and_on_its_page(visit, people, tmp_path, reader):
     ada = people("ada")
     album = new_album(ada)
@@ -54,6 +54,7 @@ def test_a_video_plays_in_the_viewer_the_slideshow_and_on_its_page(visit, people
         expect_playing(page, "main")
 
 
+@pytest.mark.release
 def test_a_video_that_is_still_processed_is_not_sent_again(visit, people, tmp_path):
     ada = people("ada")
     album, clip = new_album(ada), video(tmp_path / "clip.mp4")

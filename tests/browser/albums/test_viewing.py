@@ -67,6 +67,7 @@ def test_keys_lead_through_the_photos_in_their_full_size(visit, people):
         page.wait_for_url(f"**/{photos[2]['id']}")
 
 
+@pytest.mark.release
 def test_a_slideshow_fills_the_screen_follows_the_album_and_begins_again(visit, people, url):
     ada = people("ada")
     path, photos = album_with(ada, [speck(1), speck(2)])
@@ -93,6 +94,7 @@ def test_a_slideshow_fills_the_screen_follows_the_album_and_begins_again(visit, 
         expect(page.locator(":fullscreen, .viewer")).to_have_count(0)
 
 
+@pytest.mark.release
 def test_a_guest_swipes(visit, people, url):
     ada = people("ada")
     path, photos = album_with(ada, [speck(1), speck(2)], audience="me")
@@ -113,6 +115,7 @@ def test_a_guest_swipes(visit, people, url):
         expect(page.locator(".album-wall a").last).to_be_focused()
 
 
+@pytest.mark.release
 def test_a_caption_is_written_within_the_album(visit, people):
     ada = people("ada")
     path, [photo] = album_with(ada, [speck(1)])

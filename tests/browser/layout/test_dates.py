@@ -10,7 +10,12 @@ from tests.browser.api_users import speck
     ("locale", "zone", "texts"),
     [
         ("en-GB", "America/Los_Angeles", ["1954", "Jul 1954", "1 Jul 1954", "1 Jul 1954, 00:30"]),
-        ("de-DE", "Pacific/Auckland", ["1954", "Juli 1954", "01.07.1954", "01.07.1954, 00:30"]),
+        pytest.param(
+            "de-DE",
+            "Pacific/Auckland",
+            ["1954", "Juli 1954", "01.07.1954", "01.07.1954, 00:30"],
+            marks=pytest.mark.release,
+        ),
     ],
 )
 def test_dates_follow_the_browser_and_those_of_photos_ignore_its_zone(

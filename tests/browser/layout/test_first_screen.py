@@ -30,6 +30,7 @@ def demo_url(tmp_path_factory):
         yield site["url"]
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("locale", ["en", "de", "fr", "es"])
 @pytest.mark.parametrize(("device", "share"), [(PHONE, 1 / 3), (WIDE_DESK, 1 / 4)], ids=["phone", "desk"])
 def test_the_feed_and_a_profile_begin_with_a_photo(visit, demo_url, device, share, locale):
@@ -52,6 +53,7 @@ def test_the_feed_and_a_profile_begin_with_a_photo(visit, demo_url, device, shar
         assert not serious_findings(page)
 
 
+@pytest.mark.release
 def test_an_announcement_opens_without_scripts(visit, demo_url):
     with visit(PHONE, at=demo_url, java_script_enabled=False) as browser:
         page = browser.sign_in(READER)
@@ -67,6 +69,7 @@ def test_a_feed_with_videos_loads_few_bytes_before_its_first_photo(visit, demo_u
     assert size <= BEFORE_PHOTO_BYTES_MAX
 
 
+@pytest.mark.release
 def test_a_long_bio_is_folded(visit, people):
     ada = people("ada")
     ada.post()
@@ -78,6 +81,7 @@ def test_a_long_bio_is_folded(visit, people):
         assert folded < PHONE["viewport"]["height"] / 2 < page.locator(".tile").bounding_box()["y"]
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("device", [PHONE, WIDE_DESK], ids=["phone", "desk"])
 def test_the_caption_and_the_button_stay_in_sight(visit, people, device):
     files = [

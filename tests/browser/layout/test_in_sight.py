@@ -9,7 +9,7 @@ from tests.browser.api_users import speck
 from tests.browser.conftest import DESK, PATIENCE_MS, PHONE, POLL_MS
 from tests.browser.test_own_posts import PICTURES
 
-pytestmark = pytest.mark.no_service_worker
+pytestmark = [pytest.mark.no_service_worker, pytest.mark.release]
 SMALL_PHONE = {**PHONE, "viewport": {"width": 360, "height": 600}}
 TURNED_PHONE = {**PHONE, "viewport": {"width": 740, "height": 340}}
 on_all_screens = pytest.mark.parametrize(

@@ -44,6 +44,7 @@ def demo_url(tmp_path_factory):
         yield site["url"]
 
 
+@pytest.mark.release
 @pytest.mark.no_service_worker
 @pytest.mark.parametrize("device", [PHONE, DESK], ids=["phone", "desk"])
 def test_arabic_pages_begin_at_the_right_and_fit_the_screen(visit, demo_url, device):
@@ -57,6 +58,7 @@ def test_arabic_pages_begin_at_the_right_and_fit_the_screen(visit, demo_url, dev
         expect(page.get_by_role("link", name=in_arabic_letters("Settings")).first).to_be_in_viewport(ratio=1)
 
 
+@pytest.mark.release
 @pytest.mark.no_service_worker
 @pytest.mark.parametrize("locale", ["fr-CA", "es-MX"])
 def test_french_and_spanish_pages_fit_a_small_phone(visit, demo_url, locale):
@@ -68,6 +70,7 @@ def test_french_and_spanish_pages_fit_a_small_phone(visit, demo_url, locale):
             assert page.evaluate("document.documentElement.scrollWidth") <= 320, path
 
 
+@pytest.mark.release
 @pytest.mark.no_service_worker
 def test_the_next_photo_lies_to_the_left(visit, demo_url):
     author = Newcomers(demo_url)("nour")
@@ -86,6 +89,7 @@ def test_the_next_photo_lies_to_the_left(visit, demo_url):
         expect(page.locator('.viewer [data-turn="-1"]')).to_be_hidden()
 
 
+@pytest.mark.release
 def test_scripts_use_a_partial_language_and_devices_save_no_other(visit, demo_url):
     with visit(at=demo_url) as browser:
         browser.context.add_cookies([{"name": "heliograph-language", "value": "ru-KZ", "url": demo_url}])

@@ -18,6 +18,7 @@ def step(page, name, post):
     expect(page.locator(f".single #post-{post}")).to_be_visible()
 
 
+@pytest.mark.release
 def test_a_profile_shows_whole_photos_in_rows(visit, people):
     ada = people("ada")
     for size in reversed(SIZES):
@@ -66,6 +67,7 @@ def test_a_post_leads_to_its_neighbours_in_the_list_from_which_it_was_opened(vis
         expect(page.locator(".post-steps a")).to_have_text([f"All posts by {ada.name}"])
 
 
+@pytest.mark.release
 def test_the_next_post_may_be_on_a_page_that_the_list_has_not_loaded(visit, people, url):
     ada = people("ada")
     posts = [ada.post(speck(number))["id"] for number in range(PAGE_LIMIT + 1)]

@@ -5,7 +5,7 @@ import json
 import pytest
 from playwright.sync_api import expect
 
-from tests.browser.conftest import DESK, PHONE
+from tests.browser.conftest import PHONE, on_both_devices
 from tests.browser.test_admin import fill_account
 from tests.browser.test_own_posts import take
 from tests.browser.test_quality import serious_findings
@@ -21,7 +21,7 @@ def choose(page, field, data):
     page.set_input_files(field, {"name": "logo.png", "mimeType": "image/png", "buffer": data})
 
 
-@pytest.mark.parametrize("device", [PHONE, DESK], ids=["phone", "desk"])
+@on_both_devices
 def test_the_logo_and_the_accent_follow_the_theme(visit, tmp_path, device):
     data, width = tmp_path / "data", device["viewport"]["width"]
     with running(data) as url, visit(device, at=url) as browser:

@@ -33,6 +33,7 @@ def operator(node, data, tmp_path, monkeypatch):
     return person
 
 
+@pytest.mark.slow
 def test_a_list_of_people_can_be_imported_again(operator, data, tmp_path):
     (tmp_path / "list.csv").write_bytes(LIST.encode("cp1252"))
     seen = operator.type("account", "import", tmp_path / "list.csv", "--data", data)
@@ -112,6 +113,7 @@ def test_the_site_has_texts_colours_and_a_logo(operator, data, tmp_path):
     assert json.loads(operator.type("site", "show", "--json", "--data", data).stdout)["logo"] == ""
 
 
+@pytest.mark.slow
 def test_a_list_fills_groups_with_accounts_for_members_only(operator, data, tmp_path):
     (tmp_path / "crew.csv").write_text("Name;Boot & Crew\nIda Berg;Möwe\n")
     words = ("account", "import", tmp_path / "crew.csv")

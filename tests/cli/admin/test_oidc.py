@@ -2,6 +2,7 @@
 
 import json
 
+import pytest
 import trio
 from click.testing import CliRunner
 
@@ -10,6 +11,7 @@ from cli.client.output import NOT_FOUND
 from tests.node.features.oidc.sites import provider_site, returning
 
 
+@pytest.mark.slow
 async def test_an_operator_checks_links_and_unlinks(tmp_path):
     async def run(*words, code=0):
         result = await trio.to_thread.run_sync(CliRunner().invoke, oidc, [*words, "--data", str(site.data)])

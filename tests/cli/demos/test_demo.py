@@ -98,6 +98,7 @@ def published(client, people):
 
 
 @pytest.mark.proof
+@pytest.mark.release
 def test_two_of_three_demo_nodes_continue_after_one_is_killed(photos, temporary, fewer_partitions):
     process = start(temporary, "--photos", photos, "--nodes", 3, "--http", "127.0.0.1:0", "--json")
     try:
@@ -126,6 +127,7 @@ def test_two_of_three_demo_nodes_continue_after_one_is_killed(photos, temporary,
 
 
 @pytest.mark.proof
+@pytest.mark.release
 def test_the_live_demo_names_only_its_organiser(temporary, fewer_partitions):
     with start(temporary, "--live", "--http", "127.0.0.1:0", "--json") as process:
         try:

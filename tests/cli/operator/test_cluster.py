@@ -77,6 +77,7 @@ def pair(tmp_path_factory):
             process.wait(30)
 
 
+@pytest.mark.slow
 def test_status_reports_the_members_and_groups(pair):
     first, second = pair
     shown = heliograph("cluster", "status", "--data", second)
@@ -130,6 +131,7 @@ def test_settings_of_the_cluster_are_validated(pair):
     assert heliograph("cluster", "settings", "set", "replication_factor", "", "--data", first).returncode == 0
 
 
+@pytest.mark.slow
 def test_layouts_are_staged_planned_and_applied(pair):
     first, second = pair
 

@@ -44,6 +44,7 @@ def run(*arguments):
     return done.returncode, left
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("where", ["main", "thread", "sent"])
 def test_a_crashed_program_is_restarted_a_few_times(where):
     fatal = signal.SIGSEGV if where == "thread" else signal.SIGABRT

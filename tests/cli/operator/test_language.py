@@ -35,6 +35,7 @@ def entries_of(name):
     return catalog, {message.context: message for message in catalog}
 
 
+@pytest.mark.slow
 def test_a_volunteer_translates_some_texts():
     write_languages(FOLDER, PL={"did_like": "{name} lubi", "did_follow": "{imię}", "people": "Ludzie"})
     report = json.loads(language("export", "pl", "--json").stdout)
@@ -70,6 +71,7 @@ def test_the_plural_forms_of_another_language_are_named():
     assert "but ar has 6" in language("import", "it.po", "--language", "ar").stderr
 
 
+@pytest.mark.slow
 def test_only_changed_texts_are_saved():
     language("export", "de_at", "texts.po")
     path = Path("texts.po")

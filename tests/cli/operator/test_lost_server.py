@@ -76,6 +76,7 @@ def throttle(store):
 
 @needs_root
 @pytest.mark.proof
+@pytest.mark.release
 def test_a_lost_server_s_service_is_restored_into_a_volume_from_a_bucket_that_throttles(
     server, volume, tmp_path
 ):

@@ -107,6 +107,7 @@ def test_help_is_quick_and_imports_little():
     assert not {"trio", "httpx", "quart", "lmdb", "rich", "PIL", "node"} & set(done.stderr.split())
 
 
+@pytest.mark.slow
 def test_a_second_node_on_the_directory_says_so(served):
     done = heliograph("node", "run", "--data", served, *FREE)
     assert done.returncode == 1
@@ -304,6 +305,7 @@ def test_accounts(served):
     assert heliograph("account", "show", "../../status", *data).returncode == 3
 
 
+@pytest.mark.slow
 def test_dead_letters_media_and_keys(served):
     data = ("--data", served)
     assert result("dead-letters", "list", *data) == []
@@ -329,6 +331,7 @@ def test_a_running_node_searches_for_cycles(served):
             time.sleep(0.05)
 
 
+@pytest.mark.slow
 def test_settings_are_shown_and_checked(tmp_path):
     shown = {row["key"]: row for row in result("config", "show", "--set", "http.port=99")}
     assert (shown["http.port"]["value"], shown["http.port"]["source"]) == (99, "--set")

@@ -223,6 +223,7 @@ def test_a_file_that_the_service_cannot_read_is_named(tmp_path):
 
 @needs_root
 @pytest.mark.proof
+@pytest.mark.release
 def test_the_service_starts_once_and_restarts_for_changed_settings(server):
     root, variables = server
     words = ("setup", "--yes", "--json", "--set", "http.port=0", "--set", "admin.port=0")

@@ -42,6 +42,7 @@ def secret(tmp_path, section, name):
     return Path(tomllib.loads((tmp_path / "etc/heliograph.toml").read_text())[section][name]).read_text()
 
 
+@pytest.mark.slow
 def test_mail_passwords(tmp_path, setup):
     from_stdin = ("--mail-password-file", "-")
     with mail_server("old") as old, mail_server("new") as new:

@@ -43,6 +43,7 @@ def test_a_violated_invariant_is_reported_with_the_command_that_repeats_the_hist
     assert "heliograph simulate --seed 4 --nodes 3 --minutes 0.1" in said.output
 
 
+@pytest.mark.slow
 def test_several_histories_can_be_simulated():
     said = run("--seeds", "2", "--jobs", "1", "--json")
     summary = json.loads(said.stdout)

@@ -19,6 +19,7 @@ def node(data):
         yield url
 
 
+@pytest.mark.slow
 def test_an_account_is_exported_by_its_owner_and_by_an_admin(node, data, tmp_path):
     ada = Person(node, tmp_path / "ada").sign_up("ada")
     photo = small_landscape(1)

@@ -15,6 +15,7 @@ def ada(tmp_path_factory):
         yield Person(url, tmp_path_factory.mktemp("ada")).sign_up("ada")
 
 
+@pytest.mark.slow
 def test_an_organiser_sells_seats(ada, tmp_path):
     plan = tmp_path / "plan.json"
     plan.write_text(json.dumps([{"label": "A", "seats": ["1", "2"]}]), "utf-16")  # as PowerShell does
@@ -46,6 +47,7 @@ def test_an_end_is_set_moved_and_removed(ada):
     assert "has no end" in ada.type(*move, "--no-end", "--place", "Pier").stderr
 
 
+@pytest.mark.slow
 def test_mistakes_of_organisers_are_explained(ada):
     new = ("create", "Walk", "--starts")
     for words, code, said in (

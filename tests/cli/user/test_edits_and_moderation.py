@@ -36,6 +36,7 @@ def people(node, tmp_path, request):
     return ada, ben, post
 
 
+@pytest.mark.slow
 def test_users_can_edit_and_delete_their_posts(people):
     ada, ben, post = people
     edited = ada.json("edit", post["id"], "--caption", "Second", "--alt", "Hills")
@@ -50,6 +51,7 @@ def test_users_can_edit_and_delete_their_posts(people):
     ada.type("delete", post["id"], "--yes", code=3)
 
 
+@pytest.mark.slow
 def test_a_video_gets_captions_from_files(people, tmp_path):
     ada, _, post = people
     clip, srt = video(tmp_path / "clip.mp4", (64, 36), 1, 10), tmp_path / "clip.srt"
@@ -66,6 +68,7 @@ def test_a_video_gets_captions_from_files(people, tmp_path):
     assert [one["label"] for one in edited["media"][1]["video"]["captions"]] == ["English"]
 
 
+@pytest.mark.slow
 def test_users_can_block_others_and_make_their_account_private(people):
     ada, ben, _ = people
     name, other = ada.kept["username"], ben.kept["username"]
@@ -78,6 +81,7 @@ def test_users_can_block_others_and_make_their_account_private(people):
     assert ada.json("private", "off")["private"] is False
 
 
+@pytest.mark.slow
 def test_admins_can_moderate_a_site(people, data, node, tmp_path):
     ada, _, post = people
     made = ada.json("comment", post["id"], "rubbish")
@@ -123,6 +127,7 @@ def test_moderators_delete_topics(people, data, node):
     ada.type("moderation", "decide", found[0]["id"], "--action", "dismiss", "--yes", "--data", data)
 
 
+@pytest.mark.slow
 def test_moderators_work_through_the_queue(people, data):
     ada, ben, post = people
 
@@ -163,6 +168,7 @@ def test_moderators_work_through_the_queue(people, data):
     assert "Spam." in ada.type("moderation", "log", "--data", data).stdout
 
 
+@pytest.mark.slow
 def test_admins_manage_lists_of_forbidden_pictures_and_words(data, node, tmp_path):
     operator = Person(node, tmp_path / "operator")
 

@@ -108,6 +108,7 @@ def test_instagram_in_two_parts(node, tmp_path, monkeypatch):
     assert (again["imported"], again["exists"]) == (0, 3)
 
 
+@pytest.mark.slow
 def test_instagram_in_html_and_with_subtitles(node, tmp_path):
     """The same post in JSON is known afterwards. Subtitles that are missing hold no video back."""
     fay = Person(node, tmp_path / "fay").sign_up("fay")
@@ -192,6 +193,7 @@ def test_mastodon_as_tar(node, tmp_path):
     assert (draft["caption"], draft["media"][0]["alt"]) == ("Hi", "Hill")
 
 
+@pytest.mark.slow
 def test_pixelfed_photos_come_only_from_the_named_host(node, tmp_path):
     (tmp_path / "site").mkdir()
     (tmp_path / "site/a.jpg").write_bytes(small_landscape(4))
@@ -223,6 +225,7 @@ def test_pixelfed_photos_come_only_from_the_named_host(node, tmp_path):
         server.server_close()
 
 
+@pytest.mark.slow
 def test_files_that_are_no_archives(node, tmp_path):
     eli = Person(node, tmp_path / "eli").sign_up("eli")
     (tmp_path / "notes.txt").write_text("hello")

@@ -37,6 +37,7 @@ def test_posts_can_be_drafted_changed_and_published(ada, tmp_path):
     assert timed["publish_at"].startswith("2050-01-3") and timed["original_download"]
 
 
+@pytest.mark.slow
 def test_close_friends_and_muted_people(ada, tmp_path):
     bob = Person(ada.url, tmp_path / "bob").sign_up("bob")
     ada.type("close-friends", "add", "bob", code=1)

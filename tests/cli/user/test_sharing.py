@@ -3,11 +3,13 @@
 import zipfile
 
 import httpx
+import pytest
 
 from tests.cli.live import Person, running
 from tests.node.node_fixture import small_landscape
 
 
+@pytest.mark.slow
 def test_a_post_is_shared_and_downloaded(tmp_path):
     with running(tmp_path / "data") as url:
         ada = Person(url, tmp_path / "ada").sign_up("ada")

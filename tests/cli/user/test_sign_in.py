@@ -38,6 +38,7 @@ def operate(data, *words, code=0):
     return result
 
 
+@pytest.mark.slow
 def test_a_code_is_asked_for_and_a_link_replaces_everything(node, data, tmp_path):
     ada = Person(node, tmp_path / "ada").sign_up("ada")
     headers = {"Authorization": f"Bearer {ada.kept['access_token']}"}
@@ -59,6 +60,7 @@ def test_a_code_is_asked_for_and_a_link_replaces_everything(node, data, tmp_path
     operate(data, "account", "recover", "nobody", code=3)
 
 
+@pytest.mark.slow
 def test_the_operator_tests_the_mail_server(node, data, server):
     operate(data, "mail", "test", "ada@example.org")
     assert server.mails[-1]["To"] == "ada@example.org"

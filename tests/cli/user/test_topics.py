@@ -22,6 +22,7 @@ def lines(result):
     return [json.loads(line) for line in result.stdout.splitlines()]
 
 
+@pytest.mark.slow
 def test_records_go_through_pipes(ada):
     ada.type("topic", "create", "first", "--description", "Goals", "--readers", "everyone")
     ada.type("topic", "create", "second", "--newest-per-key", "--writer", "ada")
@@ -58,6 +59,7 @@ def test_a_record_can_name_a_file(ada, tmp_path):
     assert record["value"]["table"].startswith("/v1/topics/tables/files/")
 
 
+@pytest.mark.slow
 def test_topics_are_changed_and_groups_are_found(ada):
     ada.type("topic", "create", "third", "--keep-days", 2)
     ada.type("topic", "change", "third", "--readers", "members", "--reader", "ada", "--newest-per-key")

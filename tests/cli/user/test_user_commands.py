@@ -99,6 +99,7 @@ def test_missing_arguments_of_a_sign_in_are_usage_errors(node, tmp_path, words, 
     assert missing in Person(node, tmp_path / "home").type(*words, stdin=stdin, code=2).stderr
 
 
+@pytest.mark.slow
 def test_a_password_prompt_hides_the_input(node, tmp_path):
     parent, child = pty.openpty()
     env = environment(HELIOGRAPH_HOME=str(tmp_path / "home"), HELIOGRAPH_URL=node)
@@ -160,6 +161,7 @@ def test_an_ended_session_is_deleted(someone):
 
 
 # --- posts, feeds and the rest -------------------------------------------------------------------------
+@pytest.mark.slow
 def test_users_can_post_photos_and_albums(someone, photo):
     person = someone()
     link = person.type("post", photo, "--caption", "One #first", "--alt", "Hills").stdout.strip()
@@ -205,6 +207,7 @@ def test_users_can_like_and_comment(someone, photo):
     assert reader.json("unlike", link) == {"like_count": 0, "liked_by_me": False}
 
 
+@pytest.mark.slow
 def test_a_feed_can_be_longer_than_a_page(someone, photo, monkeypatch):
     person = someone()
     posted = [person.json("post", photo)["id"] for _ in range(4)]
@@ -271,6 +274,7 @@ def test_the_progress_bar_is_not_written_to_stdout(someone, photo):
     assert b"a [red] photo.jpg" in screen
 
 
+@pytest.mark.slow
 def test_a_failed_photo_is_named_and_no_post_is_created(someone, photo, tmp_path):
     person = someone()
     broken = tmp_path / "broken.jpg"
@@ -313,6 +317,7 @@ def test_files_that_are_not_photos_are_rejected(someone, tmp_path):
     assert "--alt" in person.type("post", tmp_path / "page.jpg", *["--alt", "x"] * 2, code=2).stderr
 
 
+@pytest.mark.slow
 def test_a_damaged_photo_is_reported(someone, tmp_path, photo):
     cut = tmp_path / "cut.jpg"
     cut.write_bytes(photo.read_bytes()[:2000])
@@ -522,6 +527,7 @@ def test_a_post_that_was_accepted_is_not_reported_as_failed(tmp_path):
     assert "/p/7 was accepted" in failure.value.message and failure.value.exit_code == UNREACHABLE
 
 
+@pytest.mark.slow
 def test_posting_a_raw_file_warns_of_its_small_preview(someone, tmp_path):
     path = tmp_path / "a.dng"
     path.write_bytes(raw_file(probe.TIFF))

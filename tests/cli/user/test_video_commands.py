@@ -1,5 +1,6 @@
 """`heliograph media jobs` and `heliograph media remake`, for videos, while a node works on them."""
 
+import pytest
 import trio
 
 from node.features.media import remaker
@@ -11,6 +12,7 @@ from tests.node.features.video.test_playback import playlists, post_video
 from tests.node.node_fixture import running
 
 
+@pytest.mark.slow
 async def test_an_old_video_is_made_again_while_its_old_files_are_shown(tmp_path, monkeypatch):
     copy, may_end, is_begun = VideoTasks.copy_streams, trio.Event(), trio.Event()
 

@@ -1,9 +1,12 @@
 """`heliograph webhook`, with a node in a process of its own."""
 
+import pytest
+
 from tests.cli.live import Person, running
 from tests.webhook_receiver import WebhookReceiver
 
 
+@pytest.mark.slow
 def test_a_webhook_is_made_and_tested(tmp_path):
     with WebhookReceiver() as receiver, running(tmp_path / "data", receiver.allowed) as url:
         ada = Person(url, tmp_path / "ada").sign_up("ada")

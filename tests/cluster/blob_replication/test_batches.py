@@ -113,6 +113,7 @@ async def test_paused_moves_do_not_delay_blobs_with_too_few_copies(tmp_path):
             nursery.cancel_scope.cancel()
 
 
+@pytest.mark.slow
 async def test_a_move_continues_after_the_receiver_was_killed(tmp_path, monkeypatch):
     monkeypatch.setattr(batches, "GROUP_BLOBS", 3)
     monkeypatch.setattr(batches, "PIECE_BYTES", 5000)

@@ -58,6 +58,7 @@ async def test_a_cached_blob_helps_other_nodes_and_is_taken_over_by_an_owner(tmp
         assert c.read(digest) == DATA and c.has(digest) == 5 and digest not in c.cache
 
 
+@pytest.mark.slow
 async def test_a_slow_source_is_replaced(tmp_path, monkeypatch, mock_clock):
     monkeypatch.setattr(fetching, "SOURCE_TIMEOUT_S", 0.3)
     mock_clock.rate = 1
@@ -80,6 +81,7 @@ async def test_a_slow_source_is_replaced(tmp_path, monkeypatch, mock_clock):
         assert asked == [a.me] and not list((a.path / "cache" / "new").iterdir())
 
 
+@pytest.mark.slow
 async def test_slow_sources_get_more_time_if_there_are_no_others(tmp_path, monkeypatch):
     monkeypatch.setattr(fetching, "SOURCE_TIMEOUT_S", 0.1)
     async with cluster(tmp_path, "abc") as (a, b, c):

@@ -91,6 +91,7 @@ def state(node, partition):
         return head, dict(rows.scan(*partition_range(partition)))
 
 
+@pytest.mark.slow
 async def test_a_late_joiner_gets_all_state_and_keeps_up(tmp_path, monkeypatch):
     monkeypatch.setattr(Replicator, "segments_kept", 0)
     # So that an installation has many steps.

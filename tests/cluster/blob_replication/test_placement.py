@@ -87,6 +87,7 @@ async def test_too_few_copies_raise_with_the_errors(tmp_path, no_timeout):
         assert "node 62626262: storage_full" in str(raised.value) and "node 63636363" in str(raised.value)
 
 
+@pytest.mark.slow
 async def test_a_silent_majority_raises_after_the_timeout(tmp_path, monkeypatch):
     monkeypatch.setattr(placement, "PLACE_TIMEOUT_S", 0.5)
     async with cluster(tmp_path, "abc") as (a, b, c):
@@ -169,6 +170,7 @@ async def test_offers_of_a_cancelled_upload_are_still_answered(tmp_path):
         assert b.has(digest) == 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_changed", [False, True])
 async def test_a_full_node_deletes_its_copy_unless_the_owners_have_changed(tmp_path, has_changed):
     """After a change, the others may delete theirs because this node has one."""
@@ -186,6 +188,7 @@ async def test_a_full_node_deletes_its_copy_unless_the_owners_have_changed(tmp_p
         assert bool(a.has(digest)) is has_changed
 
 
+@pytest.mark.slow
 async def test_a_blob_is_placed_again_if_its_owners_change_meanwhile(tmp_path, monkeypatch):
     async with cluster(tmp_path, "abcde") as (a, _, *new_owners):
         a.follow(1, *["abc"] * PARTITIONS)

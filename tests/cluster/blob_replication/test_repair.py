@@ -74,6 +74,7 @@ async def test_blobs_that_no_node_has_are_counted_and_retried_soon(tmp_path):
         assert b.repair._rounds.interval_s == repair.INTERVAL_S
 
 
+@pytest.mark.slow
 async def test_a_lost_blob_is_searched_again_although_others_of_its_partition_have_moved(tmp_path):
     async with cluster(tmp_path, "abc") as keepers:
         a, b, c = keepers

@@ -112,7 +112,8 @@ async def test_nodes_with_different_layouts_confirm_nothing(tmp_path):
         assert a.has(digest) and not b.has(digest)
 
 
-@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.slow) for seed in (1, 2, 3))])
+@pytest.mark.slow
+@pytest.mark.parametrize("seed", [0, *(pytest.param(seed, marks=pytest.mark.release) for seed in (1, 2, 3))])
 async def test_no_blob_is_lost_while_layouts_arrive_at_different_times(tmp_path, seed):
     random = Random(seed)
     async with cluster(tmp_path, "abcd") as keepers:

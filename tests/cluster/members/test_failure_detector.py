@@ -160,6 +160,7 @@ def test_the_clock_of_a_silent_member_is_not_judged(detector):
 signs = st.tuples(st.sampled_from(["frame", "clock", "made", "cut", "tick"]), st.sampled_from((ADA, BOB)))
 
 
+@pytest.mark.slow
 @given(st.lists(st.tuples(signs, st.integers(0, 400), st.integers(-2000, 2000)), max_size=60))
 @settings(max_examples=100, deadline=None)
 def test_events_report_every_change(script):

@@ -1,5 +1,6 @@
 """Groups of real Raft cores follow the layout while nodes join, leave, die and come back."""
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -128,6 +129,7 @@ DEEDS = ("join", "join", "leave", "die", "come", "votes")
 histories = st.lists(st.tuples(st.sampled_from(DEEDS), st.sampled_from(NODES)), max_size=14)
 
 
+@pytest.mark.slow
 @given(histories, st.integers(0, PARTITIONS - 1))
 @settings(max_examples=examples(100), deadline=None)
 def test_groups_follow_the_layout_and_lose_nothing(history, partition):

@@ -148,6 +148,7 @@ async def test_a_refused_join_reports_the_reason(tmp_path):
             await join.join(invitation, address, described, REQUEST)
 
 
+@pytest.mark.slow
 async def test_many_nodes_that_join_at_once_wait_their_turn(tmp_path, monkeypatch):
     monkeypatch.setattr(join, "BUSY_DELAYS_S", (0.0, 0.02))
     every_third_link = cycle((False, False, True))

@@ -52,6 +52,7 @@ def test_an_injected_bug_breaks_its_rule(bug, monkeypatch):
 
 
 @pytest.mark.proof
+@pytest.mark.release
 @pytest.mark.parametrize("bug", sorted(INJECTED_BUGS.keys() - FOUND_BY_RULE.keys()))
 def test_an_injected_bug_is_found(bug):
     for seed in range(SEEDS_TO_FIND_A_BUG_MAX):

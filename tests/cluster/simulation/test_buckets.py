@@ -7,7 +7,7 @@ from cluster.simulation.runner import run_one
 from node.simulation.offloading import WITH_BUCKETS
 from node.simulation.workload import PhotoApplication
 from tests.cluster.simulation.test_photographs import LONG, QUICK, run
-from tests.proof_scale import share
+from tests.proof_scale import in_both_sets
 
 
 @pytest.mark.slow
@@ -19,8 +19,9 @@ def test_a_seed_determines_a_history_with_buckets():
 
 
 @pytest.mark.proof
+@in_both_sets
 @pytest.mark.parametrize("operations_ms", [0, 2_000])
-def test_every_photo_is_in_a_bucket_or_on_its_owners(operations_ms, tell):
+def test_every_photo_is_in_a_bucket_or_on_its_owners(share, operations_ms, tell):
     options = msgspec.structs.replace(
         LONG, operations_ms=operations_ms, partitions=2, pause_ms=60, seconds=14
     )

@@ -8,7 +8,7 @@ from cluster.simulation.scheduler import MS, SECOND
 from tests.cluster.simulation.busy_cluster import BusyCluster
 
 FAILOVER_S = 1.5
-SEEDS = (1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 6)))
+SEEDS = (1, *(pytest.param(seed, marks=pytest.mark.release) for seed in range(2, 6)))
 
 
 def kill(node):
@@ -23,6 +23,7 @@ def block_loop(node):
     node.block_loop(3 * SECOND)
 
 
+@pytest.mark.slow
 def test_messages_that_a_killed_leader_has_not_trimmed_take_effect_once():
     cluster, count = BusyCluster(), UNTRIMMED_MAX - 1
     leader = cluster.leader(0)
@@ -36,6 +37,7 @@ def test_messages_that_a_killed_leader_has_not_trimmed_take_effect_once():
     assert [cluster.paid(node) for node in cluster.nodes] == [count] * 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 @pytest.mark.parametrize("clients", [0, 48])
 @pytest.mark.parametrize("fail", [kill, freeze, block_loop])
@@ -54,6 +56,7 @@ def test_a_leader_is_replaced_in_time(fail, clients, seed):
     assert not cluster.failures and [cluster.paid(node) for node in cluster.nodes] == [cluster.likes] * 3
 
 
+@pytest.mark.slow
 def test_one_client_never_starts_the_beat():
     cluster = BusyCluster()
     cluster.start_clients(1)
@@ -61,6 +64,7 @@ def test_one_client_never_starts_the_beat():
     assert cluster.likes > 50 and cluster.world.history.beats == 0
 
 
+@pytest.mark.slow
 def test_the_beat_ends_with_the_load():
     cluster = BusyCluster()
     cluster.start_clients(48)
@@ -72,6 +76,7 @@ def test_the_beat_ends_with_the_load():
     assert cluster.world.history.beats == beats > 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("clients", [0, 2])
 def test_a_follower_with_a_blocked_loop_starts_no_pre_vote(clients):
     cluster = BusyCluster(partitions=2)
@@ -119,6 +124,7 @@ def test_a_leader_that_receives_nothing_steps_down_after_two_quorum_checks():
     assert cluster.seconds_until(lambda: not leader.service.leads(0)) <= 2
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_busy_leader_that_pauses_for_less_than_a_second_stays(seed):
     cluster = BusyCluster(seed)

@@ -28,6 +28,7 @@ def test_a_thousand_nodes_get_one_message_each(tell):
     tell(f"1,000 receivers: {delays[len(delays) // 2] / 1000:.1f} ms, at most {delays[-1] / 1000:.1f} ms")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(3))
 def test_lost_messages_are_repaired(seed, tell):
     cluster = FanOutCluster(100, zones=3, seed=seed, loss=0.05)

@@ -44,6 +44,7 @@ def test_there_are_enough_injected_bugs():
 
 
 @pytest.mark.proof
+@pytest.mark.release
 @pytest.mark.parametrize("bug", sorted(INJECTED_BUGS))
 def test_an_injected_bug_is_found(bug, tell):
     injected = INJECTED_BUGS[bug]
@@ -59,6 +60,7 @@ def test_an_injected_bug_is_found(bug, tell):
 
 
 @pytest.mark.proof
+@pytest.mark.release
 @pytest.mark.parametrize("bug", ["CountsWhatItHasNotSynced", "IgnoresThePartnersTerm", "VotesTwice"])
 def test_histories_that_aim_at_one_bug_pass_without_it(bug):
     injected = INJECTED_BUGS[bug]

@@ -5,7 +5,7 @@ import pytest
 from cluster.simulation.options import Options
 from cluster.simulation.runner import run_many
 from node.simulation.workload import NotificationApplication
-from tests.proof_scale import share
+from tests.proof_scale import in_both_sets
 
 
 def run(seeds, options, processes):
@@ -14,10 +14,12 @@ def run(seeds, options, processes):
     assert not failed, "\n" + "\n".join(failed)
 
 
+@pytest.mark.slow
 def test_mentions_are_notified_once():
     run(range(1), Options(nodes=3, seconds=10, partitions=3, clients=8, pause_ms=100), processes=1)
 
 
 @pytest.mark.proof
-def test_notifications_in_many_histories():
+@in_both_sets
+def test_notifications_in_many_histories(share):
     run(range(share(30)), Options(nodes=0, seconds=25, partitions=4, clients=8, pause_ms=150), processes=2)

@@ -8,7 +8,7 @@ from cluster.simulation.options import Options
 from cluster.simulation.partial_nodes import WITH_PARTIAL_NODES
 from cluster.simulation.runner import run_many, run_one
 from node.simulation.workload import SocialApplication
-from tests.proof_scale import share
+from tests.proof_scale import in_both_sets
 
 OPTIONS = Options(nodes=5, seconds=25, partitions=4, pause_ms=400)
 
@@ -29,7 +29,8 @@ def test_a_node_stays_for_an_upload_that_ends_while_it_drains():
 
 
 @pytest.mark.proof
-def test_partial_nodes_lose_no_command_and_mix_no_moments(tell):
+@in_both_sets
+def test_partial_nodes_lose_no_command_and_mix_no_moments(share, tell):
     options, total = msgspec.structs.replace(OPTIONS, operations_ms=3_000), History()
     for result in run_many(range(share(30)), SocialApplication, options, build=WITH_PARTIAL_NODES):
         assert not result.detail, f"seed {result.seed}: {result.detail}"

@@ -14,9 +14,9 @@ from cluster.simulation.options import Options
 from cluster.simulation.runner import replay, run_many
 from cluster.simulation.world import World
 from node.simulation.workload import SocialApplication
-from tests.proof_scale import share
+from tests.proof_scale import in_both_sets
 
-SEEDS = range(share(300))
+SEEDS = 300
 SECONDS = 60
 PROCESSES = 2
 # The minimum of each event in all histories together. With fewer, the test would prove little.
@@ -29,10 +29,11 @@ LEAST = History(
 
 
 @pytest.mark.proof
-def test_all_invariants_hold_in_simulated_histories(tell):
+@in_both_sets
+def test_all_invariants_hold_in_simulated_histories(share, tell):
     total, failed, little = History(), [], []
     options = Options(nodes=0, seconds=SECONDS)
-    for result in run_many(SEEDS, SocialApplication, options, processes=PROCESSES):
+    for result in run_many(range(share(SEEDS)), SocialApplication, options, processes=PROCESSES):
         total.add(result.history)
         again = replay(result.seed, result.nodes, SECONDS)
         if result.detail:
@@ -72,6 +73,7 @@ def test_a_seed_always_gives_the_same_history():
     assert world.scheduler.digest() == one.strip()
 
 
+@pytest.mark.slow
 def test_different_seeds_give_different_histories():
     digests = set()
     for seed in (1, 2):
@@ -81,6 +83,7 @@ def test_different_seeds_give_different_histories():
     assert len(digests) == 2
 
 
+@pytest.mark.slow
 def test_the_trace_contains_the_events():
     lines = []
     World(7, SocialApplication(), Options(nodes=3, seconds=8), trace=lines.append).run()

@@ -2,6 +2,8 @@
 
 from functools import partial
 
+import pytest
+
 from bench.measure import percentile
 from cluster.partition import commands
 from cluster.partition.commands import Trim
@@ -21,6 +23,7 @@ INTERVAL_MS = 10
 READABLE_MS_MAX = 40
 
 
+@pytest.mark.slow
 def test_an_entry_is_soon_readable_on_all_followers(monkeypatch, tell):
     monkeypatch.setattr(shard, "SETTINGS", ApplySettings())
     world = World(3, SocialApplication(), Options(nodes=3, partitions=PARTITIONS, clients=0, faults="none"))

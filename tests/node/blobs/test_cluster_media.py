@@ -48,6 +48,7 @@ async def read_old_records(writer, ada, reader):
     await writer.until(lambda: writer.blobs() > before)  # a majority had the file before
 
 
+@pytest.mark.slow
 async def test_every_node_stores_and_serves_all_photos_and_old_records(tmp_path, monkeypatch):
     monkeypatch.setattr(upkeep, "SEGMENT_BYTES", 100_000)
     async with running_cluster(tmp_path, "abc") as (a, b, c):
@@ -113,6 +114,7 @@ async def test_the_steps_of_an_upload_can_use_different_nodes(tmp_path):
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_a_node_that_was_offline_gets_new_blobs_and_deletes_collected_ones(tmp_path, monkeypatch):
     monkeypatch.setattr(gc, "ROUND_INTERVAL_S", 0.3)
     ahead = [0]

@@ -1,5 +1,6 @@
 """Pauses of the collection in a real cluster of one node, and what a crashed backup leaves behind."""
 
+import pytest
 import trio
 
 from node.blobs import collection_pause
@@ -9,6 +10,7 @@ from node.membership.member import ClusterMember
 from tests.node.blobs.test_gc import node
 
 
+@pytest.mark.slow
 async def test_a_pause_of_another_node_ends_with_its_backup_or_expires(tmp_path, monkeypatch):
     monkeypatch.setattr(collection_pause, "LIMIT_S", 0.5)
     async with node(tmp_path / "node") as services:
@@ -33,6 +35,7 @@ async def test_a_pause_of_another_node_ends_with_its_backup_or_expires(tmp_path,
         assert not pause._stored()
 
 
+@pytest.mark.slow
 async def test_a_restarted_node_removes_its_own_pause(tmp_path):
     async with node(tmp_path / "node") as services:
         await services.get(ClusterMember).create_cluster()

@@ -63,6 +63,7 @@ def has_blob(services, digest):
         return False
 
 
+@pytest.mark.slow
 async def test_unused_blobs_are_deleted_after_two_days_and_blobs_of_posts_are_kept(tmp_path, clock):
     async with node(tmp_path / "node") as services:
         sign_up = accounts.SignUp("ada", "", "no hash", b"", 0)
@@ -88,6 +89,7 @@ async def test_unused_blobs_are_deleted_after_two_days_and_blobs_of_posts_are_ke
         assert has_blob(services, kept.hash)
 
 
+@pytest.mark.slow
 async def test_a_file_without_a_row_is_deleted_at_the_next_start(tmp_path, clock):
     async with node(tmp_path / "node") as services:
         stray, _ = await stored(services, (1, 1, 1))

@@ -74,6 +74,7 @@ async def test_a_photo_of_8_mib_is_a_single_file(tmp_path):
         assert await download(node, original_of(post)) == photo
 
 
+@pytest.mark.slow
 async def test_an_upload_url_accepts_a_large_photo_again(tmp_path):
     photo = large_picture(SIZE)
     async with running(tmp_path / "node") as node:

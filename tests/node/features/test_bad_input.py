@@ -89,6 +89,7 @@ async def test_damaged_images_become_failed_posts_with_a_reason(node):
     await ada.post_photo()  # the workers still work
 
 
+@pytest.mark.slow
 async def test_a_photo_one_byte_over_the_limit_is_refused(tmp_path):
     async with running(tmp_path / "node", f"media.photo_bytes_max={PHOTO_BYTES_MAX}") as node:
         ada = await node.sign_up("ada")
@@ -107,6 +108,7 @@ async def test_a_photo_one_byte_over_the_limit_is_refused(tmp_path):
         assert (await send_form(ada, form(("photo", "x.jpg", full)))).status_code == 201
 
 
+@pytest.mark.slow
 async def test_invalid_forms_are_refused(node):
     ada = await node.sign_up("ada")
     shot = ("photo", "x.jpg", picture())
@@ -165,6 +167,7 @@ async def test_texts_are_stored_unchanged(node):
         assert (await ada.feed())[0]["caption"] == text
 
 
+@pytest.mark.slow
 async def test_invalid_json_is_refused(node):
     ada = await node.sign_up("ada")
     for body, status, code in (
@@ -250,6 +253,7 @@ async def test_invalid_ids_are_not_found(node):
     await bob.follow(ada)  # all partitions still work
 
 
+@pytest.mark.slow
 async def test_invalid_cursors_and_those_of_other_users_are_refused(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     for number in (1, 2):
@@ -324,6 +328,7 @@ async def test_an_interrupted_upload_leaves_no_files(node):
     assert (await node.http.put(promise["upload_url"], content=data)).status_code == 200
 
 
+@pytest.mark.slow
 async def test_an_upload_that_is_too_slow_gets_an_error(tmp_path):
     async with running(tmp_path / "node", "http.body_stall_s=0.4") as node:
         ada = await node.sign_up("ada")

@@ -3,12 +3,15 @@
 import gzip
 import json
 
+import pytest
+
 from tests.node.cases import case
 from tests.node.node_fixture import picture
 
 BODY = {"text": "Schönes Licht."}
 
 
+@pytest.mark.slow
 async def test_json_in_a_declared_encoding_is_read(node):
     ada = await node.sign_up("ada")
     post = await ada.post_photo()

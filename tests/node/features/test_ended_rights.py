@@ -29,6 +29,7 @@ async def close_site(node):
     assert (await node.admin.post("/v1/admin/site", json={"readers": "members"})).is_success
 
 
+@pytest.mark.slow
 async def test_a_stream_gets_no_record_after_its_right_has_ended(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await create(ada, readers="everyone")
@@ -84,6 +85,7 @@ async def test_a_hidden_event_answers_like_one_that_does_not_exist(node):
         assert (answer["code"], answer["detail"]) == ("not_found", absent["detail"])
 
 
+@pytest.mark.slow
 async def test_nothing_is_published_before_the_texts_are_accepted(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await ada.follow(bob)
@@ -115,6 +117,7 @@ def test_all_writes_of_posts_and_imports_count_as_publishing():
     assert others == {"set_switches", "change_tag_settings"}, "they protect their sender from others"
 
 
+@pytest.mark.slow
 async def test_a_blocked_member_cannot_reach_the_blocker_by_renaming_their_group(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await ada.follow(bob)
@@ -128,6 +131,7 @@ async def test_a_blocked_member_cannot_reach_the_blocker_by_renaming_their_group
         assert "insult" not in (await ada.ask("GET", address)).text
 
 
+@pytest.mark.slow
 async def test_a_stranger_gets_ten_messages_of_a_group_that_goes_on(node):
     ada, bob, dan = [await node.sign_up(name) for name in ("ada", "bob", "dan")]
     await bob.follow(ada)
@@ -157,6 +161,7 @@ async def test_a_guest_link_ends_with_the_key_that_made_it(node):
     assert (await node.http.get(urlsplit(ended["url"]).path)).is_client_error
 
 
+@pytest.mark.slow
 async def test_a_full_list_is_noticed_before_a_message_is_acknowledged(node, monkeypatch):
     monkeypatch.setattr("node.features.messages.reads.CONVERSATIONS_MAX", 1)
     ada, bob, cem = [await node.sign_up(name) for name in ("ada", "bob", "cem")]
@@ -171,6 +176,7 @@ async def test_a_full_list_is_noticed_before_a_message_is_acknowledged(node, mon
     await cem.call("POST", path, json=body)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("limit", ["ITEMS_MAX", "OPEN_MAX"])
 async def test_a_report_that_the_queue_would_drop_is_refused(node, monkeypatch, limit):
     monkeypatch.setattr(f"node.features.moderation.case_commands.{limit}", 1)
@@ -206,6 +212,7 @@ async def acknowledged(user, requests):
     return accepted
 
 
+@pytest.mark.slow
 async def test_requests_that_race_for_the_last_place_are_kept_or_refused(tmp_path, monkeypatch):
     for module in ("node.social.people", "node.features.follows.edges"):
         monkeypatch.setattr(f"{module}.FOLLOWS_MAX", 1)

@@ -49,6 +49,7 @@ async def until(look, within=10):
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_a_photo_is_published_although_its_workers_were_killed(tmp_path, monkeypatch):
     monkeypatch.setattr(job_runner, "RETRY_DELAY_MS_MAX", job_runner.RETRY_DELAY_MS)
     async with running(tmp_path / "node") as node:
@@ -87,6 +88,7 @@ async def status_is(wanted, user, path):
 
 
 @pytest.mark.proof  # a worker must use up a second of processor time
+@pytest.mark.release
 async def test_a_photo_that_exceeds_the_workers_limits_can_be_retried(tmp_path):
     data = tmp_path / "node"
     async with running(data, "media.job_attempts_max=1", "media.job_cpu_s=1") as node:
@@ -156,6 +158,7 @@ async def test_a_full_node_refuses_writes_but_serves_reads_and_deletes(tmp_path)
         await ada.post_photo()
 
 
+@pytest.mark.slow
 async def test_an_upload_url_expires(tmp_path):
     async with running(tmp_path / "node", "media.upload_expiry_s=1") as node:
         ada = await node.sign_up("ada")
@@ -187,6 +190,7 @@ async def test_a_refresh_token_that_is_reused_too_late_ends_the_session(tmp_path
         await other.call("GET", "/v1/users/me")
 
 
+@pytest.mark.slow
 async def test_an_access_token_expires(tmp_path):
     async with running(tmp_path / "node", "accounts.access_token_s=1") as node:
         ada = await node.sign_up("ada")
@@ -199,6 +203,7 @@ async def test_an_access_token_expires(tmp_path):
         assert "expired" in problem(answer, 401, "unauthenticated")["detail"]
 
 
+@pytest.mark.slow
 async def test_a_post_that_is_not_applied_yet_has_an_unknown_outcome(tmp_path, monkeypatch):
     """Another node may lead the partition, and this one may not have applied the command yet."""
     async with running(tmp_path / "data") as node:
@@ -249,6 +254,7 @@ async def test_no_response_denies_a_change_that_was_made(node, monkeypatch):
         assert page.status_code == 503 and "may have been saved" in page.text
 
 
+@pytest.mark.slow
 async def test_no_write_waits_for_disk_space_without_an_end(tmp_path, monkeypatch):
     def full(*_):
         raise JournalFull("another program has taken the reserve")

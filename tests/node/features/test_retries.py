@@ -9,6 +9,7 @@ from tests.node.node_fixture import PARTITIONS, PASSWORD, User, picture
 KEY = {"Idempotency-Key": "k-1"}
 
 
+@pytest.mark.slow
 async def test_a_retried_sign_up_returns_valid_tokens(node):
     for number in range(8):  # the names are in several partitions
         body = {"username": f"ada{number}", "password": PASSWORD, "display_name": "Ada"}
@@ -81,6 +82,7 @@ async def test_photos_posts_and_uploads_are_created_once(node):
     assert len(grid["photos"]) == 3  # the photo and the two announced posts
 
 
+@pytest.mark.slow
 async def test_a_comment_is_created_once_per_key_and_post(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     posts = [(await ada.post_photo(picture((number, 0, 0))))["id"] for number in (1, 2)]
@@ -99,6 +101,7 @@ async def test_a_comment_is_created_once_per_key_and_post(node):
     assert (await bob.call("GET", paths[0]))["comments"] == []
 
 
+@pytest.mark.slow
 async def test_likes_follows_and_blocks_accept_a_key(node):
     ada, bob, cem = [await node.sign_up(name) for name in ("ada", "bob", "cem")]
     post = (await ada.post_photo())["id"]
@@ -149,6 +152,7 @@ async def test_a_password_change_can_be_retried(node):
     await node.sign_in("ada", "another password")
 
 
+@pytest.mark.slow
 async def test_concurrent_requests_with_the_same_key_take_effect_once(node):
     ada = await node.sign_up("ada")
     answers = []

@@ -3,6 +3,8 @@
 import json
 import re
 
+import pytest
+
 from tests.node.features.answers import problem
 from tests.node.node_fixture import picture, running
 
@@ -36,6 +38,7 @@ async def test_bodies_without_a_session_are_limited_to_the_longest_password(node
         problem(await node.http.post(path, content=more, headers=json_type), 413, "too_large")
 
 
+@pytest.mark.slow
 async def test_texts_over_the_limit_are_not_written_to_the_journal(node):
     ada = await node.sign_up("ada")
     post = (await ada.post_photo())["id"]
@@ -56,6 +59,7 @@ async def test_texts_over_the_limit_are_not_written_to_the_journal(node):
     assert await written_bytes(node) - before < 100_000
 
 
+@pytest.mark.slow
 async def test_only_public_photos_can_be_cached_and_photos_cannot_run_scripts(node):
     ada = await node.sign_up("ada")
     urls = (await ada.post_photo(picture()))["media"][0]["urls"]

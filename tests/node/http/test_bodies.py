@@ -100,6 +100,7 @@ async def test_the_size_limit_applies_to_declared_and_chunked_bodies():
                     assert response.json()["code"] == "too_large" and str(LIMIT) in response.json()["detail"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("path", ["/stream", "/form"])
 async def test_a_body_that_is_too_slow_is_refused_with_408(path):
     async with running_server(make_app(), body_stall_s=0.4, body_stall_bytes=1000) as running:
@@ -122,6 +123,7 @@ async def test_a_body_that_is_too_slow_is_refused_with_408(path):
         assert b"connection: close" in got.lower()
 
 
+@pytest.mark.slow
 async def test_a_slow_body_above_the_minimum_speed_is_accepted(idle_clock):
     async with running_server(make_app(), body_stall_s=0.3, body_stall_bytes=100) as running:
         stream = await running.connect()

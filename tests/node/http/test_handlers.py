@@ -40,6 +40,7 @@ async def sign_up(services, name):
     return request
 
 
+@pytest.mark.slow
 async def test_a_follow_handler_works_without_a_server(services):
     ada, bob = await sign_up(services, "ada"), await sign_up(services, "bob")
     keys = IdempotencyKeys(services.retry_key)

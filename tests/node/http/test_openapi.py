@@ -144,6 +144,7 @@ def test_an_application_without_routes_has_a_valid_document():
     assert document([], version="0")["paths"] == {}
 
 
+@pytest.mark.slow
 def test_the_types_and_handlers_of_the_api_have_names_of_their_own():
     described = [routes for routes in API if routes.tag not in (APP_TAG, SERVER_TAG)]
     api = document([route for routes in described for route, _ in routes.handlers], version="0")

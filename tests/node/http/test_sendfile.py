@@ -171,6 +171,7 @@ async def test_a_disconnected_client_leaves_no_open_descriptor(files):
     assert files.routed == 0 and len(files.observed) >= 4
 
 
+@pytest.mark.slow
 async def test_a_client_that_reads_nothing_is_disconnected_and_a_slow_one_is_not(files, idle_clock):
     with open(files.folder / "large", "wb") as large:
         large.truncate(20 * 2**20)
@@ -215,6 +216,7 @@ async def test_a_file_shorter_than_announced_ends_the_connection(files):
                     await trio.sleep(0.01)
 
 
+@pytest.mark.slow
 async def test_a_shutdown_waits_for_files_that_are_being_sent(files):
     async with running_server(files.app, graceful_s=20) as running:
         stream = await running.connect()

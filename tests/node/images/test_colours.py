@@ -116,6 +116,7 @@ def test_an_hdr_heic_looks_like_its_sdr_version(tmp_path, curve, declared_in):
     assert difference(sdr_version(tmp_path), published(data, tmp_path)) < 3
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("curve", CURVES)
 @pytest.mark.parametrize("name", ["avif", "png"])
 def test_an_hdr_image_with_eight_bits_looks_like_its_sdr_version(tmp_path, curve, name):
@@ -179,6 +180,7 @@ def test_colour_conversion_keeps_grey_neutral():
         assert abs(red - green) < 0.004 and abs(blue - green) < 0.004
 
 
+@pytest.mark.slow
 def test_an_sdr_image_with_ten_bits_is_unchanged(tmp_path):
     """A high bit depth alone does not make an image HDR."""
     codes = [level / 255 for pixel in pixels_of(scene()) for level in pixel]

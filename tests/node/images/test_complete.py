@@ -110,6 +110,7 @@ def test_a_missing_cluster_in_a_jpeg_is_detected(form, byte):
     assert not is_accepted(without(whole, len(whole) // 2, 4096, byte))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", FORMS)
 @pytest.mark.parametrize("colour", [(0, 0, 0), (128, 128, 128), (255, 255, 255)])
 def test_flat_areas_of_a_jpeg_are_not_mistaken_for_missing_ones(form, colour):

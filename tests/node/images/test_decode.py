@@ -127,6 +127,7 @@ def test_an_image_with_exactly_the_maximum_number_of_pixels_is_accepted():
         decode(png_bomb(10_000, PIXELS_MAX // 10_000 + 1))
 
 
+@pytest.mark.slow
 def test_an_animation_with_too_many_frames_is_refused():
     with pytest.raises(ImageRefused, match="more than 1000 frames"):
         decode(animated("avif", FRAMES_MAX + 1))
@@ -169,6 +170,7 @@ def test_a_jpeg_with_too_many_scans_is_refused():
         decode(endless[:scan] + b"rubbish" + endless[scan:])  # decoders skip the inserted bytes
 
 
+@pytest.mark.slow
 def test_a_large_jpeg_is_decoded_at_reduced_size():
     original = decode(encode(photo(4_000, 1_000), "jpeg"))
     assert (original.width, original.height) == (4_000, 1_000)

@@ -28,6 +28,7 @@ def index(digests):
     return HashIndex(b"".join(build({kind: b"".join(found) for kind, found in digests.items()})))
 
 
+@pytest.mark.slow
 def test_exact_digests_are_found(index, digests):
     chance = random.Random(2)
     for kind, found in digests.items():
@@ -36,6 +37,7 @@ def test_exact_digests_are_found(index, digests):
         assert not any(index.has(kind, flipped(one, 1, chance)) for one in chance.sample(found, 50))
 
 
+@pytest.mark.slow
 def test_all_similar_hashes_are_found(index, digests):
     chance = random.Random(3)
     for distance in (0, 1, 16, DISTANCE_MAX):
@@ -57,6 +59,7 @@ def test_lists_without_perceptual_hashes_have_no_tables(digests):
     assert HashIndex(small).nearest((bytes(32),), DISTANCE_MAX) is None
 
 
+@pytest.mark.slow
 def test_damaged_files_are_rejected():
     whole = b"".join(build({"pdq": bytes(range(32))}))
     for data in (b"", whole[:20], whole[:-8], b"x" + whole[1:], whole[:1000]):

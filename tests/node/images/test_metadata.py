@@ -99,6 +99,7 @@ def test_caption_and_lens_are_found_and_damage_is_harmless(name):
         read_photo(bytes(damaged), probe.sniff(data))
 
 
+@pytest.mark.slow
 def test_decompression_is_bounded():
     huge = XMP + b" " * (32 << 20)
     for data in (jxl(b"xml ", huge), png("XML:com.adobe.xmp", huge)):

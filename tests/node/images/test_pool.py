@@ -93,6 +93,7 @@ async def test_derived_files_are_made_from_one_decoding(original, tmp_path):
             assert max(made.size) == min(edge, 2_500)
 
 
+@pytest.mark.slow
 async def test_a_refused_image_leaves_no_files_and_keeps_the_worker(original, tmp_path):
     async with open_pool(PoolSettings(workers=1)) as pool:
         for data in (b"<html></html>", b"", sample("png")[:500], png_bomb(12_000, 9_000)):
@@ -202,6 +203,7 @@ async def test_a_variant_over_the_file_size_limit_is_a_failed_attempt(original, 
         assert not (tmp_path / "out").exists()
 
 
+@pytest.mark.slow
 async def test_a_stopped_worker_is_ended_and_the_image_is_not_blamed(slow, tmp_path):
     async with open_pool(PoolSettings(workers=1, still_s=0.3)) as pool, trio.open_nursery() as nursery:
 
@@ -215,6 +217,7 @@ async def test_a_stopped_worker_is_ended_and_the_image_is_not_blamed(slow, tmp_p
 
 
 @pytest.mark.proof  # takes a minute
+@pytest.mark.release
 async def test_a_slow_worker_may_finish_on_a_busy_machine(slow, tmp_path):
     """The worker is stopped repeatedly. In total this takes longer than it may be stopped at a time."""
     stood_s, still_s = 0.0, 4.0
@@ -274,6 +277,7 @@ async def test_a_cancelled_call_ends_its_worker_and_leaves_no_files(slow, tmp_pa
         assert (pool.statistics().cancelled, pool.statistics().busy) == (1, 0)
 
 
+@pytest.mark.slow
 async def test_a_cancelled_call_in_the_queue_has_no_effect(slow, original, tmp_path):
     async with open_pool(PoolSettings(workers=1)) as pool, trio.open_nursery() as nursery:
         nursery.start_soon(pool.process, slow, tmp_path / "first")
@@ -315,6 +319,7 @@ async def test_a_worker_is_replaced_after_a_number_of_jobs(original, tmp_path):
         assert pool.statistics().started == 3
 
 
+@pytest.mark.slow
 async def test_a_missing_original_is_reported_and_the_image_is_not_blamed(tmp_path):
     async with open_pool(PoolSettings(workers=1)) as pool:
         with pytest.raises(WorkerHindered, match=r"^FileNotFoundError.*nowhere"):
@@ -453,6 +458,7 @@ async def test_a_job_can_get_its_own_worker(original, tmp_path):
         assert pool.statistics().started == 3
 
 
+@pytest.mark.slow
 async def test_the_canary_image_is_a_valid_picture(original, tmp_path):
     async with open_pool(PoolSettings(workers=1)) as pool:
         processed = await pool.process(original(good_picture()), tmp_path / "out")
@@ -461,6 +467,7 @@ async def test_the_canary_image_is_a_valid_picture(original, tmp_path):
         assert len(made.convert("RGB").getcolors()) > 16  # a real picture, not a plain area
 
 
+@pytest.mark.slow
 async def test_a_result_with_unexpected_file_names_is_rejected(original, tmp_path, monkeypatch):
     packages = tmp_path / "packages"
     packages.mkdir()
@@ -540,6 +547,7 @@ async def test_a_worker_ends_with_its_node(moment, slow, original, tmp_path):
     await until(lambda: has_ended(pid))
 
 
+@pytest.mark.slow
 async def test_workers_outlive_the_thread_pool(original, tmp_path):
     """The kernel sends the parent-death signal when the thread that started the worker ends, so this must be
     the thread of the event loop."""

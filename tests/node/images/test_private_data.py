@@ -201,6 +201,7 @@ def test_a_heic_keeps_its_auxiliary_pictures():
     assert SECRET.encode() not in clean
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", FORMATS)
 def test_damaged_files_are_refused_or_clean(name):
     data = with_private_data(name)

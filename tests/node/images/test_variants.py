@@ -166,6 +166,7 @@ def test_images_of_every_orientation_are_published_upright(make, name, orientati
                 assert near(colour_at(made, x, y), colour), (variant, format, x, y)
 
 
+@pytest.mark.slow
 def test_a_large_rotated_photo_is_published_upright(make):
     processed, picture = make(oriented(corners(3000, 2000), 6, "jpeg"))
     assert (processed.width, processed.height) == (3000, 2000)
@@ -342,6 +343,7 @@ def test_an_embedded_profile_of_srgb_changes_nothing(make):
     assert "icc_profile" not in picture("large").info
 
 
+@pytest.mark.slow
 def test_colour_has_its_full_resolution_where_that_is_visible(make):
     """Red letters on blue are blurred otherwise; nobody sees it in a photograph."""
     letters = Image.new("RGB", (640, 480), (20, 20, 200))

@@ -78,6 +78,7 @@ def test_invalid_responses_are_rejected(body):
         said_in(body, MakeVariants.RESULT)
 
 
+@pytest.mark.slow
 def test_jobs_are_processed_in_order_until_the_input_ends(tmp_path):
     (tmp_path / "good").write_bytes(sample("webp"))
     (tmp_path / "bad").write_bytes(b"no image")
@@ -92,6 +93,7 @@ def test_jobs_are_processed_in_order_until_the_input_ends(tmp_path):
     assert [type(answer) for answer in answers] == [Ready, Done, Refused, Done]
 
 
+@pytest.mark.slow
 def test_an_operating_system_error_ends_the_worker_with_its_own_exit_status(tmp_path):
     (tmp_path / "good").write_bytes(sample("webp"))
     into = tmp_path / "is a file"

@@ -2,6 +2,8 @@
 
 import time
 
+import pytest
+
 from node.membership.clock_check import compare_with_cluster, compare_with_data
 from tests.node.node_fixture import running
 
@@ -16,6 +18,7 @@ def test_a_clock_is_wrong_if_it_differs_from_the_cluster_or_is_older_than_the_da
     assert "2027-01-18" in compare_with_data(1_800_000_000, 1_800_000_000 + 3 * DAY_S)
 
 
+@pytest.mark.slow
 async def test_a_node_whose_clock_was_set_back_ends_no_session(tmp_path, monkeypatch):
     async with running(tmp_path / "node", "accounts.argon2_memory_kib=64") as node:
         ada = await node.sign_up("ada")

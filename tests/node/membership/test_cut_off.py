@@ -16,6 +16,7 @@ def is_uncertain(answer):
     return answer.headers.get(STALE) == "true" and answer.headers["Cache-Control"] == "no-store"
 
 
+@pytest.mark.release
 async def test_a_disconnected_node_lets_no_cache_store_data_that_may_be_deleted(tmp_path):
     async with running_cluster(tmp_path, "abc") as (a, b, c):
         ada = await a.node.sign_up("ada")

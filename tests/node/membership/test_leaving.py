@@ -33,6 +33,7 @@ def are_spread(leads):
     return len(leads) == 3 and min(leads.values()) > GROUPS // 5 and sum(leads.values()) == GROUPS
 
 
+@pytest.mark.release
 async def test_a_node_that_stops_or_has_no_space_leads_no_partition(tmp_path, monkeypatch):
     stuck, ended = set(), []
     leave = Rebalancer.leave

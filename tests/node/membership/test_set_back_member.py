@@ -12,6 +12,7 @@ from tests.node.cluster_fixture import READY_S
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_a_member_that_lacks_confirmed_writes_ends_with_advice(tmp_path, nursery):
     cluster = Cluster(tmp_path)
     await nursery.start(cluster.run)

@@ -19,7 +19,7 @@ from tests.node.operations.admin.test_majority_recovery import planned
 from tests.node.operations.backups.test_backup import NOW, PASSPHRASE, back_up, silent
 from tests.node.test_cluster import order, stopped
 
-pytestmark = pytest.mark.proof
+pytestmark = [pytest.mark.proof, pytest.mark.release]
 
 
 async def test_a_backup_under_load_restores_to_one_node_with_everything(tmp_path):

@@ -209,6 +209,7 @@ async def visit(node, ada, post):
     await ada.post_photo()
 
 
+@pytest.mark.slow
 async def test_closed_connections_and_their_requests_leave_no_cycles(node, ended_streams_are_forgotten):
     await check_cycles(node)
 

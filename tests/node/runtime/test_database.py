@@ -41,6 +41,7 @@ async def delayed_commits(services):
         pause.resume.set()
 
 
+@pytest.mark.slow
 async def test_a_read_waits_for_a_delayed_commit_until_a_timeout(tmp_path):
     async with node(tmp_path) as services:
         unread = services.engine.commits.uncommitted

@@ -45,6 +45,7 @@ def test_public_addresses(address, expected):
     assert is_public(address) is expected
 
 
+@pytest.mark.slow
 async def test_only_public_addresses_are_connected(tmp_path):
     server_tls, client_tls = certified(tmp_path, *NAMES)
     async with web_server(PAGES, server_tls) as server:

@@ -90,6 +90,7 @@ async def test_a_failure_of_the_application_is_a_response(method):
     assert head.startswith(b"HTTP/1.1 500") and bool(body) == (method == b"GET")
 
 
+@pytest.mark.slow
 async def test_nothing_follows_a_part_of_a_response(idle_clock):
     """The application gives up sending, and would go on with the next part."""
 

@@ -45,6 +45,7 @@ def framework():
     return app.url_map.bind("localhost")
 
 
+@pytest.mark.slow
 def test_every_path_finds_the_route_that_the_framework_finds(reads, framework):
     routes, compared = all_routes(), Counter()
     for route in routes:

@@ -370,6 +370,7 @@ def test_a_request_is_whole_only_if_its_end_is_certain(lines, body, expected):
     assert is_whole(GET % (b"/", lines) + body) is expected
 
 
+@pytest.mark.slow
 async def test_rejections_pause_new_requests_but_not_the_bodies_of_running_ones(tmp_path, monkeypatch):
     monkeypatch.setattr("node.server.http2.connection.PAUSE_PER_REJECTING", 10**9)
     monkeypatch.setattr("node.server.socket_watch.PAUSE_S_MAX", 60)

@@ -116,6 +116,7 @@ async def offer(rate, seconds, execute):
     return waits_s
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sustained", [5, 20, 50])
 async def test_five_times_the_sustained_rate_lets_no_write_time_out(sustained, autojump_clock):
     """A timeout would be `outcome_unknown`."""
@@ -129,6 +130,7 @@ async def test_five_times_the_sustained_rate_lets_no_write_time_out(sustained, a
     assert len(waits_s) >= 0.9 * sustained * 20 and max(waits_s) < WRITE_TIMEOUT_MS / 2000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("sustained", [30, 100])
 async def test_overload_is_rejected_early_although_some_writes_are_quick(sustained, autojump_clock):
     """Every fifth write finds an idle leader."""

@@ -158,6 +158,7 @@ def signed(person):
 
 
 @pytest.mark.proof
+@pytest.mark.release
 @pytest.mark.skipif(bool(MISSING), reason=f"not installed: {', '.join(MISSING)}; `make proofs` installs them")
 def test_real_clients_read_upload_seek_and_follow_events(tmp_path):
     certificate, clip = Certificate(tmp_path), large_video(tmp_path / "large.mp4")

@@ -95,6 +95,7 @@ async def test_head_returns_the_headers_of_get_without_a_body(node):
             assert head.headers["content-length"] == got.headers["content-length"] == str(len(got.body))
 
 
+@pytest.mark.slow
 async def test_responses_without_content_have_no_content_length(node):
     token = f"Authorization: Bearer {node.ada.access_token}"
     deleted = Answer(await ask(node, "DELETE /v1/sessions", token))
@@ -106,6 +107,7 @@ async def test_responses_without_content_have_no_content_length(node):
         assert not {"content-length", "content-type", "transfer-encoding"} & set(answer.headers)
 
 
+@pytest.mark.slow
 async def test_a_write_with_an_if_match_condition_is_refused(node):
     lines = [f"Authorization: Bearer {node.ada.access_token}", "Content-Type: application/json"]
     body = b'{"bio": "new"}'
@@ -117,6 +119,7 @@ async def test_a_write_with_an_if_match_condition_is_refused(node):
     assert answer.status == 200
 
 
+@pytest.mark.slow
 async def test_100_continue_is_sent_only_if_the_body_will_be_read(node):
     expects = ["Expect: 100-continue", "Content-Type: application/json"]
     token = f"Authorization: Bearer {node.ada.access_token}"

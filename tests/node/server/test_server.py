@@ -102,6 +102,7 @@ async def bare_early_answer(scope, receive, send):
         await send({"type": "http.response.body", "body": b"", "more_body": False})
 
 
+@pytest.mark.slow
 async def test_an_early_response_on_http2_ends_plain_hypercorn_but_not_this_server():
     assert KeyError in [
         type(error) for error in await run_plain_hypercorn(bare_early_answer, upload_past_the_answer)
@@ -149,6 +150,7 @@ async def test_a_websocket_works():
         assert running.server.statistics().failed_total == 0
 
 
+@pytest.mark.slow
 async def test_after_an_unread_body_the_connection_is_usable_or_closed():
     async with running_server(make_app()) as running:
         for size in (1, 1000, 100_000, 900_000):
@@ -178,6 +180,7 @@ async def send_until_broken(stream, size):
         await stream.send_all(b"x" * size)
 
 
+@pytest.mark.slow
 async def test_a_client_that_sends_no_body_gets_the_early_response():
     async with running_server(make_app()) as running:
         stream = await running.connect()
@@ -188,6 +191,7 @@ async def test_a_client_that_sends_no_body_gets_the_early_response():
         assert got.endswith(b"early")
 
 
+@pytest.mark.slow
 async def test_a_large_body_is_slowed_down_and_does_not_deadlock():
     app = make_app()
     taken, go = [], trio.Event()
@@ -246,6 +250,7 @@ async def test_connections_are_counted_and_limited():
         await get_ok(running)
 
 
+@pytest.mark.slow
 async def test_slow_headers_and_idle_connections_are_closed(idle_clock):
     async with running_server(make_app(), header_s=0.3, idle_s=0.6) as running:
         stream = await running.connect()
@@ -322,6 +327,7 @@ async def test_invalid_requests_get_an_error_and_the_server_continues(raw):
         assert running.server.statistics().failed_total == 0
 
 
+@pytest.mark.slow
 async def test_a_shutdown_waits_for_running_requests_and_closes_idle_connections():
     app = make_app()
     async with running_server(app, graceful_s=20) as running:

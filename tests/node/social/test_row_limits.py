@@ -192,6 +192,7 @@ def test_media_of_older_releases_never_use_up_the_room(network, ann, monkeypatch
     assert not network.dead_letters()
 
 
+@pytest.mark.slow
 def test_a_post_with_many_mentions_in_caption_and_comments_is_deleted(network, ann):
     people = [network.sign_up(f"person{number}") for number in range(NOTIFIED_MAX)]
     post = network.post(ann)
@@ -266,6 +267,7 @@ def test_many_temporary_media_expire_together(network, ann):
     assert not any(media.get(network.rows, ann, media_id) for media_id in uploads)
 
 
+@pytest.mark.slow
 def test_an_account_with_everything_at_its_limits_is_deleted(network, ann):
     """`delete_account` itself deletes what is limited to some hundred rows. Topics have no upper limit."""
     later = network.now + 10**9

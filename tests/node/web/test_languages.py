@@ -120,6 +120,7 @@ def test_spreadsheets_get_the_separator_of_their_language():
     assert [usual_form(tag) for tag in ("en-GB", "ja", "de", "pt-BR")] == 2 * ["comma"] + 2 * ["semicolon"]
 
 
+@pytest.mark.slow
 async def test_a_partial_language_works_everywhere(tmp_path, service, soon):  # noqa: F811
     texts = {
         "home": "Início", "now": "agora", "cancel": "{x}", "did_follow": "Agora {name} segue você",

@@ -1,10 +1,13 @@
 """A site that only its members can read."""
 
+import pytest
+
 from tests.node.features.sign_up.test_pages import admin_visitor
 from tests.node.node_fixture import picture
 from tests.node.web.visitors import Visitor
 
 
+@pytest.mark.slow
 async def test_visitors_of_a_closed_club_see_no_photos(node):
     ada = await node.sign_up("ada")
     post = await ada.post_photo(picture())

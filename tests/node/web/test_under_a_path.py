@@ -82,6 +82,7 @@ async def test_every_address_in_a_page_begins_with_the_path(site):
         assert (await ask("GET", address)).status_code == 200
 
 
+@pytest.mark.slow
 async def test_the_path_without_a_trailing_slash_redirects_to_the_home_page(tmp_path):
     async with running(tmp_path / "node", f"http.public_url={PUBLIC}") as node:
         answer = await node.http.get(ROOT, headers=HTML)
@@ -94,6 +95,7 @@ async def test_after_signing_in_users_return_to_the_requested_page(site):
     assert answer.headers["Location"] == f"{ROOT}/sign-in?next=%2Fsettings"
 
 
+@pytest.mark.slow
 def test_the_path_of_a_page_is_not_mistaken_for_the_path_of_the_site():
     """Add the first word of a new page's path to LATER_PATHS."""
     sources = "".join(file.read_text() for file in WEB.parent.rglob("*.py"))
@@ -101,6 +103,7 @@ def test_the_path_of_a_page_is_not_mistaken_for_the_path_of_the_site():
     assert len(set(routes)) > 15 and set(routes) - {"metrics"} <= {*OWN_PATHS, *LATER_PATHS}
 
 
+@pytest.mark.slow
 async def test_a_site_can_stay_below_the_path_of_a_later_page(tmp_path):
     async with running(tmp_path / "node", "http.public_url=https://example.org/stories") as node:
         for path in ("/stories/sign-up", "/sign-up", "/stories/"):

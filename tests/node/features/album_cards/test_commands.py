@@ -1,5 +1,7 @@
 """Cards on the state machine: their days, their samples, and what deletions leave behind."""
 
+import pytest
+
 from node.features.album_access.rows import AlbumPhotoMore
 from node.features.album_cards.reads import card_photos, site_candidates
 from node.features.albums.card_commands import DAY_MS, SAMPLE_MAX
@@ -47,6 +49,7 @@ def test_each_day_has_one_card_until_its_photos_are_gone(network, ann, bob):
     assert not site_candidates(network.rows) and not rows_with(network.rows, album.id)
 
 
+@pytest.mark.slow
 def test_neither_hidden_nor_removed_photos_empty_a_card(network, ann, bob, cat):
     album = Shared(network, ann, bob, "")
     of_ann = upload(album, ann)

@@ -47,6 +47,7 @@ def test_photos_that_came_or_went_meanwhile_do_no_harm(network, ann, bob):
     assert order(network, ann, album) == [3, 1, 2]
 
 
+@pytest.mark.slow
 def test_a_full_album_is_sorted_in_one_command(network, ann):
     album, media = network.run(ann, CreateAlbum(ann, AlbumChoices(title="Walk"))), range(1, PHOTOS_MAX + 1)
     for start in range(0, PHOTOS_MAX, ADDED_MAX):

@@ -113,6 +113,7 @@ async def test_photos_sent_in_messages_are_in_the_archive_of_their_sender_alone(
     assert not [name for name in found.namelist() if name.endswith(".jpg")]
 
 
+@pytest.mark.slow
 async def test_many_comments_have_a_document_of_their_own(node, monkeypatch):
     monkeypatch.setattr(documents, "COMMENTS_MAX", 2)
     ada = await node.sign_up("ada")
@@ -126,6 +127,7 @@ async def test_many_comments_have_a_document_of_their_own(node, monkeypatch):
     assert [one["text"] for one in everything] == ["No. 2", "No. 1", "No. 0"]
 
 
+@pytest.mark.slow
 async def test_a_download_continues_where_it_was_interrupted(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await ada.post_photo()
@@ -145,6 +147,7 @@ async def test_a_download_continues_where_it_was_interrupted(node):
     assert await ada.call("GET", "/v1/archives") == {"archives": []}
 
 
+@pytest.mark.slow
 async def test_a_persons_data_without_the_names_of_others_who_reported_them(node):
     ada = await node.sign_up("ada")
     await ada.post_photo()

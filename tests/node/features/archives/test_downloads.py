@@ -3,6 +3,7 @@ only their ends."""
 
 from datetime import datetime
 
+import pytest
 import trio
 
 from node.features.archives import bundle_checksums
@@ -30,6 +31,7 @@ def test_which_checksums_a_range_contains():
             assert list(bundle.checksummed(start, length)) == expected, (start, length)
 
 
+@pytest.mark.slow
 async def test_each_file_is_read_once_for_all_requests(node, monkeypatch):
     reads = []
     crc32 = bundle_checksums.file_crc32

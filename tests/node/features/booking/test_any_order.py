@@ -2,6 +2,7 @@
 
 from functools import cache
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -25,6 +26,7 @@ def network():
     return MediaNetwork()
 
 
+@pytest.mark.slow
 @settings(max_examples=40, deadline=None)
 @given(st.integers(1, 6), st.booleans(), STEPS)
 def test_any_sequence_of_actions_keeps_the_rules(seats, is_drawn, steps):

@@ -2,6 +2,7 @@
 
 from datetime import UTC, datetime, timedelta
 
+import pytest
 import trio
 
 from tests.node.features.answers import problem
@@ -41,6 +42,7 @@ async def test_nobody_asks_for_more_seats_than_an_event_has(node):
     problem(await ada.ask("POST", f"{path}/reservations", json=wanted), 422, "invalid_field")
 
 
+@pytest.mark.slow
 async def test_from_an_event_to_the_door(node):
     ada, bob, cem = [await node.sign_up(name) for name in ("ada", "bob", "cem")]
     event = await ada.call("POST", EVENTS, json=new_event(seats=2, per_account=2))
@@ -87,6 +89,7 @@ async def test_from_an_event_to_the_door(node):
         assert len((await user.call("GET", f"{EVENTS}?list={name}"))["events"]) == count
 
 
+@pytest.mark.slow
 async def test_a_plan_of_seats(node):
     ada, bob = [await node.sign_up(name) for name in ("ada", "bob")]
     plan = [{"label": "A", "seats": ["1", "2", "", "3"], "blocked": ["2"]}, {"label": "B", "seats": ["1"]}]
@@ -114,6 +117,7 @@ async def test_booking_ends_when_a_postponed_event_starts(node):
     assert changed["closes_at"].startswith("2031-01-01")
 
 
+@pytest.mark.slow
 async def test_a_draw_and_an_event_that_opens_later(node):
     ada, bob = [await node.sign_up(name) for name in ("ada", "bob")]
     soon = datetime.now(UTC) + timedelta(seconds=60)

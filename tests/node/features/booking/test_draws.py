@@ -4,6 +4,8 @@ import re
 from hashlib import sha256
 from pathlib import Path
 
+import pytest
+
 from node.features.booking.draw_commands import HoldDraw, draw_rank, drawn_entries
 from node.features.booking.rows import WAITING_LIST
 from tests.node.features.booking.booking_fixture import HOUR_MS, SECRET, Box
@@ -12,6 +14,7 @@ from tests.node.social.social_fixture import refused
 DOCS = Path(__file__).parents[4] / "docs/developers/booking.md"
 
 
+@pytest.mark.slow
 def test_seats_are_drawn_and_the_rest_waits_in_order(network, ann):
     people = [network.sign_up(f"guest{number}") for number in range(900)]
     box = Box(network, ann, seats=20, sale="draw", opens_ms=network.now + HOUR_MS)

@@ -28,6 +28,7 @@ async def calendar(user, path):
     return dict(line.split(":", 1) for line in text.replace("\r\n ", "").splitlines())
 
 
+@pytest.mark.slow
 async def test_each_move_raises_the_sequence(node):
     ada = await node.sign_up("ada")
     path = f"{EVENTS}/{(await ada.call('POST', EVENTS, json=WALK | END))['id']}"

@@ -195,6 +195,7 @@ def test_somebody_who_is_deleted_while_booking_leaves_nothing(network, ann, bob)
     assert box.attendee(bob) is None and box.sale.used == 0
 
 
+@pytest.mark.slow
 def test_an_ended_event_tells_everybody_and_leaves_no_rows(network, ann, bob, cat):
     box = Box(network, ann, seats=300, per_account=20)
     people = [network.sign_up(f"guest{number}") for number in range(300)]

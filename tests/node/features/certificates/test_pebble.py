@@ -98,6 +98,7 @@ def serving(address, answer, tls=None):
             server.shutdown()
 
 
+@pytest.mark.release
 def test_a_node_gets_renews_and_replaces_its_certificate_while_a_client_stays(tmp_path):
     key = "c2VjcmV0LW9mLXRoZS1jZXJ0aWZpY2F0ZS1hdXRob3JpdHk"
     (tmp_path / "eab").write_bytes(b"\xef\xbb\xbf" + key.encode() + b"=\r\n")
@@ -149,6 +150,7 @@ def test_failures_name_their_cause_and_keep_the_old_certificate(tmp_path):
         assert site.serial() == first
 
 
+@pytest.mark.release
 def test_the_advice_of_the_ca_brings_a_renewal_forward(tmp_path):
     """This version of pebble gives no advice, so a second server adds it to the directory."""
     window = {"start": "2000-01-01T00:00:00Z", "end": "2000-01-02T00:00:00Z"}
@@ -188,6 +190,7 @@ def test_the_terms_are_shown_before_they_are_accepted(tmp_path):
         assert "accounts in memory" not in ca.log.read_text()
 
 
+@pytest.mark.release
 def test_three_nodes_share_one_certificate_and_survive_the_death_of_the_orderer(tmp_path):
     sites, killed = [], []
 

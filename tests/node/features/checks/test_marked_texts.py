@@ -119,6 +119,7 @@ def test_every_text_is_marked_or_declared_private(fields):
     assert PRIVATE - {*unmarked, *unmarked.values()} == set(), "these are marked, or do not exist"
 
 
+@pytest.mark.slow
 async def test_every_marked_text_is_compared_with_the_forbidden_words(caller, marked):
     for field in marked:
         assert await refusal(caller, field.command("lovely")) is None, field
@@ -133,6 +134,7 @@ async def test_every_marked_text_is_compared_with_the_forbidden_words(caller, ma
             assert await refusal(caller, doubtful) == "text_not_allowed", field
 
 
+@pytest.mark.slow
 async def test_every_marked_text_needs_the_new_terms_when_it_changes(caller, marked):
     await publish_version(Caller(caller.node, is_operator=True), "terms", "Be kind.", important=True)
     for field in marked:
@@ -143,6 +145,7 @@ async def test_every_marked_text_needs_the_new_terms_when_it_changes(caller, mar
             await caller.check(field.command("lovely"), stored)
 
 
+@pytest.mark.slow
 async def test_links_count_in_every_text_that_is_marked_for_it(caller, marked):
     for field in marked:
         code = await refusal(caller, field.command("https://a.example https://b.example"))
@@ -165,6 +168,7 @@ def test_only_commands_with_marked_texts_count_by_their_type(marked):
     assert counted <= {field.path[0] for field in marked}, "call `use_allowance` in the action"
 
 
+@pytest.mark.slow
 def test_no_function_sends_a_marked_text_past_the_caller(marked):
     commands, senders = {field.path[0].__name__ for field in marked}, set()
     for path in sources("node/**/*.py"):

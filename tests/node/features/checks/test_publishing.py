@@ -2,6 +2,8 @@
 
 from base64 import b64encode
 
+import pytest
+
 from tests.node.features.checks.test_site_checks import queue
 from tests.node.node_fixture import picture, running
 
@@ -42,6 +44,7 @@ def upload(user, path, colour, name="photo.jpg", **fields):
     return user.ask("POST", path, files={"photo": (name, picture((colour, 0, 0)), "image/jpeg")}, data=fields)
 
 
+@pytest.mark.slow
 async def test_titles_names_and_descriptions_obey_words_and_terms(node):
     ann, bob = await node.sign_up("ann"), await node.sign_up("bob")
     await bob.follow(ann)
@@ -77,6 +80,7 @@ async def test_titles_names_and_descriptions_obey_words_and_terms(node):
     assert await statuses_of("splendid") == {403}
 
 
+@pytest.mark.slow
 async def test_unchanged_texts_keep_nobody_from_changing_settings_or_deleting(node):
     ann = await node.sign_up("ann")
     profile = {"display_name": "Awful Ann", "bio": "awful"}
@@ -97,6 +101,7 @@ async def test_unchanged_texts_keep_nobody_from_changing_settings_or_deleting(no
     await ann.call("DELETE", f"{EVENTS}/{event['id']}")
 
 
+@pytest.mark.slow
 async def test_a_photo_counts_once_and_a_refused_one_is_not_stored(tmp_path):
     async with running(tmp_path, NEW_ACCOUNTS, "moderation.new_account_posts=3") as node:
         ann = await node.sign_up("ann")
@@ -113,6 +118,7 @@ async def test_a_photo_counts_once_and_a_refused_one_is_not_stored(tmp_path):
         assert picture((50, 0, 0)) in stored and picture((200, 0, 0)) not in stored
 
 
+@pytest.mark.slow
 async def test_a_first_message_counts_once_and_a_refused_one_opens_no_conversation(tmp_path):
     async with running(tmp_path, NEW_ACCOUNTS, "moderation.new_account_links=1") as node:
         ann, bob = await node.sign_up("ann"), await node.sign_up("bob")
@@ -126,6 +132,7 @@ async def test_a_first_message_counts_once_and_a_refused_one_opens_no_conversati
         assert [await code(ann, "POST", path, link) for _ in range(2)] == [None, "new_account_limit"]
 
 
+@pytest.mark.slow
 async def test_names_that_only_look_forbidden_fail_no_photo_and_no_plan(node):
     ann = await node.sign_up("ann")
     await forbid(node, "ass")
@@ -144,6 +151,7 @@ async def test_admins_can_give_out_a_forbidden_name(node):
     assert (await node.admin.post("/v1/admin/accounts", json=account)).is_success
 
 
+@pytest.mark.slow
 async def test_the_description_of_an_upload_holds_whatever_shows_it(node):
     ann = await node.sign_up("ann")
     earlier, other = await new_medium(node, ann, "doubtful"), await new_medium(node, ann)
@@ -167,6 +175,7 @@ async def test_only_the_added_links_of_an_event_count(tmp_path):
         assert await code(ann, "PATCH", path, {"text": "Map: https://b.example"}) == "new_account_limit"
 
 
+@pytest.mark.slow
 async def test_a_page_explains_a_refused_text(node):
     ann = await node.sign_up("ann")
     words = {"words": [{"entry": "awful", "action": "reject", "message": "Be <kind>."}]}

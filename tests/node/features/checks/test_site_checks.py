@@ -101,6 +101,7 @@ async def test_moderators_decide_about_the_photo_of_a_guest(tmp_path):
         assert photo["name"] == "Eve" and photo["state"] == "shown"
 
 
+@pytest.mark.slow
 async def test_files_without_hashes_make_no_list(tmp_path):
     async with running(tmp_path / "node") as node:
         for text in ("", "nothing\n", "\0\1\2", "[" * 100_000):
@@ -110,6 +111,7 @@ async def test_files_without_hashes_make_no_list(tmp_path):
         assert answer.json()["code"] == "invalid_field"
 
 
+@pytest.mark.slow
 async def test_texts_with_forbidden_words(tmp_path):
     words = [{"entry": "bad*"}, {"entry": "worse", "action": "reject", "message": "Please be kind."}]
     async with running(tmp_path / "node") as node:
@@ -214,6 +216,7 @@ def response(body, status="200 OK"):
     return f"HTTP/1.1 {status}\r\nContent-Length: {len(data)}\r\nConnection: close\r\n\r\n".encode() + data
 
 
+@pytest.mark.slow
 async def test_a_program_of_the_operator_looks_at_new_photos(tmp_path, monkeypatch):
     monkeypatch.setattr("node.features.checks.classifier.RETRY_DELAY_MS", 50)
     nudity = {"findings": [{"category": "Nudity", "text": 0.97}]}

@@ -191,6 +191,7 @@ async def audiences_of(user, post):
     return [comment.get("audience") for comment in reversed(comments)]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("audience", ["followers", "close_friends", "me", "everyone"])
 async def test_apps_reply_with_the_visibility_that_they_see(node, audience):
     ada = await node.sign_up("ada")

@@ -15,6 +15,7 @@ from tests.node.web.visitors import Elements, Visitor, csrf_of
 VIDEO = b"\0\0\0\x18ftypmp42\0\0\0\0mp42isom" + bytes(100)
 
 
+@pytest.mark.slow
 async def test_an_entry_changes_until_the_closing_and_its_consent_at_any_time(node):
     host, ada, contest = await club(node)
     first = await enter(ada, contest, " Still\nwater ", public="true")
@@ -37,6 +38,7 @@ async def test_an_entry_changes_until_the_closing_and_its_consent_at_any_time(no
     assert (await ada.ask("GET", path)).status_code == 404 and len(await uploads_of(ada)) == 1
 
 
+@pytest.mark.slow
 async def test_a_refusal_names_its_cause_and_leaves_no_upload(node):
     _, ada, contest = await club(node)
     words = {"words": [{"entry": "villain", "action": "reject"}]}
@@ -57,6 +59,7 @@ async def test_a_refusal_names_its_cause_and_leaves_no_upload(node):
     assert len(await uploads_of(ada)) == 1
 
 
+@pytest.mark.slow
 async def test_uploads_and_copies_count_against_the_quota(tmp_path):
     async with running(tmp_path, f"media.account_bytes_max={5 * len(picture()) // 2}") as node:
         _, ada, contest = await club(node)
@@ -66,6 +69,7 @@ async def test_uploads_and_copies_count_against_the_quota(tmp_path):
         assert "quota_reached" in (await send_entry(ada, contest, "Snow")).text
 
 
+@pytest.mark.slow
 async def test_a_retry_gets_the_entry_that_took_the_last_place(node):
     _, ada, contest = await club(node, entry_limit=1)
     request = {"files": {"photo": ("a.jpg", picture())}, "headers": {"Idempotency-Key": "one"}}
@@ -80,6 +84,7 @@ async def test_a_retry_gets_the_entry_that_took_the_last_place(node):
     assert len(await uploads_of(ada)) == len(await entries_of(ada, contest)) == 1
 
 
+@pytest.mark.slow
 async def test_the_forms_work_without_scripts(node):
     host, ada, contest = await club(node, classes=["Novice", "Open"])
     page = contest.removeprefix("/v1")
@@ -147,6 +152,7 @@ async def test_the_limit_and_the_deadline_hold_under_races_at_three_nodes(tmp_pa
         assert len(await uploads_of(ada)) == len(await entries_of(ada, contest)) == 2
 
 
+@pytest.mark.slow
 async def test_a_replacement_that_may_still_fail_leaves_the_entry_as_it_is(node, monkeypatch):
     ada = await node.sign_up("ada")
     contest = await new_contest(ada)
@@ -161,6 +167,7 @@ async def test_a_replacement_that_may_still_fail_leaves_the_entry_as_it_is(node,
     assert (await ada.ask("GET", entry["photo_url"])).content == before
 
 
+@pytest.mark.slow
 async def test_only_another_photo_ends_a_disqualification(node):
     ada = await node.sign_up("ada")
     contest = await new_contest(ada)

@@ -43,6 +43,7 @@ async def put(user, contest, *lines, **fields):
     return (await user.ask("PUT", f"{contest}/marks", json={"marks": lines, **fields})).status_code
 
 
+@pytest.mark.slow
 async def test_each_judge_of_a_panel_has_their_own_sheet(node):
     ada, ben, contest, [swan] = await closed_contest(node, ["Swan"], half_marks=True, mark_min=0)
     jo, kim = await add_judge(ada, contest), await add_judge(ada, contest, "Kim")
@@ -70,6 +71,7 @@ async def test_each_judge_of_a_panel_has_their_own_sheet(node):
     assert await marks_of(ada, contest, judge_id=jo["id"]) == [(None, "Soft", True)]
 
 
+@pytest.mark.slow
 async def test_a_bad_change_saves_nothing_and_an_empty_ballot_fixes_no_terms(node):
     ada, _, contest, [first, second, dropped] = await closed_contest(node)
     await forbid(node, "casino")
@@ -88,6 +90,7 @@ async def test_a_bad_change_saves_nothing_and_an_empty_ballot_fixes_no_terms(nod
     assert await put(ada, contest, good) == 409
 
 
+@pytest.mark.slow
 async def test_a_ballot_is_secret_and_only_for_the_entries_of_others(node):
     cyd = await node.sign_up("cyd")
     ada, ben, contest, entries = await closed_contest(node, judging="members", ballot_percent=50)
@@ -110,12 +113,14 @@ async def test_a_ballot_is_secret_and_only_for_the_entries_of_others(node):
     assert sorted(entry["id"] for entry in page["entries"] + rest["entries"]) == sorted(entries)
 
 
+@pytest.mark.slow
 async def test_voters_begin_at_different_entries(node):
     voters = [await node.sign_up(f"voter{number}") for number in range(16)]
     _, _, contest, _ = await closed_contest(node, judging="members")
     assert len({(await voter.call("GET", f"{contest}/marks"))["entries"][0]["id"] for voter in voters}) > 1
 
 
+@pytest.mark.slow
 async def test_a_judge_marks_without_scripts(node, capsys):
     ada, _, contest, entries = await closed_contest(node)
     jo = await add_judge(ada, contest)

@@ -3,9 +3,13 @@
 from io import BytesIO
 from zipfile import ZipFile
 
+import pytest
+
 from tests.node.features.contests.clubs import enter, mark, new_contest
 from tests.node.features.contests.test_marking import add_judge, closed_contest, forbid, marks_of
 from tests.node.web.visitors import Elements, Visitor
+
+pytestmark = pytest.mark.slow
 
 
 def unpacked(answer):

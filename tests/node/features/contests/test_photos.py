@@ -75,6 +75,7 @@ def test_a_noisy_file_needs_no_parts(tmp_path, monkeypatch):
     assert len(fitted(tmp_path, saved(noise, "PNG"))) <= derived.PART_BYTES
 
 
+@pytest.mark.slow
 async def test_a_copy_keeps_crop_and_cover_and_outlives_its_post(node):
     host, ada, contest = await club(node)
     post = await ada.post_photo()
@@ -98,6 +99,7 @@ async def test_a_copy_keeps_crop_and_cover_and_outlives_its_post(node):
         assert (await node.http.get(url)).status_code == 401
 
 
+@pytest.mark.slow
 async def test_the_post_is_locked_until_the_contest_is_deleted(node):
     host, ada, contest = await club(node)
     await enter(ada, contest, "Rain")
@@ -123,6 +125,7 @@ async def test_the_post_is_locked_until_the_contest_is_deleted(node):
         await ada.call(method, target, json=body)
 
 
+@pytest.mark.slow
 async def test_deleting_the_post_withdraws_the_entry_and_spares_an_album(node):
     _, ada, contest = await club(node, entry_limit=1)
     await enter(ada, contest, "Rain", picture())

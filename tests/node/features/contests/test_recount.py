@@ -59,7 +59,7 @@ def random_contest(network, chance, organiser, members, season):
 
 
 @pytest.mark.parametrize(
-    "seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.slow) for seed in range(2, 40))]
+    "seed", [0, 1, *(pytest.param(seed, marks=pytest.mark.release) for seed in range(2, 40))]
 )
 def test_results_and_league_equal_a_recount(network, ann, seed):
     chance, members = Random(seed), [network.sign_up(f"member{number}") for number in range(8)]

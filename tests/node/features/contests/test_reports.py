@@ -21,6 +21,7 @@ async def decide(node, case, action):
     await node.settled()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("action", "status"), [("hide", 404), ("remove", 404), ("sensitive", 200)])
 async def test_moderators_see_the_entry_and_the_reporter_gets_no_answer(node, action, status):
     host, ada, contest = await club(node, judging="members")
@@ -46,6 +47,7 @@ async def test_moderators_see_the_entry_and_the_reporter_gets_no_answer(node, ac
     assert not await open_cases(node)
 
 
+@pytest.mark.slow
 async def test_a_judge_reports_once_through_the_form(node):
     host, ada, contest = await club(node)
     entry = await enter(ada, contest, "Rain")

@@ -35,6 +35,7 @@ async def judged(ada, ben, cyd, **fields):
     return contest, swan, duck
 
 
+@pytest.mark.slow
 async def test_results_are_secret_until_published_and_so_are_corrections(node):
     ada, ben, cyd = await members(node)
     contest, swan, duck = await judged(ada, ben, cyd)
@@ -56,6 +57,7 @@ async def test_results_are_secret_until_published_and_so_are_corrections(node):
     assert (len(await news(ben)), (await news(cyd))[0][0]) == (1, "contest_corrected")
 
 
+@pytest.mark.slow
 async def test_results_follow_consent_blocks_and_the_settings_of_accounts(node):
     ada, ben, cyd = await members(node)
     contest, swan, duck = await judged(ada, ben, cyd)
@@ -81,6 +83,7 @@ async def test_results_follow_consent_blocks_and_the_settings_of_accounts(node):
     assert (await node.http.get(duck["photo_url"])).status_code == 404
 
 
+@pytest.mark.slow
 async def test_a_suspension_costs_neither_the_season_nor_a_published_result(node):
     ada, ben, cyd = await members(node)
     contest, *_ = await judged(ben, ben, cyd)
@@ -96,6 +99,7 @@ async def test_a_suspension_costs_neither_the_season_nor_a_published_result(node
     assert "has the results" in answer.text
 
 
+@pytest.mark.slow
 async def test_an_outdated_score_sheet_returns_what_it_replaces(node):
     ada, ben, cyd = await members(node)
     contest, swan, _ = await judged(ada, ben, cyd)
@@ -105,6 +109,7 @@ async def test_an_outdated_score_sheet_returns_what_it_replaces(node):
     assert (old["mark"], old["comment"]) == (19, "On second thought")
 
 
+@pytest.mark.slow
 async def test_a_group_has_its_own_contest_and_voters(node):
     ada, ben, cyd = await members(node)
     group = await new_group(node, ada, ben, joining="open")
@@ -140,6 +145,7 @@ async def test_a_group_has_its_own_contest_and_voters(node):
     assert [await code_of(ada, method, contest) for method in ("GET", "DELETE")] == ["not_found"] * 2
 
 
+@pytest.mark.slow
 async def test_suspended_accounts_neither_win_nor_vote_and_moderators_delete_contests(node):
     ada, ben, cyd = await members(node)
     contest = await new_contest(ada, judging="members")
@@ -166,6 +172,7 @@ async def test_a_contest_closes_at_its_deadline(node, monkeypatch):
     assert (await ada.call("GET", later))["state"] == "open"
 
 
+@pytest.mark.slow
 async def test_a_season_through_its_forms(node):
     ada, ben = await members(node, "ada ben")
     async with Visitor(node) as browser:

@@ -397,6 +397,7 @@ def secure_sign_in(network, user):
     network.run(user, QueueMail(user, "ada@example.org", LETTER, 10**9))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("settled", [False, True])
 def test_deleted_accounts_leave_no_rows(settled):
     network = MediaNetwork()
@@ -500,6 +501,7 @@ def test_a_repeated_deletion_changes_nothing():
     assert not network.working_partitions()
 
 
+@pytest.mark.slow
 def test_an_account_with_many_followers_is_deleted_in_limited_pieces():
     """The account has 500 followers and follows 500 users. The partition asserts the limit of each apply, and
     other commands can run between the pieces."""

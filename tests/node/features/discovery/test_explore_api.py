@@ -64,6 +64,7 @@ async def node_call(node, path):
     return answer.json()
 
 
+@pytest.mark.slow
 async def test_the_ranked_feed_explains_itself_and_is_remembered(node):
     ada, bob, cleo = [await node.sign_up(name) for name in ("ada", "bob", "cleo")]
     for other in bob, cleo:

@@ -74,6 +74,7 @@ async def test_a_node_that_joins_finds_what_was_there_before(tmp_path):
         assert await captions(here, "later") == []
 
 
+@pytest.mark.slow
 async def test_the_words_of_a_deleted_account_leave_the_disk(tmp_path, monkeypatch):
     monkeypatch.setattr(index, "SCRUB_REST_RATIO", 0)
     async with running(tmp_path / "node") as node:

@@ -149,6 +149,7 @@ def test_short_feeds(people):
     assert reader.why(own).position == 1
 
 
+@pytest.mark.slow
 def test_the_order_is_sensible_in_a_simulated_history():
     """A reader follows 60 people, likes most of what a few of them post, and looks once a day. Of the first
     20 posts of the ranked feed, more are by these people than of the newest 20, and none is much older."""

@@ -109,6 +109,7 @@ async def test_pages_of_results_are_full_whatever_is_hidden(tmp_path, monkeypatc
         assert seen == shown and max(sizes) == 2, "a request reads a limited number of posts"
 
 
+@pytest.mark.slow
 async def test_hashtags_are_followed_and_moderated(tmp_path):
     async with running(tmp_path / "node") as node:
         ada, bob, mod = [await node.sign_up(name) for name in ("ada", "bob", "mod")]

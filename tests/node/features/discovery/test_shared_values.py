@@ -10,6 +10,8 @@ from tests.node.features.discovery.test_search import captions, until
 from tests.node.node_fixture import picture
 from tests.node.web.visitors import Visitor
 
+pytestmark = pytest.mark.slow
+
 PAGES = ("/explore", "/explore?q=dusk", "/tags/dusk", "/community")
 LISTS = ("/v1/explore", "/v1/explore/people", "/v1/search?q=dusk", "/v1/tags/dusk/posts", "/v1/community")
 

@@ -62,6 +62,7 @@ async def answers(member, reader):
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_partial_nodes_answer_as_before(tmp_path, monkeypatch):
     for module, name in ((search, "POPULAR_MAX"), (tag_posts, "MOST_LIKED_OF"), (tag_posts, "RELATED_POSTS")):
         monkeypatch.setattr(module, name, 4)

@@ -70,6 +70,7 @@ def site():
     return Site()
 
 
+@pytest.mark.slow
 def test_500_new_accounts_cannot_bring_a_post_into_trends(site):
     ann, bob, *others = site.people
     honest, pushed = site.post(ann, "#dusk"), site.post(bob)

@@ -6,6 +6,8 @@ from cluster.members import meta_rows
 from tests.node.features.federation.peers import actor_of, federating, now
 from tests.node.features.federation.test_inbox import conversations
 
+pytestmark = pytest.mark.slow
+
 
 async def mentioned(node, peer):
     """Return a member, an author whom she follows, and his public text that names her."""

@@ -27,6 +27,7 @@ async def until(condition):
             await trio.sleep(0.02)
 
 
+@pytest.mark.slow
 async def test_a_block_hides_a_server_until_it_ends(site):
     node, peer, other = site
     ada, sam, kim = await node.sign_up("ada"), peer.actor("sam"), other.actor("kim")
@@ -153,6 +154,7 @@ async def test_an_import_names_what_it_skips(site):
     assert (rule["domain"], rule["level"], rule["rejects_media"]) == ("a.example", "limit", True)
 
 
+@pytest.mark.slow
 async def test_the_check_names_the_step_that_fails(site):
     node, peer, _ = site
     sam = peer.actor("sam", outbox=None)
@@ -171,6 +173,7 @@ async def test_the_check_names_the_step_that_fails(site):
     assert await last_step(sam.handle) == ("rule", False)
 
 
+@pytest.mark.slow
 async def test_unused_posts_and_accounts_expire_and_can_come_again(tmp_path, monkeypatch):
     monkeypatch.setattr(upkeep, "EXPIRY_INTERVAL_S_MAX", 0.05)
     async with federating(tmp_path) as (node, peer):
@@ -196,6 +199,7 @@ async def test_unused_posts_and_accounts_expire_and_can_come_again(tmp_path, mon
         assert (await ada.feed())[0]["like_count"] == 1
 
 
+@pytest.mark.slow
 async def test_the_page_of_a_server_shows_why_deliveries_fail(site):
     node, peer, _ = site
     ada, sam = await node.sign_up("ada"), peer.actor("sam")

@@ -42,6 +42,7 @@ async def assert_all_signed(node, peer):
             assert signatures.matches(request, key["publicKeyPem"])
 
 
+@pytest.mark.slow
 async def test_a_follower_gets_a_post_its_edit_and_its_deletion(site):
     node, peer, other = site
     ada, sam = await followed(node, peer)
@@ -59,6 +60,7 @@ async def test_a_follower_gets_a_post_its_edit_and_its_deletion(site):
     assert other.requests == []
 
 
+@pytest.mark.slow
 async def test_reactions_go_to_the_remote_author_and_are_undone_by_id(site):
     node, peer, _ = site
     ada, sam = await node.sign_up("ada"), peer.actor("sam")
@@ -111,6 +113,7 @@ async def deliveries_to(node, peer, condition):
             await trio.sleep(0.05)
 
 
+@pytest.mark.slow
 async def test_a_new_audience_is_a_new_id_and_local_things_stay_here(site):
     node, peer, _ = site
     ada, sam = await followed(node, peer)
@@ -147,6 +150,7 @@ async def test_a_video_is_sent_when_it_can_be_played(site):
     assert (await node.http.get(file["url"])).headers["content-type"] == file["mediaType"] == "video/mp4"
 
 
+@pytest.mark.slow
 async def test_a_post_that_moderators_restore_has_a_new_id(site):
     node, peer, _ = site
     ada, sam = await followed(node, peer)
@@ -160,6 +164,7 @@ async def test_a_post_that_moderators_restore_has_a_new_id(site):
     assert [(await sam.get(node, url)).status_code for url in (note_of(node, post), again)] == [410, 200]
 
 
+@pytest.mark.slow
 async def test_messages_reports_and_the_end_of_an_account(site):
     node, peer, other = site
     ada, sam = await node.sign_up("ada"), peer.actor("sam")
@@ -187,6 +192,7 @@ async def test_messages_reports_and_the_end_of_an_account(site):
     assert other.requests == []
 
 
+@pytest.mark.slow
 async def test_opting_out_ends_follows_and_withdraws_posts(site):
     node, peer, _ = site
     ada, sam = await followed(node, peer)
@@ -213,6 +219,7 @@ async def test_opting_out_ends_follows_and_withdraws_posts(site):
     await peer.received("Like")
 
 
+@pytest.mark.slow
 async def test_moving_away_needs_an_alias_and_takes_the_followers_along(site):
     node, peer, other = site
     (ada, _), bob, cem = await followed(node, peer), await node.sign_up("bob"), await node.sign_up("cem")

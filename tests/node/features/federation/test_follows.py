@@ -13,6 +13,8 @@ from tests.node.features.federation.peers import actor_of, base_of, federating, 
 from tests.node.features.federation.test_delivery import OWN, assert_all_signed, followed
 from tests.node.node_fixture import PASSWORD
 
+pytestmark = pytest.mark.slow
+
 
 async def suspend(node, user_id):
     decision = {"kind": "user", "id": user_id, "actions": ["suspend"], "reason": "Rule 1"}

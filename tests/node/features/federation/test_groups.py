@@ -5,6 +5,8 @@ import pytest
 from tests.node.features.federation.peers import PUBLIC, now
 from tests.node.features.federation.test_inbox import comments
 
+pytestmark = pytest.mark.slow
+
 
 async def announced(node, home, server):
     """Return a member, a group on `home` that she follows, an author on `server`, and his announced post."""

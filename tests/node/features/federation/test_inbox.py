@@ -1,6 +1,10 @@
 """What activities of other servers change here."""
 
+import pytest
+
 from tests.node.features.federation.peers import PUBLIC, actor_of, federating, note_of, now
+
+pytestmark = pytest.mark.slow
 
 
 async def comments(user, post_id):

@@ -8,6 +8,8 @@ from tests.node.features.federation.peers import actor_of, base_of, note_of
 from tests.node.features.federation.test_delivery import followed
 from tests.node.web.visitors import Visitor
 
+pytestmark = pytest.mark.slow
+
 ME, OWN = "/v1/users/me", "/v1/users/me/federation"
 
 

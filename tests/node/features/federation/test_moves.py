@@ -7,6 +7,8 @@ from tests.node.features.federation.test_groups import decide
 from tests.node.features.federation.test_inbox import comments
 from tests.node.features.federation.test_order import deliver
 
+pytestmark = pytest.mark.slow
+
 OWN = "/v1/users/me/federation"
 
 

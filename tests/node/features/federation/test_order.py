@@ -30,6 +30,7 @@ async def reaction(node, sam, kind):
     return actor_of(node, ada) if kind in ("Follow", "Block") else note_of(node, post), is_in_force
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", ["Follow", "Like", "Announce", "Block"])
 async def test_an_undo_ends_its_own_activity_and_no_later_one(site, kind):
     node, peer, _ = site
@@ -47,6 +48,7 @@ async def test_an_undo_ends_its_own_activity_and_no_later_one(site, kind):
         assert not await is_in_force()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("level", [11, 12])
 async def test_a_block_with_a_reused_id_counts_and_its_repeated_undo_does_not(tmp_path, monkeypatch, level):
     monkeypatch.setattr(meta_rows, "supported_level", lambda _: level)
@@ -68,6 +70,7 @@ async def test_a_block_with_a_reused_id_counts_and_its_repeated_undo_does_not(tm
         assert await is_in_force()
 
 
+@pytest.mark.slow
 async def test_a_repeated_block_counts_although_its_undo_has_a_later_date(site):
     node, peer, _ = site
     sam = peer.actor("sam")
@@ -81,6 +84,7 @@ async def test_a_repeated_block_counts_although_its_undo_has_a_later_date(site):
         assert await is_in_force()
 
 
+@pytest.mark.slow
 async def test_a_reject_and_a_suspension_with_a_reused_id_count(site):
     node, peer, _ = site
     ada, sam = await node.sign_up("ada"), peer.actor("sam")
@@ -97,6 +101,7 @@ async def test_a_reject_and_a_suspension_with_a_reused_id_count(site):
     assert await sam.local(ada) is None
 
 
+@pytest.mark.slow
 async def test_dates_decide_where_ids_cannot(site):
     node, peer, _ = site
     sam = peer.actor("sam")
@@ -110,6 +115,7 @@ async def test_dates_decide_where_ids_cannot(site):
     assert await is_in_force()
 
 
+@pytest.mark.slow
 async def test_an_undo_at_the_same_moment_wins_but_not_that_of_another_actor(site):
     node, peer, _ = site
     sam, kim = peer.actor("sam"), peer.actor("kim")
@@ -126,6 +132,7 @@ async def test_an_undo_at_the_same_moment_wins_but_not_that_of_another_actor(sit
     assert await is_in_force()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("level", [10, 11])
 async def test_pixelfed_undoes_an_id_that_it_never_sent_and_uses_ids_again(tmp_path, monkeypatch, level):
     monkeypatch.setattr(meta_rows, "supported_level", lambda _: level)
@@ -141,6 +148,7 @@ async def test_pixelfed_undoes_an_id_that_it_never_sent_and_uses_ids_again(tmp_p
             assert not await is_in_force()
 
 
+@pytest.mark.slow
 async def test_an_update_without_a_date_brings_no_text_back(site):
     node, peer, _ = site
     ada, sam = await node.sign_up("ada"), peer.actor("sam")
@@ -166,6 +174,7 @@ async def test_an_update_without_a_date_brings_no_text_back(site):
     assert await caption_after("Call 555") == "Dated by its activity"
 
 
+@pytest.mark.slow
 async def test_the_answer_to_an_undone_follow_does_not_decide_the_next(site):
     node, peer, _ = site
     ada, sam = await node.sign_up("ada"), peer.actor("sam")
@@ -199,6 +208,7 @@ async def test_the_order_of_old_actions_is_forgotten(tmp_path):
         await eventually(counts_again)
 
 
+@pytest.mark.slow
 async def test_a_late_update_of_a_profile_is_ignored(site):
     node, peer, _ = site
     ada, sam = await node.sign_up("ada"), peer.actor("sam")

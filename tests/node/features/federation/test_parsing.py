@@ -90,5 +90,6 @@ def test_origins_and_domains():
     assert list(map(registered_domain, hosts)) == ["example.org", "club.co.uk", "example.de"]
 
 
+@pytest.mark.slow
 def test_damaged_documents_and_signatures_raise_nothing_unexpected():
     assert activities.run(range(200)) > 100

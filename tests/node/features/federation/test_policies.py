@@ -18,6 +18,7 @@ async def allowed(user, post):
     return [answer.is_success for answer in answers]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["automaticApproval", "always"])
 async def test_a_policy_approves_followers_followed_and_named_members(site, name):
     node, peer, _ = site
@@ -42,6 +43,7 @@ async def test_a_policy_approves_followers_followed_and_named_members(site, name
     assert await allowed(ada, post) == [False] * 3
 
 
+@pytest.mark.slow
 async def test_below_level_12_a_policy_turns_comments_and_reposts_off_for_all(tmp_path, monkeypatch):
     monkeypatch.setattr(meta_rows, "supported_level", lambda _: 11)
     async with federating(tmp_path) as (node, peer):
@@ -52,6 +54,7 @@ async def test_below_level_12_a_policy_turns_comments_and_reposts_off_for_all(tm
         assert await allowed(ada, (await ada.feed())[0]) == [False, True, False]
 
 
+@pytest.mark.slow
 async def test_members_learn_that_mastodon_refuses_their_name(site):
     node, *_ = site
     for name, is_refused in ((".kim", True), ("k..im_", False)):
@@ -62,6 +65,7 @@ async def test_members_learn_that_mastodon_refuses_their_name(site):
             assert ("Mastodon refuses" in (await user.ask("GET", page)).text) == is_refused
 
 
+@pytest.mark.slow
 async def test_moderators_learn_what_a_suspension_deletes_elsewhere(site):
     node, peer, _ = site
     ada, bob, sam = await node.sign_up("ada"), await node.sign_up("bob"), peer.actor("sam")

@@ -7,6 +7,8 @@ from tests.node.features.federation.peers import PUBLIC, actor_of, federating, n
 from tests.node.features.federation.test_delivery import OWN, followed
 from tests.node.node_fixture import PASSWORD
 
+pytestmark = pytest.mark.slow
+
 CROP = {"crop": {"x": 0, "y": 0, "width": 0.5, "height": 1}}
 
 

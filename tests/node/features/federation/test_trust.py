@@ -27,6 +27,7 @@ async def captions(user):
     return [post["caption"] for post in await user.feed()]
 
 
+@pytest.mark.slow
 async def test_no_id_is_believed(site):
     node, peer, other = site
     ada, sam, eve, kim = await node.sign_up("ada"), peer.actor("sam"), peer.actor("eve"), other.actor("kim")
@@ -58,6 +59,7 @@ async def test_no_id_is_believed(site):
     assert (await thief.post(node, thief.activity("Like", note_of(node, own)))).status_code == 401
 
 
+@pytest.mark.slow
 async def test_an_upload_is_not_taken_for_an_activity(site):
     node, peer, _ = site
     ada, sam = await node.sign_up("ada"), peer.actor("sam")
@@ -71,6 +73,7 @@ async def test_an_upload_is_not_taken_for_an_activity(site):
     assert (await sam.get(node, url)).headers["Content-Type"] == "image/jpeg"
 
 
+@pytest.mark.slow
 async def test_a_signature_must_cover_target_host_time_and_body(site):
     node, peer, _ = site
     ada, sam = await node.sign_up("ada"), peer.actor("sam")
@@ -126,6 +129,7 @@ async def test_rfc_9421_and_keys_with_documents_of_their_own(site, kind):
     assert (await sam.local(ada))["follows_me"]
 
 
+@pytest.mark.slow
 async def test_a_new_key_is_fetched_and_an_unreachable_one_means_later(site):
     node, peer, _ = site
     sam = peer.actor("sam")
@@ -141,6 +145,7 @@ async def test_a_new_key_is_fetched_and_an_unreachable_one_means_later(site):
     assert len(peer.fetched()) == fetches
 
 
+@pytest.mark.slow
 async def test_only_the_followed_actor_grants_a_follow(site):
     node, peer, _ = site
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
@@ -162,6 +167,7 @@ async def test_only_the_followed_actor_grants_a_follow(site):
     assert not (await eve.local(ada))["follows_me"]
 
 
+@pytest.mark.slow
 async def test_no_request_goes_to_a_private_address(site):
     node, peer, _ = site
     ada, sam = await node.sign_up("ada"), peer.actor("sam")
@@ -178,6 +184,7 @@ async def test_no_request_goes_to_a_private_address(site):
         assert await eve.local(ada) is None and private.requests == []
 
 
+@pytest.mark.slow
 async def test_a_suspension_holds_also_for_reposts_and_updates(site):
     node, peer, other = site
     ada, sam, kim = await node.sign_up("ada"), peer.actor("sam"), other.actor("kim")
@@ -192,6 +199,7 @@ async def test_a_suspension_holds_also_for_reposts_and_updates(site):
     assert await ada.feed() == [] and await kim.local(ada) is None
 
 
+@pytest.mark.slow
 async def test_what_is_hidden_is_missing_and_no_cache_keeps_it(site):
     node, peer, other = site
     ada, sam, kim = await node.sign_up("ada"), peer.actor("sam"), other.actor("kim")
@@ -219,6 +227,7 @@ async def test_what_is_hidden_is_missing_and_no_cache_keeps_it(site):
     assert (await sam.get(node, f"{actor_of(node, ada)}/outbox?page=1")).json()["orderedItems"] == []
 
 
+@pytest.mark.slow
 async def test_input_beyond_a_limit_is_refused(tmp_path, monkeypatch):
     limits = ("federation.activities_per_s=1", "federation.accounts_per_hour=2")
     async with federating(tmp_path, *limits) as (node, peer):
@@ -246,6 +255,7 @@ async def test_input_beyond_a_limit_is_refused(tmp_path, monkeypatch):
         assert 429 in {(await sam.post(node, sam.activity("Dance", sam.id))).status_code for _ in range(20)}
 
 
+@pytest.mark.slow
 async def test_nothing_is_served_before_site_and_account_have_chosen_it(tmp_path):
     async with federating(tmp_path, mode="off") as (node, peer):
         ada, sam = await node.sign_up("ada"), peer.actor("sam")

@@ -46,6 +46,7 @@ async def seen(node, paths, user=None):
     return {word for word in WORDS for answer in answers if word in answer.text}
 
 
+@pytest.mark.slow
 async def test_visitors_see_what_the_actor_allows_now(site):
     node, peer, _ = site
     ada, sam = await node.sign_up("ada"), peer.actor("sam")
@@ -58,6 +59,7 @@ async def test_visitors_see_what_the_actor_allows_now(site):
         assert await seen(node, paths, ada) == WORDS
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hides", [False, True])
 async def test_unlisted_notes_are_hidden_until_level_12_knows_the_choice(tmp_path, monkeypatch, hides):
     async with peer_server() as peer:

@@ -177,6 +177,7 @@ class EvictingMachine(FeedsMachine):
     settings = TinyCache
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("machine", [FeedsMachine, EvictingMachine])
 def test_cached_merged_and_simple_feeds_are_equal(machine):
     run_state_machine_as_test(

@@ -207,6 +207,7 @@ async def test_a_download_continues_from_any_byte(node):
     assert original != data and original.startswith(b"\xff\xd8") and len(original) < 10_000
 
 
+@pytest.mark.slow
 async def test_members_manage_their_links_without_scripts(node):
     ada = await node.sign_up("ada")
     post = await ada.post_photo()
@@ -230,6 +231,7 @@ async def test_members_manage_their_links_without_scripts(node):
         await author.get("/settings/links?post=1", 404)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [1, 3])
 async def test_too_many_and_too_large_photos_are_refused_after_the_first_ones(tmp_path, size):
     async with running(tmp_path / "node", "media.photo_bytes_max=5000") as node:

@@ -34,6 +34,7 @@ async def test_the_feed_page_shows_the_posts_of_the_api(node):
         assert "No. 0" in (await visitor.get(older)).text
 
 
+@pytest.mark.slow
 async def test_the_order_can_be_chosen_from_two_posts_on(node):
     ada = await node.sign_up("ada")
     async with Visitor(node) as visitor:
@@ -43,6 +44,7 @@ async def test_the_order_can_be_chosen_from_two_posts_on(node):
             assert ('value="ranked"' in (await visitor.get("/")).text) == bool(number)
 
 
+@pytest.mark.slow
 async def test_html_in_user_texts_is_escaped(node):
     ada = await node.sign_up("ada")
     post = await ada.post_photo(caption=SCRIPT, location='"><img src=x>', alt='" onload="x')
@@ -73,6 +75,7 @@ async def test_a_mention_of_a_username_that_ends_with_a_dot_is_a_link(node, monk
         assert "(@ada)" in (await stranger.get("/@ada")).text
 
 
+@pytest.mark.slow
 async def test_only_public_posts_have_previews_for_other_sites(node):
     ada = await node.sign_up("ada")
     post = await ada.post_photo(picture(size=(1600, 1200)), caption="Blue hour\n#dusk", alt="Hills")
@@ -93,6 +96,7 @@ def graph(html):
     return {one["property"]: one["content"] for one in Elements(html).named("meta") if "property" in one}
 
 
+@pytest.mark.slow
 async def test_authors_and_readers_download_the_same_original_without_private_data(node):
     ada = await node.sign_up("ada")
     await ada.call("PATCH", "/v1/users/me", json={"private": True})
@@ -133,6 +137,7 @@ def test_what_all_photos_of_an_album_have_in_common_is_shown_once():
     assert fact_lines(media(one, FactsView(camera="Leica"))) == [(1, "Canon · ISO 100"), (2, "Leica")]
 
 
+@pytest.mark.slow
 async def test_the_page_of_a_private_account_shows_strangers_only_its_name(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     post = await ada.post_photo(caption="for few")
@@ -167,6 +172,7 @@ async def test_an_unfinished_post_has_a_page_only_for_its_author(node):
         assert 'href="/settings"' in (await author.get("/@nobody", 404)).text
 
 
+@pytest.mark.slow
 async def test_the_likers_of_a_post_are_shown_only_to_those_who_may_see_the_post(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     post = await ada.post_photo()
@@ -217,6 +223,7 @@ async def test_earlier_comments_can_be_read_without_scripts(node):
         assert "No. 1." in page and "No. 0." in page and "No. 2." not in page
 
 
+@pytest.mark.slow
 async def test_users_can_remove_only_their_own_followers(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await bob.follow(ada)
@@ -233,6 +240,7 @@ def bars(html):
     return [(one["content"], one.get("media")) for one in metas if one.get("name") == "theme-color"]
 
 
+@pytest.mark.slow
 async def test_a_blocked_user_cannot_see_the_page_of_the_blocker(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     post = await ada.post_photo()
@@ -268,6 +276,7 @@ async def test_every_response_has_a_content_security_policy(node):
             assert "Cookie" in headers["Vary"] and "Permissions-Policy" in headers
 
 
+@pytest.mark.slow
 async def test_pages_load_nothing_from_other_hosts(node):
     ada = await node.sign_up("ada")
     await ada.post_photo()
@@ -318,6 +327,7 @@ async def test_unknown_addresses_of_the_api_return_a_problem_to_every_client(nod
     problem(await node.http.get("/media/nothing", headers=HTML), 404, "not_found")
 
 
+@pytest.mark.slow
 async def test_a_page_shows_the_latest_write_of_its_browser(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     post = await ada.post_photo()
@@ -332,6 +342,7 @@ async def test_a_page_shows_the_latest_write_of_its_browser(node):
         await visitor.get(f"/p/{post['id']}")
 
 
+@pytest.mark.slow
 async def test_the_theme_and_language_settings_are_kept(node):
     async with Visitor(node) as ada:
         await ada.sign_up("ada")
@@ -352,6 +363,7 @@ async def test_the_default_language_is_the_browsers(node):
         assert Elements(page.text).named("html")[0]["lang"] == language
 
 
+@pytest.mark.slow
 async def test_the_manifest_and_the_service_worker_are_served(node):
     manifest = (await node.http.get("/manifest.webmanifest")).json()
     for one in manifest["icons"]:
@@ -375,6 +387,7 @@ async def test_a_page_for_an_unknown_address_has_the_navigation_of_signed_in_use
         assert 'href="/@ada"' in (await ada.get("/nothing", 404)).text
 
 
+@pytest.mark.slow
 async def test_users_are_found_by_username_and_display_name(node):
     names = {"ada": "Ada Lovelace", "adam": "", "zoe": "Zoë ADAMS", "bob": "Bob"}
     people = {name: await node.sign_up(name) for name in names}

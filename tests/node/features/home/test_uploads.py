@@ -72,7 +72,12 @@ def test_an_upload_is_on_the_profile_only_with_an_audience(network, ann, bob):
 
 
 @pytest.mark.parametrize(
-    "count", [2, pytest.param(501, marks=pytest.mark.slow), pytest.param(5000, marks=pytest.mark.proof)]
+    "count",
+    [
+        2,
+        pytest.param(501, marks=pytest.mark.slow),
+        pytest.param(5000, marks=[pytest.mark.proof, pytest.mark.release]),
+    ],
 )
 def test_earlier_uploads_leave_the_profile(network, ann, bob, count):
     network.level = 10

@@ -62,6 +62,7 @@ async def test_posts_are_imported_once_with_their_dates(node):
     assert known["post_id"] == result["post_id"]
 
 
+@pytest.mark.slow
 async def test_an_archive_moves_to_another_account_and_adds_nothing_to_its_own(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     post = await ada.post_photo(picture(), caption="Sea", alt="Waves")
@@ -99,6 +100,7 @@ async def test_bad_input_is_refused_for_each_post(node):
     assert result["code"] == "upload_expired"  # of somebody else
 
 
+@pytest.mark.slow
 async def test_several_photos_in_one_body(node):
     ada = await node.sign_up("ada")
     photos = [picture((1, 2, 3)), picture((4, 5, 6)), picture((1, 2, 3))]

@@ -220,6 +220,7 @@ def status(site, number, media):
     }  # fmt: skip
 
 
+@pytest.mark.slow
 async def test_photos_are_fetched_after_a_restart(tmp_path):
     pages = {"/1.jpg": (200, {}, None)}  # never arrives
     async with web_server(pages) as other:

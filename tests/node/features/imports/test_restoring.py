@@ -215,6 +215,7 @@ def test_posts_of_other_networks_keep_their_warnings_and_switches():
 
 
 # --- with a node ---------------------------------------------------------------------------------------
+@pytest.mark.slow
 async def test_what_a_client_would_lose_makes_a_draft(node):
     ada = await node.sign_up("ada")
 
@@ -242,6 +243,7 @@ async def test_what_a_client_would_lose_makes_a_draft(node):
     assert (await ada.call("GET", f"/v1/posts/{result['post_id']}"))["draft"]
 
 
+@pytest.mark.slow
 async def test_albums_with_one_title_stay_apart_and_in_order(node):
     ada = await node.sign_up("ada")
     post = await ada.post_photo()

@@ -128,6 +128,7 @@ def imported(person, folder, documents, *options):
     return report, notes, person.json("drafts")["posts"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("case", UNKNOWN)
 def test_an_unknown_audience_makes_a_draft(person, tmp_path, case):
     _, notes, [draft] = imported(person, tmp_path, UNKNOWN[case])
@@ -205,6 +206,7 @@ def test_a_node_that_reads_no_privacy_is_named_as_the_cause(person, tmp_path, ol
     assert "older release" in report and "archive" not in report and person.json("drafts")["posts"]
 
 
+@pytest.mark.slow
 async def test_the_plan_has_drafts_for_clients_that_look_no_further(node):
     ada = await node.sign_up("ada")
     [post] = (await planned(ada, [item("a")]))["posts"]

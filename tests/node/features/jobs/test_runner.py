@@ -137,6 +137,7 @@ async def test_a_job_that_raises_is_repeated_and_lets_others_pass(node):
     assert [metric(node, "job_runs_total", outcome=outcome) for outcome in ("postponed", "failed")] == [2, 1]
 
 
+@pytest.mark.slow
 async def test_damaged_rows_delay_only_their_partition(node):
     work, damaged = Work(ends=True), {0}
 

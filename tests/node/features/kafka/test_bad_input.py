@@ -215,6 +215,7 @@ def test_commits_with_long_notes_are_several_commands():
     assert list(pieces([])) == []
 
 
+@pytest.mark.slow
 async def test_a_deleted_key_ends_the_connection(tmp_path):
     async with running(tmp_path / "node", *KAFKA) as node:
         ada, site = await site_of(node)

@@ -34,6 +34,7 @@ from tests.node.features.kafka.test_clients import KAFKA, site_of
 from tests.node.node_fixture import running
 
 
+@pytest.mark.slow
 async def test_nothing_is_missing_for_a_node_that_lags(tmp_path, monkeypatch):
     async with running(tmp_path / "node", *KAFKA) as node:
         _, site = await site_of(node)

@@ -30,6 +30,7 @@ SHORT_S = 0.5  # less than a client has to wait here
 CONNECTIONS = 8
 
 
+@pytest.mark.slow
 async def test_one_client_leaves_room_for_others(tmp_path, monkeypatch):
     monkeypatch.setattr("node.features.kafka.listener.HANDSHAKE_S", 3600)
     cert, key = tmp_path / "cert.pem", tmp_path / "key.pem"
@@ -71,6 +72,7 @@ async def test_one_client_leaves_room_for_others(tmp_path, monkeypatch):
             assert await silent[-1].receive_some() == b""
 
 
+@pytest.mark.slow
 async def test_rights_are_those_after_waiting(tmp_path):
     async with running(tmp_path / "node", *KAFKA) as node:
         ada, site = await site_of(node)

@@ -56,6 +56,7 @@ async def set_password(node, **body):
     return await node.http.post("/v1/sessions/new-password", json={"password": NEW, **body})
 
 
+@pytest.mark.slow
 async def test_a_forgotten_password_is_replaced_with_a_mailed_link(node, server):
     ada = await node.sign_up("ada")
     await confirm(node, ada, server)
@@ -71,6 +72,7 @@ async def test_a_forgotten_password_is_replaced_with_a_mailed_link(node, server)
     await node.sign_in("ada", NEW)
 
 
+@pytest.mark.slow
 async def test_responses_do_not_reveal_accounts_and_addresses(node, server):
     ada, _ = await node.sign_up("ada"), await node.sign_up("bob")
     await confirm(node, ada, server)
@@ -82,6 +84,7 @@ async def test_responses_do_not_reveal_accounts_and_addresses(node, server):
     assert ADDRESS not in (await node.http.get(f"/v1/users/{ada.id}")).text
 
 
+@pytest.mark.slow
 async def test_a_mailed_link_does_not_replace_the_second_factor(node, server):
     ada = await node.sign_up("ada")
     await confirm(node, ada, server)
@@ -202,6 +205,7 @@ async def test_two_nodes_send_each_mail_once(tmp_path, server):
         assert len(server.mails) == 4
 
 
+@pytest.mark.slow
 async def test_applicants_learn_the_decision_by_mail(node, server):
     await node.admin.post("/v1/admin/site", json={"name": "Ruderclub", "sign_up": "approval"})
     german = {"Accept-Language": "de"}

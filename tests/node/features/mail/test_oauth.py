@@ -92,6 +92,7 @@ def send(server, tokens, user=""):
     deliver(settings, compose(settings, "Photos", "ada@example.org", "Hello", "text", "1", 0), tokens)
 
 
+@pytest.mark.slow
 def test_tokens_are_cached_and_rotated_ones_survive_a_restart(server, provider, file, tmp_path, monkeypatch):
     tokens, began = AccessTokens(file, tmp_path), oauth.now_s()
     for later_s, requests in ((0, 1), (3000, 1), (3550, 2)):

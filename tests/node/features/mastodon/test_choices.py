@@ -14,6 +14,7 @@ async def is_refused(user, method, path, **request):
     return answer.status_code == 422 and bool(answer.json()["error"])
 
 
+@pytest.mark.slow
 async def test_a_refused_choice_changes_nothing(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     before = await ada.call("GET", ME)
@@ -41,6 +42,7 @@ async def test_a_refused_choice_changes_nothing(node):
     assert await is_refused(ada, "PUT", f"{API}/media/1", files={"thumbnail": picture()})
 
 
+@pytest.mark.slow
 async def test_whole_forms_can_be_sent_back(node):
     ada = await node.sign_up("ada")
 
@@ -85,6 +87,7 @@ async def test_moderators_get_the_rules_of_a_report(node):
     assert await is_refused(ada, "POST", path, json=report | {"comment": "And more"})
 
 
+@pytest.mark.slow
 async def test_only_members_report_a_direct_status(node):
     ada, bob, eve = [await node.sign_up(name) for name in ("ada", "bob", "eve")]
     sent = await ada.call("POST", f"{API}/statuses", json={"status": "@bob Buy", "visibility": "direct"})

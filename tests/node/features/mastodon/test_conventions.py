@@ -3,6 +3,7 @@
 import random
 
 import msgspec
+import pytest
 
 from node.features.mastodon.paging import Paging, read_page, slice_of
 from node.features.mastodon.parameters import read_parameters
@@ -11,6 +12,7 @@ from tests.node.node_fixture import picture
 from tests.node.web.visitors import Visitor
 
 
+@pytest.mark.slow
 async def test_responses_follow_the_conventions_of_apps(node):
     ada = await node.sign_up("ada")
     post = await ada.post_photo(caption="<b> #Sea @ada")
@@ -92,6 +94,7 @@ async def test_min_id_returns_what_is_directly_above_it():
                 assert [number for number, _ in (await read_page(paging, read, count)).entries] == expected
 
 
+@pytest.mark.slow
 async def test_an_app_on_another_origin_can_read_avatars(node):
     ada = await node.sign_up("ada")
     account = await ada.call("PATCH", "/api/v1/accounts/update_credentials", files={"avatar": picture()})

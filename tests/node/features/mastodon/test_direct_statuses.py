@@ -31,6 +31,7 @@ async def thread(user, status):
     return status_ids
 
 
+@pytest.mark.slow
 async def test_a_conversation_is_one_thread_without_deleted_messages(node):
     ada, bob = await friends(node, "ada", "bob")
     first, second, third = sent = [await write(ada, f"@bob {number}") for number in range(3)]
@@ -81,6 +82,7 @@ async def test_a_reply_in_a_group_reaches_those_whom_it_names(node):
     assert (await write(bob, "@ada She could read the group again", first))["url"] == aside["url"]
 
 
+@pytest.mark.slow
 async def test_members_like_save_mute_edit_and_report_a_message(node):
     ada, bob = await friends(node, "ada", "bob")
     status = await post(ada, status="@bob Helo", visibility="direct")

@@ -37,6 +37,7 @@ async def relation(user, other, verb):
     return {flag for flag in FLAGS if relationship[flag]}
 
 
+@pytest.mark.slow
 async def test_an_app_can_start(node):
     await node.admin.post("/v1/admin/site", json={"name": "Lake", "rules": "1. Be kind\n\n- No ads"})
     old, new = [(await node.http.get(path)).json() for path in (f"{API}/instance", "/api/v2/instance/")]
@@ -76,6 +77,7 @@ async def test_the_sender_of_mail_is_not_published(tmp_path):
             assert "ada@" not in (await node.http.get(path)).raise_for_status().text
 
 
+@pytest.mark.slow
 async def test_private_accounts_blocks_and_mutes(node):
     ada, bob, eve = [await node.sign_up(name) for name in ("ada", "bob", "eve")]
     changed = await ada.call(
@@ -140,6 +142,7 @@ async def test_search_hashtags_and_reports(node):
     assert (stored["id"], stored["category"]) == (public["id"], "spam")
 
 
+@pytest.mark.slow
 async def test_notifications_and_conversations(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     post = await ada.post_photo()

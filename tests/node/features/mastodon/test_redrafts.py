@@ -23,6 +23,7 @@ async def post_again(user, deleted, **fields):
     return await user.ask("POST", STATUSES, json=new | fields, headers={"Idempotency-Key": deleted["id"]})
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("visibility", ["public", "private", "direct"])
 async def test_media_stay_unless_the_app_deletes_them(node, visibility):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
@@ -48,6 +49,7 @@ async def test_media_stay_unless_the_app_deletes_them(node, visibility):
     assert (await post_again(ada, deleted)).status_code == 422
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_shared", [False, True])
 async def test_a_redraft_keeps_the_reach_and_the_rights_that_apps_cannot_name(node, is_shared):
     ada = await node.sign_up("ada")
@@ -65,6 +67,7 @@ async def test_a_redraft_keeps_the_reach_and_the_rights_that_apps_cannot_name(no
     assert opened["visibility"] == "public" and "local_only" not in opened
 
 
+@pytest.mark.slow
 async def test_a_redraft_has_the_newest_descriptions(node):
     ada = await node.sign_up("ada")
     photos = [(await upload(ada, picture((red, 0, 0)), description="First"))["id"] for red in (0, 99, 200)]
@@ -75,6 +78,7 @@ async def test_a_redraft_has_the_newest_descriptions(node):
     assert [shown["description"] for shown in again["media_attachments"]] == [*"abc"]
 
 
+@pytest.mark.slow
 async def test_a_redrafted_message_keeps_its_recipient_and_never_drops_a_photo_silently(node):
     ada, bob, _ = [await node.sign_up(name) for name in ("ada", "bob", "cat")]
     await bob.follow(ada)
@@ -88,6 +92,7 @@ async def test_a_redrafted_message_keeps_its_recipient_and_never_drops_a_photo_s
     assert "upload it again" in (await post_again(ada, again, status="@bob")).json()["error"]
 
 
+@pytest.mark.slow
 async def test_a_scheduled_status_can_be_deleted_and_posted_again(node):
     ada = await node.sign_up("ada")
     planned = await post(ada, scheduled_at="2099-01-01T00:00:00Z")
@@ -95,6 +100,7 @@ async def test_a_scheduled_status_can_be_deleted_and_posted_again(node):
     assert len((await post_again(ada, planned)).json()["media_attachments"]) == 1
 
 
+@pytest.mark.slow
 async def test_during_an_upgrade_an_app_that_insists_on_its_media_is_refused(tmp_path, monkeypatch):
     monkeypatch.setattr(meta_rows, "supported_level", lambda _: Level.CONSENT)
     async with running(tmp_path) as node:

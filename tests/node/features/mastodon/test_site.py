@@ -143,6 +143,7 @@ async def test_announcements_are_for_members(node):
     assert await ada.call("GET", f"{path}?with_dismissed=false") == []
 
 
+@pytest.mark.slow
 async def test_texts_and_conditions_of_sign_up(node):
     assert (await node.http.get(f"{API}/instance/privacy_policy")).status_code == 404
     texts = {"privacy": "No <ads>", "terms": "Be fair", "legal-notice": "By Ada", "minimum-age": "16"}

@@ -41,6 +41,7 @@ async def ids(user, path, **query):
     return [checked(status)["id"] for status in await user.call("GET", path, params=query)]
 
 
+@pytest.mark.slow
 async def test_a_status_from_its_upload_to_its_deletion(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await bob.follow(ada)
@@ -77,6 +78,7 @@ def test_a_retry_has_the_fingerprint_that_nodes_of_level_10_compute():
     )
 
 
+@pytest.mark.slow
 async def test_replies_and_reactions_widen_no_audience(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     status = await post(ada)
@@ -111,6 +113,7 @@ async def test_replies_and_reactions_widen_no_audience(node):
     assert await ids(bob, f"/api/v1/accounts/{ada.id}/statuses", pinned="true") == [status["id"]]
 
 
+@pytest.mark.slow
 async def test_a_private_post_keeps_a_narrower_default_audience(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await bob.follow(ada)
@@ -120,6 +123,7 @@ async def test_a_private_post_keeps_a_narrower_default_audience(node):
     assert (await bob.ask("GET", f"{STATUSES}/{status['id']}")).status_code == 404
 
 
+@pytest.mark.slow
 async def test_the_photo_of_a_reported_message_ends_with_the_message(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await bob.follow(ada)
@@ -135,6 +139,7 @@ async def test_the_photo_of_a_reported_message_ends_with_the_message(node):
     assert (await node.http.get(url)).status_code == 404
 
 
+@pytest.mark.slow
 async def test_uploads_and_scheduled_posts_are_changed_only_by_their_owner(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     photo = await ada.call("POST", "/api/v2/media", files={"file": picture()})
@@ -150,6 +155,7 @@ async def test_uploads_and_scheduled_posts_are_changed_only_by_their_owner(node)
         assert (await bob.ask(method, address, params=later)).status_code == 404
 
 
+@pytest.mark.slow
 async def test_changes_of_a_scheduled_status_are_kept_or_refused(node):
     ada = await node.sign_up("ada")
     planned = await post(ada, status="Old", scheduled_at="2099-01-01T00:00:00Z")
@@ -168,6 +174,7 @@ async def test_changes_of_a_scheduled_status_are_kept_or_refused(node):
     assert kept["params"]["text"] == "New"
 
 
+@pytest.mark.slow
 async def test_a_description_reaches_a_draft_and_is_refused_for_a_published_photo(node):
     ada = await node.sign_up("ada")
     photo = (await upload(ada))["id"]
@@ -180,6 +187,7 @@ async def test_a_description_reaches_a_draft_and_is_refused_for_a_published_phot
     assert refusal.is_client_error and "Edit its post" in refusal.text
 
 
+@pytest.mark.slow
 async def test_a_scheduled_post_appears_above_what_was_read(node, monkeypatch):
     ada = await node.sign_up("ada")
     planned = await post(ada, status="#later", scheduled_at="2099-01-01T00:00:00Z")

@@ -128,6 +128,7 @@ async def test_events_wait_behind_one_that_needs_a_confirmation(node, monkeypatc
                 await next_event(hers)
 
 
+@pytest.mark.slow
 async def test_server_sent_events(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     assert (await node.http.get(f"{STREAMING}/health")).text == "OK"

@@ -65,6 +65,7 @@ async def test_the_first_request_makes_a_file_and_posts_then_name_it(tmp_path, l
         assert "immutable" in direct.headers["Cache-Control"]
 
 
+@pytest.mark.slow
 async def test_a_small_photo_has_no_larger_sizes(tmp_path):
     async with running(tmp_path / "node") as node:
         ada = await node.sign_up("ada")
@@ -79,6 +80,7 @@ async def test_a_small_photo_has_no_larger_sizes(tmp_path):
             assert (await node.http.get(f"{base}/{wrong}")).status_code == 404
 
 
+@pytest.mark.slow
 async def test_meanwhile_the_next_smaller_size_is_shown_uncached(tmp_path, large, monkeypatch):
     monkeypatch.setattr("node.features.posts.derived_api.MADE_WITHIN_S", 0.0)
     async with running(tmp_path / "node") as node:
@@ -101,6 +103,7 @@ async def test_waits_for_files_that_are_never_made_are_forgotten(tmp_path):
     assert not files._waiters
 
 
+@pytest.mark.slow
 async def test_nothing_is_made_for_those_who_may_not_see_the_post(tmp_path, large):
     async with running(tmp_path / "node") as node:
         ada, eve = await node.sign_up("ada"), await node.sign_up("eve")
@@ -122,6 +125,7 @@ async def test_nothing_is_made_for_those_who_may_not_see_the_post(tmp_path, larg
         assert (await eve.ask("GET", bare)).status_code == 302
 
 
+@pytest.mark.slow
 async def test_an_offered_original_can_be_downloaded_without_private_data(tmp_path):
     exif = Image.Exif()
     exif[0x010F] = "Secret Camera"
@@ -166,6 +170,7 @@ NEXT_SETTINGS = variant_specs.ENCODING_SETTINGS + 1
 FIRST_SETTINGS = 1  # with other colours of HDR photos
 
 
+@pytest.mark.slow
 async def test_photos_of_the_last_release_are_made_again(tmp_path, monkeypatch):
     monkeypatch.setattr(variant_specs, "ENCODING_SETTINGS", FIRST_SETTINGS)
     async with running(tmp_path / "node") as node:

@@ -109,6 +109,7 @@ async def test_animations_raw_files_descriptions_and_credits(node, monkeypatch):
     assert (await uploaded(ada, animation("WEBP")))["animation"] == "still"
 
 
+@pytest.mark.slow
 async def test_authors_decide_about_downloads(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     post = (await ada.post_photo(saved(halves(), "JPEG")))["id"]

@@ -123,6 +123,7 @@ async def test_edited_facts_reach_readers_and_outlast_new_variants(node):
     assert await shown(bob, post) == edited
 
 
+@pytest.mark.slow
 async def test_facts_are_moderated(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     words = [{"entry": "numbat", "action": "reject"}, {"entry": "casino", "action": "hold"}]
@@ -170,6 +171,7 @@ async def test_an_import_shows_what_the_post_showed(node, tmp_path, monkeypatch,
 WITH_FACTS = POST | {"show_facts": ["camera", "film"], "media": [{"file": "a.jpg", "facts": {}}]}
 
 
+@pytest.mark.slow
 async def test_a_client_that_drops_facts_imports_posts_that_show_none(node):
     ada = await node.sign_up("ada")
     [plan] = (await planned(ada, [WITH_FACTS], "posts/0001.json", "posts", restores=True))["posts"]

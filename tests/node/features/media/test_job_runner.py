@@ -201,6 +201,7 @@ async def test_failures_of_the_node_do_not_count_as_attempts(
         await until(lambda: not services.get(JobRunner).statistics().hindered)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("photo", [picture(), large_picture(PART_BYTES + 1000)], ids=["file", "parts"])
 async def test_a_job_waits_for_a_missing_original(tmp_path, short_retry_delays, photo):
     async with node(tmp_path / "node") as services:
@@ -308,6 +309,7 @@ async def test_only_a_few_delayed_jobs_are_retried_at_once(tmp_path, monkeypatch
         assert fetching == 2
 
 
+@pytest.mark.slow
 async def test_unresponsive_nodes_block_no_worker_and_not_all_fetches(tmp_path, monkeypatch):
     monkeypatch.setattr(module, "FETCHES_MAX", 3)
     async with node(tmp_path / "node", "media.workers=1") as services:
@@ -386,6 +388,7 @@ async def test_the_retry_delay_of_delayed_jobs_grows_up_to_a_limit(tmp_path, mon
     assert seconds == [1, 2, 4, 8, 16, 32, 64, 64, 64, 1, 2, 4, 4, 4, 4, 4, 4, 4]
 
 
+@pytest.mark.slow
 async def test_a_refusal_is_confirmed_by_a_new_worker(tmp_path, monkeypatch):
     async with node(tmp_path / "node") as services:
         process = services.get(Pool).process
@@ -401,6 +404,7 @@ async def test_a_refusal_is_confirmed_by_a_new_worker(tmp_path, monkeypatch):
         assert not services.get(JobRunner).statistics().refused
 
 
+@pytest.mark.slow
 async def test_expired_claims_do_not_count_as_attempts(tmp_path, monkeypatch):
     """As many claims as there are attempts expire, all by this start of the node, as if its commands were
     lost."""
@@ -416,6 +420,7 @@ async def test_expired_claims_do_not_count_as_attempts(tmp_path, monkeypatch):
         await until(lambda: services.get(JobRunner).statistics().done)
 
 
+@pytest.mark.slow
 async def test_a_claim_that_cannot_be_released_now_is_released_later(
     tmp_path, monkeypatch, short_retry_delays
 ):
@@ -476,6 +481,7 @@ async def test_the_claim_of_an_unreachable_node_is_released_and_does_not_count_a
     assert [(job.attempt, job.free) for job in seen] == [(2, 1)]
 
 
+@pytest.mark.slow
 async def test_a_job_is_released_when_another_node_leads_and_resumed_later(tmp_path, monkeypatch):
     async with node(tmp_path / "node") as services:
         ada = await sign_up(services, 1)

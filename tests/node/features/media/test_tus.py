@@ -69,6 +69,7 @@ async def send_some(user, path, offset, data, breaks_at):
         await user.ask("PATCH", path, headers=headers, content=in_pieces(data, MIB // 4, breaks_at))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", [1000, PART_BYTES, 2 * PART_BYTES + 1000])
 async def test_an_upload_becomes_a_medium(node, size):
     ada = await node.sign_up("ada")
@@ -143,6 +144,7 @@ async def test_partial_uploads_are_joined_in_order(node, size):
     assert await download(node, original_of(await post(ada, path))) == photo
 
 
+@pytest.mark.slow
 async def test_a_newer_request_ends_the_older_one(node):
     ada = await node.sign_up("ada")
     photo = large_picture(2 * PART_BYTES)
@@ -169,6 +171,7 @@ async def test_a_newer_request_ends_the_older_one(node):
     assert await download(node, original_of(await post(ada, path))) == photo
 
 
+@pytest.mark.slow
 async def test_an_upload_can_begin_with_its_first_bytes(node):
     ada = await node.sign_up("ada")
     photo = picture()
@@ -181,6 +184,7 @@ async def test_an_upload_can_begin_with_its_first_bytes(node):
     problem(over, 413, "too_large")
 
 
+@pytest.mark.slow
 async def test_only_the_owner_sees_an_upload(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     path = await begin(ada, 1000)
@@ -195,6 +199,7 @@ async def test_only_the_owner_sees_an_upload(node):
     problem(await ada.ask("GET", path), 404, "not_found")
 
 
+@pytest.mark.slow
 async def test_files_that_are_not_accepted_are_rejected_as_early_as_possible(tmp_path, monkeypatch):
     monkeypatch.setattr(video_support, "missing", lambda: "the decoder is missing")
     limits = ("media.photo_bytes_max=2000000", "media.account_bytes_max=3000000")
@@ -233,6 +238,7 @@ async def begin_photo_over_quota(ada):
         assert (await ada.ask("POST", "/v1/photos", files=files)).status_code == expected
 
 
+@pytest.mark.slow
 async def test_bad_requests(node):
     ada = await node.sign_up("ada")
     path = await begin(ada, 1000)
@@ -281,6 +287,7 @@ async def test_what_the_node_supports_and_what_other_sites_may_send(tmp_path):
         assert {name for name in answer.headers if name.startswith(("upload-", "tus-"))} <= set(exposed)
 
 
+@pytest.mark.slow
 async def test_the_address_may_end_with_a_slash(node):
     ada = await node.sign_up("ada")
     assert (await node.http.options(f"{PATH}/")).headers["Tus-Version"] == "1.0.0"
@@ -288,6 +295,7 @@ async def test_the_address_may_end_with_a_slash(node):
     assert answer.status_code == 201 and await offset_of(ada, answer.headers["Location"]) == 0
 
 
+@pytest.mark.slow
 async def test_a_post_can_stand_for_another_method(node):
     ada = await node.sign_up("ada")
     photo = picture()
@@ -298,6 +306,7 @@ async def test_a_post_can_stand_for_another_method(node):
     problem(await ada.ask("GET", path), 404, "not_found")
 
 
+@pytest.mark.slow
 async def test_one_user_cannot_take_all_places(node, monkeypatch):
     monkeypatch.setattr(part_receiver, "BODIES_PER_USER_MAX", 1)
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
@@ -338,6 +347,7 @@ async def test_any_node_continues_an_upload(tmp_path):
             assert await download(member.node, original_of(found)) == photo
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", [probe.MP4, probe.MKV])
 async def test_a_video_becomes_a_post(node, tmp_path, kind):
     ada = await node.sign_up("ada")

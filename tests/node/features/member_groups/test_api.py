@@ -1,5 +1,7 @@
 """Groups through the API, and their albums and events for clients that do not know them."""
 
+import pytest
+
 from tests.node.features.albums.test_uploads import ids, new_album, send
 from tests.node.features.guests.test_albums import link_to, offer
 from tests.node.features.member_groups.groups import code_of, new_event, new_group, page_of
@@ -42,6 +44,7 @@ async def test_a_request_is_accepted(node):
     assert await names_in(bob, f"{path}/members") == ["ada"]
 
 
+@pytest.mark.slow
 async def test_lists_are_paged(node):
     ada, bob = await people(node, "ada", "bob")
     groups = [await new_group(node, ada, bob, name=name) for name in ("b", "A", "old", "older")]
@@ -75,6 +78,7 @@ async def test_blocks_hide_members_but_leaders_can_remove_them(node):
     assert await code_of(ada, "POST", f"{group.path}/members", user_ids=[bob.id]) == "not_found"
 
 
+@pytest.mark.slow
 async def test_admins_see_the_list_but_not_the_albums(node):
     root, ada = await admin_of(node), await node.sign_up("ada")
     group = await new_group(node, ada)
@@ -85,6 +89,7 @@ async def test_admins_see_the_list_but_not_the_albums(node):
     assert "Removed a member from a group" in (await page_of(root, "/admin/log")).text
 
 
+@pytest.mark.slow
 async def test_leaders_see_imported_people_before_they_sign_in(node):
     ada, bob = await people(node, "ada", "bob")
     group = await new_group(node, ada, bob, name="7a")
@@ -95,6 +100,7 @@ async def test_leaders_see_imported_people_before_they_sign_in(node):
     assert "Mia Roth" in page and "/@mia.roth" not in page
 
 
+@pytest.mark.slow
 async def test_older_clients_keep_the_group(node):
     ada, bob = await people(node, "ada", "bob")
     group = await new_group(node, ada, bob)
@@ -114,6 +120,7 @@ async def test_older_clients_keep_the_group(node):
     await ada.call("DELETE", group.path)
 
 
+@pytest.mark.slow
 async def test_photos_and_comments_stay_with_the_group_for_which_they_were_made(node):
     ada, bob, cat = await people(node, "ada", "bob", "cat")
     old, new = await new_group(node, ada, bob), await new_group(node, ada, bob, cat, name="Choir")
@@ -130,6 +137,7 @@ async def test_photos_and_comments_stay_with_the_group_for_which_they_were_made(
     assert "numbat" not in (await cat.ask("GET", comments)).text
 
 
+@pytest.mark.slow
 async def test_a_leaver_keeps_a_ticket_but_gets_no_more_seats(node):
     ada, bob, cat = await people(node, "ada", "bob", "cat")
     group = await new_group(node, ada, bob, cat)
@@ -146,6 +154,7 @@ async def test_a_leaver_keeps_a_ticket_but_gets_no_more_seats(node):
     assert not (await bob.ask("POST", f"{event}/reservations", json={"count": 1})).is_success
 
 
+@pytest.mark.slow
 async def test_a_leaver_on_the_waiting_list_gets_no_news(node):
     ada, bob, cat = await people(node, "ada", "bob", "cat")
     group = await new_group(node, ada, bob, cat)
@@ -160,6 +169,7 @@ async def test_a_leaver_on_the_waiting_list_gets_no_news(node):
     assert "event_cancelled" in await news(bob) and "Numbat" not in await news(cat)
 
 
+@pytest.mark.slow
 async def test_an_owner_who_left_neither_sees_nor_adds_photos(node):
     ada, bob = await people(node, "ada", "bob")
     group = await new_group(node, ada, bob)
@@ -173,6 +183,7 @@ async def test_an_owner_who_left_neither_sees_nor_adds_photos(node):
     await offer(node, link, 3, status=410)
 
 
+@pytest.mark.slow
 async def test_guests_do_not_learn_of_the_group(node):
     ada = await node.sign_up("ada")
     group = await new_group(node, ada)

@@ -67,6 +67,7 @@ async def test_other_changes_keep_the_setting_and_its_lock(node):
     assert await state_of(node, "ada") == LOCKED
 
 
+@pytest.mark.slow
 async def test_the_pages_of_a_member_and_an_admin(node):
     member_page = f"/admin/members/{(await node.sign_up('ada')).id}"
     async with Visitor(node) as root, Visitor(node, **{"Accept-Language": "de"}) as ada:
@@ -85,6 +86,7 @@ async def test_the_pages_of_a_member_and_an_admin(node):
         assert await state_of(node, "ada") == PUBLIC
 
 
+@pytest.mark.slow
 async def test_the_default_covers_each_way_to_an_account(node):
     async def create(client, path, username, **fields):
         answer = await client.post(path, json={"username": username, "password": PASSWORD, **fields})

@@ -53,6 +53,7 @@ async def test_two_people_exchange_messages_photos_and_posts(node):
     assert (gone["deleted"], gone["text"], gone["photos"]) == (True, "", [])
 
 
+@pytest.mark.slow
 async def test_a_reply_to_a_story_shows_it_to_those_who_may_see_it(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await befriend(ada, bob)
@@ -89,6 +90,7 @@ async def test_read_receipts_are_mutual_and_can_be_hidden(node):
     assert await seen_by(ada) is None and await seen_by(bob) is None
 
 
+@pytest.mark.slow
 async def test_moderators_read_reported_messages_and_the_log_says_so(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     sent = await ada.call("POST", f"/v1/users/{bob.id}/messages", json={"text": "Rubbish"})
@@ -114,6 +116,7 @@ async def test_moderators_read_reported_messages_and_the_log_says_so(node):
     assert message["deleted"]
 
 
+@pytest.mark.slow
 async def test_invalid_messages_are_refused(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     path = f"/v1/users/{bob.id}/messages"

@@ -117,6 +117,7 @@ async def test_a_moderator_clears_the_queue_and_the_person_appeals(tmp_path):
         ]
 
 
+@pytest.mark.slow
 async def test_moderators_have_fewer_rights_than_admins(tmp_path):
     async with running(tmp_path / "node") as node:
         mod, other = await with_role(node, "mod", "moderator"), await with_role(node, "other", "moderator")
@@ -156,6 +157,7 @@ async def test_moderators_have_fewer_rights_than_admins(tmp_path):
         assert [one["username"] for one in logged] == ["root"]
 
 
+@pytest.mark.slow
 async def test_moderators_neither_read_nor_undo_what_is_about_themselves(tmp_path):
     async with running(tmp_path / "node") as node:
         mod = await with_role(node, "mod", "moderator")
@@ -170,6 +172,7 @@ async def test_moderators_neither_read_nor_undo_what_is_about_themselves(tmp_pat
         assert code(await mod.ask("POST", f"/v1/admin/decisions/{decision}/undo")) == (403, "forbidden")
 
 
+@pytest.mark.slow
 async def test_moderators_see_no_private_post_that_nobody_reported(tmp_path):
     async with running(tmp_path / "node") as node:
         mod = await with_role(node, "mod", "moderator")
@@ -277,6 +280,7 @@ async def test_bad_requests_are_refused(tmp_path):
         assert logged["undone_by"] == "mod"
 
 
+@pytest.mark.slow
 async def test_moderators_delete_events_and_topics(tmp_path):
     async with running(tmp_path / "node") as node:
         mod, ada, ben = (
@@ -322,6 +326,7 @@ async def test_moderators_delete_events_and_topics(tmp_path):
         assert {("mod", "ada", "delete topic watches"), ("mod", "ada", f"delete event {event}")} <= set(noted)
 
 
+@pytest.mark.slow
 async def test_a_flood_of_sign_ups_is_limited(tmp_path):
     async with running(tmp_path / "node", "moderation.flood_accounts=3") as node:
         users = [await node.sign_up(f"fake{number}") for number in range(5)]
@@ -335,6 +340,7 @@ async def test_a_flood_of_sign_ups_is_limited(tmp_path):
         assert len((await node.http.get("/v1/users")).json()["users"]) == 5
 
 
+@pytest.mark.slow
 async def test_appeals_are_answered_separately(tmp_path):
     async with running(tmp_path / "node") as node:
         mod = await with_role(node, "mod", "moderator")

@@ -43,6 +43,7 @@ async def test_the_photos_of_a_message_are_covered_until_that_is_undone(node):
     assert await covers() == {False}
 
 
+@pytest.mark.slow
 async def test_a_profile_cannot_be_marked(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     refused = await report_and_mark(ada, "user", bob.id)

@@ -1,6 +1,10 @@
 """What was reported cannot be edited before a moderator has seen it."""
 
+import pytest
+
 from tests.node.features.answers import problem
+
+pytestmark = pytest.mark.slow
 
 
 async def test_reported_comments_and_photos_cannot_be_edited_until_the_decision(node):

@@ -97,6 +97,7 @@ async def test_evidence_survives_the_account_and_can_be_verified_without_heliogr
         assert (await node.admin.get(HOLDS)).json() == {"holds": []}
 
 
+@pytest.mark.slow
 async def test_only_admins_know_of_holds(tmp_path):
     async with running(tmp_path / "node") as node:
         mod, root = await with_role(node, "mod", "moderator"), await with_role(node, "root", "admin")

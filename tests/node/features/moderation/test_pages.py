@@ -75,6 +75,7 @@ async def test_reports_lead_to_a_decision_and_an_appeal(node):
         assert "Undone" in (await root.get("/admin/decisions")).text
 
 
+@pytest.mark.slow
 async def test_moderators_delete_an_event_that_was_reported(node):
     ada, mod, _ben = [await node.sign_up(name) for name in ("ada", "mod", "ben")]
     await node.admin.post(f"/v1/admin/accounts/{mod.id}/role", json={"role": "moderator"})
@@ -101,6 +102,7 @@ async def test_moderators_delete_an_event_that_was_reported(node):
         assert "doesn’t exist any more" in (await moderator.get(case)).text
 
 
+@pytest.mark.slow
 async def test_all_accounts_of_a_network_are_one_case(node):
     accused = await node.sign_up("ada")
     for name in ("ben", "cem"):
@@ -123,6 +125,7 @@ async def test_all_accounts_of_a_network_are_one_case(node):
         await root.get("/@ben", 404)
 
 
+@pytest.mark.slow
 async def test_the_case_of_a_reported_person_shows_their_private_posts(node):
     ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
     await ada.call("PATCH", "/v1/users/me", json={"private": True})
@@ -139,6 +142,7 @@ async def test_the_case_of_a_reported_person_shows_their_private_posts(node):
         await visitor.get(photo.partition("?")[0], 404)
 
 
+@pytest.mark.slow
 async def test_a_reported_message_is_shown_with_those_around_it_and_can_be_removed(node):
     ada, recipient = await node.sign_up("ada"), await node.sign_up("ben")
     async with Visitor(node) as root, Visitor(node) as ben:
@@ -163,6 +167,7 @@ async def test_a_reported_message_is_shown_with_those_around_it_and_can_be_remov
         assert "Before" in html and "Pay!" not in html and "After" in html
 
 
+@pytest.mark.slow
 async def test_moderators_read_the_texts_that_wait_for_them(node):
     words = {"words": [{"entry": "blurb"}]}
     assert (await node.admin.post("/v1/admin/forbidden-words", json=words)).status_code == 204

@@ -69,6 +69,7 @@ async def mia(node):
     return Member(node, await node.sign_up("mia"))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("level", [10, 11])
 @pytest.mark.parametrize("body", [{}, {"reason": "Only ads."}])
 async def test_a_granted_appeal_ends_a_suspension(tmp_path, monkeypatch, level, body):
@@ -85,6 +86,7 @@ async def test_a_granted_appeal_ends_a_suspension(tmp_path, monkeypatch, level, 
         await node.sign_in("mia")
 
 
+@pytest.mark.slow
 async def test_a_double_click_is_one_decision(mia):
     async with trio.open_nursery() as nursery:
         for _ in range(3):
@@ -92,6 +94,7 @@ async def test_a_double_click_is_one_decision(mia):
     assert len(await mia.decisions()) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("reason", ["", "Given later."])
 async def test_a_suspension_of_an_earlier_version_can_be_appealed(node, mia, reason):
     await mia.suspend_without_decision()
@@ -105,6 +108,7 @@ async def test_a_suspension_of_an_earlier_version_can_be_appealed(node, mia, rea
     await node.sign_in("mia")
 
 
+@pytest.mark.slow
 async def test_such_an_appeal_keeps_its_text_below_level_11(tmp_path, monkeypatch):
     monkeypatch.setattr(meta_rows, "supported_level", lambda _: 10)
     async with running(tmp_path / "node") as node:
@@ -116,6 +120,7 @@ async def test_such_an_appeal_keeps_its_text_below_level_11(tmp_path, monkeypatc
         assert (await mia.change("unsuspend"))["state"] == "active"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("appeals", [True, False])
 async def test_ending_it_by_hand_leaves_nothing_open(node, mia, appeals):
     await mia.change("suspend", reason="First.")
@@ -133,6 +138,7 @@ async def test_ending_it_by_hand_leaves_nothing_open(node, mia, appeals):
     await node.sign_in("mia")
 
 
+@pytest.mark.slow
 async def test_ending_it_by_hand_keeps_a_removal_and_its_appeal(node, mia):
     post = await (await node.sign_in("mia")).post_photo()
     ruling = {"kind": "post", "id": post["id"], "actions": ["remove", "suspend"], "reason": "Ads."}
@@ -143,6 +149,7 @@ async def test_ending_it_by_hand_keeps_a_removal_and_its_appeal(node, mia):
     assert decision["suspension_ended"] and not decision["undone_at"] and await open_cases(node)
 
 
+@pytest.mark.slow
 async def test_an_appeal_among_reports_has_its_own_form(node, mia):
     ada = await node.sign_up("ada")
     await make_admin(node, ada)
@@ -196,6 +203,7 @@ async def test_a_moderator_cannot_end_an_admins_suspension(tmp_path, monkeypatch
         await node.sign_in("mia")
 
 
+@pytest.mark.slow
 async def test_a_moderator_undoes_an_admins_decision_on_a_case(node, mia):
     mod = await moderator(node)
     await mod.call("POST", "/v1/reports", json={"kind": "user", "id": mia.id, "category": "spam"})
@@ -206,6 +214,7 @@ async def test_a_moderator_undoes_an_admins_decision_on_a_case(node, mia):
     await node.sign_in("mia")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("needs_renewal", [False, True])
 async def test_a_member_who_was_signed_in_reads_of_the_suspension(node, mia, needs_renewal):
     async with Visitor(node) as browser:
@@ -243,6 +252,7 @@ async def test_a_rejected_appeal_and_an_undone_suspension_are_mailed(tmp_path):
             assert "has ended" in await mail_after(f"{ADMIN}/decisions/{decision['id']}/undo")
 
 
+@pytest.mark.slow
 async def test_no_notification_is_empty(node, mia):
     await mia.change("suspend")
     await mia.appeal((await mia.decisions())[0])

@@ -1,5 +1,7 @@
 """Notifications as clients receive them."""
 
+import pytest
+
 from tests.node.features.answers import problem
 from tests.node.web.visitors import Visitor
 
@@ -19,6 +21,7 @@ FIELDS = {
 }
 
 
+@pytest.mark.slow
 async def test_a_notification_contains_the_user_and_a_thumbnail(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     post = await ada.post_photo()
@@ -36,6 +39,7 @@ async def test_a_notification_contains_the_user_and_a_thumbnail(node):
     assert (await node.http.get(like["thumbnail_url"])).status_code == 200
 
 
+@pytest.mark.slow
 async def test_only_the_notified_user_can_read_the_pages(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     post = await ada.post_photo()
@@ -52,6 +56,7 @@ async def test_only_the_notified_user_can_read_the_pages(node):
     problem(await node.http.get("/v1/notifications"), 401, "unauthenticated")
 
 
+@pytest.mark.slow
 async def test_thumbnails_of_private_accounts_have_signed_urls(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await bob.call("POST", f"/v1/users/{ada.id}/follow")
@@ -68,6 +73,7 @@ async def test_thumbnails_of_private_accounts_have_signed_urls(node):
     assert (await node.http.get(mention["thumbnail_url"])).status_code == 200
 
 
+@pytest.mark.slow
 async def test_settings_do_not_reveal_who_blocks_the_user(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     for blocks, shown in ((False, ["ada"]), (True, [])):
@@ -77,6 +83,7 @@ async def test_settings_do_not_reveal_who_blocks_the_user(node):
         assert [one["username"] for one in found["people_off"]] == shown
 
 
+@pytest.mark.slow
 async def test_what_was_read_is_read_on_all_devices(node):
     ada, bob, eve = [await node.sign_up(name) for name in ("ada", "bob", "eve")]
     post = await ada.post_photo()

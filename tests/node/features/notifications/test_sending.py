@@ -53,6 +53,7 @@ async def until_gone(user):
             await trio.sleep(0.02)
 
 
+@pytest.mark.slow
 async def test_devices_get_what_is_new_in_their_language(node, service):
     ada, bob, eve = [await node.sign_up(name) for name in ("ada", "bob", "eve")]
     post = await ada.post_photo(caption="Dusk")
@@ -82,6 +83,7 @@ async def test_edge_nodes_refuse_to_send_tests(node, service, monkeypatch):
     problem(await ada.ask("PUT", "/v1/push/test"), 409, "conflict")
 
 
+@pytest.mark.slow
 async def test_messages_are_sent_until_they_are_read(node, service):
     ada, bob, eve = [await node.sign_up(name) for name in ("ada", "bob", "eve")]
     await bob.follow(ada)  # so that what ada writes is no request of a stranger
@@ -100,6 +102,7 @@ async def test_messages_are_sent_until_they_are_read(node, service):
     assert len(device.messages) == 3
 
 
+@pytest.mark.slow
 async def test_both_sides_of_a_follow_request_are_notified(node, service):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await ada.call("PATCH", "/v1/users/me", json={"private": True})
@@ -112,6 +115,7 @@ async def test_both_sides_of_a_follow_request_are_notified(node, service):
     assert accepted["url"] == "/@ada"
 
 
+@pytest.mark.slow
 async def test_subscriptions_end_with_the_session_and_when_the_service_says_so(node, service):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     other = await node.sign_in("ada")
@@ -128,6 +132,7 @@ async def test_subscriptions_end_with_the_session_and_when_the_service_says_so(n
     await until_gone(ada)
 
 
+@pytest.mark.slow
 async def test_a_refusing_or_slow_service_gets_the_message_later_and_delays_nobody(node, service):
     ada, bob, eve = [await node.sign_up(name) for name in ("ada", "bob", "eve")]
     refusing, slow, quick = [
@@ -144,6 +149,7 @@ async def test_a_refusing_or_slow_service_gets_the_message_later_and_delays_nobo
     assert len(slow.messages) == len(refusing.messages) == 1
 
 
+@pytest.mark.slow
 async def test_nothing_is_sent_that_was_read_deleted_or_is_not_wanted(node, service, monkeypatch):
     ada, bob, eve = [await node.sign_up(name) for name in ("ada", "bob", "eve")]
     post = await ada.post_photo()
@@ -181,6 +187,7 @@ async def test_what_a_stopped_node_had_begun_to_send_is_sent_later(tmp_path, ser
         assert device.attempts == 2
 
 
+@pytest.mark.slow
 async def test_unusable_subscriptions_are_refused(node, service):
     ada = await node.sign_up("ada")
     good = service.new_device().subscription

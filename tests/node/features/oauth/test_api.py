@@ -82,6 +82,7 @@ async def test_the_code_flow_from_sign_in_to_revocation(node):
         assert await status(node, token) == 401
 
 
+@pytest.mark.slow
 async def test_consent_can_be_denied_widened_copied_and_withdrawn(node):
     app = await App.register(node, "", redirect_uris=f"{OOB}\r\nhttps://a.example/?x=1", client_name="<b>")
     async with Visitor(node, **{"Accept-Language": "de"}) as browser:
@@ -150,6 +151,7 @@ async def test_tokens_open_only_their_scopes_even_for_an_admin(node):
             assert answer in (403, 404, 405) and (answer == 403 or "admin" in route.path), route.path
 
 
+@pytest.mark.slow
 async def test_a_suspension_ends_tokens_and_codes_for_good(node):
     ada, app = await node.sign_up("ada"), await App.register(node)
     async with Visitor(node) as browser:
@@ -200,6 +202,7 @@ async def test_consent_follows_the_second_factor_and_a_stream_ends_with_its_toke
             assert b"event: notif" not in await stream.aread()
 
 
+@pytest.mark.slow
 async def test_only_the_pages_of_an_apps_sign_in_keep_their_opener(node):
     app, policy = await App.register(node), "cross-origin-opener-policy"
     back = urlencode({"next": app.path()})

@@ -51,6 +51,7 @@ async def status_when(member, condition):
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_a_standby_copies_blobs_from_the_bucket_and_serves_them_without_it(
     tmp_path, store, monkeypatch
 ):
@@ -170,6 +171,7 @@ async def test_rows_that_a_snapshot_hides_do_not_make_objects_unused(tmp_path, s
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_an_early_adoption_deletes_no_last_copy(tmp_path, store, monkeypatch):
     """The restored rows name objects that the original site has deleted since."""
     with running_moto(tmp_path / "other") as other:

@@ -39,6 +39,7 @@ async def test_a_full_node_asks_for_a_retry_only_while_it_frees_space(tmp_path, 
 
 
 @pytest.mark.proof
+@pytest.mark.release
 @needs_garage
 def test_a_node_with_a_disk_of_2_gb_serves_10_gb_of_photos(tmp_path, request):
     request.addfinalizer(lambda: shutil.rmtree(tmp_path / "garage" / "data", ignore_errors=True))

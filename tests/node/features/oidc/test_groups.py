@@ -1,9 +1,12 @@
 """The provider's groups decide admission, roles and memberships."""
 
+import pytest
+
 from tests.node.features.member_groups.groups import new_group
 from tests.node.features.oidc.sites import newcomer, returning, site_of
 
 
+@pytest.mark.slow
 async def test_roles_follow_each_sign_in_and_those_given_by_hand_stay(site):
     async def role_with(groups):
         await returning(site, "ada", groups=groups)
@@ -20,6 +23,7 @@ async def test_roles_follow_each_sign_in_and_those_given_by_hand_stay(site):
     assert await role_with(["pupils"]) == "moderator"
 
 
+@pytest.mark.slow
 async def test_memberships_follow_each_sign_in_and_those_given_by_hand_stay(provider, tmp_path):
     async def memberships_with(*names):
         await returning(site, "ada", groups=list(names))

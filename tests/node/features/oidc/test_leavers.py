@@ -38,6 +38,7 @@ async def test_a_leaver_is_paused_until_the_provider_confirms_them(provider, tmp
         assert (await site.http.post("/v1/sessions/refresh", json=refresh)).status_code == 200
 
 
+@pytest.mark.slow
 async def test_members_are_reminded_and_renew_in_their_session(provider, tmp_path, monkeypatch):
     with mail_server() as mails:
         async with site_of(provider, tmp_path, *mails.settings) as site:
@@ -60,6 +61,7 @@ async def test_members_are_reminded_and_renew_in_their_session(provider, tmp_pat
             assert ada.http.cookies["heliograph-session"] == session and len(mails.mails) == 1
 
 
+@pytest.mark.slow
 async def test_the_provider_ends_sessions_by_sid_or_sub_and_replays_do_not(site):
     async def log_out(token):
         status = (await site.http.post(f"{START}/logout", data={"logout_token": token})).status_code

@@ -23,6 +23,7 @@ from tests.node.node_fixture import PASSWORD
 ONLY = "oidc.provider_only=true"
 
 
+@pytest.mark.slow
 async def test_only_a_local_sign_in_links_an_account(site):
     ada, bob = await Browser(site).sign_up("ada"), await Browser(site).sign_up("bob")
     assert (await returning(site, "1", preferred_username="ada")).answer.headers["location"] == JOIN
@@ -39,12 +40,14 @@ async def test_only_a_local_sign_in_links_an_account(site):
     await site.sign_in("ada")
 
 
+@pytest.mark.slow
 async def test_an_old_session_cannot_link(provider, tmp_path):
     async with site_of(provider, tmp_path, "accounts.admin_session_s=0.0001") as site:
         ada = await Browser(site).sign_up("ada")
         assert (await ada.submit(OWN, OWN)).status_code == 403
 
 
+@pytest.mark.slow
 async def test_a_personal_invitation_links_an_imported_account(provider, tmp_path):
     async with site_of(provider, tmp_path, ONLY) as site:
         bob = await newcomer(site, "bob")
@@ -61,6 +64,7 @@ async def test_a_personal_invitation_links_an_imported_account(provider, tmp_pat
         await bob.get(invitation, 403)
 
 
+@pytest.mark.slow
 async def test_members_unlink_with_a_password(site):
     ada = await newcomer(site, "ada", groups=["office"])
     assert "first choose a password" in (await ada.get(OWN)).text
@@ -73,6 +77,7 @@ async def test_members_unlink_with_a_password(site):
     assert (await ada.me())["role"] == "user" and not await (await returning(site, "ada")).me()
 
 
+@pytest.mark.slow
 async def test_admins_relink_and_unlink(site):
     admin, ada = await newcomer(site, "root", groups=["office"]), await newcomer(site, "ada")
     await set_up_app(ada)
@@ -93,6 +98,7 @@ async def test_admins_relink_and_unlink(site):
     assert not await relinked.me() and not await (await returning(site, "new")).me()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", ["follow", "replace"])
 async def test_an_admin_decides_what_a_changed_issuer_means(provider, tmp_path, change):
     async with site_of(provider, tmp_path) as site:
@@ -109,6 +115,7 @@ async def test_an_admin_decides_what_a_changed_issuer_means(provider, tmp_path, 
             assert (await browser.me())["username"] == "ada"
 
 
+@pytest.mark.slow
 async def test_with_provider_only_a_password_leads_only_to_linking(provider, tmp_path):
     async def code_of(path, **body):
         return (await site.http.post(path, json={"password": PASSWORD} | body)).json()["code"]

@@ -84,6 +84,7 @@ async def test_tokens_and_secret_addresses_stop_but_posts_stay(site):
     assert await statuses() == [200] * 5
 
 
+@pytest.mark.slow
 async def test_open_connections_end(tmp_path):
     async with provider_site(tmp_path, *KAFKA) as node:
         (ada, site), bob = await site_of(node), await node.sign_up("bob")
@@ -110,6 +111,7 @@ async def test_open_connections_end(tmp_path):
                 assert await kafka.answer() is None
 
 
+@pytest.mark.slow
 async def test_push_waits(tmp_path, service, soon, monkeypatch):
     async with provider_site(tmp_path, service.allowed) as node:
         ada, bob, cem = [await node.sign_up(name) for name in ("ada", "bob", "cem")]
@@ -125,6 +127,7 @@ async def test_push_waits(tmp_path, service, soon, monkeypatch):
         await wait_for(device)
 
 
+@pytest.mark.slow
 async def test_a_webhook_waits(tmp_path, receiver, monkeypatch):
     monkeypatch.setattr(delivery, "CHECK_S", 0.05)
     async with provider_site(tmp_path, receiver.allowed) as node:

@@ -23,6 +23,7 @@ from tests.node.features.sign_in.test_security_pages import set_up_app
 from tests.node.node_fixture import PASSWORD
 
 
+@pytest.mark.slow
 async def test_a_newcomer_confirms_a_name_and_the_terms_and_returns(site):
     await site.sign_up("juergen.gross")
     await site.admin.post("/v1/admin/site/texts/terms", json={"text": "Be kind.", "important": True})
@@ -40,6 +41,7 @@ async def test_a_newcomer_confirms_a_name_and_the_terms_and_returns(site):
     assert (await site.http.post("/v1/sessions", json={"username": "jg", "password": ""})).status_code == 401
 
 
+@pytest.mark.slow
 async def test_a_callback_works_once_and_only_in_its_browser(site):
     await newcomer(site, "ada")
     site.provider.reuses_codes = True
@@ -55,6 +57,7 @@ async def test_a_callback_works_once_and_only_in_its_browser(site):
     assert await own.me() and not await other.me() and not await thief.me()
 
 
+@pytest.mark.slow
 async def test_failures_advise_the_person_and_log_the_cause_without_secrets(site):
     browser = Browser(site)
     with capture_logs() as logs:
@@ -70,6 +73,7 @@ async def test_failures_advise_the_person_and_log_the_cause_without_secrets(site
     assert (await browser.http.post(START, data={"csrf": "forged"})).status_code == 403
 
 
+@pytest.mark.slow
 async def test_a_hanging_provider_delays_neither_the_start_nor_others(provider, tmp_path):
     with provider.hanging():
         async with site_of(provider, tmp_path, "http.graceful_s=0.1") as site, trio.open_nursery() as nursery:
@@ -82,6 +86,7 @@ async def test_a_hanging_provider_delays_neither_the_start_nor_others(provider, 
             nursery.cancel_scope.cancel()
 
 
+@pytest.mark.slow
 async def test_parallel_forms_create_one_account(site):
     browsers = [await returning(site, "ada") for _ in range(4)]
     answers = []
@@ -97,6 +102,7 @@ async def test_parallel_forms_create_one_account(site):
     assert len((await site.admin.get("/v1/admin/accounts")).json()["accounts"]) == 1
 
 
+@pytest.mark.slow
 async def test_many_newcomers_from_one_address_are_no_flood(provider, tmp_path):
     limits = [f"limits.{name}_count=1" for name in ("sign_up", "sign_in", "writes")]
     async with site_of(provider, tmp_path, *limits, "moderation.flood_accounts=2") as site:
@@ -106,6 +112,7 @@ async def test_many_newcomers_from_one_address_are_no_flood(provider, tmp_path):
         assert not (await site.http.get(f"/v1/users/{pupil.id}")).json()["private"]
 
 
+@pytest.mark.slow
 async def test_the_rules_for_signing_up_apply(provider, tmp_path):
     async with site_of(provider, tmp_path, "oidc.allowed_groups=") as site:
         browser = await returning(site, "ada", name="ada")
@@ -125,11 +132,13 @@ async def test_the_rules_for_signing_up_apply(provider, tmp_path):
         assert await (await returning(site, "ada")).me()
 
 
+@pytest.mark.slow
 async def test_a_list_of_groups_counts_as_an_invitation(site):
     await site.admin.post("/v1/admin/site", json={"sign_up": "invitation"})
     assert await (await newcomer(site, "ada", "/sign-up")).me()
 
 
+@pytest.mark.slow
 async def test_the_long_return_path_of_an_app_survives(site):
     path, browser = "/oauth/authorize?state=" + "x" * 4950, Browser(site)
     for _ in range(3):
@@ -141,6 +150,7 @@ async def test_the_long_return_path_of_an_app_survives(site):
     assert (await browser.submit(JOIN, JOIN)).headers["location"] == path
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("auth_time", [1_000_000, None])
 async def test_a_silent_redirect_is_no_recent_sign_in(site, auth_time):
     await (await newcomer(site, "ada", groups=["office"])).get("/admin")
@@ -152,6 +162,7 @@ async def test_a_silent_redirect_is_no_recent_sign_in(site, auth_time):
     assert refused.json()["code"] == "session_too_old"
 
 
+@pytest.mark.slow
 async def test_after_signing_out_the_provider_must_check_the_next_person(site):
     browser = await newcomer(site, "ada")
     assert "prompt" not in browser.authorization_url
@@ -160,10 +171,12 @@ async def test_after_signing_out_the_provider_must_check_the_next_person(site):
     assert "prompt=login" in browser.authorization_url
 
 
+@pytest.mark.slow
 async def test_admins_can_work_with_a_provider_that_names_no_time(site):
     await (await newcomer(site, "ada", groups=["office"], auth_time=None)).get("/admin")
 
 
+@pytest.mark.slow
 async def test_a_second_factor_follows_the_provider_also_for_an_appeal(site):
     step = "/sign-in/second-step"
     ada = await newcomer(site, "ada")
@@ -185,6 +198,7 @@ async def test_a_second_factor_follows_the_provider_also_for_an_appeal(site):
     assert not await browser.me()
 
 
+@pytest.mark.slow
 async def test_the_second_step_of_a_suspended_leaver_leads_only_to_the_appeal(site):
     step, ada = "/sign-in/second-step", await newcomer(site, "ada")
     _, codes = await set_up_app(ada)
@@ -196,6 +210,7 @@ async def test_the_second_step_of_a_suspended_leaver_leads_only_to_the_appeal(si
     assert "heliograph-session" not in browser.http.cookies
 
 
+@pytest.mark.slow
 async def test_a_suspended_member_can_appeal_and_a_deleted_one_is_a_newcomer(site):
     ada = await newcomer(site, "ada")
     await site.admin.post(f"/v1/admin/accounts/{ada.id}/suspend", json={})
@@ -230,6 +245,7 @@ async def test_each_step_can_be_at_another_node(provider, tmp_path):
                     await trio.sleep(0.02)
 
 
+@pytest.mark.slow
 async def test_a_passkey_stands_in_for_a_missing_time_but_not_for_the_provider(provider, tmp_path):
     async def assertion():
         return phone.get((await site.http.get("/v1/sessions/passkey")).json())

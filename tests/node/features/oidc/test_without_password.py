@@ -32,6 +32,7 @@ async def link(_services, user):
     await sites.link(user.node, user.id, user.name)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("change", [remove_password, link])
 async def test_a_recent_sign_in_deletes_the_account(tmp_path, started_nodes, monkeypatch, change):
     async with provider_site(tmp_path, SHORT) as node:
@@ -69,6 +70,7 @@ async def test_only_a_site_with_a_provider_does_without_passwords(tmp_path, star
         assert "<delete-account" in page and "<password-form" not in page
 
 
+@pytest.mark.slow
 async def test_moving_asks_for_a_sign_in(tmp_path, started_nodes, monkeypatch):
     async with federating(tmp_path / "node", SHORT) as (node, _):
         ada, path = await node.sign_up("ada"), "/settings/federation"

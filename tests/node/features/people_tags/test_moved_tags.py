@@ -49,6 +49,7 @@ async def post(node):
     return await TaggedPost().create(node)
 
 
+@pytest.mark.slow
 async def test_a_tag_in_another_photo_needs_another_approval(post):
     await post.approve()
     await post.show(post.second, post.first)
@@ -71,6 +72,7 @@ async def test_a_photo_that_was_absent_during_the_approval_waits(post):
     assert await post.seen() == ([post.first], True)
 
 
+@pytest.mark.slow
 async def test_an_outdated_page_approves_only_what_it_showed(post, node):
     await node.settled()
     async with Visitor(node) as ben:
@@ -83,6 +85,7 @@ async def test_an_outdated_page_approves_only_what_it_showed(post, node):
     assert [re.findall(r'name="media_ids" value="(\d+)"', page) for page in pages] == [[post.first]] * 2
 
 
+@pytest.mark.slow
 async def test_a_tag_that_needs_approval_cannot_move_while_a_cluster_is_upgraded(tmp_path, monkeypatch):
     monkeypatch.setattr(meta_rows, "supported_level", lambda _: 10)
     async with running(tmp_path / "node") as node:

@@ -25,6 +25,7 @@ def model(release, source, tmp_path, monkeypatch):
     return tmp_path / "model"
 
 
+@pytest.mark.slow
 def test_both_towers_agree_with_an_independent_computation(model, release):
     assert least_cosine(model, release.reference) > 0.998
     texts, pictures = TextEncoder(model), PictureEncoder(model)
@@ -32,11 +33,13 @@ def test_both_towers_agree_with_an_independent_computation(model, release):
     assert numpy.dot(*map(pictures.encode, drawings().values())) < 0.95
 
 
+@pytest.mark.slow
 def test_case_spaces_and_composition_do_not_change_a_query(model):
     encode = TextEncoder(model).encode
     assert (encode("\tVO\u0308GEL\u00a0 Heron\n") == encode("vögel heron")).all()
 
 
+@pytest.mark.slow
 def test_any_text_and_any_picture_get_a_vector(model):
     vectors = list(map(TextEncoder(model).encode, ("", "\0", "鷺🦆", "heron " * 500)))
     pictures = [Image.new(mode, (1, 900)) for mode in ("1", "L", "P", "RGBA", "CMYK")]

@@ -49,6 +49,7 @@ async def published_file(user, post):
     return (await user.ask("GET", medium["urls"]["large"]["jpeg"])).content
 
 
+@pytest.mark.slow
 async def test_a_running_node_notices_the_model_and_indexes_the_newest_first(node, started_nodes, install_in):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     posts = [await user.post_photo() for user in (ada, ada, bob, ada, bob, ada, ada)]
@@ -66,6 +67,7 @@ async def test_a_running_node_notices_the_model_and_indexes_the_newest_first(nod
     assert encoded_by(*started_nodes) == 7
 
 
+@pytest.mark.slow
 async def test_a_vector_follows_crops_choices_and_deletion(node, started_nodes, install_in):
     install_in(node.data)
     ada, encoder = await node.sign_up("ada"), PictureEncoder(model_folder(node.data))

@@ -22,6 +22,7 @@ def entries(data):
     return os.listdir(data / PICTURE_SEARCH)
 
 
+@pytest.mark.slow
 def test_the_model_is_installed_once_and_removed_while_a_node_has_the_directory(
     command, source, data, release
 ):
@@ -37,6 +38,7 @@ def test_the_model_is_installed_once_and_removed_while_a_node_has_the_directory(
         assert "no model" in command("remove").stderr
 
 
+@pytest.mark.slow
 def test_a_node_starts_in_a_directory_that_has_only_the_model(command, source, data):
     assert "no node has run" in command("install", "--from", source).stderr
     assert "give the folder" in Folder(data, "node.json").difference(User(4321, 4321))
@@ -56,6 +58,7 @@ def test_nothing_is_installed_in_the_wrong_place(command, source, data, tmp_path
     assert not any(path.is_dir() for path in source.iterdir())
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("depth", range(5))
 def test_the_files_are_found_in_the_cache_of_the_hubs_client(command, source, release, tmp_path, depth):
     snapshot = tmp_path / "hub/models--example--tiny/snapshots" / release.revision
@@ -79,6 +82,7 @@ def test_a_wrong_file_is_named(command, source, data, fault):
     assert entries(data) == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", [MANIFEST, "vision.bin"])
 @pytest.mark.parametrize("fault", ["is missing", "wrong checksum"])
 def test_a_damaged_model_is_replaced(command, source, data, name, fault):
@@ -90,6 +94,7 @@ def test_a_damaged_model_is_replaced(command, source, data, name, fault):
     assert path.read_bytes() == intact and entries(data) == ["model"]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("step", ["verifying", "converting", "checking the results"])
 def test_an_interruption_keeps_the_earlier_model(command, source, data, release, tmp_path, step):
     def begin(name, _total_bytes):
@@ -105,6 +110,7 @@ def test_an_interruption_keeps_the_earlier_model(command, source, data, release,
     assert entries(data) == ["model"] and least_cosine(model_folder(data), release.reference) > 0.99
 
 
+@pytest.mark.slow
 def test_a_model_with_wrong_results_is_not_installed(source, data, release, tmp_path):
     expecting_others = replace(release, reference=write_tiny_model(tmp_path / "other", seed=1).reference)
     with pytest.raises(InstallFailed, match="wrong results"):
@@ -131,6 +137,7 @@ def test_a_disk_that_fills_meanwhile_keeps_nothing(command, source, data, releas
         assert result.exit_code == 1 and "is full" in result.stderr and entries(data) == []
 
 
+@pytest.mark.slow
 def test_the_model_is_removed_from_a_full_disk(command, source, data):
     with tmpfs(data, 4 * MIB):
         command("install", "--from", source)
@@ -144,6 +151,7 @@ def test_removing_a_linked_model_keeps_its_files(command, source, data):
     assert command("remove").exit_code == 0 and entries(data) == [] and (source / WEIGHTS).exists()
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
 @pytest.mark.parametrize("below", [".", "new"])
 def test_root_installs_for_the_owner_of_the_directory(command, source, data, below):

@@ -28,6 +28,7 @@ async def test_a_member_opts_out_and_in_without_scripts(node):
     assert (await node.http.put(CHOICE, json={"allowed": False})).status_code == 401
 
 
+@pytest.mark.slow
 async def test_the_page_and_the_command_show_the_progress(data, command, install_in):
     async with running(data) as node, Visitor(node) as visitor:
         await (await admin_of(node)).post_photo()

@@ -168,6 +168,7 @@ async def test_a_scan_yields_only_photos_for_the_viewer(data, install_in, monkey
         await expect("")
 
 
+@pytest.mark.slow
 async def test_a_filter_has_its_own_threshold_and_keeps_the_audience(node, started_nodes, install_in):
     install_in(node.data)
     ada, bob, [services] = await node.sign_up("ada"), await node.sign_up("bob"), started_nodes
@@ -200,6 +201,7 @@ async def test_a_filter_has_its_own_threshold_and_keeps_the_audience(node, start
     assert await captions(bob, q=" ") == ""
 
 
+@pytest.mark.slow
 async def test_results_and_files_follow_crops_choices_and_deletion(node, started_nodes, install_in):
     install_in(node.data)
     ada, [services] = await node.sign_up("ada"), started_nodes
@@ -227,6 +229,7 @@ async def test_vectors_of_another_model_are_not_compared(node, started_nodes, in
     assert await captions(ada) == "b" and await captions(ada, f"/v1/posts/{post['id']}/similar") == ""
 
 
+@pytest.mark.slow
 async def test_each_photo_is_found_once_under_the_rules_of_its_post(data, install_in):
     install_in(data)
     async with running(data, *ALL_MATCH) as node:

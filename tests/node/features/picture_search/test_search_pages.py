@@ -80,6 +80,7 @@ async def test_pages_keep_the_album_and_an_old_cursor_starts_again(node, visitor
     assert len(tiles(similar) | tiles(await visitor.get(link(similar, "Show more")))) == 3
 
 
+@pytest.mark.slow
 async def test_hidden_photos_and_albums_are_not_found(node, visitor):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await bob.post_photo()
@@ -95,6 +96,7 @@ async def test_hidden_photos_and_albums_are_not_found(node, visitor):
     assert list(tiles(await visitor.get(search))) == [f"/p/{post['id']}"]
 
 
+@pytest.mark.slow
 async def test_drafts_and_entries_offer_no_similar_photos(node, visitor):
     root = await admin_of(node)
     await enter(root, await new_contest(root), "Heron")
@@ -107,6 +109,7 @@ async def test_drafts_and_entries_offer_no_similar_photos(node, visitor):
         assert "Similar photos" not in (await visitor.get(f"/p/{post_id}")).text
 
 
+@pytest.mark.slow
 async def test_other_pages_offer_nothing_without_the_model(node, visitor):
     ada = await node.sign_up("ada")
     post, album = await ada.post_photo(), await new_album(ada, audience="everyone")
@@ -122,6 +125,7 @@ async def test_other_pages_offer_nothing_without_the_model(node, visitor):
         assert "the picture search is off" in (await visitor.get(path)).text
 
 
+@pytest.mark.slow
 async def test_a_busy_node_and_the_rate_limit_do_not_look_like_no_matches(data, install_in, monkeypatch):
     monkeypatch.setattr(search_actions, "SEARCHES_MAX", 0)
     async with running(data, "limits.picture_searches_count=1") as node, Visitor(node) as visitor:

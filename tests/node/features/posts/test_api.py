@@ -33,6 +33,7 @@ async def finished(user, post_id):
             await trio.sleep(0.02)
 
 
+@pytest.mark.slow
 async def test_a_posted_photo_is_published_with_working_urls(node):
     ada = await node.sign_up("ada")
     data = picture(size=(1600, 900))
@@ -86,6 +87,7 @@ async def test_a_posted_photo_is_published_with_working_urls(node):
     assert seen["media"][0]["urls"] == {**urls, "original": None}
 
 
+@pytest.mark.slow
 async def test_an_announced_post_is_published_after_its_upload(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await bob.follow(ada)
@@ -114,6 +116,7 @@ async def test_an_announced_post_is_published_after_its_upload(node):
     problem(await node.http.put(promise["upload_url"], content=other), 409, "upload_mismatch")
 
 
+@pytest.mark.slow
 async def test_an_album_is_published_when_all_photos_are_ready(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     datas = [picture((number, 9, 9)) for number in (1, 2)]
@@ -147,6 +150,7 @@ async def test_an_album_is_published_when_all_photos_are_ready(node):
     problem(await ada.ask("POST", "/v1/posts", json={"caption": "x"}), 422, "invalid_field")
 
 
+@pytest.mark.slow
 async def test_only_the_author_can_edit_and_delete_a_post(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     post = await ada.post_photo(caption="first #one")
@@ -171,6 +175,7 @@ async def test_only_the_author_can_edit_and_delete_a_post(node):
     assert (await ada.call("GET", "/v1/users/me"))["post_count"] == 0
 
 
+@pytest.mark.slow
 async def test_media_of_a_private_account_need_a_signature_for_the_viewer(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await bob.follow(ada)
@@ -204,6 +209,7 @@ async def test_media_of_a_private_account_need_a_signature_for_the_viewer(node):
     problem(await node.http.get(f"{post['photo_url']}?expires=x"), 404, "not_found")
 
 
+@pytest.mark.slow
 async def test_media_that_were_just_read_disappear_with_their_post_or_its_publicity(node):
     ada = await node.sign_up("ada")
     post = await ada.post_photo()
@@ -222,6 +228,7 @@ async def test_media_that_were_just_read_disappear_with_their_post_or_its_public
     assert await status() == [404, 404]
 
 
+@pytest.mark.slow
 async def test_media_support_etags_ranges_and_head(node):
     ada = await node.sign_up("ada")
     url = (await ada.post_photo())["photo_url"]
@@ -240,6 +247,7 @@ async def test_media_support_etags_ranges_and_head(node):
     problem(beyond, 416, "range_not_satisfiable")
 
 
+@pytest.mark.slow
 async def test_media_sent_directly_and_by_the_framework_are_equal(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await bob.follow(ada)
@@ -271,6 +279,7 @@ async def same_both_ways(node, url):
         assert re.sub(r"\d+", "", ours) == re.sub(r"\d+", "", theirs)
 
 
+@pytest.mark.slow
 async def test_media_names_cannot_refer_to_other_files(node):
     ada = await node.sign_up("ada")
     url = (await ada.post_photo())["photo_url"]
@@ -327,6 +336,7 @@ async def test_altered_upload_urls_are_refused(node):
     assert (await node.http.put(url, content=data)).status_code == 200
 
 
+@pytest.mark.slow
 async def test_an_upload_must_have_the_announced_size_and_be_an_image(node):
     ada = await node.sign_up("ada")
     data = picture()
@@ -365,6 +375,7 @@ async def test_an_upload_must_have_the_announced_size_and_be_an_image(node):
     assert list((node.data / "staging").iterdir()) == []
 
 
+@pytest.mark.slow
 async def test_the_type_of_an_upload_is_detected_from_its_content(node):
     ada = await node.sign_up("ada")
     for number, declared in enumerate(("image/jpg", "image/heif", "image/png", "IMAGE/JPEG; q=1")):
@@ -377,6 +388,7 @@ async def test_the_type_of_an_upload_is_detected_from_its_content(node):
             assert made["media"][0]["type"] == "image/jpeg"
 
 
+@pytest.mark.slow
 async def test_concurrent_uploads_of_the_same_file_all_succeed(node):
     ada = await node.sign_up("ada")
     data = picture()

@@ -406,6 +406,7 @@ def test_equal_variants_share_one_blob(network, ann):
     network.check()
 
 
+@pytest.mark.slow
 def test_the_visibility_of_many_media_changes_in_pieces(network, ann):
     for _ in range(media.MEDIA_PER_PIECE + 3):
         network.post(ann)

@@ -2,6 +2,7 @@
 
 from datetime import UTC, datetime, timedelta
 
+import pytest
 import trio
 from structlog.testing import capture_logs
 
@@ -26,6 +27,7 @@ async def uploaded(user, seed=1):
     return promise["media_id"]
 
 
+@pytest.mark.slow
 async def test_a_post_with_all_options(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     medium = await uploaded(ada)
@@ -58,6 +60,7 @@ async def test_a_post_with_all_options(node):
         assert answer.status_code in (409, 422), answer.text
 
 
+@pytest.mark.slow
 async def test_a_description_reaches_drafts_and_scheduled_posts_but_no_published_ones(node):
     ada = await node.sign_up("ada")
     medium = await uploaded(ada)
@@ -77,6 +80,7 @@ async def test_a_description_reaches_drafts_and_scheduled_posts_but_no_published
     assert await alts(published, draft, scheduled) == ["", "Blue", "Blue"]
 
 
+@pytest.mark.slow
 async def test_an_album_upload_is_described_by_an_edit_of_its_post(node):
     ada = await node.sign_up("ada")
     album = await new_album(ada)
@@ -90,6 +94,7 @@ async def test_an_album_upload_is_described_by_an_edit_of_its_post(node):
     assert (await ada.call("GET", f"{album}/photos"))["photos"][0]["alt"] == "Blue"
 
 
+@pytest.mark.slow
 async def test_the_focal_point_of_a_photo(node):
     ada = await node.sign_up("ada")
     medium = await uploaded(ada)
@@ -106,6 +111,7 @@ async def test_the_focal_point_of_a_photo(node):
     ).status_code == 422
 
 
+@pytest.mark.slow
 async def test_photos_of_a_post_are_changed(node):
     ada = await node.sign_up("ada")
     one, two, three = [await uploaded(ada, seed) for seed in (1, 2, 3)]
@@ -115,6 +121,7 @@ async def test_photos_of_a_post_are_changed(node):
     assert (await ada.ask("GET", f"/v1/media/{two}")).status_code == 404
 
 
+@pytest.mark.slow
 async def test_drafts_and_scheduled_posts(node, monkeypatch):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     medium = await uploaded(ada)
@@ -140,6 +147,7 @@ async def test_drafts_and_scheduled_posts(node, monkeypatch):
     assert [post["id"] for post in photos] == [timed["id"], draft["id"]]
 
 
+@pytest.mark.slow
 async def test_scheduled_posts_wait_while_a_partition_has_too_many_messages(node, monkeypatch):
     monkeypatch.setattr("node.runtime.leader_tasks.IDLE_S_MAX", 0.1)
     ada = await node.sign_up("ada")
@@ -157,6 +165,7 @@ async def test_scheduled_posts_wait_while_a_partition_has_too_many_messages(node
     assert (await ada.call("GET", f"/v1/posts/{post['id']}"))["published_at"]
 
 
+@pytest.mark.slow
 async def test_preferences_for_new_posts(node):
     ada = await node.sign_up("ada")
     others = {"audience": "everyone", "downloads": "posts", "keep_credits": False, "search_engines": True}

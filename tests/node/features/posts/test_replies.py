@@ -1,5 +1,6 @@
 """Replies and mentions through the API and on pages without scripts."""
 
+import pytest
 import trio
 
 from tests.node.node_fixture import picture
@@ -10,6 +11,7 @@ async def notifications(user):
     return (await user.call("GET", "/v1/notifications"))["notifications"]
 
 
+@pytest.mark.slow
 async def test_replies_and_mentions(node):
     ada, bob, eve = [await node.sign_up(name) for name in ("ada", "bob", "eve")]
     post = await ada.post_photo(picture(), caption="with @bob and @nobody")

@@ -1,11 +1,13 @@
 """The compact form of posts, and compressed JSON."""
 
 import msgspec
+import pytest
 
 from node.features.posts.compact import CompactPhotos, CompactPostList
 from tests.node.node_fixture import picture
 
 
+@pytest.mark.slow
 async def test_the_compact_form_leads_to_the_same_files_also_of_private_accounts(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await bob.follow(ada)
@@ -25,6 +27,7 @@ async def test_the_compact_form_leads_to_the_same_files_also_of_private_accounts
             assert (await node.http.get(url.partition("?")[0])).status_code == (404 if is_private else 302)
 
 
+@pytest.mark.slow
 async def test_the_openapi_document_describes_the_compact_form(node):
     ada = await node.sign_up("ada")
     await ada.post_photo()
@@ -38,6 +41,7 @@ async def test_the_openapi_document_describes_the_compact_form(node):
         assert "{size}" in post.media[0].urls.template
 
 
+@pytest.mark.slow
 async def test_json_is_compressed_for_clients_that_ask_unless_another_site_made_them(node):
     ada = await node.sign_up("ada")
     await ada.post_photo(picture())

@@ -13,6 +13,7 @@ POLICY = (
 )
 
 
+@pytest.mark.slow
 async def test_pages_with_videos_may_load_only_files_of_this_site(node):
     await node.sign_up("ada")
     async with Visitor(node) as visitor:

@@ -18,6 +18,7 @@ async def ada(tmp_path):
         yield await node.sign_up("ada")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seeds", [range(6), [1] * 6])
 async def test_uploads_at_the_same_time_share_the_quota(ada, seeds):
     statuses = []
@@ -59,6 +60,7 @@ async def test_refused_captions_are_not_stored(ada):
     assert not [path for path in (ada.node.data / "blobs").rglob("*") if path.is_file()]
 
 
+@pytest.mark.slow
 async def test_a_video_without_room_is_refused_before_it_is_read(ada):
     promise = await ada.call("POST", "/v1/media/upload", json={"content_type": "video/mp4", "size": 3 * SIZE})
     # Reading these bytes would give 415.

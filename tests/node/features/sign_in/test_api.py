@@ -119,6 +119,7 @@ async def test_a_refresh_token_can_be_repeated_once_and_then_ends_the_session(no
     problem(await ada.ask("GET", "/v1/users/me"), 401, "unauthenticated")
 
 
+@pytest.mark.slow
 async def test_forged_refresh_tokens_are_rejected_and_end_no_session(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     body, _, signature = ada.refresh_token.partition(".")
@@ -130,6 +131,7 @@ async def test_forged_refresh_tokens_are_rejected_and_end_no_session(node):
     await bob.call("GET", "/v1/users/me")
 
 
+@pytest.mark.slow
 async def test_forged_access_tokens_are_rejected(node):
     ada = await node.sign_up("ada")
     head, body, signature = ada.access_token.split(".")
@@ -145,6 +147,7 @@ async def test_forged_access_tokens_are_rejected(node):
     problem(await node.http.get("/v1/users/me"), 401, "unauthenticated")
 
 
+@pytest.mark.slow
 async def test_a_changed_password_ends_the_other_sessions(node):
     ada = await node.sign_up("ada")
     other = await node.sign_in("ada")
@@ -160,6 +163,7 @@ async def test_a_changed_password_ends_the_other_sessions(node):
     problem(answer, 401, "wrong_credentials")
 
 
+@pytest.mark.slow
 async def test_an_update_of_the_profile_changes_only_the_given_fields(node):
     ada = await node.sign_up("ada")
     changed = await ada.call("PATCH", "/v1/users/me", json={"bio": "line\nשלום 🌍", "private": True})
@@ -173,6 +177,7 @@ async def test_an_update_of_the_profile_changes_only_the_given_fields(node):
     assert await ada.call("GET", "/v1/users/me") == changed
 
 
+@pytest.mark.slow
 async def test_an_avatar_must_be_processed_and_is_always_public(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     data = picture((1, 2, 3))
@@ -200,6 +205,7 @@ async def test_an_avatar_must_be_processed_and_is_always_public(node):
     assert (await node.http.get(user["avatar_url"])).status_code == 404
 
 
+@pytest.mark.slow
 async def test_the_directory_lists_public_accounts_once_newest_first(node):
     users = [await node.sign_up(f"user{number}") for number in range(5)]
     await users[1].call("PATCH", "/v1/users/me", json={"private": True})
@@ -211,6 +217,7 @@ async def test_the_directory_lists_public_accounts_once_newest_first(node):
     assert rest["next_cursor"] is None and len(first["users"]) == 2
 
 
+@pytest.mark.slow
 async def test_a_deleted_account_is_hidden_and_its_name_stays_reserved(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     post = await ada.post_photo()
@@ -234,6 +241,7 @@ async def test_a_deleted_account_is_hidden_and_its_name_stays_reserved(node):
     assert (await node.http.get(post["photo_url"])).status_code == 404
 
 
+@pytest.mark.slow
 async def test_wrong_passwords_from_one_address_do_not_lock_the_owner_out(tmp_path):
     """One address may try ten passwords. The owner signs in from another address."""
     async with running(tmp_path / "data", "limits.sign_in_count=10", "limits.sign_in_window_s=86400") as node:
@@ -308,6 +316,7 @@ async def test_composed_and_decomposed_accents_are_equal_in_passwords(node):
     await node.sign_in("ada", composed + "!")
 
 
+@pytest.mark.slow
 async def test_common_passwords_are_refused_by_every_route(node):
     ada = await node.sign_up("ada.lovelace")
     for password in ("password", "ada.lovelace", "heliograph", "aaaaaaaa", "abcdefgh"):

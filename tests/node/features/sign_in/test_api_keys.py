@@ -13,6 +13,7 @@ async def ask(node, key, method, path, **request):
     return await node.http.request(method, path, headers={"Authorization": f"Bearer {key}"}, **request)
 
 
+@pytest.mark.slow
 async def test_a_key_works_until_it_is_deleted(node):
     ada = await node.sign_up("ada")
     made = await ada.call("POST", PATH, json={"name": "bot", "scope": "all"})
@@ -28,6 +29,7 @@ async def test_a_key_works_until_it_is_deleted(node):
     problem(await ada.ask("DELETE", f"{PATH}/{made['id']}"), 404, "not_found")
 
 
+@pytest.mark.slow
 async def test_keys_cannot_change_how_the_account_signs_in(node):
     ada = await node.sign_up("ada")
     key = (await ada.call("POST", PATH, json={"name": "bot", "scope": "all"}))["key"]

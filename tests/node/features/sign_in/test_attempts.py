@@ -1,5 +1,7 @@
 """Attempts to sign in are counted once for the whole cluster."""
 
+import pytest
+
 from tests.node.cluster_fixture import running_cluster
 
 LIMIT = 6
@@ -10,6 +12,7 @@ async def attempt(member, name, password="wrong password"):
     return (await member.node.http.post("/v1/sessions", json=body)).status_code
 
 
+@pytest.mark.slow
 async def test_more_nodes_do_not_allow_more_guesses(tmp_path):
     async with running_cluster(tmp_path, "ab", f"limits.sign_in_count={LIMIT}") as members:
         for name in ("ada", "bob", "carol"):  # whose attempts are counted by different nodes

@@ -86,6 +86,7 @@ async def test_an_old_cookie_is_renewed_by_every_node_and_a_much_older_one_ends_
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_without_a_majority_signed_in_users_can_read_for_an_hour(tmp_path, monkeypatch):
     ahead = [0]
     monkeypatch.setattr("node.http.cookies.now_s", lambda: now_s() + ahead[0])

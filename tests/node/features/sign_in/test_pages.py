@@ -16,6 +16,7 @@ SESSION = "heliograph-session"
 HOUR_S = 3600
 
 
+@pytest.mark.slow
 async def test_users_can_sign_up_sign_out_and_sign_in(node):
     async with Visitor(node) as ada:
         answer = await ada.send(
@@ -35,6 +36,7 @@ async def test_users_can_sign_up_sign_out_and_sign_in(node):
         await ada.get("/settings")
 
 
+@pytest.mark.slow
 async def test_signing_out_ends_the_session(node):
     async with Visitor(node) as ada:
         await ada.sign_up("ada")
@@ -44,6 +46,7 @@ async def test_signing_out_ends_the_session(node):
         await ada.get("/settings", 303)
 
 
+@pytest.mark.slow
 async def test_a_failed_sign_in_is_explained(node):
     await node.sign_up("ada")
     for fields, status, said in (
@@ -73,6 +76,7 @@ async def test_a_failed_sign_up_is_explained(node):
                 assert 'value="B &lt;b&gt;"' in answer.text
 
 
+@pytest.mark.slow
 async def test_sign_in_redirects_only_to_this_site(node):
     await node.sign_up("ada")
     for there in (
@@ -87,6 +91,7 @@ async def test_sign_in_redirects_only_to_this_site(node):
                 assert (await ada.sign_in("ada", next=there)).headers["Location"] == "/"
 
 
+@pytest.mark.slow
 async def test_forms_are_accepted_only_from_pages_of_this_site(node):
     await node.sign_up("ada")
     fields = {"username": "ada", "password": PASSWORD}
@@ -108,6 +113,7 @@ async def test_forms_are_accepted_only_from_pages_of_this_site(node):
         assert (await visitor.send("/sign-in", "/sign-in", same, **fields)).status_code == 303
 
 
+@pytest.mark.slow
 async def test_the_api_accepts_the_cookie_for_reads_and_requires_a_token_for_writes(node):
     bob = await node.sign_up("bob")
     async with Visitor(node) as ada, Visitor(node) as eve:
@@ -131,6 +137,7 @@ async def me(visitor):
     return (await visitor.http.get("/v1/users/me")).json()
 
 
+@pytest.mark.slow
 async def test_csrf_tokens_differ_on_each_page_and_all_are_valid(node):
     bob = await node.sign_up("bob")
     async with Visitor(node) as ada:
@@ -170,6 +177,7 @@ async def change_password(visitor, current, new, status=204, **headers):
     return answer
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("headers", [{}, {"Idempotency-Key": "k"}], ids=["", "key"])
 async def test_after_a_password_change_an_old_cookie_is_useless(tmp_path, monkeypatch, headers):
     ahead = [0]
@@ -200,6 +208,7 @@ async def test_after_a_password_change_an_old_cookie_is_useless(tmp_path, monkey
         await node.sign_in("ada", "another good one")
 
 
+@pytest.mark.slow
 async def test_a_failed_password_change_keeps_the_session(node):
     async with Visitor(node) as ada, Visitor(node) as eve:
         await ada.sign_up("ada")
@@ -232,6 +241,7 @@ def refresh_of(cookie):
     return cookie.partition("~")[2]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("lost", [1, 4])
 async def test_a_session_survives_several_lost_responses(node, monkeypatch, lost):
     ahead = [0]
@@ -266,6 +276,7 @@ async def test_a_session_survives_several_lost_responses(node, monkeypatch, lost
     assert await renewed(third, 303) == ""
 
 
+@pytest.mark.slow
 async def test_an_invalid_cookie_is_ignored(node):
     """The session may have ended. The user then sees public pages like any visitor."""
     ada = await node.sign_up("ada")
@@ -320,6 +331,7 @@ async def test_http_basic_credentials_of_a_proxy_are_ignored(node):
         assert (await ada.http.get("/v1/users/me")).json()["username"] == "ada"
 
 
+@pytest.mark.slow
 async def test_a_form_from_an_earlier_session_is_rejected_with_an_explanation(node):
     async with Visitor(node) as ada:
         await ada.sign_up("ada")
@@ -362,6 +374,7 @@ async def test_with_tls_the_cookie_is_restricted_to_this_host(tmp_path):
         assert answer.headers["Set-Cookie"].startswith("__Host-heliograph-session=")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("trusted", "proto", "secure"),
     [
@@ -404,6 +417,7 @@ async def test_other_sites_cannot_sign_users_out(node):
             assert "Set-Cookie" not in answer.headers and "Clear-Site-Data" not in answer.headers
 
 
+@pytest.mark.slow
 async def test_a_known_browser_is_not_locked_out_by_failed_sign_ins_of_others(tmp_path):
     limits = ("limits.sign_in_count=2", "limits.sign_in_window_s=86400", "http.trusted_proxies=127.0.0.1")
     async with running(tmp_path / "node", *limits) as node, Visitor(node) as ada:

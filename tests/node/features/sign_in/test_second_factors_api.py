@@ -184,6 +184,7 @@ async def test_a_passkey_can_be_required_after_the_password(named_node):
     )
 
 
+@pytest.mark.slow
 async def test_invalid_answers_of_passkeys_are_rejected(named_node):
     node = named_node
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")

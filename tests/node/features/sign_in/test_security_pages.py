@@ -36,6 +36,7 @@ async def begin(visitor):
     return {"csrf": csrf_of(answer.text, "/sign-in/second-step"), "token": token, "next": "/people"}
 
 
+@pytest.mark.slow
 async def test_a_code_is_required_after_the_password(node):
     async with Visitor(node) as ada, Visitor(node) as phone:
         await ada.sign_up("ada")
@@ -54,6 +55,7 @@ async def test_a_code_is_required_after_the_password(node):
         assert done.headers["Location"] == f"{PATH}?done" and app
 
 
+@pytest.mark.slow
 async def test_sessions_can_be_ended(node):
     async with Visitor(node) as ada, Visitor(node) as phone, Visitor(node) as third:
         await ada.sign_up("ada")
@@ -84,6 +86,7 @@ async def make_api_key(node, visitor):
     assert (await visitor.send(PATH, f"{PATH}/keys", name=" ")).status_code == 422
 
 
+@pytest.mark.slow
 async def test_a_forgotten_password_is_replaced_by_a_link_or_a_code(tmp_path):
     with mail_server() as server:
         async with (

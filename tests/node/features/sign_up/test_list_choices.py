@@ -58,6 +58,7 @@ def test_a_person_can_have_several_lines_and_columns(encoding):
     assert [person.member_groups for person in listed.people] == [("Flöte", "07", "Chor"), ()]
 
 
+@pytest.mark.slow
 async def test_a_class_is_imported_twice(node):
     plain = await send(node)
     assert (plain["groups"], plain["public_names"]) == ([], 3)
@@ -80,6 +81,7 @@ async def test_the_default_of_the_site_covers_only_new_people(node):
     assert (await state_of(node, "anna.alt"), await state_of(node, "ben.berg")) == (PUBLIC, CHOSEN)
 
 
+@pytest.mark.slow
 async def test_people_of_an_earlier_list_need_a_number_or_a_confirmation(node):
     text = "ID;Name;Klasse\n;Anna Alt;7a\n5;Ben Berg;7a\n"
     await send(node, text, create=True)
@@ -90,6 +92,7 @@ async def test_people_of_an_earlier_list_need_a_number_or_a_confirmation(node):
     assert await state_of(node, "anna.alt") == LOCKED
 
 
+@pytest.mark.slow
 async def test_only_a_confirmed_namesake_replaces_the_new_account(node):
     for username, name in (("Annie", "Anna Alt"), ("eve", "Ben Berg")):
         await (await node.sign_up(username)).call("PATCH", "/v1/users/me", json={"display_name": name})
@@ -104,6 +107,7 @@ async def test_only_a_confirmed_namesake_replaces_the_new_account(node):
     assert groups(await send(node, named, **ALL, confirm="2:eve")) == [("7a", 2, 1)]
 
 
+@pytest.mark.slow
 async def test_a_group_that_fails_is_named_and_loses_nobody(node, monkeypatch):
     await send(node, **ALL)
     monkeypatch.setattr(list_choice_actions, "MEMBERS_MAX", 2)
@@ -116,6 +120,7 @@ async def test_a_group_that_fails_is_named_and_loses_nobody(node, monkeypatch):
     assert [bool(person["url"]) for person in report["people"]] == [True] * 4
 
 
+@pytest.mark.slow
 async def test_the_page_shows_groups_and_matches_before_it_imports(node):
     text = "Name;Klasse\n" + "".join(f"Anna Alt{letter};7a\n" for letter in "abcdefghijklmnopqrst")
     await send(node, text, create=True)
@@ -143,6 +148,7 @@ async def test_the_page_shows_groups_and_matches_before_it_imports(node):
     assert await state_of(node, "anna.alta") == CHOSEN
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("classes", [("8a", "8b"), ("7b", "7c")])
 async def test_each_namesake_is_offered_and_belongs_to_one_line(node, classes):
     first = await send(node, NAMESAKES.format("7a", "7b"), **ALL)
@@ -168,6 +174,7 @@ async def test_each_namesake_is_offered_and_belongs_to_one_line(node, classes):
         assert [group["added"] for group in report["groups"]] == [added, added]
 
 
+@pytest.mark.slow
 async def test_the_preview_warns_of_last_years_group(node):
     eve = await node.sign_up("eve")
     await make_admin(node, eve)
@@ -180,6 +187,7 @@ async def test_the_preview_warns_of_last_years_group(node):
     assert not codes(await send(node, text, group_column="Klasse"))
 
 
+@pytest.mark.slow
 async def test_doubtful_cells_make_no_groups(node):
     cells = ("-", "#NV", "#REF!", "k. A.", "", "Chor, Theater", "Fl?te", "5/6", '"Chor\nBand"', '"7a\n"')
     text = "ID;Name;Klasse\n" + "".join(f"{at};Anna Alt;{cell}\n" for at, cell in enumerate(cells))
@@ -201,6 +209,7 @@ async def test_the_chosen_column_has_groups_under_any_heading(node, heading):
     assert {person["state"] for person in again["people"]} == {"waiting"}
 
 
+@pytest.mark.slow
 async def test_a_free_username_gives_a_new_namesake_an_account(node):
     await send(node, **ALL)
     text = "ID;Name;Klasse;Username\n1;Anna Alt;8a\n2;Ben Berg;5a;ben.b\n"
@@ -229,6 +238,7 @@ async def test_a_school_adds_groups_to_its_earlier_list(node):
     assert accounts(report) == accounts(first) and not report["public_names"]
 
 
+@pytest.mark.slow
 async def test_the_page_confirms_many_at_once_and_keeps_ticks_after_a_mistake(node):
     text = NAMESAKES.format("7a", "7b") + "Ben Berg;7a\nCem Can;7a\n"
     await send(node, text, create=True)

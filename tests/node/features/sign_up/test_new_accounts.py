@@ -302,6 +302,7 @@ def test_one_number_counts_the_versions_of_all_texts(network):
     publish(network, "minimum-age", "16")
 
 
+@pytest.mark.slow
 def test_old_versions_give_way_but_not_those_in_force(network):
     terms = publish(network, "terms")
     for _ in range(VERSIONS_MAX + 5):

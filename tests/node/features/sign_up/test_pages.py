@@ -28,6 +28,7 @@ async def send_form(visitor, page, action, files=None, **fields):
     return await visitor.http.post(action, files={**texts, **files})
 
 
+@pytest.mark.slow
 async def test_moderators_decide_about_applications(node):
     async with Visitor(node) as root, Visitor(node) as ben, Visitor(node) as cem:
         await admin_visitor(node, root)
@@ -60,6 +61,7 @@ async def test_moderators_decide_about_applications(node):
         assert (await ben.http.get(path)).status_code == 404
 
 
+@pytest.mark.slow
 async def test_members_accept_changed_texts_before_they_post(node):
     ada = await node.sign_up("ada")
     async with Visitor(node) as root, Visitor(node) as member, Visitor(node) as guest:
@@ -100,6 +102,7 @@ async def test_members_accept_changed_texts_before_they_post(node):
         assert (await node.http.post("/v1/users", json=late)).json()["code"] == "texts_not_accepted"
 
 
+@pytest.mark.slow
 async def test_an_admin_imports_a_list_and_people_sign_in_with_their_cards(node):
     async with Visitor(node) as root, Visitor(node) as anna, Visitor(node) as ben:
         await admin_visitor(node, root)
@@ -132,6 +135,7 @@ async def test_an_admin_imports_a_list_and_people_sign_in_with_their_cards(node)
         await ben.get(links[0], 403)
 
 
+@pytest.mark.slow
 async def test_a_list_that_a_spreadsheet_has_saved_again_creates_no_second_accounts(node):
     async def send(text, create=True):
         query = "?create=true" if create else ""
@@ -177,6 +181,7 @@ def test_class_9_comes_before_class_10():
     assert sorted(["10a", "9b", "Choir", "9a", ""], key=group_order) == ["", "9a", "9b", "10a", "Choir"]
 
 
+@pytest.mark.slow
 async def test_members_invite_people_if_the_admins_allow_it(node):
     await node.admin.post("/v1/admin/site", json={"sign_up": "invitation"})
     ada = {"username": "ada", "password": PASSWORD}

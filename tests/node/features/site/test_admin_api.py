@@ -47,6 +47,7 @@ async def test_the_name_rules_and_sign_up_mode_are_kept_after_a_restart(tmp_path
         assert code(ben) == (403, "sign_up_closed")
 
 
+@pytest.mark.slow
 async def test_an_invitation_admits_as_many_accounts_as_it_allows(tmp_path):
     async with running(tmp_path / "node", "limits.sign_up_count=1") as node:
         await node.admin.post("/v1/admin/site", json={"sign_up": "invitation"})
@@ -67,6 +68,7 @@ async def test_an_invitation_admits_as_many_accounts_as_it_allows(tmp_path):
         assert (listed["state"], listed["used"], listed["url"]) == ("used", 3, "")
 
 
+@pytest.mark.slow
 async def test_a_taken_name_does_not_use_up_an_invitation_and_a_retry_gets_the_same_account(tmp_path):
     async with running(tmp_path / "node") as node:
         await node.sign_up("ada")
@@ -114,6 +116,7 @@ async def test_the_setup_link_of_a_new_site_creates_one_admin(tmp_path):
         assert node.addresses.setup == ""
 
 
+@pytest.mark.slow
 async def test_the_setup_link_stays_valid_until_there_is_an_admin(tmp_path):
     async with running(tmp_path / "node") as node:
         link = node.addresses.setup
@@ -140,6 +143,7 @@ async def test_a_site_with_accounts_gets_no_setup_link(tmp_path, monkeypatch):
         assert (await node.admin.get("/v1/admin/site")).json()["setup_url"] == ""
 
 
+@pytest.mark.slow
 async def test_removed_posts_and_comments_are_hidden_and_their_authors_notified(tmp_path):
     async with running(tmp_path / "node") as node:
         admin, ada, ben = await admin_of(node), await node.sign_up("ada"), await node.sign_up("ben")
@@ -172,6 +176,7 @@ async def test_removed_posts_and_comments_are_hidden_and_their_authors_notified(
         )
 
 
+@pytest.mark.slow
 async def test_the_audit_log_contains_events_but_no_secrets(tmp_path):
     async with running(tmp_path / "node") as node:
         admin, ada = await admin_of(node), await node.sign_up("ada")
@@ -214,6 +219,7 @@ async def test_accounts_can_be_listed_by_name_state_and_role(tmp_path):
         assert await names("role=admin") == ([], None)
 
 
+@pytest.mark.slow
 async def test_thirty_people_can_sign_up_from_one_address(tmp_path):
     default = f"limits.sign_up_count={Limits().sign_up_count}"
     async with running(tmp_path / "node", default) as node:
@@ -238,6 +244,7 @@ def test_sign_ups_are_limited_by_address_and_by_network():
         limits.take("sign_up_wide", [site_key(keys[-1])], now)
 
 
+@pytest.mark.slow
 async def test_invalid_input_about_joining_is_refused_with_a_reason(tmp_path):
     async with running(tmp_path / "node") as node:
         for path, body, code in (

@@ -7,6 +7,7 @@ from tests.node.cluster_fixture import READY_S, running_cluster
 from tests.node.node_fixture import PASSWORD, picture
 
 
+@pytest.mark.slow
 async def test_an_invitation_that_is_used_up_at_one_node_is_invalid_at_the_others(tmp_path):
     async with running_cluster(tmp_path, "ab") as (a, b):
         change = {"name": "Sun Club", "sign_up": "invitation"}

@@ -24,6 +24,7 @@ def lettering(colour, background=0, text="RIVERSIDE"):
     return file.getvalue()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("colour", "background", "plate"),
     [
@@ -60,6 +61,7 @@ async def test_uploads_keep_the_logos_that_pages_show(node):
     assert light in page and dark not in page
 
 
+@pytest.mark.slow
 async def test_svg_and_wrong_colours_are_refused(node):
     async with Visitor(node) as root:
         await admin_visitor(node, root)

@@ -1,11 +1,14 @@
 """Admins see the state of the site, and find and change members, without scripts."""
 
+import pytest
+
 from tests.node.features.answers import problem
 from tests.node.node_fixture import picture
 from tests.node.operations.admin.test_cluster_page import make_admin
 from tests.node.web.visitors import Visitor
 
 
+@pytest.mark.slow
 async def test_an_admin_finds_limits_and_suspends_a_member(node):
     ada, mia = await node.sign_up("ada"), await node.sign_up("mia")
     await make_admin(node, ada)

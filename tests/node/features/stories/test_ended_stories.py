@@ -34,6 +34,7 @@ def rows_naming(folder, id_):
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_nothing_is_left_of_a_story_on_any_node(tmp_path, monkeypatch):
     monkeypatch.setattr(story_rows, "STORY_MS", LIFE_MS)
     monkeypatch.setattr(feature, "CHECK_INTERVAL_S", 0.2)

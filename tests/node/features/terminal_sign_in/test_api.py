@@ -37,6 +37,7 @@ async def ada(node):
         yield await browser.sign_up("ada")
 
 
+@pytest.mark.slow
 async def test_a_session_needs_the_code_and_the_secret_and_is_given_once(node, ada):
     started, other = await start(node), await start(node)
     page = (await ada.get(started["url"])).text
@@ -55,6 +56,7 @@ async def test_a_session_needs_the_code_and_the_secret_and_is_given_once(node, a
     await ada.get(started["url"], 410)
 
 
+@pytest.mark.slow
 async def test_denied_altered_and_expired_requests_end(node, ada, monkeypatch):
     denied, late = await start(node), await start(node)
     assert "denied" in (await decide(ada, denied, deny="1")).text
@@ -67,6 +69,7 @@ async def test_denied_altered_and_expired_requests_end(node, ada, monkeypatch):
     problem(await poll(node, late), 410, "link_ended")
 
 
+@pytest.mark.slow
 async def test_an_approval_ends_with_its_session(node, ada):
     started = await start(node)
     await decide(ada, started)
@@ -74,6 +77,7 @@ async def test_an_approval_ends_with_its_session(node, ada):
     problem(await poll(node, started), 401, "unauthenticated")
 
 
+@pytest.mark.slow
 async def test_approving_needs_a_recent_sign_in_and_does_not_renew_it(node, ada, monkeypatch):
     advance_clock(monkeypatch, int(node.settings.accounts.admin_session_s) - 200)
     first, second = await start(node), await start(node)

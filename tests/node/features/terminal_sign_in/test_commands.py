@@ -1,5 +1,7 @@
 """Decisions are bounded, and an approval is used once and in time."""
 
+import pytest
+
 from node.features.terminal_sign_in.commands import (
     DECISIONS_MAX,
     DecideTerminal,
@@ -24,6 +26,7 @@ def test_the_first_decision_counts_and_is_used_once(network, ann, bob):
     refused("link_ended", network.run, ann, use)
 
 
+@pytest.mark.slow
 def test_decisions_are_bounded_and_expire(network, ann):
     until_ms = network.now + 600_000
     for number in range(DECISIONS_MAX):

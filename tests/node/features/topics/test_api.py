@@ -67,6 +67,7 @@ async def test_records_are_read_as_they_were_written(node):
     assert [one["key"] for one in only["records"]].count("match-1") == 2 and len(only["records"]) == 4
 
 
+@pytest.mark.slow
 async def test_pages_continue_and_no_partition_waits_for_the_others(node):
     ada = await node.sign_up("ada")
     await create(ada, partitions=4)
@@ -101,6 +102,7 @@ async def test_a_retry_appends_nothing_twice(node):
     problem(other, 422, "idempotency_key_reused")
 
 
+@pytest.mark.slow
 async def test_readers_wait_for_records(node, waiting):
     ada = await node.sign_up("ada")
     await create(ada)
@@ -126,6 +128,7 @@ async def test_readers_wait_for_records(node, waiting):
     assert [[one["value"] for one in records] for records in found] == [[2]] * 12
 
 
+@pytest.mark.slow
 async def test_readers_of_a_topic_that_was_made_again_get_its_new_records(node):
     ada = await node.sign_up("ada")
     await create(ada)
@@ -139,6 +142,7 @@ async def test_readers_of_a_topic_that_was_made_again_get_its_new_records(node):
     assert [one["value"] for one in page["records"]] == ["new"]
 
 
+@pytest.mark.slow
 async def test_who_waits_gets_nothing_after_the_topic_was_closed(node, waiting):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     await create(ada, readers="members")
@@ -166,6 +170,7 @@ async def test_who_waits_gets_nothing_after_the_topic_was_closed(node, waiting):
             await write(ada, {"value": "secret"})
 
 
+@pytest.mark.slow
 async def test_only_those_who_may_can_read_and_write(node):
     ada, bob, cem = [await node.sign_up(name) for name in ("ada", "bob", "cem")]
     await create(ada)
@@ -195,6 +200,7 @@ async def test_only_those_who_may_can_read_and_write(node):
     assert (await create(ada))["offsets"] == [{"partition": 0, "first": 0, "next": 0}]
 
 
+@pytest.mark.slow
 async def test_bad_input_is_explained(node):
     ada = await node.sign_up("ada")
     await create(ada, partitions=2)
@@ -229,6 +235,7 @@ async def test_bad_input_is_explained(node):
     problem(await ada.ask("POST", "/v1/topics", json={"name": "matches"}), 409, "conflict")
 
 
+@pytest.mark.slow
 async def test_accounts_have_a_limited_number_and_size_of_topics(tmp_path):
     flags = ("topics.topics_per_account_max=2", "topics.topic_bytes_max=4194304")
     async with running(tmp_path / "node", *flags) as node:
@@ -244,6 +251,7 @@ async def test_accounts_have_a_limited_number_and_size_of_topics(tmp_path):
         await ada.call("PATCH", "/v1/topics/a", json=twice)
 
 
+@pytest.mark.slow
 async def test_a_page_is_limited_by_what_its_records_have_without_compression(node):
     """A megabyte of zeros is stored in some kilobytes."""
     ada = await node.sign_up("ada")

@@ -41,6 +41,7 @@ class Member:
         await self.user.call("POST", f"{self.path}/commit", json={"next": page["next"]})
 
 
+@pytest.mark.slow
 async def test_members_share_a_topic_and_continue_where_others_stopped(node):
     ada = await node.sign_up("ada")
     topic = await make_topic(ada)
@@ -122,6 +123,7 @@ async def test_a_group_can_be_reset_and_deleted(node, monkeypatch):
     problem(await bob.ask("GET", f"{other.path}/records"), 404, "not_found")
 
 
+@pytest.mark.slow
 async def test_workers_take_records_and_confirm_them(node):
     ada = await node.sign_up("ada")
     topic = await make_topic(ada, "photos", partitions=2)
@@ -168,6 +170,7 @@ async def test_workers_take_records_and_confirm_them(node):
     assert again["record"] == first["record"]
 
 
+@pytest.mark.slow
 async def test_topics_of_the_site_can_be_read_in_groups(node):
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
     member = await Member(ada, "/v1/topics/network/groups/all").join(**{"from": "now"})

@@ -2,6 +2,8 @@
 
 import random
 
+import pytest
+
 from node.features.topics import files_api as topic_files
 from tests.node.features.answers import problem
 from tests.node.features.topics.test_api import create
@@ -10,6 +12,7 @@ from tests.node.node_fixture import picture
 FILES = "/v1/topics/matches/files"
 
 
+@pytest.mark.slow
 async def test_files_are_for_those_who_may_read_the_topic(node, monkeypatch):
     monkeypatch.setattr(topic_files, "FILE_BYTES_MAX", 10 << 20)
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")

@@ -183,6 +183,7 @@ def test_groups_of_the_owner_end_with_their_topic(network, ann):
     assert not find_group(network.rows, ann, topic, "scores")
 
 
+@pytest.mark.slow
 @given(st.lists(st.integers(0, 5), min_size=1, max_size=64), st.sets(st.integers(1, 5)), st.data())
 def test_shares_are_equal_and_disturb_as_few_as_possible(present, members, data):
     members = sorted(members)
@@ -202,6 +203,7 @@ def test_shares_are_equal_and_disturb_as_few_as_possible(present, members, data)
     assert kept == sum(min(count, least + (place < more)) for place, count in enumerate(most))
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(
     st.lists(

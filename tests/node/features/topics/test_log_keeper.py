@@ -74,6 +74,7 @@ def counts_of(services, topic):
     return LogCounts(1, log.batch_bytes, log.segments, log.segment_bytes)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("is_compacted", [False, True])
 async def test_readers_continue_from_segments_into_rows(tmp_path, monkeypatch, is_compacted):
     monkeypatch.setattr(upkeep, "SEGMENT_BYTES", SEGMENT_BYTES)

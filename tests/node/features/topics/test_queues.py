@@ -148,6 +148,7 @@ def test_a_reset_queue_begins_anew(workers, network, ann, bob):
     assert len(workers.finish(one)) == 1
 
 
+@pytest.mark.slow
 @settings(max_examples=60, deadline=None)
 @given(
     st.lists(

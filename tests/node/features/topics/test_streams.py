@@ -45,6 +45,7 @@ async def listening(node, user=None, last_id="", path=RECORDS, **query):
         yield Listener(answer)
 
 
+@pytest.mark.slow
 async def test_events_arrive_and_continue_where_they_ended(node):
     ada = await node.sign_up("ada")
     await create(ada, partitions=3, readers="everyone")
@@ -66,6 +67,7 @@ async def test_events_arrive_and_continue_where_they_ended(node):
     assert by_key == {key: [1, 2, 3, 4, 5] for key in keys}
 
 
+@pytest.mark.slow
 async def test_a_node_that_lags_returns_nothing_again(node, monkeypatch):
     """The client has seen records on another node that this one does not have yet, and no leader responds."""
     ada = await node.sign_up("ada")
@@ -105,6 +107,7 @@ async def test_a_slow_client_misses_nothing_and_delays_nobody(node):
         problem(await node.http.get(RECORDS, headers=EVENTS), 404, "not_found")
 
 
+@pytest.mark.slow
 async def test_topics_of_the_site_show_everybody_their_own_events(node, monkeypatch):
     ada, bob, cem = [await node.sign_up(name) for name in ("ada", "bob", "cem")]
     path = "/v1/topics/network.followed/records"

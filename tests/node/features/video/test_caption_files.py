@@ -128,6 +128,7 @@ def test_captions_may_be_about_places(text):
 LONG = 1_000_000
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     "part",
     [

@@ -237,6 +237,7 @@ def test_pieces_that_do_not_fit_together_are_made_again_once_on_one_node(network
     assert encoding(network.rows, media_id) is None
 
 
+@pytest.mark.slow
 def test_the_pieces_of_a_long_video_are_released_in_limited_steps(network):
     ada = network.sign_up("ada")
     pieces = 2 * PIECES_PER_APPLY + 1

@@ -89,6 +89,7 @@ async def test_the_first_pieces_play_while_others_are_encoded(tmp_path, monkeypa
         assert (await carl.ask("GET", str(segments[0]).partition("?")[0])).status_code == 404
 
 
+@pytest.mark.slow
 async def test_h264_plays_while_it_is_copied(tmp_path, monkeypatch):
     copy, is_watched = VideoTasks.copy_streams, trio.Event()
 

@@ -55,6 +55,7 @@ async def test_a_node_survives_files_that_are_too_large(tmp_path, monkeypatch):
         assert found["hls"] and found["failure"] is None
 
 
+@pytest.mark.slow
 async def test_a_video_can_be_played_if_its_preview_stops_the_worker(tmp_path, monkeypatch):
     async def stop(*_):
         raise WorkerDied("killed by signal 11")
@@ -90,6 +91,7 @@ async def test_a_leader_without_the_codecs_explains_why_a_video_fails(tmp_path, 
         assert (await node.admin.get("/v1/admin/media/failed")).json()["failed"] == []
 
 
+@pytest.mark.slow
 async def test_a_failure_counts_only_if_workers_can_encode_a_good_video(tmp_path, monkeypatch):
     async def refuse():
         raise ImageRefused("This video cannot be decoded.")

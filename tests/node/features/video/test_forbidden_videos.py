@@ -54,6 +54,7 @@ def test_each_scene_of_a_video_is_compared(filmed, tmp_path):
     assert inspected(workshop, tmp_path, pdq=other).match is None
 
 
+@pytest.mark.slow
 def test_the_same_file_is_found(filmed, tmp_path):
     _, data, workshop = filmed
     found = inspected(workshop, tmp_path, md5=md5(data).digest(), pdq=perceptual_hashes(photo(*SIZE, 99))[0])

@@ -237,6 +237,7 @@ def test_wide_colours_are_converted_or_declared(tmp_path, colours, stored, codec
 
 
 # --- times ---------------------------------------------------------------------------------------------
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "codec", "times", "end_ms", "sound_s"),
     [
@@ -273,6 +274,7 @@ def test_the_last_picture_of_a_file_that_was_cut_off_does_not_stay(tmp_path, nam
 ON, OFF = Disposition.default, 0
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "tracks", "expected"),
     [
@@ -292,6 +294,7 @@ def test_the_tracks_that_players_play_are_heard(tmp_path, name, tracks, expected
     assert heard(published(path)) == expected
 
 
+@pytest.mark.slow
 def test_sound_goes_on_when_its_channels_and_its_rate_change(tmp_path):
     parts = []
     for start, (layout, hertz, rate) in enumerate(

@@ -165,6 +165,7 @@ async def test_captions_are_checked(tmp_path):
         assert (await ada.ask("DELETE", path)).status_code == 409
 
 
+@pytest.mark.slow
 async def test_videos_are_uploaded_to_upload_urls_too(tmp_path, monkeypatch):
     async with running(tmp_path / "node") as node:
         ada = await node.sign_up("ada")

@@ -37,6 +37,7 @@ def state_of(pid):
     return Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[0]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("has_photos", [True, False])
 async def test_a_worker_is_paused_for_photos_and_still_ends(tmp_path, has_photos):
     source = part_path(tmp_path, 0)

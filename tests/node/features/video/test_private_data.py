@@ -10,6 +10,7 @@ import shutil
 import subprocess
 from urllib.parse import urljoin
 
+import pytest
 import trio
 
 from tests.node.features.video.private_clips import SECRET, TRACES, boxes, with_private_data
@@ -113,6 +114,7 @@ def private_tags(folder):
     return found
 
 
+@pytest.mark.slow
 async def test_others_can_download_nothing_private(tmp_path):
     phone, encoded = (
         with_private_data(video(tmp_path / name, (160, 90), 1, 10, codec=codec).read_bytes())

@@ -32,6 +32,7 @@ def early(workshop):
     return tracks, [one.duration / 1e6 for one in fragments]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("name", "more"),
     [

@@ -166,6 +166,7 @@ def test_aac_whose_channels_change_is_encoded(tmp_path):
     assert levels(sound) == gains(1, 1) and levels(sound, 1.5) == gains(0, 1)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("name", "tracks"), [("a.mov", 16), ("a.mp4", 4), ("a.mkv", 8), ("a.avi", 2)])
 def test_the_last_microphone_of_a_camera_is_heard(tmp_path, name, tracks):
     silent = [tone("mono", level=0) for _ in range(tracks - 1)]
@@ -193,6 +194,7 @@ def test_pictures_play_if_no_sound_can_be_decoded(tmp_path):
     assert made.pictures and made.sound is None
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("name", ["a.mp4", "a.mkv"])
 def test_lost_sound_is_noticed_before_a_video_is_published(tmp_path, name):
     def loses_sound(*frames, change):

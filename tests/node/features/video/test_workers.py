@@ -313,6 +313,7 @@ def test_copied_pictures_have_no_private_units(tmp_path):
     assert [one.to_image() for _, one in pictures] == [one.to_image() for _, one in wanted]
 
 
+@pytest.mark.slow
 def test_a_video_that_was_cut_off_is_shown_up_to_the_cut(tmp_path):
     clip = video(tmp_path / "a.mp4", (160, 90), 8, 15, container_options={"movflags": "faststart"})
     clip.write_bytes(clip.read_bytes()[: clip.stat().st_size * 6 // 10])

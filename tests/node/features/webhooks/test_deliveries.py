@@ -67,6 +67,7 @@ async def until(user, hook, condition):
     return found
 
 
+@pytest.mark.slow
 async def test_a_leader_that_does_not_know_a_new_topic_yet_asks_for_it(node, receiver, monkeypatch):
     look_up, calls = delivery.Delivery._look_up, []
 
@@ -194,6 +195,7 @@ async def test_a_restarted_node_continues(tmp_path, receiver, soon):
         assert (await wait_for(receiver, type="followed"))["id"] == receiver.attempts[0]
 
 
+@pytest.mark.slow
 async def test_a_webhook_skips_what_others_did_while_it_was_paused(node, receiver):
     ada, bob, eve = [await node.sign_up(name) for name in ("ada", "bob", "eve")]
     hook = await hooked(ada, receiver, types=["followed"])
@@ -207,6 +209,7 @@ async def test_a_webhook_skips_what_others_did_while_it_was_paused(node, receive
     assert len(receiver.messages) == 1
 
 
+@pytest.mark.slow
 async def test_slow_receivers_delay_only_the_webhooks_of_their_account(tmp_path, receiver, monkeypatch):
     monkeypatch.setattr(sending, "CONNECTIONS_MAX", 2)
     monkeypatch.setattr(sending, "PER_ACCOUNT_MAX", 1)
@@ -240,6 +243,7 @@ async def test_a_webhook_ends_with_the_key_that_chose_its_url(node, receiver):
     assert [one["id"] for one in (await ada.call("GET", "/v1/webhooks"))["webhooks"]] == [kept["id"]]
 
 
+@pytest.mark.slow
 async def test_a_webhook_goes_on_after_an_unexpected_error(node, receiver, monkeypatch):
     body_of = delivery.body_of
 

@@ -62,6 +62,7 @@ async def test_the_public_listener_accepts_admins_with_a_recent_sign_in(tmp_path
         assert (old.status_code, old.json()["code"]) == (403, "session_too_old")
 
 
+@pytest.mark.slow
 async def test_an_operator_can_create_change_and_delete_accounts(tmp_path):
     async with running(tmp_path / "node") as node:
         ask = node.admin.post
@@ -95,6 +96,7 @@ async def test_an_operator_can_create_change_and_delete_accounts(tmp_path):
         assert (await ask(f"{place}/suspend")).status_code == 404
 
 
+@pytest.mark.slow
 async def test_tokens_stay_valid_when_the_signing_key_is_rotated(tmp_path):
     async with running(tmp_path / "node") as node:
         ada = await node.sign_up("ada")
@@ -113,6 +115,7 @@ def names_in(text):
     return set(re.findall(r"\b(?:heliograph|process)_[a-z0-9_]+", text))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("document", ["docs/grafana.json", "docs/alerts.yml"])
 async def test_the_dashboard_and_alerts_use_existing_metrics(document, tmp_path):
     async with running(tmp_path / "node") as node:
@@ -126,6 +129,7 @@ async def test_the_dashboard_and_alerts_use_existing_metrics(document, tmp_path)
     assert wanted <= measured, sorted(wanted - measured)
 
 
+@pytest.mark.slow
 async def test_metrics_of_a_working_node_have_plausible_values(tmp_path):
     async with running(tmp_path / "node") as node:
         ada = await node.sign_up("ada")
@@ -228,6 +232,7 @@ async def test_failed_media_jobs_are_listed_retried_and_dropped(tmp_path):
     await run_with_services(tmp_path / "node", work)
 
 
+@pytest.mark.slow
 async def test_a_dead_letter_is_listed_shown_retried_and_dropped(tmp_path):
     async def work(fixture):
         digest = bytes(range(32))
@@ -256,6 +261,7 @@ async def test_a_dead_letter_is_listed_shown_retried_and_dropped(tmp_path):
     await run_with_services(tmp_path / "node", work)
 
 
+@pytest.mark.slow
 async def test_only_failed_media_can_be_retried(tmp_path):
     async with running(tmp_path / "node") as node:
         ada = await node.sign_up("ada")

@@ -30,6 +30,7 @@ def without_paths(html):
     return re.sub(r'(next=|content=|value=)"?[^"]*"', "", html)
 
 
+@pytest.mark.slow
 async def test_the_page_does_not_exist_for_other_users(node):
     await node.sign_up("ada")
     async with Visitor(node) as stranger, Visitor(node) as ada:
@@ -66,6 +67,7 @@ async def test_a_single_node_explains_how_to_create_a_cluster(node):
         ]
 
 
+@pytest.mark.slow
 async def test_an_admin_whose_sign_in_is_too_old_must_sign_in_again(tmp_path):
     async with (
         running(tmp_path / "node", "accounts.admin_session_s=0.001") as node,

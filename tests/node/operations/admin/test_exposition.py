@@ -30,6 +30,7 @@ def test_the_parser_rejects_invalid_pages(page):
         parse(page)
 
 
+@pytest.mark.slow
 async def test_a_strict_scraper_accepts_the_metrics_of_a_working_node(tmp_path):
     async with running(tmp_path / "node") as node:
         ada = await node.sign_up("ada")

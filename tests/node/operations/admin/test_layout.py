@@ -96,6 +96,7 @@ async def until_stored(members, copies):
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_each_photo_is_stored_by_three_nodes_and_served_by_all(tmp_path, quick):
     async with running_cluster(tmp_path, "abcd") as members:
         a, _, _, d = members

@@ -51,6 +51,7 @@ def lose_messages(data, source, destination):
         transaction.commit()
 
 
+@pytest.mark.release
 async def test_the_last_node_names_lost_files_and_skips_lost_messages(tmp_path):
     async with running_cluster(tmp_path, "abc") as (a, b, c):
         ada, bob = await c.node.sign_up("ada"), await c.node.sign_up("bob")
@@ -81,6 +82,7 @@ async def test_the_last_node_names_lost_files_and_skips_lost_messages(tmp_path):
         assert bob.id in (await ada.ask("GET", f"/v1/users/{ada.id}/followers")).text
 
 
+@pytest.mark.release
 async def test_a_survivor_that_was_offline_gets_what_it_missed_from_the_others(tmp_path):
     async with running_cluster(tmp_path, "abcde") as (a, b, c, d, e):
         await well(a, 5)
@@ -104,6 +106,7 @@ async def test_a_survivor_that_was_offline_gets_what_it_missed_from_the_others(t
                 await node.sign_in(name)
 
 
+@pytest.mark.release
 async def test_an_edge_node_with_the_newest_copy_hands_its_groups_over(tmp_path):
     async with (
         running_cluster(tmp_path, "abc") as (a, b, c),

@@ -147,6 +147,7 @@ def change(path, place, by=lambda byte: byte ^ 1):
     path.write_bytes(data)
 
 
+@pytest.mark.slow
 async def test_damaged_files_are_detected_and_not_restored(tmp_path):
     destination = tmp_path / "backups"
     async with running(tmp_path / "node") as node:
@@ -323,6 +324,7 @@ async def test_a_full_disk_is_named_by_a_backup_and_a_restore(tmp_path, monkeypa
     assert sorted(os.listdir(tmp_path)) == ["backups", "full", "node"]
 
 
+@pytest.mark.slow
 async def test_a_removed_disk_ends_a_backup_with_one_clear_line(tmp_path, monkeypatch):
     destination, process_some = tmp_path / "backups", backup_module.process_some
 

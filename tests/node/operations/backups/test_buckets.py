@@ -67,6 +67,7 @@ async def backup(store, command, *words, status=0):
     return await trio.to_thread.run_sync(call)
 
 
+@pytest.mark.slow
 def test_the_key_of_the_photos_is_only_for_their_host(store):
     settings = load(flags=store.flags, environment={})
     assert access_to(store.url + "-2", settings).key == read_key(store.key_file)

@@ -50,6 +50,7 @@ def at_the_blobs(monkeypatch):
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_blobs_of_other_nodes_are_streamed_and_a_failing_source_is_replaced(
     tmp_path, quick, monkeypatch
 ):
@@ -140,6 +141,7 @@ async def restored(member, path):
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_a_backup_is_restored_onto_several_machines(tmp_path, quick, monkeypatch):
     backups = tmp_path / "backups"
     async with running_cluster(tmp_path / "old", "abc") as members:

@@ -150,6 +150,7 @@ async def test_pruning_deletes_only_what_no_backup_needs_and_never_after_damage(
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_one_node_makes_the_backups_and_another_takes_over(tmp_path, monkeypatch):
     ahead_ms = 0
     for module in (backup_runner, backup_status):

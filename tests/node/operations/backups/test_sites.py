@@ -61,6 +61,7 @@ async def test_a_site_prunes_only_its_own_backups_and_a_restore_chooses_among_no
     await command("restore", adopted, *words)
 
 
+@pytest.mark.slow
 async def test_a_check_reads_new_and_replaced_photos_and_the_others_in_turn(tmp_path):
     destination = tmp_path / "backups"
     async with running(tmp_path / "site") as node:

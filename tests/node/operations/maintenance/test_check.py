@@ -152,6 +152,7 @@ def test_each_kind_of_damage_is_described(intact, tmp_path):
         assert expected in finding
 
 
+@pytest.mark.slow
 def test_a_damaged_journal_is_reported_and_not_changed(data):
     segment = min((data / "journal").glob("*.log"))
     content = bytearray(segment.read_bytes())
@@ -185,6 +186,7 @@ def test_a_directory_without_data_is_rejected(tmp_path):
     assert os.listdir(tmp_path) == []
 
 
+@pytest.mark.slow
 def test_the_counts_of_a_partition_are_compared_with_its_rows(intact, data):
     partition = partition_of(intact[1][0])
 

@@ -73,6 +73,7 @@ async def test_without_a_saved_state_a_damaged_journal_prevents_the_start(tmp_pa
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_a_member_with_a_damaged_journal_stays_in_its_cluster(tmp_path):
     async with running_cluster(tmp_path, "abc") as (a, _, c):
         await populated(a.node)

@@ -11,6 +11,7 @@ from tests.node.cluster_fixture import ready
 from tests.node.node_fixture import running
 
 
+@pytest.mark.slow
 async def test_a_member_without_its_journal_does_not_start(tmp_path):
     """It would have forgotten its votes."""
     data = tmp_path / "node"

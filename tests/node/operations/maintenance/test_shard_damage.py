@@ -126,6 +126,7 @@ async def test_a_single_node_does_not_start_if_records_are_lost(tmp_path):
 
 
 @pytest.mark.proof
+@pytest.mark.release
 @pytest.mark.parametrize("shard", ["00", "01"])  # the second shard contains the meta group
 async def test_a_member_restores_a_damaged_shard_from_other_members(tmp_path, shard):
     async with running_cluster(tmp_path, "abc") as (a, _, c):
@@ -209,6 +210,7 @@ async def until_damaged(node):
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_a_replica_that_differs_from_the_majority_is_rebuilt(tmp_path, monkeypatch):
     """The records match their checksums, but one is missing, because the disk lost a write."""
     monkeypatch.setattr(shard_watch, "PAUSE_S", 0.5)
@@ -273,6 +275,7 @@ async def answers(client, url, token, words):
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_an_interrupted_rebuild_continues_with_the_missing_partitions(tmp_path, monkeypatch):
     installed, stop = [], trio.Event()
     install = shard_rebuild._Rebuild._install

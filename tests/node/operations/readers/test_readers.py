@@ -135,6 +135,7 @@ async def test_a_reader_that_is_killed_causes_no_error(tmp_path, readers):
 
 
 @pytest.mark.proof
+@pytest.mark.release
 async def test_a_reader_that_hangs_gets_no_new_connections_and_is_replaced(tmp_path, readers, monkeypatch):
     monkeypatch.setattr(supervisor, "INTERVAL_S", 0.05)
     monkeypatch.setattr(supervisor, "RESPONSIVE_MAX", 20)

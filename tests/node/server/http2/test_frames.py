@@ -251,6 +251,7 @@ def test_an_invalid_field_stays_invalid_in_the_table():
     assert [isinstance(stream.head, RequestHead) for stream in streams] == [False, True, False]
 
 
+@pytest.mark.slow
 def test_a_browser_may_cancel_pictures_and_acknowledge_downloads_for_hours():
     connection, _ = opened()
     for second in range(1, 300):

@@ -31,6 +31,7 @@ def result(decode, data):
         return None
 
 
+@pytest.mark.slow
 @given(BLOCKS, st.integers(0, 10**6), st.binary(max_size=3))
 def test_blocks_are_decoded_as_the_library_does(blocks, place, damage):
     encoder, ours, theirs = hpack.Encoder(), Decoder(), hpack.Decoder(max_header_list_size=10**9)

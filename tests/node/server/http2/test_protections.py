@@ -50,6 +50,7 @@ FLOODS = {
 }
 
 
+@pytest.mark.slow
 async def test_a_flood_ends_only_its_own_connection(tmp_path):
     async with tls_server(tmp_path) as running:
         other = await RawClient.connect(running)
@@ -105,6 +106,7 @@ async def test_uploads_beyond_the_windows_are_refused(tmp_path):
     assert running.state.counted == []
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("window", [0, WIDE], ids=["closed windows", "full socket"])
 @pytest.mark.parametrize("path", ["/file", "/bytes/300000"])
 async def test_a_client_that_reads_nothing_takes_little_memory_and_is_cut_off(
@@ -127,6 +129,7 @@ async def test_a_client_that_reads_nothing_takes_little_memory_and_is_cut_off(
         assert len(os.listdir("/proc/self/fd")) < descriptors
 
 
+@pytest.mark.slow
 async def test_postponed_responses_all_arrive_once_the_client_reads(tmp_path):
     async with tls_server(tmp_path) as running:
         client = await RawClient.connect(running, is_narrow=True)
@@ -195,6 +198,7 @@ async def test_ready_responses_leave_together_and_wait_for_no_slow_one(
         assert len(writes) == expected
 
 
+@pytest.mark.slow
 async def test_slow_headers_and_idle_connections_are_closed_despite_pings(tmp_path, idle_clock):
     async with tls_server(tmp_path, header_s=0.1, idle_s=0.3) as running:
         for beginning in (frame(frames.HEADERS, 0, 3, b"\x82"), frame(frames.HEADERS, 4, 3, bytes(9))[:12]):

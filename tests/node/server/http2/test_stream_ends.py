@@ -81,6 +81,7 @@ MALFORMED = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("kind", MALFORMED)
 async def test_a_malformed_request_gets_a_stream_error(tmp_path, kind):
     async with tls_server(tmp_path) as running:
