@@ -78,7 +78,7 @@ lint-scripts: $(NPM_STAMP)  ## ESLint and TypeScript on new scripts
 IS_SLOW := $(filter-out 0,$(SLOW))
 check: $(STAMP) $(if $(IS_SLOW),test-programs conda-programs npm-programs bench-needs)  ## lint, and the quick tests of what differs from BASE=HEAD; SLOW=1 adds slow tests, small proofs and the release set
 	@$(MAKE) --no-print-directory --keep-going --jobs 2 lint check-tests; status=$$?; \
-		$(if $(IS_SLOW),tests=$$($(BIN)/python -m tests.landing.changes --browser '$(or $(BASE),HEAD)') \
+		$(if $(if $(value ONLY),,$(IS_SLOW)),tests=$$($(BIN)/python -m tests.landing.changes --browser '$(or $(BASE),HEAD)') \
 		&& { test -z "$$tests" || $(MAKE) --no-print-directory test-web WITHIN="$$tests"; } &&) exit $$status
 
 # Fewer processes with proofs, because these run in any order here, and three large ones overload their nodes.
@@ -101,6 +101,7 @@ PART_proofs     := proofs-real PROOFS=small WITHIN=--ignore=tests/bench
 PART_benchmarks := proofs-real PROOFS=small WITHIN=tests/bench
 PART_web        := test-web
 test-release: $(STAMP)  ## the tests that .ci/run leaves out; PART=slow, simulated, proofs, benchmarks or web for one part
+	$(if $(value ONLY),$(error ONLY=… needs the target of its test: test-slow, proofs-real, proofs-simulated or test-web))
 	$(BIN)/python -m tests.landing.stages $(foreach part,$(or $(PART),$(RELEASE_PARTS)),\
 		'make $(or $(PART_$(part)),$(error PART is one of $(RELEASE_PARTS), not $(part))) SET=release')
 

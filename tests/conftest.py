@@ -206,8 +206,9 @@ def pytest_terminal_summary(terminalreporter, config):
         for name, text in report.user_properties if report.when == "call" else ():
             if name == COUNTED:
                 terminalreporter.write_line(f"{report.nodeid.partition('::')[2]}: {text}")
-    if left_out := config.stash[PROOFS_LEFT_OUT]:
+    if (left_out := config.stash[PROOFS_LEFT_OUT]) and not has_only_proofs(config):
         terminalreporter.write_line(
             f"Not run: {left_out} long proofs, such as kills, power cuts and simulated histories "
-            "(`make proofs`), the slow tests (`make test-slow`), and the browser tests (`make test-web`)."
+            "(`make proofs`), the slow tests (`make test-slow`), the browser tests (`make test-web`), and "
+            "the release set (`make test-release`)."
         )

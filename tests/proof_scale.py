@@ -50,8 +50,8 @@ def share_of_landing(count):
     return -(-count // 20)
 
 
-# For a proof with many seeds, which takes `share` as an argument. It runs whole in the release set, so that
-# its totals are checked, and with its first seeds in a landing.
+# For a proof with many seeds, which takes `share` as an argument. A landing runs the first half of the
+# seeds. The release set runs all, because the minimum totals of the proof apply to all together.
 in_both_sets = pytest.mark.parametrize(
     "share",
     [

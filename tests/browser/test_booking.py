@@ -2,7 +2,6 @@
 
 from datetime import UTC, datetime, timedelta
 
-import pytest
 from playwright.sync_api import expect
 
 from tests.browser.api_users import Person
@@ -84,7 +83,6 @@ def test_seats_are_booked_at_the_opening_and_move_up_from_the_waiting_list(visit
         expect(organiser.get_by_text("2 of 2 checked in")).to_be_visible()
 
 
-@pytest.mark.release
 def test_a_member_sees_an_announcement_and_an_event_and_writes_to_its_organiser(visit, tmp_path):
     with running(tmp_path / "data") as url:  # announcements and events would be in the feeds of other tests
         ada, ben = Person(url, "ada", "Ada L."), Person(url, "ben", "Ben Okri")

@@ -361,7 +361,6 @@ def test_users_can_block_and_unblock_others(visit, people, url):
         expect(page.get_by_text("No one here yet")).to_be_visible()
 
 
-@pytest.mark.release
 def test_users_can_set_an_avatar(visit, people, url):
     ada = people("ada")
     with visit(PHONE) as browser:

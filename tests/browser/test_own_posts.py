@@ -122,7 +122,6 @@ def test_the_focal_point_of_a_new_photo_is_saved_with_its_post(visit, people, ur
     assert focus["x"] < 5 and focus["y"] < 5
 
 
-@pytest.mark.release
 def test_preferences_apply_to_new_posts(visit, people, url):
     ada = people("ada")
     with visit() as browser:

@@ -296,7 +296,6 @@ def test_without_a_network_the_last_feed_is_shown_and_likes_are_queued(visit, pe
         assert bob.call("GET", f"/v1/posts/{post['id']}")["liked_by_me"] is True
 
 
-@pytest.mark.release
 def test_signing_out_deletes_all_data_on_the_device(visit, people, url):
     ada = people("ada")
     ada.post()
@@ -429,7 +428,6 @@ def test_with_large_text_all_navigation_links_are_visible_and_large_enough(visit
         assert page.locator("[data-place=profile]").bounding_box()["x"] < 390 - 44
 
 
-@pytest.mark.release
 @pytest.mark.no_service_worker
 def test_the_chosen_theme_applies_from_the_first_frame(visit, people, url):
     ada = people("ada")

@@ -3,7 +3,6 @@
 from base64 import b32decode
 from urllib.parse import urlencode, urlsplit
 
-import pytest
 from playwright.sync_api import expect
 
 from node.features.sign_in.totp import STEP_S, code_at
@@ -84,7 +83,6 @@ def test_somebody_signs_in_in_every_way_and_loses_the_phone(visit, people, url):
         expect(page.get_by_text("9 codes are left")).to_be_visible()
 
 
-@pytest.mark.release
 def test_an_app_on_another_origin_gets_its_code_in_a_popup(visit, url, people):
     ada = people("ada")
     callback = url.replace("127.0.0.1", "localhost") + "/healthz"

@@ -70,19 +70,24 @@ def tests_in(place):
 
 def tests_for(files):
     places = {TESTS / name for name in ALWAYS}.union(*map(places_for, files))
-    return sorted({str(test) for place in places - {BROWSER} for test in tests_in(place)})
+    return sorted({str(test) for place in places for test in tests_in(place) if BROWSER not in test.parents})
+
+
+def browser_tests_of(file):
+    """Return a changed browser test, those next to a changed module of theirs, or those that are named after
+    a changed feature. A part of a page that names none selects all."""
+    path, everything = Path(file), tests_in(BROWSER)
+    if BROWSER in path.parents:
+        return tests_in(path if path.name.startswith("test_") else path.parent)
+    named = []
+    if fnmatch(file, "node/features/*/*") and path.suffix != ".md":
+        named = [test for test in everything if path.parts[2] in str(test.relative_to(BROWSER))]
+    is_of_page = path.parts[0] == "node" and {"static", "templates"} & set(path.parts)
+    return named or (everything if is_of_page else [])
 
 
 def browser_tests_for(files):
-    """Return the changed browser tests, those next to their changed modules, and those that are named after a
-    changed feature."""
-    places = []
-    for path in map(Path, files):
-        if BROWSER in path.parents:
-            places.append(path if path.name.startswith("test_") else path.parent)
-        elif path.parts[:2] == ("node", "features") and path.suffix != ".md":
-            places += [BROWSER / path.parts[2], BROWSER / f"test_{path.parts[2]}.py"]
-    return sorted({str(test) for place in places for test in tests_in(place)})
+    return sorted({str(test) for file in files for test in browser_tests_of(file)})
 
 
 def main(base):

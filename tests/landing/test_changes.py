@@ -27,6 +27,7 @@ def in_the_checkout(monkeypatch, pytestconfig):
         ("node/features/saved/README.md", {"."}),
         ("setup.cfg", {"."}),
         ("tests/browser/conftest.py", set()),
+        ("tests/browser/albums/test_cards.py", set()),
     ],
 )
 def test_a_file_selects_its_folder_next_to_the_budgets_and_the_structure(file, folders):
@@ -42,6 +43,10 @@ def test_a_file_selects_its_folder_next_to_the_budgets_and_the_structure(file, f
         ("tests/browser/conftest.py", ["test_feed.py", "albums/test_cards.py"], "conftest.py"),
         ("node/features/albums/static/new.js", ["albums/test_cards.py"], "test_feed.py"),
         ("node/features/contests/pages.py", ["test_contests.py"], "test_feed.py"),
+        ("node/features/video/static/new.js", ["test_videos.py"], "test_feed.py"),
+        ("node/features/home/templates/new.html", ["test_feed.py", "layout/test_look.py"], "conftest.py"),
+        ("node/web/static/dom.js", ["test_offline.py", "test_trouble.py"], "conftest.py"),
+        ("node/features/kafka/new.py", [], "test_feed.py"),
         ("node/features/contests/README.md", [], "test_contests.py"),
         ("tests/browser/test_deleted.py", [], "test_deleted.py"),
     ],

@@ -7,8 +7,10 @@ async with running_cluster(tmp_path, "abc") as (a, b, c):
 from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import dataclass
 
+import pytest
 import trio
 
+from tests import almost_nothing
 from tests.node.node_fixture import Node, running
 
 READY_S = 60.0
@@ -94,6 +96,8 @@ async def distributed_cluster(path, letters, *flags, replication_factor=None):
     """Like `running_cluster`, with distributed rows. Photographs have at least two copies, and their owners
     hold the rows. So with three nodes and `replication_factor=1`, each lacks a third of the partitions; with
     the default of 3, it takes four nodes."""
+    if almost_nothing.IS_ON:
+        pytest.skip("these nodes really lack partitions, which ALMOST_NOTHING only pretends")
     factors = [flag.partition("=")[2] for flag in flags if flag.startswith("replication_factor=")]
     flags = [flag for flag in flags if not flag.startswith("replication_factor=")]
     async with running_cluster(path, letters, *flags) as members:

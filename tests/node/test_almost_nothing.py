@@ -16,9 +16,7 @@ ALL = ["tests/node/features", "tests/node/http", "tests/node/web"]
 @pytest.mark.proof
 @pytest.mark.release
 def test_every_route_works_on_a_node_that_holds_almost_nothing(tmp_path):
-    chosen = (
-        [*EVERY_ROUTE, "-m", "not proof"] if proof_scale.IS_SMALL else [*ALL, "-m", "not proof and not slow"]
-    )
+    chosen = [*(EVERY_ROUTE if proof_scale.IS_SMALL else ALL), "-m", "not proof"]
     environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTEST_")}
     done = subprocess.run(
         [sys.executable, "-m", "pytest", *chosen, "--tb=short", f"--basetemp={tmp_path / 'inner'}"],

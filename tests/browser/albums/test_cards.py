@@ -18,7 +18,6 @@ DESCRIBE = """(card) => [card.clientHeight, ...[...card.querySelectorAll(":not(t
 )]"""
 
 
-@pytest.mark.release
 def test_a_card_is_the_same_on_the_first_page_and_on_later_ones(visit, people):
     ada, ben = people("ada"), people("ben")
     ben.call("POST", "/v1/follows", json={"followed_id": ada.id})

@@ -6,7 +6,7 @@ from playwright.sync_api import expect
 from tests.browser.api_users import photographs
 from tests.browser.test_quality import serious_findings
 
-pytestmark = [pytest.mark.no_service_worker, pytest.mark.release]
+pytestmark = pytest.mark.no_service_worker
 
 
 def album_of(person, title):
@@ -30,6 +30,7 @@ def test_an_album_is_found_while_typing(visit, people, url):
         assert not serious_findings(page)
 
 
+@pytest.mark.release
 def test_all_uploads_are_selected_and_deleted(visit, people):
     ada = people("ada", "Ada")
     album_of(ada, "Walk")

@@ -98,7 +98,6 @@ def serving(address, answer, tls=None):
             server.shutdown()
 
 
-@pytest.mark.release
 def test_a_node_gets_renews_and_replaces_its_certificate_while_a_client_stays(tmp_path):
     key = "c2VjcmV0LW9mLXRoZS1jZXJ0aWZpY2F0ZS1hdXRob3JpdHk"
     (tmp_path / "eab").write_bytes(b"\xef\xbb\xbf" + key.encode() + b"=\r\n")

@@ -397,7 +397,6 @@ def secure_sign_in(network, user):
     network.run(user, QueueMail(user, "ada@example.org", LETTER, 10**9))
 
 
-@pytest.mark.slow
 @pytest.mark.parametrize("settled", [False, True])
 def test_deleted_accounts_leave_no_rows(settled):
     network = MediaNetwork()
