@@ -9,6 +9,8 @@
 
 import json
 
+from tests.upgrade.other_servers import eventually
+
 SUBSCRIBE = """{
     const plain = %s;
     const unsubscribe = () => delete sessionStorage.subscribed;
@@ -46,21 +48,17 @@ def deliver(page, message):
         "ServiceWorker.deliverPushMessage",
         {"origin": origin, "registrationId": registration["registrationId"], "data": json.dumps(message)},
     )
-    page.wait_for_function(
-        """async (tag) => {
-            const shown = await (await navigator.serviceWorker.ready).getNotifications();
-            return shown.some((one) => one.tag === tag);
-        }""",
-        arg=message["tag"],
-    )
+    # `wait_for_function` would not wait, because it takes any promise for true.
+    eventually(lambda: message["tag"] in shown(page, "tag"))
     tools.detach()
 
 
-def shown(page):
-    """The titles of the notifications that the browser shows."""
+def shown(page, field="title"):
+    """The titles, or another field, of the notifications that the browser shows."""
     return page.evaluate(
-        """async () => {
+        """async (field) => {
             const shown = await (await navigator.serviceWorker.ready).getNotifications();
-            return shown.map((one) => one.title);
-        }"""
+            return shown.map((one) => one[field]);
+        }""",
+        field,
     )

@@ -62,9 +62,7 @@ def test_notifications_appear_on_a_phone_until_they_are_read_on_the_desk(visit, 
         other.get_by_role("link", name="Notifications").click()
         expect(other.locator(".happened.unread")).to_have_count(2)
         expect(other.locator(".news")).to_be_hidden()
-        page.wait_for_function(
-            "async () => !(await (await navigator.serviceWorker.ready).getNotifications()).length"
-        )
+        eventually(lambda: not shown(page))
         assert len(device.messages) == 2
 
         page.get_by_role("button", name="Turn off").tap()
