@@ -87,7 +87,7 @@ check-tests:
 		$(call PYTEST,$$(nproc) $(if $(IS_SLOW),,+ 2),$$tests) $(if $(IS_SLOW),,-m 'not proof and not release and (budget or not slow)')
 
 # More than two tests per core, because quick tests wait half of their time for disks and other processes.
-test: $(STAMP)  ## the quick tests: two to five minutes on two cores
+test: $(STAMP)  ## the quick tests, in a few minutes
 	$(KEEP_MEMORY) $(call PYTEST,2 * $$(nproc) + 1) -m 'not proof and not slow and not release'
 
 test-slow: $(STAMP)  ## the tests that take half a second or more each, most of them with a node or a cluster
