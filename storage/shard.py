@@ -11,11 +11,13 @@ releases LMDB's locks (see `_allocate_blocks`). So sizes are read with `stat`, a
 import errno
 import fcntl
 import os
+import threading
+import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 import lmdb
 import msgspec
@@ -52,6 +54,10 @@ META_PAGES: Final = 2  # at the start of each file
 # Near a quota, other writers can take the space again before each retry. After more, the disk is failing.
 DOUBTFUL_FAILURES_MAX: Final = 10
 IDLE_READS_MAX: Final = 8  # read transactions that LMDB keeps for reuse
+READS_END_TIMEOUT_S: Final = 2.0  # before a shard is reopened; only copies read for longer
+_READS_POLL_S: Final = 0.002
+
+_Answer = TypeVar("_Answer")
 
 
 class ShardFull(Exception):
@@ -59,6 +65,10 @@ class ShardFull(Exception):
     repeats a failed commit."""
 
 
+# Each commit ends by overwriting a meta page. On a full btrfs or ZFS even that can fail, and then LMDB
+# rejects every transaction with this exception until the shard is opened again. The last commit is intact.
+# A shard reopens itself (`Shard.reopen_if_stuck`). If it cannot, the node restarts.
+MustReopen: Final = lmdb.PanicError
 # Exceptions of reads and writes if the pages of a file are damaged.
 UNREADABLE: Final = (
     *(ShardDamaged, lmdb.CorruptedError, lmdb.InvalidError),
@@ -164,6 +174,17 @@ def _sync(path: Path) -> None:
         os.close(descriptor)
 
 
+def _wait_for_reads(environment: Any) -> bool:
+    """Wait until this process has no read transaction. Returns False after READS_END_TIMEOUT_S."""
+    deadline, process = time.monotonic() + READS_END_TIMEOUT_S, str(os.getpid())
+    while time.monotonic() < deadline:
+        slots = map(str.split, environment.readers().splitlines())  # process, thread, and commit or "-"
+        if not any(slot[0] == process and slot[-1] != "-" for slot in slots):
+            return True
+        time.sleep(_READS_POLL_S)
+    return False
+
+
 class ShardStatistics(msgspec.Struct, frozen=True):
     map_bytes: int  # the setting: writes are rejected when `live_bytes` reaches it
     used_bytes: int  # pages ever used, times the page size
@@ -190,17 +211,10 @@ class Shard:
         self._write_type = _CheckedWrite if checks_reads else WriteTransaction
         self._read_type = _CheckedRead if checks_reads else _ReadTransaction
         _make_lock_file(path)
+        self._map_size = _map_size(path, map_bytes)  # never grows, because reader processes cannot follow
+        self.committing = threading.Lock()  # held until a commit is over, and the environment usable again
         try:
-            self._environment = lmdb.open(
-                os.fspath(path),
-                map_size=_map_size(path, map_bytes),
-                max_readers=READERS_MAX,
-                readahead=False,
-                meminit=False,
-                max_spare_txns=IDLE_READS_MAX,
-                lib_version=LMDB_ENGINE,
-                mode=0o600,
-            )
+            self._environment = self._open()
         except UNREADABLE as error:
             raise ShardDamaged(str(error)) from error
         try:
@@ -214,9 +228,46 @@ class Shard:
             self._environment.close()
             raise
         self._environment.reader_check()  # frees slots of a process that was killed
-        self._rows = self._environment.open_db(None)
         self.commits = 0
         self.doubtful_failures = 0  # of commits in a row, which may have lacked space
+
+    def _open(self) -> Any:
+        return lmdb.open(
+            os.fspath(self.path),
+            map_size=self._map_size,
+            max_readers=READERS_MAX,
+            readahead=False,
+            meminit=False,
+            max_spare_txns=IDLE_READS_MAX,
+            lib_version=LMDB_ENGINE,
+            mode=0o600,
+        )
+
+    def reopen_if_stuck(self, failed_commit: int) -> None:
+        """Open the environment again if LMDB rejects all transactions since this commit lacked space. That
+        needs no space. Call this with `committing` held.
+
+        Raises MustReopen if a read does not end in time, or if LMDB could not undo its write of the meta
+        page.
+        """
+        try:
+            self._environment.begin().abort()
+        except MustReopen as stuck:
+            if self.last_commit == failed_commit or not _wait_for_reads(self._environment):
+                raise
+            self._environment.close()
+            try:
+                self._environment = self._open()
+            except lmdb.Error as error:
+                raise stuck from error
+
+    def _use(self, operation: Callable[[Any], _Answer]) -> _Answer:
+        """Call `operation` with the environment, in any thread. Waits if the shard is being reopened."""
+        try:
+            return operation(self._environment)
+        except lmdb.Error:
+            with self.committing:
+                return operation(self._environment)
 
     def _check_length(self) -> None:
         """Raise ShardDamaged if the file is too short for the pages in use, because reading beyond its end
@@ -235,7 +286,7 @@ class Shard:
             raise ShardFull(f"{self.path}: the map has only {left} bytes left. Raise storage.map_bytes")
 
     def begin(self) -> "WriteTransaction":
-        return self._write_type(self, self._environment.begin(write=True, db=self._rows))
+        return self._write_type(self, self._environment.begin(write=True))
 
     @contextmanager
     def reading(self) -> Iterator["_ReadTransaction"]:
@@ -247,7 +298,10 @@ class Shard:
             read.close()
 
     def read(self) -> "_ReadTransaction":
-        return self._read_type(self._environment.begin(db=self._rows))
+        try:  # `_use` would add two calls to every read
+            return self._read_type(self._environment.begin())
+        except lmdb.Error:
+            return self._read_type(self._use(lambda environment: environment.begin()))
 
     @property
     def last_commit(self) -> int:
@@ -258,14 +312,14 @@ class Shard:
     def free_readers(self) -> None:
         """Free the slots of processes that ended while they read. Until then, LMDB cannot reuse the pages
         that they saw."""
-        self._environment.reader_check()
+        self._use(lambda environment: environment.reader_check())
 
     def freeze(self) -> "FrozenShard":
         """Begin a read transaction that stays open while another thread copies the shard for a backup."""
-        return FrozenShard(self._environment, self._environment.begin())
+        return self._use(lambda environment: FrozenShard(environment, environment.begin()))
 
     def statistics(self) -> ShardStatistics:
-        info, stat = self._environment.info(), self._environment.stat()
+        info, stat = self._use(lambda environment: (environment.info(), environment.stat()))
         used = (info["last_pgno"] + 1) * stat["psize"]
         return ShardStatistics(self._map_bytes, used, stat["entries"], self.commits, _live_bytes(stat))
 
@@ -360,19 +414,21 @@ class WriteTransaction:
                 cursor.putmulti(puts)
 
     def commit(self) -> None:
-        """Raises ShardFull if there is no space; lmdb.Error for any other failure, after which the shard must
-        stop."""
-        shard = self._shard
-        try:
-            self._transaction.commit()
-        except lmdb.Error as error:
-            if not _is_no_space(error, shard.path):
-                if shard.doubtful_failures == DOUBTFUL_FAILURES_MAX or not _may_have_been_full(
-                    error, shard.path
-                ):
-                    raise
-                shard.doubtful_failures += 1
-            raise ShardFull(f"{shard.path}: {error}") from error
+        """Raises ShardFull if there is no space; MustReopen or another lmdb.Error for any other failure,
+        after which the shard must stop."""
+        shard, number = self._shard, self._transaction.id()
+        with shard.committing:
+            try:
+                self._transaction.commit()
+            except lmdb.Error as error:
+                if not _is_no_space(error, shard.path):
+                    if shard.doubtful_failures == DOUBTFUL_FAILURES_MAX or not _may_have_been_full(
+                        error, shard.path
+                    ):
+                        raise
+                    shard.doubtful_failures += 1
+                shard.reopen_if_stuck(number)
+                raise ShardFull(f"{shard.path}: {error}") from error
         shard.doubtful_failures = 0
         shard.commits += 1
 

@@ -55,11 +55,11 @@ class Restarts:
         """Record that the operator has asked the node to stop. It is not restarted after that."""
         self._is_stopping = True
 
-    def take(self) -> bool:
-        """Count a restart. Returns whether it is allowed."""
-        if self._serves_since is None or self._is_stopping:
+    def take(self, *, at_start: bool = False) -> bool:
+        """Count a restart. Returns whether it is allowed. `at_start`: it helps even if the start failed."""
+        if (self._serves_since is None and not at_start) or self._is_stopping:
             return False
-        if time.monotonic() - self._serves_since > STEADY_S:
+        if self._serves_since is not None and time.monotonic() - self._serves_since > STEADY_S:
             self._left = RESTARTS_MAX
         self._serves_since = None
         self._left -= 1

@@ -44,7 +44,7 @@ from storage.blobs import BlobsFailed
 from storage.directory import DirectoryDamaged, DirectoryForeign, DirectoryInUse, DirectoryTooNew
 from storage.journal import JournalDamaged, JournalFailed, JournalFull
 from storage.records import RecordDamaged, RecordTooNew
-from storage.shard import UNREADABLE, ShardFull
+from storage.shard import UNREADABLE, MustReopen, ShardFull
 
 log = get_logger("node")
 
@@ -80,7 +80,8 @@ def run_until_signal(
 
 
 async def _run(data: Path, settings: Settings, token: str | None, restarts: Restarts) -> int:
-    """Run the node. If it finds damaged data, restart it at once, because the start repairs them."""
+    """Run the node. Restart it at once if it finds damaged data, which the start repairs, or if a shard must
+    be opened again."""
     while True:
         serving = trio.Event()
         if clean_stop.is_marked(data):
@@ -90,11 +91,14 @@ async def _run(data: Path, settings: Settings, token: str | None, restarts: Rest
         except Exception as error:  # noqa: BLE001  # the outermost frame reports every error
             if any(isinstance(leaf, StoppedEarly) for leaf in leaves(error)):
                 return 0
-            if not (_is_damage(error) and restarts.take()):
-                return _report(error, data, settings, serving.is_set())
             reason = "; ".join(str(leaf) for leaf in leaves(error))
-            log.error("restarting_to_repair", reason=reason)
-            report_damage(data, reason)
+            if _is_damage(error) and restarts.take():
+                log.error("restarting_to_repair", reason=reason)
+                report_damage(data, reason)
+            elif any(isinstance(leaf, MustReopen) for leaf in leaves(error)) and restarts.take(at_start=True):
+                log.error("restarting_to_reopen_shards", reason=reason)
+            else:
+                return _report(error, data, settings, serving.is_set())
         else:
             return 0
         gc.unfreeze()  # the stopped node is garbage, with all its caches
@@ -231,7 +235,7 @@ def _operational(error: BaseException, data: Path, serving: bool) -> str:
             "or copies. Keep this data directory, which has these writes. To continue from it, stop all "
             f"nodes and run `heliograph cluster recover --data {data}`"
         )
-    if isinstance(error, ShardFull):
+    if isinstance(error, ShardFull | MustReopen):
         return f"{error}. Nothing is lost. Free disk space and start the node again"
     if isinstance(error, CannotListen):
         return (

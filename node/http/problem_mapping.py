@@ -12,7 +12,7 @@ from cluster.row_cache.fetcher import NoHolder
 from node.http.problems import refusal
 from node.runtime.database import Behind
 from node.runtime.problems import CodedError, Problem
-from storage.shard import DAMAGE
+from storage.shard import DAMAGE, MustReopen
 
 MAJORITY_RETRY_AFTER_S: Final = "2"  # an election takes that long
 DAMAGE_RETRY_AFTER_S: Final = "5"  # a check starts at once, and a small repair takes seconds
@@ -61,6 +61,8 @@ def problem_of(error: BaseException) -> Problem | None:
             return _without_majority(error)
         case BaseExceptionGroup():  # of tasks that a handler started
             return next(filter(None, map(problem_of, error.exceptions)), None)
+    if isinstance(error, MustReopen):
+        return Problem("unavailable", "this node is restarting, because its disk was full")
     if isinstance(error, DAMAGE):
         detail = "this node's copy of the data is damaged, and is being checked; ask another node"
         return Problem("unavailable", detail, {"Retry-After": DAMAGE_RETRY_AFTER_S})

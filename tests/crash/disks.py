@@ -1,10 +1,12 @@
 """Small file systems for tests that fill them. Mounting requires root, so the tests are skipped for other
 users."""
 
+import fcntl
 import os
 import shutil
 import subprocess
 from contextlib import contextmanager
+from pathlib import Path
 
 import pytest
 
@@ -47,6 +49,18 @@ def fill(path, leave=0):
         if leave:
             file.truncate(file.tell() - leave)
     os.sync()
+
+
+def deny_meta_pages(shard_path):
+    """Make the last write of a commit fail with ENOSPC, as on a full btrfs, until the shard is opened again.
+    LMDB has a descriptor of its own for that write."""
+    for link in Path("/proc/self/fd").iterdir():
+        is_shard = os.path.realpath(link) == str(shard_path / "data.mdb")
+        if is_shard and fcntl.fcntl(int(link.name), fcntl.F_GETFL) & os.O_DSYNC:
+            with open("/dev/full", "wb") as full:
+                os.dup2(full.fileno(), int(link.name))
+            return
+    raise AssertionError(f"{shard_path} is not open")
 
 
 @contextmanager

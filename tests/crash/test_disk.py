@@ -8,7 +8,7 @@ import shutil
 import subprocess
 import sys
 import time
-from contextlib import closing
+from contextlib import closing, suppress
 
 import httpx
 import pytest
@@ -16,6 +16,7 @@ import trio
 from blake3 import blake3
 
 from storage.shard import Shard, ShardFull
+from tests.chaos.processes import free_port
 from tests.crash.load_clients import LoadClients, photograph
 from tests.crash.node_process import ROOT, NodeEnded, NodeProcess
 
@@ -25,6 +26,7 @@ DISK_BYTES = 96 << 20
 FLAGS = ("storage.segment_bytes=1048576", "storage.reserve_bytes=8388608", "logs.level=info")
 PHOTOS_MAX = 2000
 TIMEOUT_S = 20.0
+NEWCOMER = {"username": "newcomer", "password": "a long enough password"}
 
 
 @pytest.fixture
@@ -268,6 +270,63 @@ def test_a_commit_waits_until_the_disk_has_space(small_disk):
         transaction.retry().commit()
         with shard.reading() as seen:
             assert dict(seen.scan(b"", b"\xff")) == rows
+
+
+NO_SPACE_FOR_A_META_PAGE = """
+import os
+from pathlib import Path
+from storage.shard import WriteTransaction
+from tests.crash.disks import deny_meta_pages
+trigger, commit, copies = Path(os.environ["TRIGGER"]), WriteTransaction.commit, []
+def commit_on_full_disk(transaction):
+    try:
+        trigger.unlink()
+    except FileNotFoundError:
+        return commit(transaction)
+    if os.environ["COPY"]:
+        copies.append(transaction._shard.freeze())
+    deny_meta_pages(transaction._shard.path)
+    commit(transaction)
+WriteTransaction.commit = commit_on_full_disk
+"""
+
+
+@pytest.mark.parametrize(
+    "is_at_start", [False, pytest.param(True, marks=pytest.mark.release)], ids=["serving", "starting"]
+)
+@pytest.mark.parametrize("is_copied", [False, True], ids=["reopens", "restarts during a copy"])
+async def test_a_node_goes_on_if_there_was_no_space_for_a_meta_page(tmp_path, is_at_start, is_copied):
+    planted, trigger = tmp_path / "planted.py", tmp_path / "trigger"
+    planted.write_text(NO_SPACE_FOR_A_META_PAGE)
+    if is_at_start:
+        trigger.touch()
+    clients = LoadClients(1, seed=5)
+    (ada,) = clients.people
+    env = {"CRASH_PLANTED": str(planted), "TRIGGER": str(trigger), "COPY": "yes" if is_copied else ""}
+    address = ("--http", f"127.0.0.1:{free_port()}")
+    with NodeProcess(tmp_path / "node", "logs.level=info", env=env, words=address) as node:
+
+        def has_recovered():
+            assert node.process.poll() is None, node.words()[-2000:]
+            _, restart, later = node.words().partition("restarting_to_reopen_shards")
+            return '"serving"' in later if is_copied else not restart and not trigger.exists()
+
+        async def post():
+            await insist(ada, ada.post(None))
+
+        await clients.connected(node.url, clients.sign_up)
+        await clients.connected(node.url, post)
+        if not is_at_start:
+            trigger.touch()
+            with suppress(httpx.TransportError):
+                httpx.post(f"{node.url}/v1/users", json=NEWCOMER, trust_env=False, timeout=TIMEOUT_S)
+        with trio.fail_after(TIMEOUT_S):
+            while not has_recovered():
+                await trio.sleep(0.05)
+        await clients.connected(node.url, post)
+        await clients.connected(node.url, lambda: clients.check(every=True))
+        assert has_recovered()
+        assert node.stop() == 0
 
 
 def test_a_node_reports_that_the_disk_is_too_full_to_start(small_disk):

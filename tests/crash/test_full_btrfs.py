@@ -1,12 +1,15 @@
 """A node on a full copy-on-write file system, where allocated blocks do not guarantee that a write
 succeeds."""
 
+import os
 import signal
 import time
+from contextlib import closing, suppress
 
 import pytest
 import trio
 
+from storage.shard import Shard, ShardFull
 from storage.space import disable_copy_on_write
 from tests.crash.disks import MIB, btrfs, fill
 from tests.crash.load_clients import LoadClients
@@ -81,3 +84,24 @@ async def test_a_full_btrfs_refuses_writes_and_serves_reads_and_deletes_also_aft
         assert node.process.poll() is None
     finally:
         node.kill()
+
+
+@pytest.mark.release
+def test_a_shard_stays_usable_whichever_write_of_a_commit_fills_a_btrfs(tmp_path):
+    """In about half of the rounds, the meta page is the first that has no space."""
+    committed = {}
+    with btrfs(tmp_path, 256 * MIB) as disk, closing(Shard(disk / "shard")) as shard:
+        for left_bytes in (4 << 10, 16 << 10, 64 << 10, 128 << 10, MIB) * 3:
+            fill(disk / "ballast", leave=left_bytes)
+            for number in range(300):
+                rows = {os.urandom(8): bytes(10 * number)}
+                transaction = shard.begin()
+                transaction.write(rows)
+                with suppress(ShardFull):
+                    transaction.commit()
+                    committed |= rows
+            os.truncate(disk / "ballast", (disk / "ballast").stat().st_size - 8 * MIB)
+            os.sync()
+        with shard.reading() as seen:
+            assert dict(seen.scan(b"", b"\xff" * 9)) == committed
+    assert 0 < len(committed) < 15 * 300

@@ -4,12 +4,16 @@ import os
 import subprocess
 import sys
 import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
 import pytest
 
 from storage.keys import partition_range
 from storage.memory_rows import MemoryRows
-from storage.shard import Shard, ShardDamaged, ShardFull, Snapshot, check_shards_exist
+from storage.shard import MustReopen, Shard, ShardDamaged, ShardFull, Snapshot, check_shards_exist
+from tests import syncs
+from tests.crash.disks import deny_meta_pages
 
 MAP_BYTES = 64 << 20
 ROWS = {bytes([0, 5, 0x20, number]): bytes([number]) * 3 for number in range(0, 100, 2)}
@@ -377,3 +381,48 @@ for _ in range(3):
 def test_a_short_write_is_repeated_if_space_may_just_have_been_freed(tmp_path, released, quota_left, errors):
     command = [sys.executable, "-c", SHORT_WRITES, tmp_path / "shard", str(released), str(quota_left)]
     assert subprocess.check_output(command, text=True).split() == errors.split()
+
+
+@pytest.fixture
+def with_syncs(monkeypatch):
+    """Without syncs, LMDB does not use the descriptor that `deny_meta_pages` replaces."""
+    monkeypatch.setattr(syncs, "are_on", lambda: True)
+
+
+def test_reads_go_on_while_a_shard_reopens_after_a_meta_page_had_no_space(with_syncs, shard):
+    write(shard, ROWS)
+    is_done = threading.Event()
+
+    def read_until_done():
+        while not is_done.wait(0.0001):
+            assert read_all(shard).items() >= ROWS.items()
+            assert shard.statistics().entries >= len(ROWS)
+
+    with ThreadPoolExecutor() as threads:
+        readers = [threads.submit(read_until_done) for _ in range(3)]
+        try:
+            for number in range(10):
+                key, last_commit = b"new %d" % number, shard.last_commit
+                transaction = shard.begin()
+                transaction.write({key: b"value"})
+                deny_meta_pages(shard.path)
+                with pytest.raises(ShardFull):
+                    transaction.commit()
+                assert key not in read_all(shard)
+                transaction.retry().commit()
+                assert key in read_all(shard)
+                assert shard.last_commit == last_commit + 1
+        finally:
+            is_done.set()
+    for reader in readers:
+        reader.result()
+
+
+def test_a_shard_does_not_reopen_under_a_copy(with_syncs, shard, monkeypatch):
+    monkeypatch.setattr("storage.shard.READS_END_TIMEOUT_S", 0.01)
+    write(shard, ROWS)
+    with closing(shard.freeze()) as frozen:
+        deny_meta_pages(shard.path)
+        with pytest.raises(MustReopen):
+            write(shard, {b"new": b"value"})
+        assert dict(frozen.scan(b"", b"\xff")) == ROWS
