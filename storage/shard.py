@@ -14,7 +14,7 @@ import os
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -54,7 +54,7 @@ META_PAGES: Final = 2  # at the start of each file
 # Near a quota, other writers can take the space again before each retry. After more, the disk is failing.
 DOUBTFUL_FAILURES_MAX: Final = 10
 IDLE_READS_MAX: Final = 8  # read transactions that LMDB keeps for reuse
-READS_END_TIMEOUT_S: Final = 2.0  # before a shard is reopened; only copies read for longer
+READS_END_TIMEOUT_S: Final = 2.0  # before a shard is reopened; other threads wait meanwhile
 _READS_POLL_S: Final = 0.002
 
 _Answer = TypeVar("_Answer")
@@ -65,10 +65,11 @@ class ShardFull(Exception):
     repeats a failed commit."""
 
 
-# Each commit ends by overwriting a meta page. On a full btrfs or ZFS even that can fail, and then LMDB
-# rejects every transaction with this exception until the shard is opened again. The last commit is intact.
-# A shard reopens itself (`Shard.reopen_if_stuck`). If it cannot, the node restarts.
-MustReopen: Final = lmdb.PanicError
+class MustReopen(Exception):
+    """A shard rejects all transactions, and could not reopen itself (`Shard.reopen_if_stuck`). Its last
+    commit is intact, and a restart of the node opens it again."""
+
+
 # Exceptions of reads and writes if the pages of a file are damaged.
 UNREADABLE: Final = (
     *(ShardDamaged, lmdb.CorruptedError, lmdb.InvalidError),
@@ -213,6 +214,9 @@ class Shard:
         _make_lock_file(path)
         self._map_size = _map_size(path, map_bytes)  # never grows, because reader processes cannot follow
         self.committing = threading.Lock()  # held until a commit is over, and the environment usable again
+        # They end reads that are kept open. Any thread may call them, before it waits for a reopening.
+        self.reopening_listeners: list[Callable[[], None]] = []
+        self._is_stuck = False
         try:
             self._environment = self._open()
         except UNREADABLE as error:
@@ -244,29 +248,43 @@ class Shard:
         )
 
     def reopen_if_stuck(self, failed_commit: int) -> None:
-        """Open the environment again if LMDB rejects all transactions since this commit lacked space. That
-        needs no space. Call this with `committing` held.
+        """Open the environment again if necessary, after a commit lacked space. Call this with `committing`
+        held.
 
-        Raises MustReopen if a read does not end in time, or if LMDB could not undo its write of the meta
-        page.
+        A commit ends by overwriting a meta page. On a full btrfs or ZFS even that can fail, and then LMDB
+        rejects all transactions until the environment is opened again, which needs no space.
+
+        Raises MustReopen if LMDB could not undo its write, or if a read does not end in time: that of a copy
+        or a long scan, or of a thread that waits in a second read.
         """
         try:
             self._environment.begin().abort()
-        except MustReopen as stuck:
-            if self.last_commit == failed_commit or not _wait_for_reads(self._environment):
-                raise
-            self._environment.close()
-            try:
-                self._environment = self._open()
-            except lmdb.Error as error:
-                raise stuck from error
+        except lmdb.PanicError:
+            self._is_stuck = True
+            self._end_kept_reads()
+            if self.last_commit != failed_commit and _wait_for_reads(self._environment):
+                self._environment.close()
+                with suppress(lmdb.Error):  # the next start reports it, if it lasts
+                    self._environment = self._open()
+                    self._is_stuck = False
+            self._check_not_stuck()
+
+    def _end_kept_reads(self) -> None:
+        for listener in self.reopening_listeners:
+            listener()
+
+    def _check_not_stuck(self) -> None:
+        if self._is_stuck:
+            raise MustReopen(f"{self.path}: there was no space to complete a commit")
 
     def _use(self, operation: Callable[[Any], _Answer]) -> _Answer:
         """Call `operation` with the environment, in any thread. Waits if the shard is being reopened."""
         try:
             return operation(self._environment)
         except lmdb.Error:
+            self._end_kept_reads()
             with self.committing:
+                self._check_not_stuck()
                 return operation(self._environment)
 
     def _check_length(self) -> None:
@@ -414,7 +432,7 @@ class WriteTransaction:
                 cursor.putmulti(puts)
 
     def commit(self) -> None:
-        """Raises ShardFull if there is no space; MustReopen or another lmdb.Error for any other failure,
+        """Raises ShardFull if there is no space; MustReopen or lmdb.Error for any other failure,
         after which the shard must stop."""
         shard, number = self._shard, self._transaction.id()
         with shard.committing:

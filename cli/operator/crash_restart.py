@@ -34,7 +34,7 @@ class Restarts:
     def __init__(self) -> None:
         self._left = int(os.environ.get(LEFT, RESTARTS_MAX))
         self._serves_since: float | None = None  # None before: a crash during the start would only repeat
-        self._is_stopping = False
+        self.is_stopping = False
         self._libc = ctypes.CDLL(None)
         self._handler = _handler_type(self._restart)
         for number in SIGNALS:
@@ -53,13 +53,13 @@ class Restarts:
 
     def stops(self) -> None:
         """Record that the operator has asked the node to stop. It is not restarted after that."""
-        self._is_stopping = True
+        self.is_stopping = True
 
-    def take(self, *, at_start: bool = False) -> bool:
-        """Count a restart. Returns whether it is allowed. `at_start`: it helps even if the start failed."""
-        if (self._serves_since is None and not at_start) or self._is_stopping:
+    def take(self) -> bool:
+        """Count a restart. Returns whether it is allowed."""
+        if self._serves_since is None or self.is_stopping:
             return False
-        if self._serves_since is not None and time.monotonic() - self._serves_since > STEADY_S:
+        if time.monotonic() - self._serves_since > STEADY_S:
             self._left = RESTARTS_MAX
         self._serves_since = None
         self._left -= 1

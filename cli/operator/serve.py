@@ -95,7 +95,8 @@ async def _run(data: Path, settings: Settings, token: str | None, restarts: Rest
             if _is_damage(error) and restarts.take():
                 log.error("restarting_to_repair", reason=reason)
                 report_damage(data, reason)
-            elif any(isinstance(leaf, MustReopen) for leaf in leaves(error)) and restarts.take(at_start=True):
+            elif any(isinstance(leaf, MustReopen) for leaf in leaves(error)) and not restarts.is_stopping:
+                # These restarts are not counted, because a disk may stay full for long.
                 log.error("restarting_to_reopen_shards", reason=reason)
             else:
                 return _report(error, data, settings, serving.is_set())

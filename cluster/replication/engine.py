@@ -195,6 +195,19 @@ class Engine:
         """Call `listener` with the error when a read of a snapshot finds damaged data."""
         self._damage_listeners.append(listener)
 
+    def on_reopening(self, end_reads: Callable[[], None]) -> None:
+        """Call `end_reads` in the event loop when a shard waits for its reads to end, in order to reopen.
+        That may happen within any read that begins."""
+
+        def notify() -> None:
+            if trio.lowlevel.in_trio_run():
+                end_reads()
+            elif self._token is not None:
+                self._token.run_sync_soon(end_reads)
+
+        for shard in self._shards:
+            shard.reopening_listeners.append(notify)
+
     def deliver_with(self, deliver: DeliverElsewhere) -> None:
         """Call `deliver` to deliver messages to partitions that other nodes lead. It returns the cursors of
         the destination, or raises NotLeader, Undelivered, Overloaded or StorageFull."""

@@ -64,6 +64,7 @@ class Holder:
         self._changed: set[int] = set()  # since then
         self._is_recording = False
         self._woken = trio.Event()
+        engine.on_reopening(self.close)
         self._holdings.on_change(self._holdings_changed)
         self._holdings_changed(frozenset())
 

@@ -11,6 +11,8 @@ from cluster.routing.footprint import FOOTPRINT
 from cluster.row_cache.holder import Holder
 from node.social.keys import SITE_PARTITION
 from storage.ids import partition_of
+from tests import syncs
+from tests.crash.disks import deny_meta_pages
 from tests.node.cluster_fixture import distributed_cluster
 from tests.node.test_outages import eventually
 
@@ -112,3 +114,20 @@ async def test_the_confirmation_brings_the_session_and_its_neighbours(
         ada.node = member.node
         assert (await ada.call("GET", "/v1/conversations"))["conversations"] == []
         assert len(rounds) == is_older
+
+
+async def test_kept_views_do_not_prevent_a_shard_from_reopening(tmp_path, monkeypatch, started_nodes):
+    monkeypatch.setattr(syncs, "are_on", lambda: True)
+    monkeypatch.setattr("storage.shard.READS_END_TIMEOUT_S", 20.0)
+    async with node_without_ada(tmp_path, started_nodes) as (ada, member, database):
+        home = partition_of(int(ada.id))
+        holder = next(
+            node.database.row_cache.holder for node in started_nodes if node.database is not database
+        )
+        shard = holder._engine._shards[home % len(holder._engine._shards)]
+        await member.until(lambda: holder._views)
+        environment = shard._environment
+        deny_meta_pages(shard.path)
+        path = f"/v1/posts/{(await ada.post_photo())['id']}"
+        await member.until(lambda: shard._environment is not environment)
+        await eventually(lambda: member.node.http.get(path), lambda answer: answer.is_success)

@@ -425,4 +425,6 @@ def test_a_shard_does_not_reopen_under_a_copy(with_syncs, shard, monkeypatch):
         deny_meta_pages(shard.path)
         with pytest.raises(MustReopen):
             write(shard, {b"new": b"value"})
+        with pytest.raises(MustReopen):
+            read_all(shard)
         assert dict(frozen.scan(b"", b"\xff")) == ROWS
