@@ -14,7 +14,7 @@ import os
 import threading
 import time
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -214,7 +214,7 @@ class Shard:
         _make_lock_file(path)
         self._map_size = _map_size(path, map_bytes)  # never grows, because reader processes cannot follow
         self.committing = threading.Lock()  # held until a commit is over, and the environment usable again
-        # They end reads that are kept open. Any thread may call them, before it waits for a reopening.
+        # These listeners end reads that are kept open. Any thread calls them before it waits for a reopening.
         self.reopening_listeners: list[Callable[[], None]] = []
         self._is_stuck = False
         try:
@@ -255,7 +255,7 @@ class Shard:
         rejects all transactions until the environment is opened again, which needs no space.
 
         Raises MustReopen if LMDB could not undo its write, or if a read does not end in time: that of a copy
-        or a long scan, or of a thread that waits in a second read.
+        or a long scan, or one whose thread waits in another read.
         """
         try:
             self._environment.begin().abort()
@@ -264,9 +264,11 @@ class Shard:
             self._end_kept_reads()
             if self.last_commit != failed_commit and _wait_for_reads(self._environment):
                 self._environment.close()
-                with suppress(lmdb.Error):  # the next start reports it, if it lasts
+                try:
                     self._environment = self._open()
-                    self._is_stuck = False
+                except lmdb.Error as error:
+                    raise MustReopen(str(error)) from error
+                self._is_stuck = False
             self._check_not_stuck()
 
     def _end_kept_reads(self) -> None:

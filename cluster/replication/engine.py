@@ -14,6 +14,7 @@ entries of earlier terms; then it runs the partition's background tasks (`cluste
 import random
 from collections import deque
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
 import msgspec
@@ -197,13 +198,14 @@ class Engine:
 
     def on_reopening(self, end_reads: Callable[[], None]) -> None:
         """Call `end_reads` in the event loop when a shard waits for its reads to end, in order to reopen.
-        That may happen within any read that begins."""
+        That may happen within any read that begins, also if that read fails for another reason."""
 
         def notify() -> None:
             if trio.lowlevel.in_trio_run():
                 end_reads()
             elif self._token is not None:
-                self._token.run_sync_soon(end_reads)
+                with suppress(trio.RunFinishedError):  # then the event loop has no reads left
+                    self._token.run_sync_soon(end_reads)
 
         for shard in self._shards:
             shard.reopening_listeners.append(notify)

@@ -185,13 +185,15 @@ class Holder:
 
     def notices(self, is_heartbeat: bool) -> Notices:
         """Return the changes since the last call. A heartbeat also names the partitions without any."""
-        engine, view = self._engine, self._newest_view()
+        engine = self._engine
         changed, self._changed = self._changed, set()
         led = [number for number in (self._partitions if is_heartbeat else changed) if self._leads(number)]
         for partition in changed.difference(led):
             self._announced.pop(partition, None)
+        are_current = self._router.current(led)  # first, because it may begin a read, which may close views
+        view = self._newest_view()
         leading, notices, size = [], [], 0
-        for partition, is_current in zip(led, self._router.current(led), strict=True):
+        for partition, is_current in zip(led, are_current, strict=True):
             index, since = view.index(partition), self._announced.get(partition)
             if size > MESSAGE_BYTES or index > engine.committed_index(partition):  # its report comes soon
                 self._changed.add(partition)
