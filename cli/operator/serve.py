@@ -9,7 +9,7 @@ import gc
 import signal
 import ssl
 import sys
-from collections.abc import Iterator, Sequence
+from collections.abc import AsyncIterator, Iterator, Sequence
 from pathlib import Path
 from typing import Final
 
@@ -40,13 +40,16 @@ from node.runtime.settings import Settings, SettingsError
 from node.runtime.settings_sources import load
 from node.server.certificate import reload_requests
 from storage import clean_stop
-from storage.blobs import BlobsFailed
+from storage.blobs import BlobsFailed, BlobsFull
 from storage.directory import DirectoryDamaged, DirectoryForeign, DirectoryInUse, DirectoryTooNew
 from storage.journal import JournalDamaged, JournalFailed, JournalFull
 from storage.records import RecordDamaged, RecordTooNew
 from storage.shard import UNREADABLE, MustReopen, ShardFull
+from storage.space import is_no_space
 
 log = get_logger("node")
+
+SPACE_RETRY_DELAY_S: Final = 2.0  # after a restart that failed for lack of space
 
 # Operational errors: their messages tell an operator more than a traceback.
 OPERATIONAL_ERRORS: Final = (
@@ -76,28 +79,42 @@ def run_until_signal(
         )
     set_up(form=settings.logs.format, level=settings.logs.level)
     gc.set_threshold(*GC_THRESHOLDS)
-    return trio.run(_run, data, settings, token, Restarts())
+    return trio.run(_run_with_signals, data, settings, token, Restarts())
 
 
-async def _run(data: Path, settings: Settings, token: str | None, restarts: Restarts) -> int:
+async def _run_with_signals(data: Path, settings: Settings, token: str | None, restarts: Restarts) -> int:
+    """Receive signals also between two runs of the node, where they would otherwise end the process."""
+    with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM, signal.SIGHUP) as signals:
+        return await _run(data, settings, token, restarts, signals)
+
+
+async def _run(
+    data: Path, settings: Settings, token: str | None, restarts: Restarts, signals: AsyncIterator[int]
+) -> int:
     """Run the node. Restart it at once if it finds damaged data, which the start repairs, or if a shard must
-    be opened again."""
+    be opened again. The latter restarts are not counted and wait for space, because a disk may stay full for
+    long."""
+    is_reopening, delay_s = False, 0.0
     while True:
         serving = trio.Event()
         if clean_stop.is_marked(data):
             restarts.skips_check()
         try:
-            await _run_node(data, settings, token, serving, restarts)
+            await _run_node(data, settings, token, serving, restarts, signals, delay_s)
         except Exception as error:  # noqa: BLE001  # the outermost frame reports every error
             if any(isinstance(leaf, StoppedEarly) for leaf in leaves(error)):
                 return 0
             reason = "; ".join(str(leaf) for leaf in leaves(error))
+            is_reopening, delay_s = is_reopening and not serving.is_set(), 0.0
             if _is_damage(error) and restarts.take():
                 log.error("restarting_to_repair", reason=reason)
                 report_damage(data, reason)
             elif any(isinstance(leaf, MustReopen) for leaf in leaves(error)) and not restarts.is_stopping:
-                # These restarts are not counted, because a disk may stay full for long.
                 log.error("restarting_to_reopen_shards", reason=reason)
+                is_reopening = True
+            elif is_reopening and any(map(_lacks_space, leaves(error))) and not restarts.is_stopping:
+                log.error("restart_waits_for_space", reason=reason)
+                delay_s = SPACE_RETRY_DELAY_S
             else:
                 return _report(error, data, settings, serving.is_set())
         else:
@@ -111,34 +128,47 @@ def _is_damage(error: BaseException) -> bool:
     return any(isinstance(leaf, (ShardsDamaged, RecordDamaged, *UNREADABLE)) for leaf in causes)
 
 
+def _lacks_space(error: BaseException) -> bool:
+    return is_no_space(error) or isinstance(error, JournalFull | ShardFull | BlobsFull)
+
+
 async def _run_node(
-    data: Path, settings: Settings, token: str | None, serving: trio.Event, restarts: Restarts
+    data: Path,
+    settings: Settings,
+    token: str | None,
+    serving: trio.Event,
+    restarts: Restarts,
+    signals: AsyncIterator[int],
+    delay_s: float,
 ) -> None:
     stop = trio.Event()
-    with trio.open_signal_receiver(signal.SIGINT, signal.SIGTERM, signal.SIGHUP) as signals:
-        async with trio.open_nursery() as nursery:
+    async with trio.open_nursery() as nursery:
 
-            async def listen() -> None:
-                async for number in signals:
-                    if number == signal.SIGHUP:
-                        log.info("reloading_certificates")
-                        reload_requests.unpark_all()
-                        continue
-                    if stop.is_set():
-                        log.warning("stopping_at_once", signal=signal.Signals(number).name)
-                        nursery.cancel_scope.cancel()
-                    restarts.stops()
-                    stop.set()
+        async def listen() -> None:
+            async for number in signals:
+                if number == signal.SIGHUP:
+                    log.info("reloading_certificates")
+                    reload_requests.unpark_all()
+                    continue
+                if stop.is_set():
+                    log.warning("stopping_at_once", signal=signal.Signals(number).name)
+                    nursery.cancel_scope.cancel()
+                restarts.stops()
+                stop.set()
 
-            async def ended() -> None:
-                await run_node(data, settings, stop, token, task_status=started)
-                nursery.cancel_scope.cancel()
+        async def ended() -> None:
+            if delay_s:
+                with trio.move_on_after(delay_s):
+                    await stop.wait()
+                    raise StoppedEarly("the node was stopped while it waited for space")
+            await run_node(data, settings, stop, token, task_status=started)
+            nursery.cancel_scope.cancel()
 
-            started = _Started(data, settings, serving, restarts)
-            nursery.start_soon(listen)
-            nursery.start_soon(ended)
-            await serving.wait()
-            await collect_cycles()
+        started = _Started(data, settings, serving, restarts)
+        nursery.start_soon(listen)
+        nursery.start_soon(ended)
+        await serving.wait()
+        await collect_cycles()
 
 
 class _Started:

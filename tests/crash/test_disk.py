@@ -329,6 +329,51 @@ async def test_a_node_goes_on_if_there_was_no_space_for_a_meta_page(tmp_path, is
         assert node.stop() == 0
 
 
+NO_SPACE_FOR_A_RESTART = """
+from cli.operator import serve
+from tests.crash.test_disk import fill
+run_node = serve.run_node
+async def run_node_on_full_disk(data, *arguments, **options):
+    if copies:
+        copies.clear()
+        for reserve in data.glob("reserve*"):
+            reserve.unlink()
+        fill(data.with_name("ballast"))
+    await run_node(data, *arguments, **options)
+serve.run_node = run_node_on_full_disk
+"""
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("is_stopped", [False, True], ids=["until there is space", "until it is stopped"])
+async def test_a_restart_waits_if_the_reserve_is_used_up(small_disk, tmp_path, is_stopped):
+    planted, trigger = tmp_path / "planted.py", tmp_path / "trigger"
+    planted.write_text(NO_SPACE_FOR_A_META_PAGE + NO_SPACE_FOR_A_RESTART)
+    clients = LoadClients(1, seed=5)
+    (ada,) = clients.people
+    env = {"CRASH_PLANTED": str(planted), "TRIGGER": str(trigger), "COPY": "yes"}
+    address = ("--http", f"127.0.0.1:{free_port()}")
+    with NodeProcess(small_disk / "node", *FLAGS, env=env, words=address, log=tmp_path / "log") as node:
+
+        async def logged(event, times):
+            with trio.fail_after(TIMEOUT_S):
+                while node.words().count(f'"{event}"') < times:
+                    assert node.process.poll() is None, node.words()[-2000:]
+                    await trio.sleep(0.05)
+
+        await clients.connected(node.url, clients.sign_up)
+        await clients.connected(node.url, lambda: insist(ada, ada.post(None)))
+        trigger.touch()
+        with suppress(httpx.TransportError):
+            httpx.post(f"{node.url}/v1/users", json=NEWCOMER, trust_env=False, timeout=TIMEOUT_S)
+        await logged("restart_waits_for_space", 2)
+        if not is_stopped:
+            (small_disk / "ballast").unlink()
+            await logged("serving", 2)
+            await clients.connected(node.url, lambda: clients.check(every=True))
+        assert node.stop() == 0
+
+
 def test_a_node_reports_that_the_disk_is_too_full_to_start(small_disk):
     (small_disk / "node").mkdir()
     fill(small_disk / "ballast", leave=64 << 10)
