@@ -152,7 +152,7 @@ OTHER_CORES = {  # folder of node/ → modules
     "features/webhooks": "messages schedule stream_watch",
     "http": "negotiation",
     "images": (
-        "bits colour exif heif jpeg pdq photo_facts png private_data private_heif "
+        "bits capture_times colour exif heif jpeg pdq photo_facts png private_data private_heif "
         "private_jpeg private_parts private_profile probe webp xmp "
     ),
     "operations/admin": "cluster_view propagation ring",

@@ -2,22 +2,19 @@
 credits. Runs without a codec."""
 
 import re
-import struct
 from collections.abc import Iterable, Iterator
 from typing import Final
 from xml.sax.saxutils import escape
 
 from node.images import exif
-from node.images.metadata.blocks import Metadata, standard_metadata
+from node.images.metadata.blocks import Metadata, iim_sets, standard_metadata
 from node.images.metadata.fillers import is_filler
 from node.images.probe import MediaType
+from node.images.xmp import DC, EXIF, PHOTOSHOP, TIFF
 from node.runtime.text_input import cleaned, marked_encoding
 from node.social.records import PhotoDescription
 
-DC: Final = "http://purl.org/dc/elements/1.1/"
 IPTC_CORE: Final = "http://iptc.org/std/Iptc4xmpCore/1.0/xmlns/"
-TIFF: Final = "http://ns.adobe.com/tiff/1.0/"
-EXIF: Final = "http://ns.adobe.com/exif/1.0/"
 ACDSEE: Final = "http://ns.acdsee.com/iptc/1.0/"
 XMP_NAMES: Final = {
     f"{{{DC}}}title": "title",
@@ -28,7 +25,7 @@ XMP_NAMES: Final = {
     f"{{{IPTC_CORE}}}AltTextAccessibility": "alt",
 }
 LESSER_XMP_NAMES: Final = {
-    "{http://ns.adobe.com/photoshop/1.0/}Headline": "title",
+    f"{{{PHOTOSHOP}}}Headline": "title",
     f"{{{TIFF}}}ImageDescription": "caption",
     f"{{{EXIF}}}UserComment": "caption",
     f"{{{ACDSEE}}}caption": "caption",
@@ -36,7 +33,6 @@ LESSER_XMP_NAMES: Final = {
 }
 IIM_NAMES: Final = {5: "title", 120: "caption", 25: "keywords", 80: "creator", 116: "copyright"}  # record 2
 IIM_HEADLINE: Final = 105
-IIM_SETS_MAX: Final = 1000
 EXIF_NAMES: Final = {0x010E: "caption", 0xA436: "title", 0x013B: "creator", 0x8298: "copyright"}
 WINDOWS_NAMES: Final = {0x9C9B: "title", 0x9C9C: "caption", 0x9C9F: "caption", 0x9C9E: "keywords"}
 USER_COMMENT: Final = 0x9286
@@ -166,16 +162,8 @@ def _is_usual(sign: str) -> bool:
 
 
 def _iim_sets(block: bytes) -> dict[int, list[str]]:
-    sets: dict[int, list[str]] = {}
-    at = 0
-    for _ in range(IIM_SETS_MAX):
-        if at + 5 > len(block) or block[at] != 0x1C:
-            break
-        record, number, size = struct.unpack_from(">xBBH", block, at)
-        if record == 2:
-            sets.setdefault(number, []).append(exif.decoded(block[at + 5 : at + 5 + size]))
-        at += 5 + size
-    return sets
+    sets = iim_sets(block).items()
+    return {number: list(map(exif.decoded, values)) for (record, number), values in sets if record == 2}
 
 
 def credit_properties(data: bytes, kind: MediaType) -> str:

@@ -1,27 +1,26 @@
 """Reads how a photo was taken: camera, lens, exposure and time, from EXIF, XMP and maker notes.
 
 Cameras pad texts with spaces and NULs, repeat the maker in the model, and write zeros, dashes or impossible
-numbers for what they do not know. The place is never read. The time zone would reveal a part of it, so it is
-kept apart from the facts. Runs without a codec.
+numbers for what they do not know. The place is never read. Runs without a codec.
 """
 
 import re
 import struct
 from collections.abc import Iterator, Sequence
-from datetime import datetime
-from itertools import product
 from typing import Final, NamedTuple
 
 import msgspec
 
 from node.images import exif, xmp
-from node.images.descriptions import EXIF, TIFF, read_description
+from node.images.capture_times import read_time, standard_time
+from node.images.descriptions import read_description
 from node.images.exif import Directory, Exif
 from node.images.metadata import maker_notes
 from node.images.metadata.blocks import LENS_MODEL, Metadata, read_metadata
 from node.images.probe import MediaType
+from node.images.xmp import EXIF, TIFF
 from node.runtime.text_input import cleaned
-from node.social.records import FACT_MAX, FIRST_YEAR, ExactTime, PhotoDescription, PhotoFacts
+from node.social.records import FACT_MAX, ExactTime, PhotoDescription, PhotoFacts
 
 LENS_MAKE, LENS_SPECIFICATION, DNG_LENS_INFO = 0xA433, 0xA432, 0xC630
 FOCAL_LENGTH, FOCAL_LENGTH_35_MM = 0x920A, 0xA405
@@ -30,8 +29,6 @@ EXPOSURE_TIME, SHUTTER_SPEED = 0x829A, 0x9201
 # ISO; the others have the value if it does not fit into the first (EXIF 2.32, §4.6.5, table 8).
 ISO_TAGS: Final = (0x8827, 0x8833, 0x8831, 0x8832)
 ISO_UNKNOWN: Final = 65_535
-TAKEN, DIGITISED = 0x9003, 0x9004
-ZONE_AND_FRACTION: Final = {TAKEN: (0x9011, 0x9291), DIGITISED: (0x9012, 0x9292)}  # the tags for each time
 FILM: Final = -1  # EXIF has no tag for it
 
 AUX, EXIF_EX = "http://ns.adobe.com/exif/1.0/aux/", "http://cipa.jp/exif/1.0/"
@@ -46,7 +43,6 @@ XMP_TEXTS: Final = {
         *((space, "LensModel") for space in (EXIF, *MICROSOFT)),
     ],
     LENS_MAKE: [(EXIF_EX, "LensMake"), *((space, "LensManufacturer") for space in MICROSOFT)],
-    TAKEN: [(EXIF, "DateTimeOriginal"), ("http://ns.adobe.com/photoshop/1.0/", "DateCreated")],
     FILM: [
         ("http://analogexif.sourceforge.net/ns/", "Film"),
         ("http://analogexif.sourceforge.net/ns", "Film"),
@@ -78,9 +74,6 @@ BRANDS: Final = frozenset(
 UNKNOWN: Final = frozenset(("", "unknown", "none", "n/a", "null", "undefined", "default", "other"))
 _NO_LENS: Final = re.compile(r"[0. -]+mm(?: f/?[0.-]+)?|no[ -]?lens|unknown\b.*|\d{5,}", re.IGNORECASE)
 _FRACTION: Final = re.compile(r"(-?\d+(?:\.\d+)?)(?:/(\d+))?")
-_TIME: Final = re.compile(r"(\d{4})\D(\d\d?)\D(\d\d?)(?:\D+(\d\d?)\D(\d\d?)(?:\D(\d\d?))?)?")
-_AFTER_TIME: Final = re.compile(r"(?:[.,](\d+))?(.*)")  # XMP has the fraction and the zone there
-_ZONE: Final = re.compile(r"Z|([+-])(0?\d|1[0-4])(?::?([0-5]\d))?")
 
 
 class PhotoDetails(NamedTuple):
@@ -100,25 +93,9 @@ def read_photo(data: bytes, kind: MediaType) -> PhotoDetails:
         Exif(tags.exif.order, tags.exif.image, tags.exif.image | tags.exif.photo) for tags in metadata.tags
     ]
     sources.append(_as_tags(metadata.properties))
-    facts = _all_facts(metadata, sources)
-    return PhotoDetails(read_description(metadata), facts, standard, _exact_time(sources, facts.taken))
-
-
-def _exact_time(sources: Sequence[Exif], taken: str) -> ExactTime | None:
-    """Take the zone and the fraction of a second from the first sources that have them for this time."""
-    zones: list[str] = []
-    fractions: list[str] = []
-    for tags, (tag, (zone_tag, fraction_tag)) in product(sources, ZONE_AND_FRACTION.items()):
-        text = _text(tags.photo, tag)
-        if "T" in taken and _time(text) == taken and (rest := _AFTER_TIME.match(_TIME.sub("", text, 1))):
-            zones += exif.text_of(tags.photo.get(zone_tag)).strip(), rest[2].strip()
-            fractions += exif.text_of(tags.photo.get(fraction_tag)).strip(), rest[1] or ""
-    zone, minutes = next(filter(None, map(_ZONE.fullmatch, zones)), None), None
-    if zone is not None:
-        minutes = (-1 if zone[1] == "-" else 1) * (60 * int(zone[2] or 0) + int(zone[3] or 0))
-    digits = next(filter(str.isdecimal, fractions), "")
-    exact = ExactTime(minutes, int(digits[:6].ljust(6, "0")))
-    return None if exact == ExactTime() else exact
+    taken, exact_time = read_time(metadata)
+    facts = msgspec.structs.replace(_all_facts(metadata, sources), taken=taken)
+    return PhotoDetails(read_description(metadata), facts, standard, exact_time)
 
 
 def _all_facts(metadata: Metadata, sources: Sequence[Exif]) -> PhotoFacts:
@@ -129,10 +106,8 @@ def _all_facts(metadata: Metadata, sources: Sequence[Exif]) -> PhotoFacts:
         for name, value in msgspec.structs.asdict(facts_of(tags)).items()
         if value
     }
-    # The time of a scan and the 35 mm equivalent count only if no source has the real value.
+    # The 35 mm equivalent counts only if no source has the real value.
     for tags in reversed(sources):
-        if taken := _time(_text(tags.photo, TAKEN)):
-            facts["taken"] = taken
         if focal_length := _millimetres(_first(tags, FOCAL_LENGTH)):
             facts["focal_length"] = focal_length
     facts["lens"] = next(filter(None, _lenses(metadata, sources)), "")
@@ -179,7 +154,7 @@ def facts_of(tags: Exif) -> PhotoFacts:
         aperture=_aperture(tags),
         shutter_speed=_shutter_speed(tags),
         iso=_iso(tags),
-        taken=_time(_text(photo, TAKEN)) or _time(_text(photo, DIGITISED)),
+        taken=standard_time(photo),
         focal_length=_millimetres(_first(tags, FOCAL_LENGTH) or _first(tags, FOCAL_LENGTH_35_MM)),
         film=_text(photo, FILM),
     )
@@ -261,17 +236,3 @@ def _iso(tags: Exif) -> int:
         if 1 <= value < 10_000_000 and value != ISO_UNKNOWN:
             return int(value)
     return 0
-
-
-def _time(text: str) -> str:
-    match = _TIME.match(text)
-    if match is None:
-        return ""
-    parts = [int(part) for part in match.groups(default="0")]
-    try:
-        time = datetime(*parts[:3], *parts[3:])  # type: ignore[arg-type]
-    except ValueError:
-        return ""
-    if time.year < FIRST_YEAR:
-        return ""
-    return time.isoformat() if match[4] else time.date().isoformat()

@@ -13,6 +13,10 @@ from xml.etree import ElementTree
 
 XMP_BYTES_MAX: Final = 1 << 20
 RDF: Final = "http://www.w3.org/1999/02/22-rdf-syntax-ns#"
+DC: Final = "http://purl.org/dc/elements/1.1/"
+TIFF: Final = "http://ns.adobe.com/tiff/1.0/"
+EXIF: Final = "http://ns.adobe.com/exif/1.0/"
+PHOTOSHOP: Final = "http://ns.adobe.com/photoshop/1.0/"
 GAIN_MAP: Final = "hdrgm"
 APPLE_GAIN_MAP: Final = "HDRGainMap"
 APPLE_PICTURE: Final = "apdi"

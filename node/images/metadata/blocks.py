@@ -26,6 +26,7 @@ JPEG_XMP: Final = b"http://ns.adobe.com/xap/1.0/\0"
 JPEG_EXTENDED_XMP: Final = b"http://ns.adobe.com/xmp/extension/\0"
 IIM_RESOURCE: Final = b"8BIM\x04\x04"  # of Photoshop
 IIM_TAG, RESOURCES_TAG, LENS_MODEL = 0x83BB, 0x8649, 0xA434
+IIM_SETS_MAX: Final = 1000
 PNG_XMP: Final = b"xml:com.adobe.xmp"
 PNG_TEXTS: Final = (b"title", b"description", b"caption", b"comment")
 PNG_PROFILE: Final = b"raw profile type "  # ImageMagick's way to store blocks
@@ -106,6 +107,19 @@ def exif_of(data: bytes, kind: MediaType) -> bytes:
     """Return the EXIF data at the usual place; empty if there is none."""
     metadata = read_metadata(data, kind)
     return next((tags.block for tags in metadata.tags if tags.exif is metadata.standard), b"")
+
+
+def iim_sets(block: bytes) -> dict[tuple[int, int], list[bytes]]:
+    """Return the values in IPTC data by their record and number."""
+    sets: dict[tuple[int, int], list[bytes]] = {}
+    at = 0
+    for _ in range(IIM_SETS_MAX):
+        if at + 5 > len(block) or block[at] != 0x1C:
+            break
+        record, number, size = struct.unpack_from(">xBBH", block, at)
+        sets.setdefault((record, number), []).append(block[at + 5 : at + 5 + size])
+        at += 5 + size
+    return sets
 
 
 def _read_jpeg(metadata: Metadata, data: bytes) -> None:

@@ -244,11 +244,19 @@ def test_the_packets_of_a_file_share_a_budget(part, count, is_read):
     assert ("third" in metadata.properties) == is_read
 
 
+def iim(values, record=2):
+    return b"".join(struct.pack(">BBBH", 28, record, key, len(text)) + text for key, text in values.items())
+
+
+def iptc_sets(values, envelope=b""):
+    """Return a segment of JPEG with the values of record 2."""
+    block = envelope + iim(values)
+    resource = b"Photoshop 3.0\x008BIM\4\4\0\0" + struct.pack(">I", len(block)) + block
+    return struct.pack(">HH", 0xFFED, len(resource) + 2) + resource
+
+
 def iptc(number, text):
-    resource = b"Photoshop 3.0\x008BIM\4\4\0\0" + struct.pack(
-        ">IBBBH", len(text) + 5, 28, 2, number, len(text)
-    )
-    return struct.pack(">HH", 0xFFED, len(resource + text) + 2) + resource + text
+    return iptc_sets({number: text})
 
 
 @pytest.mark.parametrize(("options", "caption"), [
