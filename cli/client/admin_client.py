@@ -11,6 +11,7 @@ import msgspec
 
 from cli.client.installed_service import configured_data, installation_root, service_data
 from cli.client.output import DENIED, FAILED, NOT_FOUND, UNREACHABLE, USAGE, Failure
+from cli.client.trust import verification
 from node.runtime.text_input import decode
 
 DATA: Final = "heliograph-data"  # the default data directory
@@ -92,8 +93,9 @@ class AdminClient:
         headers = {"Authorization": f"Bearer {token}"}
         # Ignores proxies of the environment: the admin listener is on this machine or named explicitly.
         self._client = httpx.Client(
-            base_url=url, headers=headers, timeout=RESPONSE_TIMEOUT_S, trust_env=False
-        )
+            base_url=url, headers=headers, timeout=RESPONSE_TIMEOUT_S, trust_env=False,
+            verify=verification(url),
+        )  # fmt: skip
 
     def close(self) -> None:
         self._client.close()
@@ -165,7 +167,8 @@ class AdminClient:
         if not self._public_url:
             return ""
         try:
-            answer = self._httpx.get(f"{self._public_url}/readyz", timeout=READY_TIMEOUT_S, trust_env=False)
+            url = f"{self._public_url}/readyz"
+            answer = self._httpx.get(url, timeout=READY_TIMEOUT_S, trust_env=False, verify=verification(url))
             return str(answer.json()["detail"]) if answer.status_code == 503 else ""
         except (self._httpx.TransportError, ValueError, KeyError, TypeError):
             return ""  # another program

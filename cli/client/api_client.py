@@ -24,6 +24,7 @@ import msgspec
 from cli.client.admin_client import failure
 from cli.client.credentials import CredentialStore, StoredSession, find_store, find_url
 from cli.client.output import DENIED, NOT_FOUND, UNREACHABLE, USAGE, Failure, called
+from cli.client.trust import verification
 from node.images.probe import VIDEO
 from node.runtime.public_urls import alternatives
 
@@ -124,6 +125,7 @@ class ApiClient:
                     base_url=url,
                     timeout=RESPONSE_TIMEOUT_S,
                     trust_env=not is_loopback(url),
+                    verify=verification(url),
                     headers={"User-Agent": f"heliograph/{version('heliograph')} ({system()})"},
                 )
         self._client = self._clients[url]

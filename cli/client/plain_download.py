@@ -16,6 +16,7 @@ from urllib.parse import urlsplit
 from urllib.request import getproxies
 
 from cli.client.output import UNREACHABLE, Failure
+from cli.client.trust import trusted_authorities
 
 PIPE_BYTES: Final = 1 << 20  # the largest pipe that Linux allows by default
 
@@ -102,9 +103,7 @@ def downloading(base: str, path: str, headers: dict[str, str], timeout_s: float)
     url = urlsplit(base)
     connection: http.client.HTTPConnection
     if url.scheme == "https":
-        import httpx
-
-        context = httpx.create_ssl_context()
+        context = trusted_authorities()
         connection = http.client.HTTPSConnection(url.netloc, timeout=timeout_s, context=context)
     else:
         connection = http.client.HTTPConnection(url.netloc, timeout=timeout_s)

@@ -31,6 +31,7 @@ from node.operations.maintenance.diagnosis import (
     fine,
     problem,
 )
+from node.runtime.own_authorities import allow_own_authorities
 from storage.file_system_type import file_system_type
 
 TIMEOUT_S: Final = 5.0  # for each request to the public URL
@@ -152,8 +153,10 @@ def from_outside(url: str, photo_bytes_max: int) -> list[Finding]:
 
 def _connect(url: str, timeout_s: float) -> HTTPConnection:
     parts = urlsplit(url)
-    link = HTTPSConnection if parts.scheme == "https" else HTTPConnection
-    return link(parts.hostname or "", parts.port, timeout=timeout_s)
+    if parts.scheme == "https":
+        context = allow_own_authorities(ssl.create_default_context())
+        return HTTPSConnection(parts.hostname or "", parts.port, timeout=timeout_s, context=context)
+    return HTTPConnection(parts.hostname or "", parts.port, timeout=timeout_s)
 
 
 def _certificate(link: HTTPSConnection) -> Finding:

@@ -11,6 +11,7 @@ from typing import BinaryIO, Final, cast
 from urllib.parse import urlsplit
 
 from cli.client.output import note
+from cli.client.trust import trusted_authorities
 from cli.user.archive_files import BLOCK_BYTES, IN_MEMORY_BYTES, Member
 from cli.user.import_plan import FileOfPost
 
@@ -22,7 +23,7 @@ def linked(host: str, files: list[FileOfPost]) -> Iterator[Member]:
     """Yield the files on this host, one after the other. Files that cannot be fetched are left out."""
     import httpx
 
-    with httpx.Client(timeout=TIMEOUT_S, follow_redirects=False) as client:
+    with httpx.Client(timeout=TIMEOUT_S, follow_redirects=False, verify=trusted_authorities()) as client:
         for file in files:
             if not _is_at(host, file.url):
                 continue

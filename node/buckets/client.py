@@ -23,6 +23,7 @@ from node.buckets.errors import PASSING, BucketError, of_response
 from node.buckets.retries import ATTEMPTS, Retries
 from node.buckets.signature import AccessKey, signed
 from node.runtime.guarded_client import retry_after_s
+from node.runtime.own_authorities import allow_own_authorities
 from node.runtime.settings import SettingsError
 
 NAMESPACE: Final = "http://s3.amazonaws.com/doc/2006-03-01/"
@@ -72,6 +73,7 @@ class Bucket:
             maxsize=CONNECTIONS_KEPT_MAX,
             retries=False,
             timeout=urllib3.Timeout(connect=CONNECT_TIMEOUT_S, read=SILENCE_TIMEOUT_S),
+            **_tls_options(self.url),
         )
 
     def close(self) -> None:
@@ -278,6 +280,14 @@ def split_url(url: str) -> tuple[str, str, str]:
     )
     path = "" if is_in_host else "/" + quote(segments.pop(0))
     return parts.netloc.lower(), path, "".join(f"{segment}/" for segment in segments)
+
+
+def _tls_options(url: str) -> dict[str, Any]:
+    if urlsplit(url).scheme != "https":
+        return {}
+    context = allow_own_authorities(urllib3.util.create_urllib3_context())
+    context.load_default_certs()
+    return {"ssl_context": context}
 
 
 def _styles(likely: Style) -> tuple[Style, ...]:

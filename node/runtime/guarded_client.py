@@ -22,6 +22,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, cast
 import trio
 
 from cluster.late_imports import LateModule
+from node.runtime.own_authorities import allow_own_authorities
 
 if TYPE_CHECKING:
     import httpcore
@@ -312,7 +313,7 @@ class _CheckedNetwork:
 
 def default_tls() -> ssl.SSLContext:
     """Load the certificates of the usual authorities. Several clients may share the result."""
-    return httpx.create_ssl_context()
+    return allow_own_authorities(httpx.create_ssl_context())
 
 
 def retry_after_s(headers: Mapping[str, str], now_s: float) -> float:

@@ -20,9 +20,12 @@ from josepy.interfaces import JSONDeSerializable
 from josepy.json_util import field
 from josepy.jwa import ES256
 from josepy.jwk import JWK, JWKEC
+from requests.adapters import HTTPAdapter
+from urllib3.util import create_urllib3_context
 
 from node.features.certificates.schedule import Advice, Validity
 from node.runtime.guarded_client import retry_after_s
+from node.runtime.own_authorities import allow_own_authorities
 from node.runtime.settings import Acme
 from node.runtime.text_input import NotText, first_line
 
@@ -249,6 +252,18 @@ class Order:
         return self._network.post(url, body, new_nonce_url=self._client.directory["newNonce"])
 
 
+class _OwnAuthorityAdapter(HTTPAdapter):
+    """urllib3 loads the trusted certificates into this context when it connects."""
+
+    def __init__(self) -> None:
+        super().__init__()
+        self._tls = allow_own_authorities(create_urllib3_context())
+
+    def build_connection_pool_key_attributes(self, *args: Any, **kwargs: Any) -> Any:
+        host, options = super().build_connection_pool_key_attributes(*args, **kwargs)
+        return host, {**options, "ssl_context": self._tls}
+
+
 class _Network(client.ClientNetwork):
     """Remembers the status and the `Retry-After` of the last answer; None without a valid one."""
 
@@ -260,6 +275,7 @@ class _Network(client.ClientNetwork):
         self._settings = settings
         self.status = 0
         self.wait_s: float | None = None
+        self.session.mount("https://", _OwnAuthorityAdapter())
         self.session.hooks["response"].append(self._remember)
 
     def _remember(self, response: requests.Response, **_: Any) -> None:
@@ -374,6 +390,8 @@ def _failure(error: Exception, status: int, settings: Acme) -> OrderFailed:
             return OrderFailed(explain(error, settings), is_refused=status < 500)
         case requests.exceptions.SSLError():
             reason = f"the certificate of {url} is not trusted; for a private CA, set acme.root_cert"
+            if settings.root_cert:
+                reason = f"the certificate of {url} is not trusted; check its name, dates and acme.root_cert"
         case requests.ConnectionError() | requests.Timeout():
             reason = f"{url} cannot be reached; check this machine's DNS and outgoing connections"
         case errors.Error() if status == 429:

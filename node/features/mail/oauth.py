@@ -21,6 +21,7 @@ from blake3 import blake3
 from cluster.clock import now_s
 from cluster.late_imports import LateModule
 from node.runtime.logs import get_logger
+from node.runtime.own_authorities import allow_own_authorities
 from node.runtime.public_urls import is_on_this_machine
 from node.runtime.text_input import NotText, decode
 from storage.directory import write_durably
@@ -151,7 +152,7 @@ def _post(url: str, form: dict[str, str]) -> tuple[int, bytes]:
     headers = {"Accept": "application/json", "Accept-Encoding": "identity"}
     with httpx.stream(
         "POST", url, data=form, headers=headers, timeout=TOKEN_TIMEOUT_S,
-        verify=ssl.create_default_context(), trust_env=not is_on_this_machine(url),
+        verify=allow_own_authorities(ssl.create_default_context()), trust_env=not is_on_this_machine(url),
     ) as response:  # fmt: skip
         body, deadline = b"", monotonic() + TOKEN_TIMEOUT_S
         for chunk in response.iter_raw():
