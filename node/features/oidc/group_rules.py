@@ -1,6 +1,6 @@
 """Maps a person's groups at the provider to admission, a role and managed groups."""
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 
 from node.features.member_groups.provided_names import mappings, matches
 from node.features.member_groups.rows import find_named, require_group
@@ -18,10 +18,11 @@ def role_of(settings: Oidc, groups: Iterable[str]) -> str | None:
     return "user" if not settings.allowed_groups or names & _plain(settings.allowed_groups) else None
 
 
-def local_names(settings: Oidc, groups: Iterable[str]) -> set[str]:
+def local_names(settings: Oidc, groups: Iterable[str], ids: Collection[str] = ()) -> set[str]:
     """Return the names of the site's groups that `oidc.member_groups` gives for these groups."""
-    names = _plain(groups)
-    return {ours or name for theirs, ours in mappings(settings) for name in names if matches(theirs, name)}
+    names, pairs = _plain(groups), mappings(settings)
+    by_name = {ours or name for theirs, ours in pairs for name in names if matches(theirs, name)}
+    return by_name | {ours or theirs for theirs, ours in pairs if theirs in ids}
 
 
 def managed_group(rows: Reader, name: str) -> int | None:

@@ -27,7 +27,7 @@ from node.features.oidc.link_actions import (
 )
 from node.features.oidc.provider.client import Provider
 from node.features.oidc.provider.errors import ProviderError
-from node.features.oidc.provider.tokens import CLOCK_SKEW_S, Person
+from node.features.oidc.provider.tokens import CLOCK_SKEW_S, Person, uses_groups
 from node.features.sign_in.decision_access import suspended
 from node.features.sign_in.known_devices import Device
 from node.features.sign_in.provider_commands import ProviderStep
@@ -38,6 +38,7 @@ from node.features.sign_up.invitations import SiteInvitations
 from node.runtime.caller import Caller, is_recent
 from node.runtime.node import Node
 from node.runtime.refresh_tokens import SECRET_BYTES, RefreshToken
+from node.runtime.settings import Oidc
 from node.social import people
 from node.social.feature_levels import Level
 from storage.ids import partition_of
@@ -76,7 +77,9 @@ async def redeem(caller: Caller, attempt: Attempt, query: Mapping[str, str]) -> 
     node, address = caller.node, f"{caller.address_key}:provider"
     if "error" in query:
         text = f"{query['error']}: {query.get('error_description', '')}"[:LOGGED_CHARACTERS_MAX]
-        raise SignInFailed(ERROR_KINDS.get(query["error"], "setup"), f"the provider responded {text!r}")
+        advice = ": allow this client all of oidc.scopes" if query["error"] == "invalid_scope" else ""
+        kind = ERROR_KINDS.get(query["error"], "setup")
+        raise SignInFailed(kind, f"the provider responded {text!r}{advice}")
     node.limits.check("reads", [address], now_s())
     try:
         person = await node.get(Provider).redeem(
@@ -102,16 +105,20 @@ async def admit(caller: Caller, person: Person, language: str) -> Admitted:
     """Apply the settings to the person's groups. A member who is no longer admitted is paused at once. Raises
     SignInFailed, and like `_offer_appeal`."""
     node, settings = caller.node, caller.node.settings.oidc
-    identity, role = await identity_of(node, person.subject), role_of(settings, person.groups)
+    sent_groups = [*person.groups, *person.group_ids]
+    identity, role = await identity_of(node, person.subject), role_of(settings, sent_groups)
     if role is None:
         if user := await owner_of(node, identity):
             await caller.do(partition_of(user), WithdrawAccess(user, identity.digest), grows=False)
             await set_memberships(caller, user, ())
             await _offer_appeal(node, user)
-        claim = f"the claim `{settings.groups_claim}` has {list(person.groups)}"[:LOGGED_CHARACTERS_MAX]
+        claim = _describe_groups(settings, sent_groups)
         raise SignInFailed("not_admitted", f"the person is in none of oidc.allowed_groups; {claim}")
+    if uses_groups(settings) and not sent_groups:
+        log.warning("oidc_no_groups", reason=_describe_groups(settings, sent_groups))
+    names = local_names(settings, person.groups, person.group_ids)
     with node.database.read() as rows:
-        groups = {name: managed_group(rows, name) for name in local_names(settings, person.groups)}
+        groups = {name: managed_group(rows, name) for name in names}
     if missing := sorted(name for name, group_id in groups.items() if not group_id):
         log.info("oidc_groups_missing", names=repr(missing)[:LOGGED_CHARACTERS_MAX])
     at_ms, age_s, address = now_ms(), person.auth_age_s, node.get(Mailer).find_address(person.email)
@@ -126,6 +133,15 @@ async def admit(caller: Caller, person: Person, language: str) -> Admitted:
     group_ids = tuple(sorted(filter(None, groups.values())))[:JOINED_MAX]
     return Admitted(
         identity, confirmation, group_ids, None if age_s is None else max(0, at_ms - age_s * 1000)
+    )
+
+
+def _describe_groups(settings: Oidc, groups: list[str]) -> str:
+    if groups:
+        return f"the claim `{settings.groups_claim}` has {groups}"[:LOGGED_CHARACTERS_MAX]
+    return (
+        f"the claim `{settings.groups_claim}` is missing or empty. If the person has groups, add their scope "
+        f"(often `groups`) to oidc.scopes, which has {list(settings.scopes)}, and check oidc.groups_claim"
     )
 
 

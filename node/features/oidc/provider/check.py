@@ -1,5 +1,6 @@
 """Tries the settings against the provider, as far as that is possible without a person who signs in."""
 
+from collections.abc import Iterator
 from contextlib import aclosing
 from email.utils import mktime_tz, parsedate_tz
 from secrets import token_urlsafe
@@ -10,7 +11,7 @@ from msgspec import Struct
 from cluster.clock import now_s
 from node.features.oidc.provider.endpoints import CertificateError, Endpoints, Metadata, read_metadata
 from node.features.oidc.provider.errors import ProviderError, quoted
-from node.features.oidc.provider.tokens import ALGORITHMS, CHOOSE_KEY, CLOCK_SKEW_S, SET_CLOCKS
+from node.features.oidc.provider.tokens import ALGORITHMS, CHOOSE_KEY, CLOCK_SKEW_S, SET_CLOCKS, uses_groups
 from node.runtime.settings import Oidc
 
 
@@ -21,7 +22,8 @@ class SetupFinding(Struct, frozen=True):
 
 
 async def check_provider(settings: Oidc, redirect_uri: str) -> list[SetupFinding]:
-    """Check issuer, certificate, clock, algorithm and client. A failure of the first two ends the check."""
+    """Check issuer, certificate, clock, algorithm, client and scopes. A failure of the first two ends the
+    check."""
     async with aclosing(Endpoints(settings)) as endpoints:
         try:
             answer = await endpoints.discover()
@@ -36,6 +38,7 @@ async def check_provider(settings: Oidc, redirect_uri: str) -> list[SetupFinding
             _clock(answer.headers),
             await _algorithm(endpoints, metadata),
             await _client(endpoints, metadata, redirect_uri),
+            *_scopes(settings, metadata),
         ]
 
 
@@ -62,6 +65,30 @@ def _clock(headers: dict[str, str]) -> SetupFinding:
         f"the provider's clock is {abs(ahead_s)} s {'ahead' if ahead_s > 0 else 'behind'}, "
         f"and {CLOCK_SKEW_S} s are allowed: {SET_CLOCKS}",
     )
+
+
+def _scopes(settings: Oidc, metadata: Metadata) -> Iterator[SetupFinding]:
+    """Nothing here fails, because providers need not list all scopes, and may send groups without one."""
+    listed = metadata.scopes_supported if isinstance(metadata.scopes_supported, list) else []
+    offered = [scope for scope in listed if isinstance(scope, str)]
+    requested, claim = " ".join(settings.scopes).split(), settings.groups_claim
+    if offered and (unknown := [scope for scope in requested if scope not in offered]):
+        detail = f"the provider does not list {quoted(' '.join(unknown))}: if it refuses, correct oidc.scopes"
+        yield SetupFinding("scopes", "warning", detail)
+    if not uses_groups(settings):
+        return
+    # The scope of the claim `groups` may be `groups`, `iserv:groups` or `groups_name`.
+    word = "role" if "role" in claim.lower() else "group"
+    fitting = [claim] if claim in offered else [scope for scope in offered if word in scope.lower()]
+    if set(requested) & {claim, *fitting}:
+        yield SetupFinding("scopes", "ok", f"oidc.scopes asks for the claim `{claim}`")
+    elif fitting or not offered:
+        scope = quoted(fitting[0] if fitting else f"{word}s")
+        detail = f"the settings need the claim `{claim}`, which the provider may send only with the scope"
+        yield SetupFinding("scopes", "warning", f"{detail} {scope}: if so, add that to oidc.scopes")
+    else:
+        detail = f"the provider lists no scope for `{claim}`; if sign-ins lack that claim, check oidc.scopes"
+        yield SetupFinding("scopes", "ok", detail)
 
 
 async def _algorithm(endpoints: Endpoints, metadata: Metadata) -> SetupFinding:

@@ -5,6 +5,7 @@ slow provider delays nothing else. The provider's tokens are not kept.
 """
 
 import math
+import re
 from base64 import urlsafe_b64encode
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
@@ -26,6 +27,11 @@ CACHE_S: Final = 3600.0  # so long a key that the provider withdrew is still acc
 REFETCH_PAUSE_S: Final = 5.0  # after the keys were fetched in vain for a token
 STEP_TIMEOUT_S: Final = 20.0  # for all requests of one step of a sign-in, with their time in the queue
 WAITERS_MAX: Final = 500  # half a school in the same second
+# With `prompt=login`, Authentik asks a person who was signed out twice. A `max_age` has the same effect as
+# that prompt and asks once, if it covers the redirects after the sign-in. Authentik ignores 0.
+AUTHENTIK_AGE_S_MAX: Final = 15
+AUTHENTIK_PATH: Final = "/application/o/"
+ADFS: Final = re.compile(r"https?://[^/]+/adfs/?", re.IGNORECASE)
 
 T = TypeVar("T")
 log = get_logger("oidc")
@@ -60,7 +66,9 @@ class Provider:
             "code_challenge_method": "S256",
             "max_age": str(max_age_s),
         }
-        if asks_again:
+        if asks_again and (AUTHENTIK_PATH in endpoint or AUTHENTIK_PATH in self._settings.issuer):
+            query["max_age"] = str(min(max_age_s, AUTHENTIK_AGE_S_MAX))
+        elif asks_again:
             query["prompt"] = "select_account" if self._settings.issuer == GOOGLE else "login"
         return f"{endpoint}{'&' if '?' in endpoint else '?'}{urlencode(query, quote_via=quote)}"
 
@@ -85,7 +93,9 @@ class Provider:
             except ProviderError as error:
                 has_groups = tokens.claim_at(claims, self._settings.groups_claim) is not None
                 if tokens.uses_groups(self._settings) and not has_groups:
-                    raise  # going on would take away the person's groups and roles
+                    # Going on would take away the person's groups and roles.
+                    advice = f"or let the provider put `{self._settings.groups_claim}` into the ID token"
+                    raise ProviderError(error.kind, f"{error}, {advice}") from None
                 log.warning("oidc_userinfo_failed", reason=str(error))
                 userinfo = {}
             return tokens.read_person(claims, userinfo, self._settings)
@@ -129,8 +139,9 @@ class Provider:
 
     async def _userinfo(self, metadata: Metadata, access_token: object) -> Claims:
         issuer = self._settings.issuer
-        if not metadata.userinfo_endpoint or issuer == GOOGLE or ENTRA.match(issuer):
-            return {}  # the userinfo of these two only repeats the ID token
+        is_adfs = metadata.access_token_issuer or ADFS.fullmatch(issuer)
+        if not metadata.userinfo_endpoint or issuer == GOOGLE or ENTRA.match(issuer) or is_adfs:
+            return {}  # the userinfo of these three only repeats the ID token, and that of AD FS often fails
         answer = await self._endpoints.userinfo(metadata.userinfo_endpoint, access_token)
         if answer.headers.get("content-type", "").startswith("application/jwt"):
             userinfo = await self._verify(answer.body.decode("latin-1").strip(), is_logout=False)

@@ -8,7 +8,7 @@ import ssl
 from base64 import b64encode
 from collections.abc import Iterable
 from typing import Any, Final
-from urllib.parse import quote, quote_plus, urlencode, urlsplit
+from urllib.parse import quote, quote_plus, urlencode, urljoin, urlsplit
 
 import msgspec
 import trio
@@ -25,12 +25,15 @@ from node.runtime.guarded_client import (
     UrlNotAllowed,
     default_tls,
 )
+from node.runtime.own_authorities import allow_own_authorities
 from node.runtime.settings import Oidc
 from node.runtime.text_input import NotText, first_line
 
 DISCOVERY_PATH: Final = "/.well-known/openid-configuration"
 REQUEST_TIMEOUT_S: Final = 8.0  # a person is waiting
 RESPONSE_BYTES_MAX: Final = 1 << 20  # three tokens, each with thousands of groups
+REDIRECTS_MAX: Final = 5  # of one request; Nextcloud needs one or two
+POST_REDIRECTS: Final = (307, 308)  # the others would turn the request into a GET
 # These tenants of Entra ID admit strangers. The last one has all personal Microsoft accounts.
 SHARED_TENANTS: Final = ("common", "organizations", "consumers", "9188040d-6c67-4c5b-b112-36a304b66dad")
 CERTIFICATE_REMEDIES: Final = {  # by OpenSSL's X509_V_ERR codes
@@ -51,6 +54,8 @@ class Metadata(msgspec.Struct, frozen=True):
     token_endpoint_auth_methods_supported: list[str] | None = None
     id_token_signing_alg_values_supported: list[str] | None = None
     authorization_response_iss_parameter_supported: bool | None = None
+    scopes_supported: Any = None  # only for advice, so no form of it is refused
+    access_token_issuer: Any = None  # only AD FS has it
 
 
 class CertificateError(ProviderError):
@@ -114,6 +119,26 @@ class Endpoints:
         await self._client.aclose()
 
     async def _call(self, url: str, headers: dict[str, str] | None = None, form: bytes = b"") -> Answer:
+        """Follow redirects only within the origin, so that no other server gets a secret or supplies keys.
+        The header `location` of the result is that of the last redirect."""
+        location = ""
+        for _ in range(REDIRECTS_MAX + 1):
+            answer = await self._call_once(url, headers, form)
+            if answer.status not in REDIRECTS:
+                return answer._replace(headers=answer.headers | {"location": location})
+            location = answer.headers.get("location", "")
+            target = _within_origin(url, location)
+            if not target or (form and answer.status not in POST_REDIRECTS):
+                break
+            url = target
+        raise ProviderError(
+            "setup",
+            f"{quoted(url.partition('?')[0])} answered {answer.status} with a redirect to "
+            f"{quoted(location.partition('?')[0])}, but only {REDIRECTS_MAX} to the same scheme, host and "
+            "port are followed, and for tokens only 307 and 308: check oidc.issuer and the provider's proxy",
+        )
+
+    async def _call_once(self, url: str, headers: dict[str, str] | None, form: bytes) -> Answer:
         host = _host_and_port(url)
         try:
             async with self._connections:
@@ -129,7 +154,7 @@ class Endpoints:
             reason = f"{host} is no public HTTPS server: if it is the provider, add it to oidc.allowed_hosts"
             raise ProviderError("setup", reason) from None
         except RequestFailed as error:
-            raise _failure(host, error) from None
+            raise _failure(host, error, has_root_cert=bool(self._settings.root_cert)) from None
         if answer.status >= 500 or answer.status in (408, 429):
             raise ProviderError("unreachable", f"{host} answered {answer.status}: if that lasts, see its log")
         return answer
@@ -154,7 +179,7 @@ class Endpoints:
     def _create_tls(self) -> ssl.SSLContext:
         path = self._settings.root_cert
         try:
-            return ssl.create_default_context(cafile=path) if path else default_tls()
+            return allow_own_authorities(ssl.create_default_context(cafile=path)) if path else default_tls()
         except OSError as error:
             reason = f"oidc.root_cert {path!r} cannot be read ({error.strerror}): name a certificate in PEM"
             raise CertificateError("setup", reason) from None
@@ -183,10 +208,9 @@ def read_metadata(answer: Answer, issuer: str) -> Metadata:
     """Check the provider's description of itself. Raises ProviderError."""
     fields = json_object(answer.body)
     if answer.status != 200 or not isinstance(fields.get("issuer"), str):
-        if answer.status in REDIRECTS:
-            content = f"a redirect to {quoted(answer.headers.get('location', '').partition('?')[0])}"
-        else:
-            content = "an HTML page" if answer.body.lstrip().startswith(b"<") else "no provider's description"
+        content = "an HTML page" if answer.body.lstrip().startswith(b"<") else "no provider's description"
+        if location := answer.headers.get("location"):
+            content += f", after a redirect to {quoted(location.partition('?')[0])}"
         raise ProviderError(
             "setup",
             f"{issuer.rstrip('/')}{DISCOVERY_PATH} answered {answer.status} with {content}: "
@@ -221,12 +245,24 @@ def _host_and_port(url: str) -> str:
         return ""
 
 
-def _failure(host: str, error: RequestFailed) -> ProviderError:
+def _within_origin(url: str, location: str) -> str:
+    """Return the target of a redirect; nothing if it is invalid or has another origin."""
+    try:
+        target = urljoin(url, location).partition("#")[0]
+    except ValueError:
+        return ""
+    origin, target_origin = ((each.partition(":")[0], _host_and_port(each).lower()) for each in (url, target))
+    return target if location and origin == target_origin else ""
+
+
+def _failure(host: str, error: RequestFailed, *, has_root_cert: bool) -> ProviderError:
     cause: BaseException | None = error
     while cause is not None and not isinstance(cause, ssl.SSLError):
         cause = cause.__cause__ or cause.__context__
     if isinstance(cause, ssl.SSLCertVerificationError):
         untrusted = "let the provider send its whole chain, or set oidc.root_cert to your own authority"
+        if has_root_cert:
+            untrusted = "put the authority that signed it into oidc.root_cert, with any intermediate ones"
         remedy = CERTIFICATE_REMEDIES.get(cause.verify_code, untrusted)
         reason = f"the certificate of {host} is not trusted ({cause.verify_message}): {remedy}"
         return CertificateError("setup", reason)

@@ -13,6 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 from msgspec import Struct
 
 from cluster.late_imports import LateModule
+from node.features.oidc.provider import groups
 from node.features.oidc.provider.errors import Kind, ProviderError, quoted
 from node.runtime.settings import Oidc
 from node.runtime.text_input import cleaned
@@ -51,6 +52,13 @@ ENTRA: Final = re.compile(
     r"https://(login\.microsoftonline\.(com|us)|login\.partner\.microsoftonline\.cn|sts\.windows\.net"
     r"|[\w-]+\.ciamlogin\.com)/(?P<tenant>[^/]*)"
 )
+# The standard claim comes first. AD FS has `upn`, and `unique_name` as DOMAIN\name.
+USERNAME_CLAIMS: Final = (
+    *("preferred_username", "nickname", "upn", "unique_name", "winaccountname"),
+    *("username", "cognito:username", "uid"),
+)
+NAME_CLAIMS: Final = ("name", "display_name", "displayName", "commonname")
+EMAIL_CLAIMS: Final = ("email", "mail", "emails")
 
 Claims = dict[str, Any]
 
@@ -65,6 +73,7 @@ class Person(Struct, frozen=True):
     email: str
     sid: str  # the session at the provider
     auth_age_s: int | None  # since the provider checked who this is; None if it does not say
+    group_ids: tuple[str, ...] = ()  # of groups that are objects; unlike names, they match no prefix
 
 
 class Logout(Struct, frozen=True):
@@ -173,16 +182,19 @@ def read_person(claims: Claims, userinfo: Claims, settings: Oidc) -> Person:
     if not subject:
         raise ProviderError("setup", "the ID token of Entra ID has no oid: add profile to oidc.scopes")
 
-    def text(name: str) -> str:
-        return _text(claims.get(name)) or _text(userinfo.get(name))
+    def text(*names: str) -> str:
+        texts = (_text(source.get(name)) for name in names for source in (claims, userinfo))
+        return next(filter(None, texts), "")
 
+    group_names, group_ids = _groups(claims, userinfo, settings)
     auth_s = _time_s(claims.get("auth_time")) or None  # Glewlwyd may send 0
     return Person(
         subject=subject,
-        groups=_groups(claims, userinfo, settings),
-        username=text("preferred_username") or text("nickname"),
-        name=text("name") or _text(f"{text('given_name')} {text('family_name')}"),
-        email=text("email"),
+        groups=group_names,
+        group_ids=group_ids,
+        username=text(*USERNAME_CLAIMS).rpartition("\\")[2],
+        name=text(*NAME_CLAIMS) or _text(f"{text('given_name')} {text('family_name')}"),
+        email=text(*EMAIL_CLAIMS),
         sid=_identifier(claims.get("sid")),
         auth_age_s=None if auth_s is None else max(0, int(claims["iat"]) - auth_s),
     )
@@ -217,21 +229,29 @@ def claim_at(claims: Claims, path: str) -> Any:
     return None
 
 
-def _groups(claims: Claims, userinfo: Claims, settings: Oidc) -> tuple[str, ...]:
+def _groups(claims: Claims, userinfo: Claims, settings: Oidc) -> tuple[tuple[str, ...], tuple[str, ...]]:
+    """Return the names and the ids."""
     path = settings.groups_claim
     if (value := claim_at(claims, path)) is None:
         value = claim_at(userinfo, path)
-    names = list(value) if isinstance(value, list | dict) else [value]
+    entries = groups.entries(value)
     is_withheld = value is None and (
         claim_at(userinfo | claims, f"_claim_names.{path}") or (path == "groups" and claims.get("hasgroups"))
     )
-    if uses_groups(settings) and (is_withheld or len(names) > GROUPS_MAX):
+    if uses_groups(settings) and (is_withheld or len(entries) > GROUPS_MAX):
         raise ProviderError(
             "setup",
             "the person has too many groups for a token: send only the groups that are assigned to the "
             "application, or use app roles and set oidc.groups_claim to roles",
         )
-    return tuple(dict.fromkeys(name for name in names[:GROUPS_MAX] if _identifier(name, GROUP_MAX)))
+    labels = dict.fromkeys(
+        (kind, text)
+        for key, group in entries[:GROUPS_MAX]
+        for kind, text in groups.labels(key, group, settings)
+        if _identifier(text, GROUP_MAX)
+    )
+    names = tuple(text for kind, text in labels if kind == "name")
+    return names, tuple(text for kind, text in labels if kind == "id")
 
 
 def _check_parties(claims: Claims, settings: Oidc) -> None:
@@ -279,4 +299,6 @@ def _identifier(value: object, length_max: int = TEXT_MAX) -> str:
 
 
 def _text(value: object) -> str:
+    if isinstance(value, list) and value:  # directories have attributes with several values
+        value = value[0]
     return cleaned(value, TEXT_MAX) if isinstance(value, str) else ""
