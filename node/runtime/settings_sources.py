@@ -22,6 +22,7 @@ ENVIRONMENT_PREFIX = "HELIOGRAPH_"
 DOMAIN_LENGTH_MAX = 253
 _MEDIA_URL = re.compile(r"https?://([a-z0-9.-]+|\[[0-9a-f:]+\])(:[0-9]{1,5})?(/[\w.~-]*)*", re.ASCII)
 _DOMAIN = re.compile(r"((?!-)[a-z0-9-]{1,63}(?<!-)\.)*[a-z][a-z0-9-]{0,62}(?<!-)")
+WITH_DOMAINS = ("mail.host", "mail.sender", "acme.email")  # their protocols know only ASCII
 # Variables with the prefix that are not settings: the command line finds the node and the session with them.
 # The password of the mail server must not be shown with the settings.
 NOT_SETTINGS = frozenset(
@@ -97,6 +98,10 @@ def load(
     for name in ("public_url", "media_url"):
         if url := values["http"].get(name):
             values["http"][name] = _as_browsers_write(url)
+    for key in WITH_DOMAINS:
+        section, _, name = key.partition(".")
+        if not values[section].get(name, "").isascii():
+            values[section][name] = _with_ascii_domain(key, values[section][name], given[key][1])
     sections: dict[str, Any] = {section: kind(**values[section]) for section, kind in SECTIONS.items()}
     settings = Settings(**sections, sources={key: source for key, (_, source) in given.items()})
     _check_together(settings)
@@ -317,6 +322,29 @@ def _check_mail(settings: Settings) -> None:
         raise SettingsError(
             f"mail.host (from {source}) is set without http.public_url, which links in mails begin with"
         )
+
+
+def _with_ascii_domain(key: str, value: str, source: str) -> str:
+    """Return a host name or a mail address with its domain in ASCII. Python's own codec would turn `ß` into
+    `ss`, which is another domain."""
+    # Imported here because few settings need it.
+    import idna
+
+    wrong = f"{key}: {value!r} (from {source})"
+    # In an ASCII locale, Python reads the other bytes of flags and variables as surrogates.
+    text = value.encode(errors="surrogateescape").decode(errors="replace")
+    local, at, domain = text.strip().rpartition("@")
+    if "<" in local:
+        raise SettingsError(f"{wrong}: write only the address, such as photos@example.org")
+    if not local.isascii():
+        raise SettingsError(
+            f"{wrong} has characters outside ASCII before the @, which many mail servers refuse; "
+            "use an address without them"
+        )
+    try:
+        return local + at + idna.encode(domain, uts46=True).decode()
+    except idna.IDNAError as error:
+        raise SettingsError(f"{wrong} has no valid domain name: {error}") from None
 
 
 def _as_browsers_write(url: str) -> str:

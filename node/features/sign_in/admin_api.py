@@ -89,7 +89,8 @@ async def test_mail(node: Node, body: TestMail) -> Response:
         raise Problem("conflict", "no mail server is configured: set mail.host")
     address = node.get(Mailer).find_address(body.address)
     if address is None:
-        raise Problem("invalid_field", "address: expected a mail address such as ada@example.org")
+        expected = "a mail address such as ada@example.org, with only ASCII before the @"
+        raise Problem("invalid_field", f"address: expected {expected}")
     try:
         await node.get(Sender).test(address.text)
     except Undeliverable as error:
