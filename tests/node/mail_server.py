@@ -60,8 +60,8 @@ def link_of(mail):
 
 
 @contextmanager
-def mail_server(password=None):
-    """With a `password`, the user "photos" has to sign in."""
+def mail_server(password=None, **options):
+    """With a `password`, the user "photos" has to sign in. The `options` are aiosmtpd's."""
     server = MailServer()
 
     def authenticate(_server, _session, _envelope, _mechanism, data):
@@ -71,7 +71,7 @@ def mail_server(password=None):
     more = (
         {"authenticator": authenticate, "auth_required": True, "auth_require_tls": False} if password else {}
     )
-    controller = OnFreePort(server, hostname="127.0.0.1", port=0, **(more if password else {}))
+    controller = OnFreePort(server, hostname="127.0.0.1", port=0, **more, **options)
     controller.start()
     server.port = controller.port
     try:

@@ -5,9 +5,11 @@ mail is claimed with a command before it is sent (`queue_commands.py`), so two n
 same one. Each partition is a job of its own, so one that is unreachable delays no other.
 """
 
+import random
 import sys
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -20,7 +22,7 @@ from node.features.mail import queue_commands
 from node.features.mail.mailer import LINK, Mailer, link_path
 from node.features.mail.oauth import AccessTokens, OAuthError
 from node.features.mail.queue_commands import Claimed, ClaimMail, Letter, Mail, MailDueKey, ReportMail
-from node.features.mail.smtp import Undeliverable, compose, deliver, offer_unsubscribing
+from node.features.mail.smtp import ServerBusy, Undeliverable, compose, deliver, offer_unsubscribing
 from node.runtime import supervision
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
@@ -28,7 +30,11 @@ from storage.ids import partition_of
 from storage.rows import Reader
 
 TAKE_OVER_MS: Final = 10_000
-PARALLEL_MAX: Final = 4  # connections to the mail server
+# Microsoft allows three connections per mailbox. A single node leaves one for `mail test`, and the nodes of a
+# cluster use one each.
+PARALLEL_MAX: Final = 2
+BUSY_PAUSES_S: Final = (1.0, 2.0, 4.0, 8.0)  # within an attempt, while the server has no free connection
+BUSY_MS: Final = 3_600_000  # for so long after such an answer, the node uses one connection
 ATTEMPT_S: Final = (
     270.0  # for one mail, after which the claim is nearly over (`node/features/mail/queue_commands.py`)
 )
@@ -68,6 +74,8 @@ class Sender:
             context=self._authorized,
         )
         self._connections = trio.CapacityLimiter(PARALLEL_MAX)
+        self._test_connection = trio.Lock()  # the operator must not wait for the queue
+        self._busy_until_ms = 0
         self._counts = {"sent": 0, "retry": 0, "failed": 0}
         self.trouble = ""  # why the last mail could not be sent; empty if it was
 
@@ -91,6 +99,17 @@ class Sender:
                 self.trouble = f"mail.oauth_file: {error}"
                 log.warning("mail_token_not_renewed", reason=str(error))
 
+    @asynccontextmanager
+    async def connection(self) -> AsyncIterator[None]:
+        """Wait for the right to connect. Enter before the claim, which lasts only for one attempt."""
+        self._limit_connections()
+        async with self._connections:
+            yield
+
+    def _limit_connections(self) -> None:
+        has_room = self._database.is_single_node and now_ms() >= self._busy_until_ms
+        self._connections.total_tokens = PARALLEL_MAX if has_room else 1
+
     async def _send_next(self, partition: int) -> None:
         with self._database.read() as rows:
             mails = queue_commands.due(rows, partition, now_ms(), PARALLEL_MAX)
@@ -101,7 +120,7 @@ class Sender:
     async def _send(self, user: int, number: int, mail: Mail) -> None:
         home, claim = partition_of(user), ClaimMail(user, number, mail.due_ms)
         try:
-            async with self._connections:  # before the claim, which lasts only for one attempt
+            async with self.connection():
                 attempt = (await self._database.do(home, claim, Claimed, grows=False)).result.attempt
                 report = await self.attempt(user, number, mail, attempt) if attempt else None
         except POSTPONED as error:  # the other mails of the batch go on
@@ -115,10 +134,10 @@ class Sender:
     async def attempt(
         self, user: int, number: int, mail: Mail, attempt: int, unsubscribe_url: str = ""
     ) -> ReportMail:
-        """Send a claimed mail, and count and log the outcome."""
+        """Send a claimed mail within `connection`, and count and log the outcome."""
         outcome, reason = "sent", ""
         try:
-            await self.deliver(mail, user, f"{number:x}", unsubscribe_url)
+            await self.deliver(mail, user, f"{number:x}", unsubscribe_url, BUSY_PAUSES_S)
         except Undeliverable as error:
             outcome, reason = "failed" if error.is_final else "retry", str(error)
             log.warning("mail_not_sent", attempt=attempt, is_final=error.is_final, reason=reason)
@@ -129,7 +148,9 @@ class Sender:
         self._counts[outcome] += 1
         return ReportMail(user, number, attempt, outcome, reason)
 
-    async def deliver(self, mail: Mail, user: int, id: str, unsubscribe_url: str = "") -> None:
+    async def deliver(
+        self, mail: Mail, user: int, id: str, unsubscribe_url: str = "", busy_pauses_s: Iterable[float] = ()
+    ) -> None:
         """Raises Undeliverable."""
         mailer, text = self._mailer, mail.letter.text
         if mail.link:
@@ -139,10 +160,17 @@ class Sender:
         message = compose(mailer.settings, site, mail.to, mail.letter.subject, text, id, now_s())
         if unsubscribe_url:
             offer_unsubscribing(message, unsubscribe_url)
+        hand_over = partial(deliver, mailer.settings, message, self._tokens)
         with trio.move_on_after(ATTEMPT_S) as attempt:
-            await trio.to_thread.run_sync(
-                deliver, mailer.settings, message, self._tokens, abandon_on_cancel=True
-            )
+            for pause_s in busy_pauses_s:
+                try:
+                    return await trio.to_thread.run_sync(hand_over, abandon_on_cancel=True)
+                except ServerBusy as error:
+                    log.info("mail_server_busy", reason=str(error))
+                    self._busy_until_ms = now_ms() + BUSY_MS
+                    self._limit_connections()
+                    await trio.sleep(pause_s * random.uniform(1, 2))  # so that nodes do not meet again
+            await trio.to_thread.run_sync(hand_over, abandon_on_cancel=True)
         if attempt.cancelled_caught:
             raise Undeliverable(f"the mail server did not accept the mail within {ATTEMPT_S:g} s")
 
@@ -152,7 +180,8 @@ class Sender:
         letter = Letter(
             t("mail_test_subject", site=t("name")), t("mail_test", url=self._mailer.public_url) + "\n"
         )
-        await self.deliver(Mail(address, letter, "", 0, 0, 0, 0), 0, f"test-{now_ms():x}")
+        async with self._test_connection:
+            await self.deliver(Mail(address, letter, "", 0, 0, 0, 0), 0, f"test-{now_ms():x}")
 
     async def report(self, home: int, report: msgspec.Struct) -> None:
         """Without the report, the mail would be sent again, so it is repeated while the claim is valid."""

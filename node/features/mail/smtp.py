@@ -18,6 +18,7 @@ import idna
 
 from cluster.late_imports import LateModule
 from node.features.mail.oauth import AUTHORIZE, AccessTokens, OAuthError, redacted
+from node.runtime.own_authorities import allow_own_authorities
 from node.runtime.settings import Mail as MailSettings
 from node.runtime.text_input import NotText, first_line
 
@@ -38,9 +39,12 @@ ACCEPT_TIMEOUT_S: Final = 150.0
 QUIT_TIMEOUT_S: Final = 5.0
 REASON_MAX: Final = 250  # characters
 _SPECIALS: Final = re.compile(r'[()<>@,:;".\[\]\\]')  # RFC 5322 §3.2.3
+_TRUST_AUTHORITY: Final = "add your own authority to the system's certificates"
 # Explanations of errors of OpenSSL.
 _HINTS: Final = {
     "WRONG_VERSION_NUMBER": "it does not begin with TLS: set mail.security to starttls, or use port 465",
+    "self-signed": _TRUST_AUTHORITY,
+    "local issuer": _TRUST_AUTHORITY,
     "timed out": "if it expects TLS at once, as on port 465, set mail.security to tls",
 }
 SIGN_IN_NEEDED: Final = 530
@@ -56,11 +60,24 @@ _ADVICE: Final = {
     "basic authentication is": f"the server accepts no passwords: {_USE_OAUTH}",
     "application-specific password": f"use an app password, or {_USE_OAUTH}",
     "sendasdenied": "mail.user may not send as mail.sender: make them equal, or grant Send As",
+    "submissionquotaexceeded": "the mailbox has reached its daily limit, so mails wait",
 }
 _STATUS: Final = re.compile(r"\s*#?([245]\.\d{1,3}\.\d{1,3})\b")  # RFC 3463
 # The sender's address, a full mailbox or system, limits for senders, routing, policies.
 _PASSING_STATUS: Final = re.compile(r"4\..*|5\.(1\.(7|8|90)|2\.(2|12[12]|252)|3\.[125]|4\.[3-7]|7\.\d+)")
-_PASSING_WORDS: Final = re.compile(r"quota|limit exceeded|(daily|rate|sending) limit|too many|relay", re.I)
+_WRONG_RECIPIENT_STATUS: Final = re.compile(r"5\.1\.([1236]|10)")
+# Providers give their limits almost any status, such as Microsoft's 5.2.0, or none. So the words decide.
+_LIMIT_WORDS: Final = re.compile(
+    r"quota|(?<![a-z])(rate)?limit|exceed|throttl|too (many|fast|often)|per (minute|hour|day)|hourly|daily"
+    r"|try (again )?later|unusual|outboundspam|continue sending"
+    r"|sending (\w+ ){0,3}(paused|suspended|disabled)",
+    re.I,
+)
+_SIZE_WORDS: Final = re.compile(r"\bsize|messagesize|too (big|large|long)|line length", re.I)
+_POLICY_WORDS: Final = re.compile(r"relay|policy|not verified", re.I)  # in place of the status 5.7.x
+_BUSY_WORDS: Final = re.compile(
+    r"^432 4\.3\.2|concurren|too many (\w+ ){0,2}(connections|sessions)|connections? (count )?limit", re.I
+)
 _ADDRESS: Final = re.compile(r"(?<![^\s<>()])[^\s<>()]+@[^\s<>()]+")  # the first part keeps it fast
 
 
@@ -71,6 +88,10 @@ class Undeliverable(Exception):
     def __init__(self, reason: str, *, is_final: bool = False) -> None:
         super().__init__(reason)
         self.is_final = is_final
+
+
+class ServerBusy(Undeliverable):
+    """The mail server allows no further connection at the moment."""
 
 
 class SignInRefused(Undeliverable):
@@ -158,14 +179,14 @@ def _deliver(settings: MailSettings, message: EmailMessage | None, token: str) -
 def _connected(settings: MailSettings) -> smtplib.SMTP:
     name = settings.sender.rpartition("@")[2]  # otherwise, smtplib looks its own name up
     if settings.security == "tls":
-        context = ssl.create_default_context()
+        context = allow_own_authorities(ssl.create_default_context())
         return smtplib.SMTP_SSL(
             settings.host, settings.port, name, timeout=RESPONSE_TIMEOUT_S, context=context
         )
     server = smtplib.SMTP(settings.host, settings.port, name, timeout=RESPONSE_TIMEOUT_S)
     if settings.security == "starttls":
         try:
-            server.starttls(context=ssl.create_default_context())
+            server.starttls(context=allow_own_authorities(ssl.create_default_context()))
         except BaseException:
             server.close()
             raise
@@ -206,7 +227,7 @@ def _sign_in(server: smtplib.SMTP, user: str, password: str) -> None:
     if "XOAUTH2" in mechanisms and not {"PLAIN", "LOGIN", "CRAM-MD5"}.intersection(mechanisms):
         raise SignInRefused(f"the mail server accepts no passwords: {_USE_OAUTH}")
     try:
-        _send_password(server, user, password)
+        _send_password(server, mechanisms, user, password)
     except smtplib.SMTPAuthenticationError as error:
         if error.smtp_code < 500:
             raise
@@ -216,13 +237,25 @@ def _sign_in(server: smtplib.SMTP, user: str, password: str) -> None:
         raise SignInRefused(str(refusal)) from None
 
 
-def _send_password(server: smtplib.SMTP, user: str, password: str) -> None:
+def _send_password(server: smtplib.SMTP, mechanisms: list[str], user: str, password: str) -> None:
     """smtplib only knows passwords in ASCII, and its error would name the letter that is not."""
     if (user + password).isascii():
         server.login(user, password)
         return
-    response = b64encode(f"\0{user}\0{password}".encode()).decode()  # RFC 4616
-    code, reply = server.docmd("AUTH", f"PLAIN {response}")
+    # In an ASCII locale, Python reads the other bytes of flags and variables as surrogates.
+    name, secret = (text.encode(errors="surrogateescape") for text in (user, password))
+    if "PLAIN" in mechanisms:
+        code, reply = server.docmd("AUTH", "PLAIN " + b64encode(b"\0%b\0%b" % (name, secret)).decode())
+    elif "LOGIN" in mechanisms:  # Exchange has no PLAIN
+        code, reply = server.docmd("AUTH", "LOGIN")
+        for answer in (name, secret):
+            if code == CHALLENGE:
+                code, reply = server.docmd(b64encode(answer).decode())
+    else:
+        raise Undeliverable(
+            "the mail server offers neither PLAIN nor LOGIN, which a user name or password outside ASCII "
+            "needs: check mail.security"
+        )
     if code != SIGNED_IN:
         raise smtplib.SMTPAuthenticationError(code, reply)
 
@@ -253,13 +286,21 @@ def _is_final(code: int, reply: bytes | str) -> bool:
     status = _STATUS.match(text)
     if code < 500 or code == SIGN_IN_NEEDED:
         return False
-    return not (_PASSING_STATUS.fullmatch(status[1]) if status else _PASSING_WORDS.search(text))
+    if status and _WRONG_RECIPIENT_STATUS.fullmatch(status[1]):
+        return True
+    words = _ADDRESS.sub("", " ".join(text.split()))
+    is_limit = _LIMIT_WORDS.search(words) and not _SIZE_WORDS.search(words)
+    if is_limit or any(sign in words.lower() for sign in _ADVICE):
+        return False
+    return not (_PASSING_STATUS.fullmatch(status[1]) if status else _POLICY_WORDS.search(words))
 
 
 def _refused(code: int, reply: bytes | str, *, is_final: bool, advice: str = "") -> Undeliverable:
     text = reply.decode("utf-8", "replace") if isinstance(reply, bytes) else reply
     answer = f"the mail server answered {code}: {_clean(text)}"
     advice = next((known for sign, known in _ADVICE.items() if sign in text.lower()), advice)
+    if not is_final and _BUSY_WORDS.search(f"{code} {_clean(text)}"):
+        return ServerBusy(answer)
     # The advice comes first, because stored reasons are cut.
     return Undeliverable(f"{advice} ({answer})" if advice else answer, is_final=is_final)
 

@@ -15,7 +15,13 @@ from node.features.notifications.quiet_hours import find_zone
 from node.features.weekly_mail.commands import ScheduleWeeklyMail
 from node.features.weekly_mail.letters import write_letter
 from node.features.weekly_mail.reads import weekly_content
-from node.features.weekly_mail.rows import WEEK_MS, WEEKLY_MAILS_DUE, WeeklyMailDueKey, find_subscription
+from node.features.weekly_mail.rows import (
+    WEEK_MS,
+    WEEKLY_MAILS_DUE,
+    WeeklyMail,
+    WeeklyMailDueKey,
+    find_subscription,
+)
 from node.features.weekly_mail.unsubscribe_links import unsubscribe_path
 from node.runtime.backoff import Backoff
 from node.runtime.node import Node
@@ -43,11 +49,19 @@ class WeeklySender:
         )  # fmt: skip
 
     async def _send(self, user: int) -> None:
-        database, home = self._database, partition_of(user)
+        database = self._database
         subscription = await database.with_rows(lambda rows: find_subscription(rows, user))
         if subscription is None or subscription.due_ms > now_ms():
             return
         await database.require_current(*self._partitions)  # a mail cannot be taken back
+        async with self._sender.connection():
+            report = await self._attempt(user, subscription)
+        if report is not None:
+            await self._sender.report(partition_of(user), report)
+
+    async def _attempt(self, user: int, subscription: WeeklyMail) -> ScheduleWeeklyMail | None:
+        """Return the command that ends this week; None if another node sends the mail, or it must wait."""
+        database, home = self._database, partition_of(user)
         now, since_ms, attempt = now_ms(), subscription.since_ms, subscription.attempts + 1
         claim = ScheduleWeeklyMail(
             user, subscription.due_ms, since_ms, now + RETRY.delay_ms(attempt), attempt
@@ -55,15 +69,13 @@ class WeeklySender:
         if attempt == ATTEMPTS_MAX:
             claim = ScheduleWeeklyMail(user, subscription.due_ms, since_ms, now + WEEK_MS, attempts=0)
         if not (await database.do(home, claim, bool, grows=False)).result:
-            return
+            return None
         link = self._mailer.public_url + unsubscribe_path(self._mailer.signer, user)
         if mail := await database.with_rows(lambda rows: self._mail(rows, user, now, link)):
             number = user << 64 | since_ms  # for the Message-ID, which all attempts share
             if (await self._sender.attempt(user, number, mail, attempt, link)).outcome == "retry":
-                return
-        await self._sender.report(
-            home, ScheduleWeeklyMail(user, claim.due_ms, now, now + WEEK_MS, attempts=0)
-        )
+                return None
+        return ScheduleWeeklyMail(user, claim.due_ms, now, now + WEEK_MS, attempts=0)
 
     def _mail(self, rows: Reader, user: int, now: int, link: str) -> Mail | None:
         """Return None if nothing happened, or if the user gets no mail."""

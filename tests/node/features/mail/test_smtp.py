@@ -78,6 +78,16 @@ def test_passwords_with_other_letters(monkeypatch):
         assert "ö" not in str(refusal.value)
 
 
+def test_passwords_with_other_letters_where_only_login_is_offered(monkeypatch):
+    with mail_server(password="Schlüssel", auth_exclude_mechanism=["PLAIN"]) as server:
+        monkeypatch.setenv(smtp.PASSWORD, "Schlüssel")
+        send(server.port, user="photos")
+        assert len(server.mails) == 1
+        monkeypatch.setenv(smtp.PASSWORD, "Schl\udcfcssel")  # in Latin-1
+        with pytest.raises(smtp.SignInRefused, match="535"):
+            send(server.port, user="photos")
+
+
 def test_a_wrong_security_is_explained(server, monkeypatch):
     with pytest.raises(Undeliverable, match=r"set mail\.security to starttls"):
         send(server.port, security="tls")
@@ -98,6 +108,23 @@ def test_a_wrong_security_is_explained(server, monkeypatch):
         ("552 5.2.2 Mailbox full", False),
         ("550 Daily sending quota exceeded", False),
         ("530 Authentication required", False),
+        ("554 5.2.0 STOREDRV.Submission.Exception:SubmissionQuotaExceededException; Failed", False),
+        ("554 5.2.0 STOREDRV.Submission.Exception:OutboundSpamException; Failed", False),
+        ("554 5.2.0 STOREDRV.Submission.Exception:SendAsDeniedException; Failed", False),
+        ("550 5.3.4 Requested action not taken; to continue sending messages, please sign in", False),
+        ("554 Message rejected: Sending paused for this account", False),
+        ("554 Message rejected: Email address is not verified", False),
+        ("554 Transaction failed: Maximum sending rate exceeded", False),
+        ("550-Requested action not taken: mailbox unavailable\r\n550 Mail send limit reached", False),
+        ("554-Transaction failed\r\n554 Reject due to policy restrictions", False),
+        ("550 5.4.6 Unusual sending activity detected", False),
+        ("550 Domain photos.example has exceeded the max emails per hour (200/200) allowed", False),
+        ("550 5.5.3 Too many messages from this sender", False),
+        ("554 5.0.0 Ratelimit reached", False),
+        ("554 5.2.0 STOREDRV.Submission.Exception:InvalidRecipientsException; Failed", True),
+        ("552 5.3.4 Message size exceeds fixed limit", True),
+        ("550 <daily@example.org>: no such mailbox", True),
+        ("550 5.1.1 Unknown in relay recipient table", True),
         ("550 5.1.1 No such mailbox", True),
         ("550 No such mailbox", True),
     ],
