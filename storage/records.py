@@ -10,14 +10,16 @@ of all versions are in tests/fixtures.
 
 import struct
 from collections.abc import Callable, Mapping
-from typing import Any, Generic, TypeVar, cast, get_args
+from typing import Any, Generic, TypeVar, cast
 
 import msgspec
 from isal.isal_zlib import crc32
 
 T = TypeVar("T")
 _HEADER_BYTES = 5
-MAP_FIELDS_MAX = 15  # of a msgpack map whose head is one byte
+_LONG_MAP_HEAD = b"\xde\x00"  # begins a msgpack map whose size takes two bytes
+_encode = msgspec.msgpack.Encoder().encode
+_decode_untyped = msgspec.msgpack.Decoder().decode
 
 
 class RecordDamaged(Exception):
@@ -41,6 +43,16 @@ def check_intact(key: bytes, data: bytes) -> None:
         raise RecordDamaged(f"the record at key {key.hex()}: the checksum does not match")
 
 
+def encode_stored(value: object) -> bytes:
+    """Return msgpack whose bytes do not depend on how many fields a record omits. Use this for all that
+    replicas store, because versions whose records differ in that must write the same bytes.
+
+    msgspec gives a struct of more than 15 fields a long head, even if it omits most of them. Encoding it
+    again as a plain map shortens the head. That changes nothing if the two bytes occur by chance."""
+    body = _encode(value)
+    return _encode(_decode_untyped(body)) if _LONG_MAP_HEAD in body else body
+
+
 class Codec(Generic[T]):
     """Encodes and decodes the records of one type, with its version and upgrades."""
 
@@ -50,15 +62,13 @@ class Codec(Generic[T]):
         version: int = 1,
         upgrades: Mapping[int, Callable[[Any], Any]] | None = None,
         *,
-        has_large_map: bool = False,
+        keeps_long_head: bool = False,
     ) -> None:
-        """`has_large_map`: the type was released with more than MAP_FIELDS_MAX fields."""
-        if not has_large_map:
-            require_small_maps(type_)
+        """`keeps_long_head`: the type was released with the head that `encode_stored` shortens."""
         self.version = version
         self._type = type_
         self._upgrades = dict(upgrades or {})
-        self._encode = msgspec.msgpack.Encoder().encode
+        self._encode: Callable[[Any], bytes] = _encode if keeps_long_head else encode_stored
         self._decode = msgspec.msgpack.Decoder(type_).decode
         self._version_byte = bytes((version,))
 
@@ -112,24 +122,6 @@ class GrownCodec(Codec[T]):
             return body if getattr(value, name) != default else shorter + body[start:-end]
 
         self._encode = encode_short
-
-
-def require_small_maps(type_: Any) -> None:
-    """Raise TypeError if the type contains a record that omits defaults and has too many fields. msgspec
-    begins its map by the number of declared fields, so one more would change the bytes of all its rows."""
-    if isinstance(type_, type) and issubclass(type_, msgspec.Struct):
-        config, count = type_.__struct_config__, len(type_.__struct_fields__)
-        is_small_map = config.omit_defaults and not config.array_like
-        if is_small_map and count > MAP_FIELDS_MAX:
-            raise TypeError(
-                f"{type_.__name__} has {count} fields, and more than {MAP_FIELDS_MAX} would change stored "
-                'bytes. See "A full record" in CONTRIBUTING.md'
-            )
-        inner = [hint for cls in type_.__mro__ for hint in vars(cls).get("__annotations__", {}).values()]
-    else:
-        inner = list(get_args(type_))
-    for hint in inner:
-        require_small_maps(hint)
 
 
 def _array_head(count: int) -> bytes:

@@ -16,6 +16,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.change_stream import StreamRecord
 from node.social.feature_levels import Level
+from storage.records import encode_stored
 
 
 class Published(msgspec.Struct, array_like=True, frozen=True, tag=1):
@@ -277,7 +278,6 @@ Change = (
 # Topics need these; `PostGone` is also a live event.
 _FOR_TOPICS: Final = (Posted, PostGone, AccountDeleted, Reported)
 
-_encode: Final = msgspec.msgpack.Encoder().encode
 _decode: Final = msgspec.msgpack.Decoder(Change).decode
 _decode_fields: Final = msgspec.msgpack.Decoder(list[msgspec.Raw]).decode
 _decode_tag: Final = msgspec.msgpack.Decoder(int).decode
@@ -285,7 +285,7 @@ _TAGS: Final = frozenset(type_.__struct_config__.tag for type_ in Change.__args_
 
 
 def encode(change: Change) -> bytes:
-    return _encode(change)
+    return encode_stored(change)
 
 
 def decode(data: bytes) -> Change | Unknown:
@@ -308,7 +308,7 @@ def decode_all(records: Iterable[StreamRecord]) -> Iterator[Change | Unknown]:
 def announce(apply: Apply, change: Change) -> None:
     """Add a record of a type that older versions of the program cannot decode."""
     if apply.level >= (Level.TOPICS if isinstance(change, _FOR_TOPICS) else Level.CONVERSATIONS):
-        apply.publish(_encode(change))
+        apply.publish(encode_stored(change))
 
 
 def announce_to_some_members(apply: Apply, change: ConversationArranged | MessageChanged) -> None:
@@ -321,4 +321,4 @@ def for_servers(
     reposters: tuple[int, ...] = (),
 ) -> None:  # fmt: skip
     if apply.level >= Level.STRICT:
-        apply.publish(_encode(ForServers(kind, user, other, number, text, reposters)))
+        apply.publish(encode_stored(ForServers(kind, user, other, number, text, reposters)))

@@ -20,9 +20,7 @@ class _Record(msgspec.Struct, array_like=True, frozen=True):
 
 class _More(msgspec.Struct, frozen=True, omit_defaults=True):
     """Fields that a record got later, stored as a map without defaults. A new field, with a default, is
-    written only from the feature level on that introduced it, because older nodes drop it.
-
-    A type must stay within 15 fields, or old logs give other rows: msgspec begins larger maps differently."""
+    written only from the feature level on that introduced it, because older nodes drop it."""
 
 
 # --- accounts ------------------------------------------------------------------------------------------

@@ -15,10 +15,9 @@ from typing import Any
 import msgspec
 
 from cluster.partition.apply import Apply
+from storage.records import encode_stored
 
 Table = Mapping[type, Callable[..., Any]]
-
-_encode = msgspec.msgpack.Encoder().encode
 
 
 def _join(modules: Iterable[ModuleType], name: str) -> dict[type, Callable[..., Any]]:
@@ -47,7 +46,7 @@ class SocialMachine:
 
     def execute(self, apply: Apply, body: bytes) -> bytes:
         command = self._decode_command(body)
-        return _encode(self._commands[type(command)](apply, command))
+        return encode_stored(self._commands[type(command)](apply, command))
 
     def receive(self, apply: Apply, source: int, body: bytes) -> None:
         message = self._decode_message(body)
@@ -56,9 +55,9 @@ class SocialMachine:
     def continue_work(self, apply: Apply, work: bytes) -> bytes | None:
         piece = self._decode_work(work)
         rest = self._work[type(piece)](apply, piece)
-        return None if rest is None else _encode(rest)
+        return None if rest is None else encode_stored(rest)
 
 
 def encode(command: msgspec.Struct) -> bytes:
     """Return the bytes of a command, message or piece of work."""
-    return _encode(command)
+    return encode_stored(command)

@@ -7,8 +7,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from storage.records import MAP_FIELDS_MAX, Codec, GrownCodec, RecordDamaged, RecordTooNew, require_small_maps
-from tests.storage.declared import TABLES, UNIONS, table_examples
+from node.features.backup_schedule.commands import SCHEDULES, Schedule
+from storage.records import Codec, GrownCodec, RecordDamaged, RecordTooNew, encode_stored
+from tests.storage.declared import TABLES, table_examples
 from tests.storage.freeze import frozen_records
 
 KEY = b"\x00\x07\x24key"
@@ -145,22 +146,40 @@ def test_an_added_field_is_written_only_when_it_is_used(fields):
     assert old.decode(KEY, new.encode(KEY, used)) == before(*values), "older nodes ignore the field"
 
 
-def test_a_sixteenth_field_of_a_map_would_change_stored_bytes_and_is_rejected():
-    def map_with(count):
-        fields = [(f"f{number}", int, 0) for number in range(count)]
-        return msgspec.defstruct("More", fields, frozen=True, omit_defaults=True)
-
-    full, overfull = map_with(MAP_FIELDS_MAX), map_with(MAP_FIELDS_MAX + 1)
-    assert msgspec.msgpack.encode(full(f0=1)) != msgspec.msgpack.encode(overfull(f0=1))
-    Codec(full)
-    for record in (
-        overfull,
-        msgspec.defstruct("Row", [("more", tuple[overfull | None, ...])], array_like=True),
-    ):
-        with pytest.raises(TypeError, match="More has 16 fields"):
-            Codec(record)
+def record_with_map_of(count):
+    fields = [(f"f{number}", int, 0) for number in range(count)]
+    more = msgspec.defstruct("More", fields, frozen=True, omit_defaults=True)
+    row_fields = [("inner", tuple[more, ...]), ("more", more | None, None)]
+    return msgspec.defstruct("Row", row_fields, array_like=True), more
 
 
-def test_no_stored_message_or_work_has_an_overfull_map():
-    for type_ in (*UNIONS["message"], *UNIONS["work"], *UNIONS["change"]):
-        require_small_maps(type_)
+@pytest.mark.parametrize("codec", [Codec, GrownCodec])
+@pytest.mark.parametrize(("before", "after"), [(15, 16), (3, 40), (16, 17)])
+def test_a_map_that_gets_more_fields_keeps_its_bytes(codec, before, after):
+    (old_row, old_more), (new_row, new_more) = record_with_map_of(before), record_with_map_of(after)
+    old, new = codec(old_row), codec(new_row)
+    for used in (0, 1, before):
+        values = range(1, used + 1)
+        value = new_row((new_more(), new_more(*values)), new_more(*values) if used else None)
+        data = old.encode(KEY, old_row((old_more(), old_more(*values)), old_more(*values) if used else None))
+        assert new.encode(KEY, value) == data
+        assert new.decode(KEY, data) == value
+    full = new_row((), new_more(*range(1, after + 1)))
+    assert new.decode(KEY, new.encode(KEY, full)) == full
+
+
+PLAIN_VALUES = st.recursive(
+    st.none() | st.booleans() | st.integers(-(2**63), 2**64 - 1) | st.floats() | st.text() | st.binary(),
+    lambda inner: st.lists(inner) | st.dictionaries(st.text() | st.integers(0, 99), inner),
+    max_leaves=20,
+)
+
+
+@given(PLAIN_VALUES)
+def test_the_bytes_of_a_long_head_in_other_values_change_nothing(value):
+    record = (0xDE00, b"\xde\x00\x01", value)
+    assert encode_stored(record) == msgspec.msgpack.encode(record)
+
+
+def test_the_backup_schedule_keeps_the_long_head_with_which_it_was_released():
+    assert SCHEDULES.codec.encode(KEY, Schedule(node="a"))[5:] == b"\xde\x00\x01\xa4node\xa1a"

@@ -5,7 +5,7 @@
     python -m tests.upgrade.make_data 31237fda tests/fixtures/format-1-level-9
     python -m tests.upgrade.make_data 56f4824c tests/fixtures/format-1-level-10
     python -m tests.upgrade.make_data 37b35c35 tests/fixtures/format-1-level-11
-    python -m tests.upgrade.make_data 04185a82 tests/fixtures/format-1-level-12
+    python -m tests.upgrade.make_data 4092cb2d tests/fixtures/format-1-level-12
 
 Runs that release, lets a few people use it, and kills it.
 

@@ -15,7 +15,7 @@ SECOND_RELEASE = "310c4d2"  # data format 1 with more tables
 THIRD_RELEASE = "31237fda"  # version 1.0: distributed rows, buckets, federation
 FOURTH_RELEASE = "56f4824c"  # consent in albums, bound mentions, marks of a bucket's owner
 FIFTH_RELEASE = "37b35c35"  # version 1.1
-SIXTH_RELEASE = "04185a82"  # version 1.2
+SIXTH_RELEASE = "4092cb2d"  # version 1.2
 # The feature level of each release, oldest first.
 LEVELS = {
     FIRST_RELEASE: 1,

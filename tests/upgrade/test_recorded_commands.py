@@ -5,6 +5,7 @@ with different versions would differ. `tests/upgrade/histories/record.py` adds l
 """
 
 import lzma
+import shutil
 
 import msgspec
 import pytest
@@ -85,3 +86,17 @@ def test_the_digests_of_a_released_level_are_those_of_its_release(level, tmp_pat
     histories, tree = fixtures.read(level), unpacked(fixtures.RELEASES[level], tmp_path)
     released = fixtures.histories_in(tree, [history.log for history in histories])
     assert [ours.log.source for ours, theirs in zip(histories, released, strict=True) if ours != theirs] == []
+
+
+@pytest.mark.slow
+def test_recorded_logs_give_the_same_digests_when_users_posts_and_media_get_more_fields(tmp_path):
+    for package in ("storage", "cluster", "node"):
+        shutil.copytree(ROOT / package, tmp_path / package, ignore=shutil.ignore_patterns("static"))
+    records = tmp_path / "node" / "social" / "records.py"
+    head = "class _More(msgspec.Struct, frozen=True, omit_defaults=True"
+    fields = "".join(f"    later_{number}: int = 0\n" for number in range(16))
+    before, after = records.read_text().split(f"{head}):\n")
+    records.write_text(f"{before}{head}, kw_only=True):\n{fields}{after}")
+    histories = [history for level in fixtures.recorded_levels() for history in fixtures.read(level)]
+    grown = fixtures.histories_in(tmp_path, [history.log for history in histories])
+    assert [ours.log.source for ours, theirs in zip(histories, grown, strict=True) if ours != theirs] == []

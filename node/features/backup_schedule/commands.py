@@ -40,7 +40,7 @@ class Schedule(msgspec.Struct, frozen=True, omit_defaults=True):
     since_ms: int = 0  # of the first problem after an attempt without one
 
 
-SCHEDULES: Final = Table(ScheduleKey, Codec(Schedule, has_large_map=True))
+SCHEDULES: Final = Table(ScheduleKey, Codec(Schedule, keeps_long_head=True))
 
 
 class StoreSchedule(msgspec.Struct, array_like=True, frozen=True, tag=1661):

@@ -159,18 +159,8 @@ class ServerRule(_Record, frozen=True):
     since_ms: int = 0
 
 
-class _AccountCodec(Codec[RemoteAccount]):
-    """msgspec begins a struct of more than 15 fields with a longer head, even if it omits most of them.
-    Encoding it again as a plain map gives the bytes of the versions that had fewer fields."""
-
-    def __init__(self) -> None:
-        super().__init__(RemoteAccount, has_large_map=True)
-        encode = self._encode
-        self._encode = lambda account: encode(msgspec.msgpack.decode(encode(account)))
-
-
 KNOWN: Final = Table(KnownKey, Codec(Known))
-REMOTE_ACCOUNTS: Final = Table(RemoteAccountKey, _AccountCodec())
+REMOTE_ACCOUNTS: Final = Table(RemoteAccountKey, Codec(RemoteAccount))
 REMOTE_OBJECTS: Final = Table(RemoteObjectKey, Codec(RemoteObject))
 REMOTE_FOLLOWERS: Final = Table(RemoteFollowerKey, Codec(RemoteFollower))
 LOCAL_ACTORS: Final = Table(LocalActorKey, Codec(LocalActor))
