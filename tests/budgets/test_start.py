@@ -1,5 +1,8 @@
-"""A start imports few modules. Their number decides its time and the memory of an idle node, and unlike those
-it is the same on every machine. A commit that raises the budget gives the reason."""
+"""A start imports few modules of libraries. They decide much of its time and of the memory of an idle node,
+and unlike those their number is the same on every machine. A commit that raises the budget gives the reason.
+
+Our own modules do not count, so that splitting a file costs nothing, and neither do those of Python, which
+differ between its versions."""
 
 import subprocess
 import sys
@@ -8,8 +11,9 @@ import pytest
 
 from tests.cli.operator.test_operator import FREE, SMALL, environment
 
-MODULES_BUDGET = 1839
+MODULES_BUDGET = 275
 TOLERANCE = 1.1
+UNCOUNTED = {"node", "storage", "cluster", "cli", *sys.stdlib_module_names}
 # Libraries and packages that are imported when they are first used, or only by other processes.
 UNLOADED = (
     *("httpx", "httpcore", "anyio", "rich", "pygments", "jwt", "nacl", "fido2", "segno", "smtplib", "quart"),
@@ -44,4 +48,5 @@ def test_a_starting_node_imports_few_modules_and_no_heavy_libraries(tmp_path):
     modules = set(done.stdout.split())
     assert done.returncode == 0 and "node.app" in modules, done.stderr
     assert [name for name in UNLOADED if name in modules] == []
-    assert len(modules) <= MODULES_BUDGET * TOLERANCE
+    of_libraries = [name for name in modules if name.partition(".")[0] not in UNCOUNTED]
+    assert len(of_libraries) <= MODULES_BUDGET * TOLERANCE
