@@ -41,7 +41,8 @@ CLUSTER_MAY_IMPORT = {  # package or module of cluster/ → the others of cluste
     "status": {"gossip", "partition", "raft", "standby_status"},
     "gossip": set(),
     "tls": set(),
-    "peers": {"beat", "gossip", "late_imports", "portals", "raft", "tls"},
+    "connection_errors": set(),
+    "peers": {"beat", "connection_errors", "gossip", "late_imports", "portals", "raft", "tls"},
     "replication": {"beat", "clock", "gossip", "partition", "peers", "portals", "raft", "random_bytes"},
     "snapshots": {"partition", "peers", "raft"},
     "blob_replication": {"peers", "raft"},
@@ -153,7 +154,7 @@ OTHER_CORES = {  # folder of node/ → modules
     "http": "negotiation",
     "images": (
         "bits capture_times colour exif heif jpeg pdq photo_facts png private_data private_heif "
-        "private_jpeg private_parts private_profile probe webp xmp "
+        "private_jpeg private_parts private_profile probe spheres webp xmp "
     ),
     "operations/admin": "cluster_view propagation ring",
     "operations/readers": "scaling",

@@ -23,6 +23,7 @@ import outcome
 import trio
 
 from cluster.beat import Defer
+from cluster.connection_errors import ConnectionErrors
 from cluster.peers import frames, hello, messages, tunnels
 from cluster.peers.bulk import Pool
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
@@ -196,11 +197,12 @@ class Peer:
     # --- the link -------------------------------------------------------------------------------------
     async def run(self) -> None:
         """Keep the link until cancelled."""
-        failures = 0
+        failures, errors = 0, ConnectionErrors("peers")
         try:
             while True:
-                was_idle = await self._wait_until_used()
-                duration_s = await self._connect(is_restoring=self._reported and not was_idle)
+                was_idle, duration_s = await self._wait_until_used(), 0.0
+                with errors.contained(lambda: self._dialled.set()):  # `_connect` replaces the event
+                    duration_s = await self._connect(is_restoring=self._reported and not was_idle)
                 if duration_s >= STABLE_LINK_S:
                     failures = 0
                     continue  # a working link broke: the first retry comes at once

@@ -20,6 +20,7 @@ import msgspec
 import trio
 
 from cluster.beat import Defer, never
+from cluster.connection_errors import ConnectionErrors
 from cluster.peers import frames, hello, messages
 from cluster.peers.certificates import Credentials, client_context, server_context
 from cluster.peers.client import Peer, PeerContext, PeerStatistics, Transport
@@ -95,6 +96,7 @@ class Links:
             me, admits, self.rejections, self._refused, self._connect_for_tunnel, defer
         )
         self._acceptor.hello_listeners.append(self._hello_received)
+        self._errors = ConnectionErrors("peers")
         self._context = PeerContext(
             me=me,
             tls_context=lambda: self._client,
@@ -319,7 +321,8 @@ class Links:
 
     async def accept(self, transport: trio.abc.Stream) -> None:
         """Serve one incoming connection until it ends."""
-        await self._acceptor.accept(transport, self._server)
+        with self._errors.contained():
+            await self._acceptor.accept(transport, self._server)
 
     def _start(self, peer: Peer) -> None:
         if self._nursery is not None:

@@ -14,6 +14,7 @@ RECEIVE_BYTES: Final = 64 * 1024
 # The kernel queues this much besides the bytes in flight. More would hold up small responses of HTTP/2.
 KERNEL_UNSENT_BYTES: Final = 16 * 1024
 UNANSWERED_MS_MAX: Final = 45_000  # then the kernel ends the connection of a client that has vanished
+TCP_NOTSENT_LOWAT: Final = 25  # of Linux; some builds of Python lack the name, such as those of conda-forge
 LAST_DATA_AT: Final = 52  # the offset of `tcpi_last_data_recv` in Linux's `struct tcp_info`
 
 
@@ -36,7 +37,7 @@ class ClientSocket:
         self.tls = None if tls is None else Tls(tls, server_side=True)
         with suppress(OSError):  # a socket between two processes
             sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NOTSENT_LOWAT, KERNEL_UNSENT_BYTES)
+            sock.setsockopt(socket.IPPROTO_TCP, TCP_NOTSENT_LOWAT, KERNEL_UNSENT_BYTES)
 
     @property
     def has_ended(self) -> bool:

@@ -9,8 +9,8 @@ import errno
 import os
 import socket
 import ssl
-from collections.abc import Callable, Iterator
-from contextlib import contextmanager, suppress
+from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import Any, Protocol
 
@@ -110,14 +110,16 @@ class Server:
             settings.connections_per_address_max or settings.connections_max + settings.event_streams_max
         )
         self._limiter = ConnectionLimiter(most_each, self._serving.proxies)
-        self._accepted = self._refused = self._failed = self._cut = 0
+        self._accepted = self._refused = self._cut = 0
+        self._errors = self._serving.errors
 
     @property
     def load(self) -> Load:
         return self._serving.load
 
     def statistics(self) -> Statistics:
-        return Statistics(self._connections_open, self._accepted, self._refused, self._failed, self._cut)
+        failed = self._errors.count
+        return Statistics(self._connections_open, self._accepted, self._refused, failed, self._cut)
 
     @property
     def _tls(self) -> ssl.SSLContext | None:
@@ -198,14 +200,15 @@ class Server:
                                 self._admit(waiting.accept()[0], connections)
 
     def _admit(self, sock: socket.socket, connections: trio.Nursery) -> None:
-        if self._give(sock, is_new=True):
-            return
-        client, room = ClientSocket(sock, self._tls), self._serving.room
-        if self._tls is None and room.is_needed() and not self._is_full(room.new):
-            room.enter_new(client, partial(self._leave_room, client, connections))
-        else:
-            self._starting.add(client)
-            connections.start_soon(self._guard, client)
+        with self._errors.contained(sock.close):
+            if self._give(sock, is_new=True):
+                return
+            client, room = ClientSocket(sock, self._tls), self._serving.room
+            if self._tls is None and room.is_needed() and not self._is_full(room.new):
+                room.enter_new(client, partial(self._leave_room, client, connections))
+            else:
+                self._starting.add(client)
+                connections.start_soon(self._guard, client)
 
     # --- other processes -------------------------------------------------------------------------------
     def _give(self, sock: socket.socket, *, is_new: bool) -> bool:
@@ -246,25 +249,27 @@ class Server:
 
     def answer_relayed(self, sock: socket.socket, ends: Ends) -> None:
         """Answer a request of a connection that stays in another process, which also bounds their number."""
-        client = ClientSocket(sock)
-        if self._is_serving and (first := client.read()):
-            self._connections.start_soon(
-                self._run_relayed, Connection(self._serving, client, first, ends=ends)
-            )
-        else:
-            client.close()
+        with self._errors.contained(sock.close):
+            client = ClientSocket(sock)
+            if self._is_serving and (first := client.read()):
+                self._connections.start_soon(
+                    self._run_relayed, Connection(self._serving, client, first, ends=ends)
+                )
+            else:
+                client.close()
 
     def take_back(self, sock: socket.socket) -> None:
         """Continue with a connection that another process cannot serve, usually with a request that has
         arrived. That is answered even if the server has begun to stop. With TLS, the handshake must not have
         begun."""
-        client = ClientSocket(sock, self._tls)
-        peer, first = _peer_of(sock), None if self._tls else client.read()
-        # The connection has just left the limiter, so it gets its place back.
-        if not peer or first == b"" or not self._is_serving or not self._limiter.enter(peer):
-            client.close()
-            return
-        self._connections.start_soon(partial(self._guard, client, first or b"", peer=peer))
+        with self._errors.contained(sock.close):
+            client = ClientSocket(sock, self._tls)
+            peer, first = _peer_of(sock), None if self._tls else client.read()
+            # The connection has just left the limiter, so it gets its place back.
+            if not peer or first == b"" or not self._is_serving or not self._limiter.enter(peer):
+                client.close()
+                return
+            self._connections.start_soon(partial(self._guard, client, first or b"", peer=peer))
 
     # --- connections -----------------------------------------------------------------------------------
     def _leave_room(self, client: ClientSocket, connections: trio.Nursery, data: bytes | None) -> None:
@@ -298,43 +303,43 @@ class Server:
         address of a connection from another process, which already has its place in the limiter.
         """
         self._starting.discard(client)
-        is_new = not peer
-        peer = peer or _peer_of(client.socket)
-        if not peer:  # the client left before the connection was accepted
-            self._end_turn(turn)
-            client.close()
-            return
-        if is_new and (self._is_full() or not self._limiter.enter(peer)):
-            self._refused += 1
-            self._end_turn(turn)
-            await _reject(client, first)
-            return
-        self._accepted += is_new
-        give = self._give_copy if self._others is not None else None
-        connection = Connection(self._serving, client, first, turn, give=give)
+        connection = None
+        with self._errors.contained():
+            try:
+                is_new, address = not peer, peer or _peer_of(client.socket)
+                if not address:  # the client left before the connection was accepted
+                    return
+                if is_new and (self._is_full() or not self._limiter.enter(address)):
+                    self._refused += 1
+                    self._end_turn(turn)
+                    turn = None
+                    await _reject(client, first)
+                    return
+                peer = address
+                self._accepted += is_new
+                give = self._give_copy if self._others is not None else None
+                connection = Connection(self._serving, client, first, turn, give=give)
+                await self._run(connection)
+            finally:
+                if connection is None:  # otherwise it owns the turn and the socket
+                    self._end_turn(turn)
+                    client.close()
+                if peer:
+                    self._limiter.leave(peer)
+
+    async def _run(self, connection: Connection) -> None:
         self._open.add(connection)
         try:
-            with self._counting_failures():
-                await connection.run()
+            await connection.run()
         finally:
-            self._limiter.leave(peer)
             self._open.remove(connection)
             if connection.reason:
                 self._cut += 1
                 log.debug("a connection was cut", reason=connection.reason)
 
     async def _run_relayed(self, connection: Connection) -> None:
-        with self._counting_failures():
+        with self._errors.contained():
             await connection.run()
-
-    @contextmanager
-    def _counting_failures(self) -> Iterator[None]:
-        """Keep the errors of a connection from ending any other."""
-        try:
-            yield
-        except* Exception as errors:
-            self._failed += 1
-            log.warning("a connection failed and was closed", exc_info=errors)
 
 
 async def serve(

@@ -5,6 +5,7 @@ from contextlib import asynccontextmanager
 
 import trio
 
+from cluster.connection_errors import ConnectionErrors
 from node.runtime.rate_limits import Proxies
 from node.runtime.settings import Http
 from node.server.asgi import App
@@ -29,7 +30,8 @@ class Serving:
         self.observe: Observe = getattr(app, "observe", lambda _route, _method, _status, _seconds: None)
         self.direct: DirectRoutes = getattr(app, "direct", None) or DirectRoutes(settings, self.observe)
         self.load = Load(trio.current_time)
-        self.room = WaitingRoom(self.load, settings.cors_origins, self.observe)
+        self.errors = ConnectionErrors("http")
+        self.room = WaitingRoom(self.load, settings.cors_origins, self.observe, self.errors)
         self.is_stopping = False
         self.http2_requests = 0  # that wait or run
         self.http2_listeners = 0  # connections with an event stream

@@ -8,12 +8,13 @@ rejects it at once or passes it to the connection. New connections get a task on
 import select
 import time
 from collections.abc import Callable
-from functools import lru_cache
+from functools import lru_cache, partial
 from itertools import islice
 from typing import Final
 
 import trio
 
+from cluster.connection_errors import ConnectionErrors
 from node.http.request import new_request_id
 from node.server.client_socket import ClientSocket
 from node.server.early_answers import http1_answer, is_read, is_whole, origin_of, target_of, wants_close
@@ -31,8 +32,11 @@ Observe = Callable[[str, str, int, float], None]  # route, method, status, secon
 class WaitingRoom:
     """The connections of one listener that wait for a request during overload."""
 
-    def __init__(self, load: Load, cors_origins: tuple[str, ...], observe: Observe) -> None:
+    def __init__(
+        self, load: Load, cors_origins: tuple[str, ...], observe: Observe, errors: ConnectionErrors
+    ) -> None:
         self.load = load
+        self._errors = errors
         self._cors_origins = cors_origins
         self._observe = observe
         self._waiting: dict[int, tuple[ClientSocket, Leave]] = {}  # by file descriptor
@@ -118,8 +122,13 @@ class WaitingRoom:
         """Read from connections that have data or were closed. Returns their number."""
         ready = self._poll.poll(0, READS_MAX)
         for descriptor, events in ready:
-            self._read(descriptor, events)
+            with self._errors.contained(partial(self._drop, descriptor)):
+                self._read(descriptor, events)
         return len(ready)
+
+    def _drop(self, descriptor: int) -> None:
+        if descriptor in self._waiting:
+            self._release(descriptor, b"")
 
     def _enter(self, sock: ClientSocket, leave: Leave) -> None:
         self._waiting[sock.descriptor] = sock, leave
@@ -152,7 +161,8 @@ class WaitingRoom:
     def _release(self, descriptor: int, data: bytes | None) -> None:
         leave = self._waiting[descriptor][1]
         self._forget(descriptor)
-        leave(data)
+        with self._errors.contained(partial(leave, b"")):
+            leave(data)
 
 
 @lru_cache(maxsize=64)

@@ -6,6 +6,7 @@ from typing import Any, Final
 import trio
 from prometheus_client import Gauge
 
+from cluster.connection_errors import ConnectionErrors
 from cluster.tls import TlsStream
 from node.features.kafka.brokers import Brokers
 from node.features.kafka.calls import KafkaServer
@@ -79,6 +80,7 @@ class Listener:
         self._addresses = ConnectionLimiter(-(-settings.connections_max // ADDRESS_SHARE), Proxies(()))
         self._count = 0  # of connections, also those without TLS yet
         self._tls = tls
+        self._errors = ConnectionErrors("kafka")
         self._open: set[Connection] = set()
         registry = node.metrics.registry
         gauge = Gauge(
@@ -93,6 +95,10 @@ class Listener:
 
     async def serve(self, tcp: trio.SocketStream) -> None:
         """Serve one client. An error ends only its own connection."""
+        with self._errors.contained():
+            await self._admit(tcp)
+
+    async def _admit(self, tcp: trio.SocketStream) -> None:
         try:
             host = str(tcp.socket.getpeername()[0])
         except OSError:  # it has left
@@ -125,8 +131,6 @@ class Listener:
         self._open.add(connection)
         try:
             await connection.run()
-        except Exception:
-            log.exception("a Kafka connection failed and was closed")
         finally:
             self._open.discard(connection)
             if connection.reason:

@@ -5,7 +5,7 @@ import trio
 
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.messages import FetchBlob, Index, NodeStatus, ReadIndex, Status
-from tests.cluster.peers.linked_nodes import A, B, C, make_node, pair, running
+from tests.cluster.peers.linked_nodes import WAIT_S, A, B, C, make_node, pair, running
 
 
 async def test_raft_frames_arrive_in_order(tmp_path):
@@ -15,6 +15,26 @@ async def test_raft_frames_arrive_in_order(tmp_path):
             a.links.send_raft(B, frame)
         await b.until(lambda: len(b.raft) == len(frames))
         assert b.raft == [(A, frame) for frame in frames]
+
+
+async def test_an_error_of_an_accepted_link_ends_only_that_link(tmp_path):
+    async with pair(tmp_path) as (a, b):
+        b.links.on_raft(lambda _sender, frame: frame.decode())
+        a.links.send_raft(B, b"\xff")
+        with trio.fail_after(WAIT_S):
+            while (A, b"later") not in b.raft:  # frames are dropped until there is a new link
+                await trio.sleep(0.01)
+                a.links.send_raft(B, b"later")
+
+
+async def test_an_error_while_dialling_ends_only_that_attempt(tmp_path):
+    a, b = make_node(tmp_path, A), make_node(tmp_path, B)
+    async with running(a, b):
+        a.links.connect_to({B: "\u00fc..invalid:1"})  # cannot be encoded, so it is never looked up
+        with pytest.raises(PeerUnreachable):
+            await a.links.call(B, ReadIndex((1,)), deadline_s=10)
+        a.links.connect_to({B: b.address})
+        await a.connected(B)
 
 
 async def test_responses_may_arrive_out_of_order(tmp_path):

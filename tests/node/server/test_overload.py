@@ -105,6 +105,20 @@ async def test_an_overloaded_node_refuses_requests_and_later_serves_the_same_con
         assert (await answer(stream))[2] == b"fine"
 
 
+@pytest.mark.parametrize("step", ["node.server.waiting_room.target_of", "node.server.server.target_of"])
+async def test_an_error_of_a_waiting_connection_ends_only_that_one(running, monkeypatch, step):
+    fill(running, True)
+    with monkeypatch.context() as patches, trio.fail_after(10):
+        patches.setattr(step, None)
+        async with await running.connect() as stream:
+            await stream.send_all(GET % (b"/healthz", b""))
+            assert await stream.receive_some() == b""
+    async with await running.connect() as stream:
+        await stream.send_all(GET % (b"/healthz", b""))
+        assert (await answer(stream))[0] == 200
+    assert running.server.statistics().failed_total == 1
+
+
 async def test_a_refused_upload_gets_its_response(running):
     fill(running, True)
     stream = await running.connect()

@@ -1,6 +1,7 @@
 """The server with clients that break the rules. Where plain Hypercorn fails, the tests show that first."""
 
 import os
+import socket
 import ssl
 from contextlib import suppress
 
@@ -251,6 +252,31 @@ async def test_connections_are_counted_and_limited():
 
 
 @pytest.mark.slow
+async def test_a_python_without_the_name_of_a_socket_option_serves_connections(monkeypatch):
+    monkeypatch.delattr(socket, "TCP_NOTSENT_LOWAT", raising=False)
+    async with running_server(make_app()) as running:
+        await get_ok(running)
+        assert running.server.statistics().failed_total == 0
+
+
+@pytest.mark.parametrize(
+    "step",
+    [
+        "node.server.client_socket.ClientSocket.__init__",
+        "node.runtime.rate_limits.ConnectionLimiter.enter",
+        "node.server.connections.Connection.__init__",
+        "node.server.connections.ends_of",
+    ],
+)
+async def test_an_error_in_any_step_of_a_connection_ends_only_that_one(monkeypatch, step):
+    async with running_server(make_app(), connections_max=2, connections_per_address_max=1) as running:
+        with monkeypatch.context() as patches, trio.fail_after(10):
+            patches.setattr(step, None)
+            assert await read_all(await running.connect()) == b""
+        assert running.server.statistics().failed_total == 1
+        await get_ok(running)
+
+
 async def test_slow_headers_and_idle_connections_are_closed(idle_clock):
     async with running_server(make_app(), header_s=0.3, idle_s=0.6) as running:
         stream = await running.connect()

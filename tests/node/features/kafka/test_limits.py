@@ -31,6 +31,17 @@ CONNECTIONS = 8
 
 
 @pytest.mark.slow
+async def test_an_error_before_the_first_request_ends_only_its_connection(tmp_path, monkeypatch):
+    async with running(tmp_path / "node", *KAFKA) as node:
+        _, site = await site_of(node)
+        host, _, port = site.address.rpartition(":")
+        monkeypatch.setattr("node.features.kafka.listener.SignIn", None)
+        for _ in range(2):
+            async with await trio.open_tcp_stream(host, int(port)) as stream:
+                assert await stream.receive_some() == b""
+
+
+@pytest.mark.slow
 async def test_one_client_leaves_room_for_others(tmp_path, monkeypatch):
     monkeypatch.setattr("node.features.kafka.listener.HANDSHAKE_S", 3600)
     cert, key = tmp_path / "cert.pem", tmp_path / "key.pem"
