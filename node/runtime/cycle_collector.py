@@ -21,10 +21,13 @@ import msgspec
 
 from node.runtime.activity import sleep_until_next
 
+# These versions have one young generation. Each search that they begin themselves, and each of generation 1,
+# also takes old objects, and the first of a round marks all of them. So their own trigger is off.
+IS_INCREMENTAL: Final = (3, 14) <= sys.version_info < (3, 14, 5)
 # A page creates hundreds of short-lived objects and no cycles. With Python's default thresholds, looking for
 # cycles takes a fourteenth of a request's time. With these, a burst adds at most 10,000 objects to a search.
-GC_THRESHOLDS: Final = (5_000, 0, 1 << 30)
-YOUNG: Final = 1  # the older one of Python's two young generations
+GC_THRESHOLDS: Final = (0, 0, 0) if IS_INCREMENTAL else (5_000, 0, 1 << 30)
+YOUNG: Final = 0 if IS_INCREMENTAL else 1  # the oldest of Python's young generations
 YOUNG_INTERVAL_S: Final = 1.0
 BUSY_SEARCHES: Final = 4  # in an interval, of a process that is not idle
 WINDOW_INTERVALS: Final = 60  # over which the longest pause and the load are measured

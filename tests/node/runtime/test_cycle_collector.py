@@ -30,9 +30,11 @@ from node.runtime.cycle_collector import (
     GROWTH,
     GROWTH_BYTES_MAX,
     IDLE_SHARE,
+    IS_INCREMENTAL,
     PAUSES,
     POSTPONED_WINDOWS_MAX,
     WINDOW_INTERVALS,
+    YOUNG,
     YOUNG_INTERVAL_S,
     FullSearches,
     collect_cycles,
@@ -49,6 +51,10 @@ WINDOW_S = WINDOW_INTERVALS * YOUNG_INTERVAL_S
 class Cycle:
     def __init__(self):
         self.itself = self
+
+
+def young_objects():
+    return sum(len(gc.get_objects(generation)) for generation in range(YOUNG + 1))
 
 
 @pytest.fixture
@@ -72,9 +78,22 @@ async def test_a_busy_process_searches_only_young_objects(searched, autojump_clo
     monkeypatch.setattr(cycle_collector, "GROWTH", 0)
     young = weakref.ref(Cycle())
     cached = [[] for _ in range(100_000)]
-    assert len(gc.get_objects(0)) + len(gc.get_objects(1)) <= 10_100
+    assert IS_INCREMENTAL or young_objects() <= 10_100
     await trio.sleep(3 * WINDOW_S)
-    assert young() is None and 2 not in searched and cached
+    assert young() is None and max(searched) == YOUNG and cached
+
+
+async def test_a_busy_process_leaves_old_cycles_alone(searched, autojump_clock, monkeypatch):
+    """An incremental collector would find them, after it has marked all objects."""
+    monkeypatch.setattr(cycle_collector, "IDLE_SHARE", 0)
+    old = weakref.ref(cycle := Cycle())
+    await trio.sleep(2 * YOUNG_INTERVAL_S)
+    del cycle
+    cached = []
+    for _ in range(20):
+        cached += [[] for _ in range(20_000)]
+        await trio.sleep(YOUNG_INTERVAL_S)
+    assert old() is not None
 
 
 @pytest.mark.parametrize(("idle_share", "searches"), [(0, 4), (float("inf"), 1)])
@@ -134,7 +153,7 @@ async def test_replacing_cached_values_does_not_lengthen_a_search(searched, auto
         cached[number] = []  # Python counts no growth
         if number % 5000 == 0:
             await trio.sleep(YOUNG_INTERVAL_S)
-    assert len(gc.get_objects(0)) + len(gc.get_objects(1)) < len(cached) / 2
+    assert young_objects() < len(cached) / 2
 
 
 async def test_an_idle_process_frees_old_cycles_once_memory_has_grown(searched, autojump_clock, monkeypatch):
