@@ -83,8 +83,14 @@ class Exif(msgspec.Struct, frozen=True):
         return tuple(above / below if below else None for above, below in pairs)
 
 
-def decoded(text: bytes) -> str:
+def decoded(text: bytes, older_encoding: str = "cp1252") -> str:
     """Return a text that declares no encoding, up to its first NUL."""
+    unicode = unicode_text(text)
+    return text.partition(b"\0")[0].decode(older_encoding, "replace") if unicode is None else unicode
+
+
+def unicode_text(text: bytes) -> str | None:
+    """Like `decoded`, but return None for a text in an older encoding."""
     if text.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE)):
         return text.decode("utf-16", "ignore").partition("\0")[0]
     text = text.partition(b"\0")[0]
@@ -93,7 +99,7 @@ def decoded(text: bytes) -> str:
     except UnicodeDecodeError as error:
         if error.reason == "unexpected end of data" and not text[: error.start].isascii():
             return text[: error.start].decode()  # it was cut to the size of its field
-        return text.decode("cp1252", "replace")
+        return None
 
 
 def text_of(entry: Entry | None) -> str:

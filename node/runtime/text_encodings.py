@@ -8,7 +8,7 @@ if they stand where none of its words has them. A file whose best readings are e
 
 import re
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import cache
 from itertools import filterfalse
@@ -116,6 +116,7 @@ MESS_ANY: Final = 100.0  # a threshold with which charset-normalizer rates every
 FAULTS_MAX: Final = 1.1  # for each character beyond ASCII
 SAFE_LEAD: Final = 0.1  # of the best reading over the next one
 CLEAR_LEAD: Final = 1.0
+USUAL_LEAD: Final = 1.0  # of another reading over that in the usual encoding, where nobody can be asked
 
 
 class Reading(NamedTuple):
@@ -185,6 +186,22 @@ def _guess(raw: bytes, language: str) -> Reading:
             unclear = f"{doubt[0]!r} may also be {doubt[1]!r}"
             raise UnknownEncoding(f"the text is in an older encoding, in which {unclear}; save it as UTF-8")
     return Reading(_decoded(raw, best.codec, best.is_mixed), _shown(best.codec), True, doubt)
+
+
+def likely_encoding(raw: bytes, codecs: Sequence[str]) -> str:
+    """Return the codec of a short text that is not Unicode, and cannot be refused. It is the first of
+    `codecs`, unless another one is clearly better."""
+    sample = _sample(dict.fromkeys(word for word in WORD.findall(raw) if not word.isascii()))
+    candidates = sorted(
+        candidate
+        for candidate in _candidates(sample, sample, list(ALPHABETS))
+        if candidate.codec in codecs and not candidate.is_mixed
+    )
+    usual = next((candidate for candidate in candidates if candidate.codec == codecs[0]), None)
+    best = next((candidate for candidate in candidates if not candidate.is_garbled), None)
+    if best is None or (usual and usual.faults < best.faults + USUAL_LEAD):
+        return codecs[0]
+    return best.codec
 
 
 def _sample(words: Iterable[bytes]) -> bytes:

@@ -27,8 +27,8 @@ class Crop(Body, frozen=True):
 
 class Edit(Body, frozen=True):
     """Applied to the original in this order; both angles are clockwise, in degrees. A straightened photo is
-    enlarged until it covers its frame again, of which `crop` is a part. `keep_credits` keeps creator and
-    copyright in the files; if it is left out, that is unchanged."""
+    enlarged until it covers its frame again, of which `crop` is a part. `keep_credits` keeps creator,
+    copyright and credit line in the files; if it is left out, that is unchanged."""
 
     rotate: Literal[0, 90, 180, 270] = 0
     straighten: Annotated[float, msgspec.Meta(ge=-45, le=45)] = 0.0

@@ -1,4 +1,4 @@
-"""Recognises what cameras and programs write into the fields for titles and captions."""
+"""Recognises what cameras, programs and agencies write into the fields for titles and captions."""
 
 import re
 from collections.abc import Iterable
@@ -46,6 +46,20 @@ _FILLERS: Final = (
     r".*\b(?:fileterIntensity|sceneMode|cct_value|hw-remosaic):.*",
 )
 _FILLER: Final = re.compile("|".join(_FILLERS), re.IGNORECASE | re.DOTALL)
+_JOB_NUMBER: Final = re.compile(r"(?:[A-Z]{1,4}[-_ ]?)?\d{6,}")
+_REFERENCES: Final = (
+    r".*\d{5}.*|[\W\d_]+",
+    r"(?=.*[\d_])[!-~]+",  # "BER104", "bridge_opening"
+    r"(?=.*[-/])[A-Z\d/ -]+",  # the slug of a story: "GERMANY-BRIDGE/OPENING"
+    r"(?:[A-Z]{1,4}|(?i:job|ref|id|no|nr|order|image|photo))\W{1,3}\d[\d/. -]*",
+)
+_REFERENCE: Final = re.compile("|".join(_REFERENCES), re.DOTALL)
+
+
+def is_reference(title: str, *, has_headline: bool) -> bool:
+    """Return whether a title only identifies the photo in an agency. Without a headline that could take its
+    place, it must be an evident number."""
+    return (_REFERENCE if has_headline else _JOB_NUMBER).fullmatch(title) is not None
 
 
 def is_filler(text: str, device_names: Iterable[str]) -> bool:
