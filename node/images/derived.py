@@ -8,17 +8,21 @@ import importlib
 from pathlib import Path
 from typing import Final
 
+import msgspec
 from blake3 import blake3
 
+from node.images import xmp
 from node.images.colour import BT709, Colours, compact_profile
 from node.images.decode import CODECS, LYING, Original
 from node.images.descriptions import credit_properties
 from node.images.edits import changes_pixels
 from node.images.encoding import ENCODERS, jpeg, needs_full_colour, on_white
 from node.images.jobs import Derived, DerivedFile
+from node.images.metadata.blocks import read_metadata
 from node.images.private_data import without_private_data
 from node.images.private_parts import UnknownStructure
 from node.images.probe import AVIF, GIF, HEIC, JPEG, PNG, SNIFF_BYTES, WEBP, sniff
+from node.images.spheres import sphere_properties
 from node.images.variant_specs import (
     CENTRE,
     DERIVED,
@@ -88,6 +92,11 @@ def _clean(data: bytes, into: Path, edit: PhotoEdit | None) -> DerivedFile:
     if changes_pixels(edit) or kind not in (COPIED_WITH_CREDITS if credits else COPIED):
         original = decode_published(data, edit, FULL.edge)
         scaled = resize(original.picture, scaled_size(original.width, original.height, FULL))
+        scale = max(scaled.size) / max(original.width, original.height)
+        # After an edit, the projection would no longer fit the picture.
+        texts = {} if changes_pixels(edit) else read_metadata(data, kind).properties
+        if sphere := sphere_properties(texts, scale):
+            original = msgspec.structs.replace(original, xmp=xmp.write(sphere, credits=credits))
         return _write(ORIGINAL, JPEG.mime, into, jpeg(finish(scaled, original, []), True, FULL_QUALITY))
     try:
         clean = without_private_data(data, kind, credits)

@@ -1,9 +1,9 @@
 """Removes private data from a photo without decoding it: the original that others may download.
 
-The result has the same pixels, orientation, colour profile, resolution and HDR gain map. It lacks places,
-device and lens, serial numbers, owner, software, comments, dates and previews. Only parts that are known to
-be harmless are copied, so an unknown kind of metadata is removed, and an unknown structure is an error.
-Runs without a codec.
+The result has the same pixels, orientation, colour profile, resolution, HDR gain map and 360° projection. It
+lacks places, device and lens, serial numbers, owner, software, comments, dates and previews. Only parts that
+are known to be harmless are copied, so an unknown kind of metadata is removed, and an unknown structure is an
+error. Runs without a codec.
 """
 
 import struct
@@ -11,12 +11,13 @@ import zlib
 from typing import Final
 
 from node.images import exif, png, xmp
-from node.images.metadata.blocks import exif_of, png_chunks, webp_chunks
+from node.images.metadata.blocks import exif_of, png_chunks, read_metadata, webp_chunks
 from node.images.private_heif import without_private_items
 from node.images.private_jpeg import without_private_segments
 from node.images.private_parts import UnknownStructure
 from node.images.private_profile import without_device
 from node.images.probe import AVIF, GIF, HEIC, JPEG, PNG, WEBP, MediaType
+from node.images.spheres import sphere_properties
 from node.images.webp import SPARE_BYTES
 
 __all__ = ["UnknownStructure", "without_private_data"]
@@ -43,15 +44,16 @@ GIF_KEPT: Final = frozenset((b"NETSCAPE2.0", b"ANIMEXTS1.0"))
 def without_private_data(data: bytes, kind: MediaType, credits: str = "") -> bytes:
     """Return the same picture without private data. Raises UnknownStructure rather than let something
     through. JPEG and PNG files get `credits`, which are properties of XMP."""
+    sphere = sphere_properties(read_metadata(data, kind).properties)
     try:
         if kind == JPEG:
-            return without_private_segments(data, credits)
+            return without_private_segments(data, sphere, credits)
         if kind in (HEIC, AVIF):
             return without_private_items(data)
         if kind == PNG:
-            return _png(data, credits)
+            return _png(data, sphere, credits)
         if kind == WEBP:
-            return _webp(data)
+            return _webp(data, sphere)
         if kind == GIF:
             return _gif(data)
     except (struct.error, IndexError, OverflowError) as error:
@@ -59,7 +61,7 @@ def without_private_data(data: bytes, kind: MediaType, credits: str = "") -> byt
     raise UnknownStructure(f"{kind.name} is not supported")
 
 
-def _png(data: bytes, credits: str) -> bytes:
+def _png(data: bytes, sphere: xmp.Properties, credits: str) -> bytes:
     """Checksums are written anew, and so is the end, because strict viewers need both."""
     parts = [png.SIGNATURE]
     has_pixels = False
@@ -79,8 +81,8 @@ def _png(data: bytes, credits: str) -> bytes:
             turned = next((orientation for text in texts if (orientation := xmp.orientation(text))), 0)
             if shown := exif.only_shown(exif_of(data, PNG), orientation=turned):
                 parts.append(_png_chunk(b"eXIf", shown))
-            if credits:
-                parts.append(_png_chunk(b"iTXt", PNG_XMP + xmp.write({}, credits=credits)))
+            if sphere or credits:
+                parts.append(_png_chunk(b"iTXt", PNG_XMP + xmp.write(sphere, credits=credits)))
     if not has_pixels:
         raise UnknownStructure("the file has no picture")
     return b"".join((*parts, _png_chunk(b"IEND", b"")))
@@ -103,7 +105,7 @@ def _png_profile(body: bytes) -> bytes:
     return _png_chunk(b"iCCP", b"ICC\0\0" + zlib.compress(profile)) if profile else b""
 
 
-def _webp(data: bytes) -> bytes:
+def _webp(data: bytes, sphere: xmp.Properties) -> bytes:
     texts = (body for name, body in webp_chunks(data) if name == b"XMP ")
     turned = next((orientation for text in texts if (orientation := xmp.orientation(text))), 0)
     shown = exif.only_shown(exif_of(data, WEBP), orientation=turned)
@@ -113,6 +115,9 @@ def _webp(data: bytes) -> bytes:
         if shown:
             flags |= WEBP_HAS_EXIF
             content += _webp_chunk(b"EXIF", shown)
+        if sphere:
+            flags |= WEBP_HAS_XMP
+            content += _webp_chunk(b"XMP ", xmp.write(sphere))
         content = content[:8] + bytes((flags,)) + content[9:]
     return b"RIFF" + struct.pack("<I", 4 + len(content)) + b"WEBP" + content
 

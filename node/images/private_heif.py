@@ -12,8 +12,10 @@ import msgspec
 
 from node.images import exif, xmp
 from node.images.heif import Box, boxes
+from node.images.metadata.blocks import FILE_XMP_NODES_MAX
 from node.images.private_parts import UnknownStructure
 from node.images.private_profile import without_device
+from node.images.spheres import sphere_properties
 
 ITEMS_MAX: Final = 10_000  # as in heif.py
 EXTENTS_MAX: Final = 100_000
@@ -74,6 +76,7 @@ class _Cleaner:
         self._items: dict[int, Item] = {}
         self._idat: Box | None = None
         self._kept: list[Range] = []  # coded pictures
+        self._xmp_nodes_left = FILE_XMP_NODES_MAX
 
     def clean(self) -> bytes:
         top = list(boxes(self._data, 0, len(self._data)))
@@ -303,12 +306,21 @@ class _Cleaner:
                     len(old), b"\0"
                 )
             else:
-                properties = xmp.gain_map_properties(old)
-                new = (xmp.write(properties) if properties else EMPTY_XMP).ljust(len(old))
-                if properties and len(new) > len(old):
-                    raise UnknownStructure("the description of the gain map has no room")
+                new = self._shown_xmp(old).ljust(len(old))
             for start, end in item.ranges:
                 if not any(box.body <= start <= end <= box.end for box in holders):
                     raise UnknownStructure("metadata is outside the data")
                 self._clean[start:end] = new[: end - start].ljust(end - start, b"\0")
                 new = new[end - start :]
+
+    def _shown_xmp(self, old: bytes) -> bytes:
+        properties = xmp.gain_map_properties(old)
+        texts, nodes = xmp.texts(old[: xmp.XMP_BYTES_MAX], self._xmp_nodes_left)
+        self._xmp_nodes_left -= nodes
+        # Without room for its projection, a 360° photo can still be shown flat.
+        for kept in (properties | sphere_properties(texts), properties):
+            if kept and len(new := xmp.write(kept)) <= len(old):
+                return new
+        if properties:
+            raise UnknownStructure("the description of the gain map has no room")
+        return EMPTY_XMP

@@ -51,13 +51,13 @@ class Picture(msgspec.Struct):
     offsets: tuple[int, ...] = ()
 
 
-def without_private_segments(data: bytes, credits: str = "") -> bytes:
+def without_private_segments(data: bytes, sphere: xmp.Properties, credits: str) -> bytes:
     """Return the file with the segments that viewers need. Raises UnknownStructure."""
     first = _read(data, 0)
     maps = _gain_maps(data, first)
     if not maps:
         first.iso = b""
-        return _written(first, xmp.write({}, credits=credits) if credits else b"")
+        return _written(first, xmp.write(sphere, credits=credits) if sphere or credits else b"")
     parts = [
         _written(gain_map, xmp.write(properties) if properties else b"") for gain_map, properties in maps
     ]
@@ -66,9 +66,9 @@ def without_private_segments(data: bytes, credits: str = "") -> bytes:
         for name, value in xmp.gain_map_properties(first.xmp).items()
         if name == (xmp.GAIN_MAP, "Version")
     }
-    text = (
-        xmp.write(properties, len(parts[0]) if properties else 0, credits) if properties or credits else b""
-    )
+    text = b""
+    if properties or sphere or credits:
+        text = xmp.write(properties | sphere, len(parts[0]) if properties else 0, credits)
     has_apple_map = any(prefix == xmp.APPLE_PICTURE for _, properties in maps for prefix, _ in properties)
     return _with_index(first, text, has_apple_map, parts)
 

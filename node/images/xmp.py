@@ -1,4 +1,4 @@
-"""Reads XMP, and writes nothing but what it says about HDR gain maps and a photo's credits.
+"""Reads XMP, and writes nothing but what it says about HDR gain maps, 360° photos and a photo's credits.
 
 XMP is RDF in XML, in which programs store anything: places, names, serial numbers, the history of edits. A
 gain map needs a few numbers of it (Ultra HDR 1.1; Apple's HDRGainMap).
@@ -25,7 +25,11 @@ NAMESPACES: Final = {
     "http://ns.apple.com/HDRGainMap/1.0/": APPLE_GAIN_MAP,
     "http://ns.apple.com/pixeldatainfo/1.0/": APPLE_PICTURE,
 }
-PREFIXES: Final = {prefix: name for name, prefix in NAMESPACES.items()}
+SPHERE: Final = "GPano"
+PREFIXES: Final = {
+    SPHERE: "http://ns.google.com/photos/1.0/panorama/",
+    **{prefix: name for name, prefix in NAMESPACES.items()},
+}
 APPLE_GAIN_MAP_TYPE: Final = "urn:com:apple:photo:2020:aux:hdrgainmap"
 
 _NAME: Final = re.compile(r"[A-Za-z]{1,40}")
