@@ -1,6 +1,7 @@
 // @ts-check
 // Lists the files of dropped folders, and selects those that belong into an album.
 
+import { livePhotoClips } from "./live_photos.js";
 import { isVideo, look, typeOf } from "./photo_types.js";
 
 /**
@@ -9,8 +10,6 @@ import { isVideo, look, typeOf } from "./photo_types.js";
  */
 
 export const ENTRIES_MAX = 30000; // files and folders at once: a full album with raw files and sidecars, but no whole disk
-const LIVE_BYTES_MAX = 15e6; // the video of a Live Photo has three seconds
-const LIVE_MARK = "com.apple.quicktime.content.identifier";
 const RAW = /\.(3fr|arw|cr[23w]|dng|erf|gpr|iiq|mef|mos|mrw|nef|nrw|orf|ori|pef|raf|raw|rw[2l]|sr[2fw]|x3f)$/i;
 const JPEG = /\.jpe?g$/i;
 const HEIC = /\.(hei[cf]|hif)$/i;
@@ -68,16 +67,6 @@ async function isCandidate({ file, path }, ignored) {
 }
 
 /**
- * Whether a file is the video of a Live Photo. Some cameras also put a JPEG next to an ordinary video.
- * @param {File} file
- * @param {File} photo with the same name
- */
-async function isLiveVideo(file, photo) {
-  if (!/\.(mov|mp4)$/i.test(file.name) || file.size > LIVE_BYTES_MAX) return false;
-  return HEIC.test(photo.name) || (await file.text().catch(() => "")).includes(LIVE_MARK);
-}
-
-/**
  * Return the files to send, and the numbers of the others by their reason.
  * @param {Chosen[]} files
  * @param {RegExp} ignored
@@ -85,7 +74,9 @@ async function isLiveVideo(file, photo) {
 export async function selectFiles(files, ignored) {
   const candidates = [];
   for (const chosen of files) if (await isCandidate(chosen, ignored)) candidates.push(chosen);
-  const photos = new Map(candidates.filter(({ path }) => JPEG.test(path) || HEIC.test(path)).map((photo) => [stemOf(photo), photo]));
+  const stills = candidates.filter(({ path }) => JPEG.test(path) || HEIC.test(path));
+  const photos = new Map(stills.map((photo) => [stemOf(photo), photo]));
+  const clips = await livePhotoClips(candidates, photos, stemOf);
   const skipped = { other: files.length - candidates.length, raw: 0, live: 0 };
   const selected = [];
   for (const chosen of candidates) {
@@ -93,7 +84,7 @@ export async function selectFiles(files, ignored) {
     if (photo && RAW.test(chosen.path)) {
       photo.raw = chosen.file;
       skipped.raw += 1;
-    } else if (photo && (await isLiveVideo(chosen.file, photo.file))) skipped.live += 1;
+    } else if (clips.has(chosen)) skipped.live += 1;
     else selected.push(chosen);
   }
   return { selected, skipped };
