@@ -12,7 +12,7 @@ from typing import Final
 from markupsafe import Markup, escape
 
 from node.http.negotiation import best_language
-from node.web.locales import FALLBACK, lineage, traits_of
+from node.web.locales import FALLBACK, lineage, stand_ins, traits_of
 from node.web.translations import Text, Translations, read_folder, shipped
 
 # The form for exactly one, whatever the rules of the page's language are. `static/words.js` knows it too.
@@ -60,6 +60,7 @@ class Catalogue:
     def __init__(self, folder: str = "") -> None:
         sources = (shipped(), read_folder(Path(folder)) if folder else Translations())
         self.faults = [fault for source in sources for fault in source.faults]
+        self._stand_ins = tuple(stand_ins(sources[1].languages).items())
         english = translated_texts(FALLBACK, *sources)
         self.languages = {FALLBACK: Words(FALLBACK, english)}
         fallback = {key: _with_english_rule(text) for key, text in english.items()}
@@ -75,7 +76,7 @@ class Catalogue:
         if chosen in self.languages:
             return self.languages[chosen]
         for ranges in (chosen, accepted):
-            if ranges and (language := best_language(ranges, self.languages)):
+            if ranges and (language := best_language(ranges, self.languages, self._stand_ins)):
                 return self.languages[language]
         return self.languages[FALLBACK]
 

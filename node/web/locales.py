@@ -1,16 +1,29 @@
 """Looks up the tag, the name and the plural forms of a language in Unicode's CLDR, through Babel."""
 
 import re
+from collections.abc import Collection
 from contextlib import suppress
 from functools import cache
 from typing import Final, NamedTuple
 
 from babel import Locale, UnknownLocaleError
+from babel.core import get_global
 from babel.plural import PluralRule
 
 FALLBACK: Final = "en"
 # A language, a script and a region (BCP 47). Invariant: `Intl` in browsers accepts every such tag.
 _TAG: Final = re.compile(r"([a-z]{2,3})(-[a-z]{4})?(-[a-z]{2}|-[0-9]{3})?")
+# Editors also write the names of POSIX locales, which may have a character set and a modifier.
+_POSIX: Final = re.compile(r"([^.@]*)(?:\.(?:utf|iso|gb|big|euc|koi|cp)[a-z0-9-]*)?(?:@(\w+))?")
+_MODIFIERS: Final = {
+    "": "", "euro": "", "latin": "-latn", "latn": "-latn", "cyrillic": "-cyrl", "cyrl": "-cyrl",
+}  # fmt: skip
+_FORMER_TAGS: Final = {"sh": "sr-latn", "prs": "fa-af", "zh-chs": "zh-hans", "zh-cht": "zh-hant"}
+# The tags on which these build, although their spelling does not show it.
+_PARENTS: Final = {
+    "nb": "no", "nn": "no", "zh-CN": "zh-Hans", "zh-SG": "zh-Hans", "zh-TW": "zh-Hant", "zh-HK": "zh-Hant",
+    "zh-MO": "zh-Hant",
+}  # fmt: skip
 MILLION: Final = 1_000_000  # has a form of its own in French and Spanish
 COUNTS: Final = (*range(200), MILLION)  # enough to meet the forms of whole numbers
 _ONE: Final = "i in 1 and v in 0"
@@ -40,16 +53,32 @@ class BadLanguage(ValueError):
 
 def language_tag(written: str) -> str:
     """Return the usual spelling, such as `pt-BR` for `pt_br`. Raises BadLanguage."""
-    if match := _TAG.fullmatch(written.strip().lower().replace("_", "-").replace("@latin", "-latn")):
+    posix = _POSIX.fullmatch(written.strip().lower().replace("_", "-"))
+    code, modifier = posix.groups("") if posix else ("", "")
+    if modifier in _MODIFIERS and (match := _TAG.fullmatch(_FORMER_TAGS.get(code, code))):
         language, script, region = match.groups("")
-        return locale_of(language).language + script.title() + region.upper()
+        return locale_of(language).language + (script or _MODIFIERS[modifier]).title() + region.upper()
     raise BadLanguage(f"{written!r} is not the code of a language, such as fr, pt-BR or sr-Latn")
 
 
 def lineage(tag: str) -> list[str]:
-    """Return a tag after its more general ones: `pt`, `pt-BR`."""
-    parts = tag.split("-")
-    return ["-".join(parts[: end + 1]) for end in range(len(parts))]
+    """Return a tag after its more general ones: `pt`, `pt-BR`; or `zh`, `zh-Hant`, `zh-TW`."""
+    parent = _PARENTS.get(tag) or tag.rpartition("-")[0]
+    return [*lineage(parent), tag] if parent else [tag]
+
+
+def stand_ins(tags: Collection[str]) -> dict[str, str]:
+    """Return further tags that these serve, each with its substitute: `es-419` and `es-MX` serve each
+    other, and `fr-FR` serves `fr`, whose main region it is. Loads CLDR only for a region or a script."""
+    substitutes = {}
+    for tag in (tag for tag in tags if "-" in tag):
+        language, name = tag.partition("-")[0], tag.replace("-", "_")
+        for child, parent in get_global("parent_exceptions").items():
+            if name in (child, parent) and "_" in parent:
+                substitutes[(child if name == parent else parent).replace("_", "-")] = tag
+        if set(tag.split("-")) <= set(get_global("likely_subtags").get(language, "").split("_")):
+            substitutes[language] = tag
+    return {served: tag for served, tag in substitutes.items() if served not in tags}
 
 
 @cache

@@ -94,6 +94,31 @@ def test_readers_get_the_nearest_language(catalogue):
     assert [loaded.choose(chosen, "pt").language for chosen in ("de-CH", "fi")] == ["de", "pt"]
 
 
+@pytest.mark.parametrize(
+    ("files", "expected"),
+    [
+        ("fr_FR de_DE", {"fr-FR,fr;q=0.9": "fr-FR", "fr,en;q=0.5": "fr-FR", "fr-CA": "fr", "de-DE": "de-DE"}),
+        ("fr fr_FR de_AT", {"fr": "fr", "fr-FR": "fr-FR", "de": "de", "de-DE": "de"}),
+        ("no_NO", {"nb-NO,nb;q=0.9": "no-NO", "nn,en;q=0.5": "no-NO"}),
+        ("nb_NO nn", {"no": "nb-NO", "nn-NO": "nn"}),
+        ("he fil id", {"iw-IL": "he", "tl": "fil", "in": "id"}),
+        ("es_419 pt pt_PT", {"es-MX,es;q=0.9": "es-419", "es": "es", "pt-PT": "pt-PT", "pt-AO": "pt-PT"}),
+        ("es_MX pt_AO pt_BR", {"es-419": "es-MX", "es-ES": "es", "pt": "pt-BR"}),
+        ("zh zh_TW", {"zh-Hant": "zh-TW", "zh-HK": "zh-TW", "zh-CN": "zh"}),
+        ("zh_HK zh_Hans", {"zh": "zh-Hans", "zh-TW": "zh-HK"}),
+        ("sr sr_RS@latin", {"sr-RS": "sr", "sr-Latn": "sr-Latn-RS", "sr-ME": "sr-Latn-RS"}),
+    ],
+)
+def test_a_translation_is_served_under_the_codes_that_browsers_use(catalogue, files, expected):
+    loaded = catalogue(**{code: {} for code in files.split()})
+    assert {header: loaded.choose(None, header).language for header in expected} == expected
+
+
+def test_a_language_builds_on_its_script_and_its_macrolanguage(catalogue):
+    loaded = catalogue(zh_Hant={"home": "首頁"}, zh_TW={}, no={"home": "Hjem"}, nb={})
+    assert [loaded.languages[tag]("home") for tag in ("zh-TW", "nb")] == ["首頁", "Hjem"]
+
+
 def test_a_bad_file_is_named_and_the_others_work(tmp_path):
     files = {
         "it.JSON": '{"home": "Però"}\r\n'.encode("utf-16"), "._it.json": b"\0", "notes.txt": b"",
