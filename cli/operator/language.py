@@ -10,7 +10,8 @@ import click
 
 from cli.client.output import FAILED, USAGE, fail, json_option, note, print_json
 from cli.operator.config import loaded, settings_options
-from cli.operator.po_files import from_po, parse_po, to_po
+from cli.operator.po_entries import parse_po
+from cli.operator.po_files import from_po, to_po
 from node.web import translations
 from node.web.i18n import translated_texts
 from node.web.locales import BadLanguage, language_tag, plural_counts, traits_of
@@ -89,9 +90,11 @@ def import_language(
     if folder is None:
         fail(f"name the folder for languages with --folder, or with the setting {SETTING}", USAGE)
     with _naming(po_file):
-        catalog = parse_po(translations.read_bounded(po_file))
-        tag = _tag(code or catalog.locale_identifier or po_file.stem, "; name it with --language")
-        imported = from_po(tag, catalog)
+        po = parse_po(translations.read_bounded(po_file))
+        if not any(entry.context in translations.originals() for entry in po.entries):
+            raise BadLanguage("the file has no text of Heliograph; begin with `heliograph language export`")
+        tag = _tag(code or po.header.get("language") or po_file.stem, "; name it with --language")
+        imported = from_po(tag, po)
     path, entries = _own_file(folder, tag)
     current = _current_texts(folder, tag)
     # Unchanged texts are not copied, so that those of later versions apply.
@@ -108,6 +111,10 @@ def import_language(
             folder.chmod(0o755)  # The node may run as another user.
         write_durably(path, content.encode(errors="backslashreplace"), mode=0o644)
     _report(tag, path, current | imported.texts, imported.faults, as_json=as_json)
+    if po.obsolete_count:
+        note(f"Obsolete entries (#~) are not imported: {po.obsolete_count}.")
+    if (general := tag.partition("-")[0]) != tag and general in translations.shipped().languages:
+        note(f"Readers in other regions keep the included texts. To change theirs, add --language {general}.")
     note(f"To use it, restart each node with {SETTING}={folder.absolute()}")
     if rejected := imported.faults.keys() - imported.texts.keys():
         fail(f"entries that were left out: {len(rejected)}; correct them, and import the file again", FAILED)

@@ -16,6 +16,7 @@ HEAD = 'msgid ""\nmsgstr ""\n"Language: it\\n"\n"Content-Type: text/plain; chars
 TWO_FORMS = '"Plural-Forms: nplurals=2; plural=n == 1;\\n"\n'
 HOME = '\nmsgctxt "home"\nmsgid "Home"\nmsgstr "Però"\n'
 LIKES = '\nmsgctxt "likes"\nmsgid "{count} like"\nmsgid_plural "{count} likes"\n'
+TWO_LIKES = LIKES + 'msgstr[0] "{count} a"\nmsgstr[1] "{count} b"\n'
 
 
 @pytest.fixture(autouse=True)
@@ -97,8 +98,9 @@ def test_a_file_may_have_its_own_encoding_and_order_of_forms(encoding, end):
         (b"", "no text of Heliograph"),
         ((HEAD + HOME)[:-2].encode(), "line 8"),
         ((HEAD + LIKES).encode(), "missing msgstr"),
-        ((HEAD + '"Plural-Forms: nplurals=2; plural=exit();\\n"' + HOME).encode(), "Plural-Forms"),
-        ((HEAD + '"Plural-Forms: nplurals=INTEGER;\\n"' + HOME).encode(), "header"),
+        ((HEAD + '"Plural-Forms: nplurals=2; plural=exit();\\n"' + TWO_LIKES).encode(), "Plural-Forms"),
+        ((HEAD + '"Plural-Forms: nplurals=INTEGER;\\n"' + TWO_LIKES).encode(), "header"),
+        ((HEAD + HOME + 'msgstr "Casa"\n').encode(), "line 9"),
     ],
 )
 def test_a_broken_file_is_named_and_changes_nothing(content, cause):
