@@ -31,6 +31,7 @@ TREE_MAX: Final = 1000  # people in a tree of invitations
     help="Hide the accounts from visitors and other servers. With `lock`, their owners cannot undo it.",
 )
 @click.option("--group-column", metavar="HEADING", help="Add the people to the groups in this column.")
+@click.option("--split-groups", is_flag=True, help='Read a cell such as "7a, Choir" as several groups.')
 @click.option(
     "--confirm",
     multiple=True,
@@ -46,7 +47,8 @@ TREE_MAX: Final = 1000  # people in a tree of invitations
 @json_option
 def import_list(
     target: Target, file: Path, create: bool, days: int, table: Path | None, members_only: str | None,
-    group_column: str | None, confirm: tuple[str, ...], confirm_imported: bool, as_json: bool,
+    group_column: str | None, split_groups: bool, confirm: tuple[str, ...], confirm_imported: bool,
+    as_json: bool,
 ) -> None:  # fmt: skip
     """Create accounts for the people of a CSV file, with a link and a one-time password for each.
 
@@ -55,6 +57,8 @@ def import_list(
     """
     if table is not None and not create:
         raise click.UsageError("--table requires --create")
+    if split_groups and not group_column:
+        raise click.UsageError("--split-groups requires --group-column")
     try:
         data = file.read_bytes()
     except OSError as error:
@@ -63,6 +67,7 @@ def import_list(
         query = f"?create={'true' if create else 'false'}&days={days}"
         choices = {"members_only": members_only, "group_column": group_column, "confirm": ",".join(confirm)}
         choices["confirm_imported"] = "true" if confirm_imported else None
+        choices["split_groups"] = "true" if split_groups else None
         query += "".join(f"&{urlencode({name: value})}" for name, value in choices.items() if value)
         report: dict[str, Any] = client.send("POST", IMPORT + query, dict, data, "text/csv")
     if table is not None:
@@ -80,6 +85,8 @@ def _print_report(report: dict[str, Any], group_column: str) -> None:
             note(f"the column “{column['heading']}” is not used")
     for problem in report["problems"]:
         note(f"line {problem['line']}: {problem['detail']}")
+    if any(problem["code"] == "several_groups" for problem in report["problems"]):
+        note("--split-groups splits such cells into several groups")
     rows = [
         (
             *(person["username"], person["display_name"], person["group"], person["state"]),

@@ -82,7 +82,7 @@ async def plan_accounts(node: Node, listed: PeopleList) -> list[Planned]:
     while batch := list(islice(remaining, PLANNED_AT_ONCE)):
         with node.database.read() as rows:
             for person in batch:
-                planned.append(_plan_one(node, rows, person, taken, matched_users))
+                planned.append(_plan_by_any_name(node, rows, person, taken, matched_users))
                 taken.add(folded(planned[-1].username))
                 matched_users.add(planned[-1].user)
         await trio.lowlevel.checkpoint()
@@ -118,6 +118,18 @@ def _compared(name: str) -> str:
     return " ".join(
         sorted("".join(letter for letter in letters if not unicodedata.combining(letter)).split())
     )
+
+
+def _plan_by_any_name(
+    node: Node, rows: Reader, person: Person, taken: set[str], matched_users: set[int]
+) -> Planned:
+    """Find the account also if an earlier import divided the name otherwise, and so chose its username."""
+    plan = _plan_one(node, rows, person, taken, matched_users)
+    for first, last in () if plan.user or person.username else person.other_names:
+        divided = msgspec.structs.replace(person, first=first, last=last)
+        if (earlier := _plan_one(node, rows, divided, taken, matched_users)).user:
+            return msgspec.structs.replace(earlier, person=person)
+    return plan
 
 
 def _plan_one(node: Node, rows: Reader, person: Person, taken: set[str], matched_users: set[int]) -> Planned:

@@ -32,7 +32,7 @@ from node.features.sign_up import imported_account_commands
 from node.features.sign_up.imported_account_commands import JOINED, WAITING
 from node.features.sign_up.list_actions import PLANNED_AT_ONCE, Planned, create_accounts, plan_accounts
 from node.features.sign_up.lists.errors import Finding
-from node.features.sign_up.lists.reading import LOST, PeopleList, is_only_a_name
+from node.features.sign_up.lists.reading import LOST, PLACEHOLDER, PeopleList, is_only_a_name
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -43,7 +43,9 @@ from storage.rows import Reader
 
 Hiding = Literal["", "set", "lock"]
 
-SEVERAL_GROUPS: Final = re.compile(r"[,;|]|[^\W\d]{3} ?/ ?[^\W\d]{3}")  # "5/6" and "7a/b" are one class each
+# What stands between the groups of a cell. "5/6" and "7a/b" are one class each.
+SEVERAL_GROUPS: Final = re.compile(r"[,;|]|(?<=[^\W\d]{3}) ?/ ?(?=[^\W\d]{3})")
+CELL_GROUPS_MAX: Final = 20  # that a cell is split into; one with more has other text
 
 
 class ListChoices(NamedTuple):
@@ -51,6 +53,7 @@ class ListChoices(NamedTuple):
     group_column: str = ""
     confirmed: frozenset[str] = frozenset()  # each is "LINE:USERNAME", in lower case
     confirm_imported: bool = False  # confirms all matches that are `unambiguous`
+    split_groups: bool = False  # reads a cell such as "7a, Choir" as several groups
 
 
 class NameMatch(msgspec.Struct, frozen=True):
@@ -88,6 +91,8 @@ async def plan_list(node: Node, listed: PeopleList, choices: ListChoices) -> Lis
     """Return what an import would do. Raises Refused `conflict` if the choices need a later feature level."""
     if choices.members_only or choices.group_column:
         node.database.require_level(Level.VERSION_1_2)
+    if choices.split_groups:
+        listed = await _with_split_groups(node, listed)
     site, planned = await node.site.current_view(), await plan_accounts(node, listed)
     matches = await _matches(node, planned, choices) if choices.members_only or choices.group_column else []
     confirmations = choices.confirmed | {
@@ -119,6 +124,25 @@ async def plan_list(node: Node, listed: PeopleList, choices: ListChoices) -> Lis
         [entry for entry in entries if isinstance(entry, Finding)],
         public_names if site.readers == EVERYONE or site.federation != OFF else 0, wrong_confirmations,
     )  # fmt: skip
+
+
+async def _with_split_groups(node: Node, listed: PeopleList) -> PeopleList:
+    await node.database.require_current(*range(node.partitions))
+    people = []
+    for start in range(0, len(listed.people), PLANNED_AT_ONCE):
+        with node.database.read() as rows:
+            for person in listed.people[start : start + PLANNED_AT_ONCE]:
+                names = dict.fromkeys(name for cell in person.member_groups for name in _split(rows, cell))
+                people.append(replace(person, member_groups=tuple(names)))
+        await trio.lowlevel.checkpoint()
+    return replace(listed, people=tuple(people))
+
+
+def _split(rows: Reader, cell: str) -> list[str]:
+    """Return the groups of a cell. The name of an existing group stays whole."""
+    parts = (part.strip() for part in SEVERAL_GROUPS.split(cell))
+    names = [part for part in parts if part and not PLACEHOLDER.fullmatch(part)]
+    return names if 0 < len(names) <= CELL_GROUPS_MAX and find_named(rows, cell) is None else [cell]
 
 
 async def _matches(node: Node, planned: list[Planned], choices: ListChoices) -> list[NameMatch]:
@@ -236,7 +260,8 @@ def _plan_groups(rows: Reader, people: list[Planned]) -> Iterator[ImportedGroup 
         try:
             checked_name(name)
         except Refused:
-            yield Finding(line, "bad_group", {"name": name[:NAME_MAX], "most": str(NAME_MAX)})
+            code = "several_groups" if SEVERAL_GROUPS.search(name) else "bad_group"
+            yield Finding(line, code, {"name": name[:NAME_MAX], "most": str(NAME_MAX)})
             continue
         group_id = find_named(rows, name)
         added = len(_joiners(rows, group_id, listed))

@@ -39,6 +39,7 @@ class ImportQuery(Body, frozen=True):
     group_column: Annotated[str, Meta(max_length=CELL_MAX)] = ""  # the heading of the column with groups
     confirm: Annotated[str, Meta(max_length=CONFIRM_MAX)] = ""  # of the `matches`: LINE:USERNAME,…
     confirm_imported: bool = False  # confirms all `matches` that are `unambiguous`
+    split_groups: bool = False  # reads a cell of `group_column` such as "7a, Choir" as several groups
 
 
 class NotJoined(msgspec.Struct, frozen=True):
@@ -60,7 +61,11 @@ async def import_accounts(node: Node, request: Request, caller: Caller, query: I
     confirmed = frozenset(query.confirm.lower().replace(",", " ").split())
     if wrong := sorted(text for text in confirmed if not re.fullmatch(r"[0-9]+:[\w.]+", text)):
         raise Problem("invalid_field", f"confirm: want LINE:USERNAME, such as 2:anna, not {wrong[0][:40]!r}")
-    choices = ListChoices(query.members_only, query.group_column, confirmed, query.confirm_imported)
+    if query.split_groups and not query.group_column:
+        raise Problem("invalid_field", "split_groups: name the column with the groups in group_column")
+    choices = ListChoices(
+        query.members_only, query.group_column, confirmed, query.confirm_imported, query.split_groups
+    )
     planned = await plan_list(node, listed, choices)
     if planned.wrong_confirmations:
         raise Problem("invalid_field", f"confirm: {explain(planned.wrong_confirmations[0], english())}")

@@ -100,14 +100,17 @@ def _choices(fields: dict[str, str]) -> ListChoices:
         for name, username in fields.items()
         if name.startswith("confirm_")
     )
-    return ListChoices(hiding, fields.get("group_column", ""), confirmed, "all_imported" in fields)
+    return ListChoices(
+        hiding, fields.get("group_column", ""), confirmed, "all_imported" in fields, "split_groups" in fields
+    )
 
 
 def _version(plan: ListPlan, choices: ListChoices) -> str:
     """Return a text that changes with the groups and matches, so that the admin sees them first."""
     groups = [(group.name, group.id, group.joining, group.leaders) for group in plan.groups]
     matches = [(match.line, match.username) for match in plan.matches]
-    return blake3(repr((groups, matches)).encode()).hexdigest() if choices.group_column or matches else ""
+    shown = repr((groups, matches, choices.split_groups))
+    return blake3(shown.encode()).hexdigest() if choices.group_column or matches else ""
 
 
 @routes.add("GET", LINKS, "The links of people who have not signed in yet, to print", admins_only=True)

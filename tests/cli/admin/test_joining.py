@@ -114,6 +114,16 @@ def test_the_site_has_texts_colours_and_a_logo(operator, data, tmp_path):
 
 
 @pytest.mark.slow
+def test_the_preview_offers_to_split_cells_into_groups(operator, data, tmp_path):
+    (tmp_path / "class.csv").write_text("Name;Class\nIda Berg;7a, Choir\n")
+    words = ("account", "import", tmp_path / "class.csv")
+    operator.type(*words, "--split-groups", "--data", data, code=2)
+    words += ("--group-column", "Class")
+    assert "--split-groups" in operator.type(*words, "--data", data).stderr
+    assert [group["name"] for group in operator.ask(*words, "--split-groups")["groups"]] == ["7a", "Choir"]
+
+
+@pytest.mark.slow
 def test_a_list_fills_groups_with_accounts_for_members_only(operator, data, tmp_path):
     (tmp_path / "crew.csv").write_text("Name;Boot & Crew\nIda Berg;Möwe\n")
     words = ("account", "import", tmp_path / "crew.csv")

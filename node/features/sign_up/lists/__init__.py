@@ -3,7 +3,8 @@
 | module | what it does |
 |---|---|
 | `decoding.py` | finds the character set of a file |
-| `columns.py` | recognises headings in English and German |
+| `columns.py` | recognises headings in the included languages |
+| `names.py` | divides whole names, and recognises rows that are no people |
 | `reading.py` | finds the people in a file, and names each problem with its line |
 | `usernames.py` | proposes usernames |
 | `writing.py` | writes CSV that no spreadsheet takes for formulas |

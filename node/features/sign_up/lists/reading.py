@@ -18,6 +18,7 @@ from node.features.sign_up.lists import columns
 from node.features.sign_up.lists.columns import Columns, columns_of
 from node.features.sign_up.lists.decoding import decode_table
 from node.features.sign_up.lists.errors import Finding, NotAList
+from node.features.sign_up.lists.names import is_label, split_at_capitals, split_by_order, split_name
 from node.features.sign_up.lists.writing import unguarded
 from node.runtime.csv_rows import OpenQuote, read_rows
 from node.social import validation
@@ -35,46 +36,7 @@ LOST: Final = re.compile("[?\ufffd]")  # in place of letters that a program coul
 GROUPED: Final = re.compile(r"[0-9]{1,3}(?:([.,'’ ])[0-9]{3})(?:\1[0-9]{3})*")
 WITH_DECIMALS: Final = re.compile(r"([0-9]+)[.,]0+")
 ROUNDED: Final = re.compile(r"[0-9](?:[.,][0-9]+)?E\+?[0-9]+", re.IGNORECASE)
-# Words with which family names begin, such as "von der Heide".
-PARTICLES: Final = (
-    *(
-        "von",
-        "van",
-        "vom",
-        "zu",
-        "zum",
-        "zur",
-        "der",
-        "den",
-        "ten",
-        "ter",
-        "de",
-        "del",
-        "della",
-        "di",
-        "da",
-        "do",
-    ),
-    *(
-        "dos",
-        "das",
-        "du",
-        "la",
-        "le",
-        "las",
-        "los",
-        "af",
-        "av",
-        "al",
-        "el",
-        "ben",
-        "bin",
-        "ibn",
-        "abu",
-        "mac",
-        "san",
-    ),
-)
+POINTS: Final = re.compile(r"[0-9]+[.,][0-9]+ ?%?")
 LETTER: Final = re.compile(r"[^\W\d_]")
 NAME: Final = re.compile(r"[^\d@]+")  # no date, number or address
 INVISIBLE: Final = re.compile("[\u00ad\u200b\u200e\u200f\u2028-\u202e\u2060\ufeff]")
@@ -97,6 +59,7 @@ class Person(msgspec.Struct, frozen=True):
     identity: str  # what the same person has in the next list
     other_identities: tuple[str, ...] = ()  # what earlier lists may have had, with other columns
     member_groups: tuple[str, ...] = ()  # from the column that the admin has chosen
+    other_names: tuple[tuple[str, str], ...] = ()  # first and last, as an earlier import may have read them
 
 
 class PeopleList(msgspec.Struct, frozen=True):
@@ -136,11 +99,13 @@ def read_people(data: bytes, group_column: str = "") -> PeopleList:
     findings += _check_whole_names(rows[at], rows[at + 1 : at + SAMPLE_ROWS], grouped)
     if columns.GROUP not in layout.meanings:  # Otherwise, namesakes keep the identities of earlier imports.
         layout = grouped
-    headings = tuple(zip(rows[at].cells, layout.meanings, strict=True))
+    meanings = (layout.spares.get(number, meaning) for number, meaning in enumerate(layout.meanings))
+    headings = tuple(zip(rows[at].cells, meanings, strict=True))
+    has_capitals = _has_capitals(rows[at + 1 : at + SAMPLE_ROWS], layout)
     for row in rows[at + 1 :]:
         if row.cells == rows[at].cells:
             continue  # the headings again, after a page break
-        parsed = _person(row, layout, rows[at].width)
+        parsed = _person(row, layout, rows[at].width, has_capitals=has_capitals)
         if isinstance(parsed, Person):
             people.append(msgspec.structs.replace(parsed, member_groups=_group_names(row, chosen)))
             if LOST.search(parsed.display_name):
@@ -256,19 +221,27 @@ def _check_whole_names(headings: _Row, rows: Sequence[_Row], layout: Columns) ->
     )
 
 
-def _person(row: _Row, layout: Columns, width: int) -> Person | Finding:
+def _person(row: _Row, layout: Columns, width: int, *, has_capitals: bool) -> Person | Finding:
     """Return the person of a row, or why it has none. `width`: cells of the row with the headings."""
     line, cells = row.line, row.cells
     if len(cells) > width:
         return Finding(line, "too_many_cells", {"cell": cells[-1][:40]}, is_skipped=True)
-    first, last = layout.cell(cells, columns.FIRST), layout.last_name(cells)
-    full, username = layout.cell(cells, columns.FULL), layout.cell(cells, columns.USERNAME)
+    first, last = layout.name(cells, columns.FIRST), layout.name(cells, columns.LAST)
+    full, other_names = layout.cell(cells, columns.FULL), list[tuple[str, str]]()
+    username = layout.cell(cells, columns.USERNAME).removeprefix("#")  # as Brightspace marks them
     email = layout.cell(cells, columns.EMAIL)
     if "@" in username:  # as other services name their users
         email, username = email or username, ""
+    written = f"{first} {last}" if first and last else full or first or last
+    if _is_no_person(written, cells, layout):
+        return Finding(line, "no_person", {"name": written[:40]}, is_skipped=True)
     if full and not (first and last):
-        family, comma, given = full.partition(",")  # "Müller, Anna"
-        first, last = (given.strip(), family.strip()) if comma else _split(full, layout.is_last_first)
+        if (first or last) and not re.search("[ ,]", full) and full.casefold() != (first or last).casefold():
+            first, last = first or full, last or full  # "Name" has the half that is missing.
+        else:
+            first, last = split_name(full, layout.family_words, has_capitals=has_capitals)
+        readings = dict.fromkeys((split_by_order(full, layout.family_words), (full, "")))
+        other_names = [names for names in readings if names != (first, last)]
     elif not (first or last or username) or (layout.has_full_names and bool(first) != bool(last)):
         return Finding(line, "no_name", {"found": (first or last)[:40]}, is_skipped=True)
     name = " ".join(filter(None, (first, last))) or username
@@ -282,8 +255,13 @@ def _person(row: _Row, layout: Columns, width: int) -> Person | Finding:
         except Refused:
             return Finding(line, "bad_username", {"name": username[:40]}, is_skipped=True)
     group = ", ".join(dict.fromkeys(layout.cells(cells, columns.GROUP)))[:GROUP_MAX]
-    identity, *others = _identities(layout.cell(cells, columns.ID), username, email, name, group)
-    return Person(line, first, last, name, username, group, identity, tuple(others))
+    number = layout.cell(cells, columns.ID)
+    identity, *others = dict.fromkeys(
+        text
+        for reading in (name, *(" ".join(names).strip() for names in other_names))
+        for text in _identities(number, username, email, reading, group)
+    )
+    return Person(line, first, last, name, username, group, identity, tuple(others), (), tuple(other_names))
 
 
 def _identities(number: str, username: str, email: str, name: str, group: str) -> list[str]:
@@ -313,24 +291,31 @@ def is_only_a_name(identity: str) -> bool:
     return identity.startswith(f"{columns.FULL}:")
 
 
-def _split(full: str, is_last_first: bool) -> tuple[str, str]:
-    """First and last name of a full one; a single name is the first."""
-    words = full.split()
-    if not is_last_first or len(words) == 1:
-        return words[0], " ".join(words[1:])
-    end = next((at for at, word in enumerate(words[:-1]) if word.casefold() not in PARTICLES), 0) + 1
-    return " ".join(words[end:]), " ".join(words[:end])
+def _has_capitals(rows: Sequence[_Row], layout: Columns) -> bool:
+    """Return whether most whole names have a family name in capitals."""
+    full_names = [name for row in rows for name in layout.cells(row.cells, columns.FULL)]
+    return 2 * sum(bool(split_at_capitals(name)) for name in full_names) > len(full_names)
 
 
 def _is_remark(cells: Sequence[str]) -> bool:
-    """Return whether a row is a line such as "Total: 28" below or between the people."""
+    """Return whether a row is a line such as "As of 1.9." or "# Choir" below or between the people."""
     filled = [cell for cell in cells if cell]
-    return len(filled) == 1 and any(letter.isdigit() for letter in filled[0])
+    return len(filled) == 1 and (filled[0][0] == "#" or any(letter.isdigit() for letter in filled[0]))
+
+
+def _is_no_person(name: str, cells: Sequence[str], layout: Columns) -> bool:
+    """Return whether a row has a program's label, or points without the number and the group of a person."""
+    if is_label(name):
+        return True
+    meanings = (columns.ID, columns.GROUP, columns.USERNAME, columns.EMAIL)
+    if not name or not {columns.ID, columns.GROUP} <= set(layout.meanings):
+        return False
+    return any(map(POINTS.fullmatch, cells)) and not any(layout.cell(cells, meaning) for meaning in meanings)
 
 
 def _same_number(text: str) -> str:
     """Return a number in one spelling, whatever a spreadsheet made of it: 0042, 42.0 and 42 are the same."""
-    plain = normalize("NFKC", text)
+    plain = normalize("NFKC", text).removeprefix("#")
     if GROUPED.fullmatch(plain):
         plain = re.sub("[^0-9]", "", plain)
     elif decimal := WITH_DECIMALS.fullmatch(plain):

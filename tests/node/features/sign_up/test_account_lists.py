@@ -148,7 +148,7 @@ def test_a_family_can_share_a_number_but_not_a_username():
 def test_remarks_are_no_people():
     table = "Name;Klasse;\nAnna Bär;7a;new\n---;;\nTotal: 1;;\nStand 1.9.2026;;\n"
     assert found(table) == [("Anna Bär", "7a", 2)]
-    assert problems(table) == [(3, "no_name"), (4, "no_name"), (5, "no_name")]
+    assert problems(table) == [(3, "no_name"), (4, "no_person"), (5, "no_name")]
 
 
 def test_each_problem_names_its_line():

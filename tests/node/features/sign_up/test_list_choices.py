@@ -199,6 +199,33 @@ async def test_doubtful_cells_make_no_groups(node):
     assert ("Chor, Theater", 0, 1) in groups(await send(node, text, **ALL))
 
 
+@pytest.mark.slow
+async def test_cells_are_split_into_groups_on_request(node):
+    await node.admin.post("/v1/groups", json={"name": "Rock, Pop"})
+    text = 'Name;Klasse\nAnna Alt;7a, Choir\nBen Berg;"7A;Band/Choir, -"\nCem Can;Rock, Pop\nDora Dorn;5/6\n'
+    whole = [("Rock, Pop", 0, 1), ("5/6", 0, 1)]
+    report = await send(node, text, group_column="Klasse")
+    assert groups(report) == whole and "split" in report["problems"][0]["detail"]
+    assert "group_column" in (await send(node, text, split_groups=True))["detail"]
+    files, form = {"list": text.encode()}, {"do": "create", "group_column": "Klasse"}
+    async with Visitor(node) as root:
+        await admin_visitor(node, root)
+        for choice in ({}, {"split_groups": "on"}, {"split_groups": "on"}):
+            page = (await send_form(root, PAGE, PAGE, files, **form, **choice)).text
+            inputs = {field.get("name"): field.get("value") for field in Elements(page).named("input")}
+            form["previewed"] = inputs.get("previewed")
+            assert ("split_groups" in inputs) == bool(form["previewed"])
+    report = await send(node, text, group_column="Klasse", split_groups=True)
+    assert groups(report)[:3] == [("7a", 2, 0), ("Choir", 2, 0), ("Band", 1, 0)] and not codes(report)
+
+
+@pytest.mark.slow
+async def test_an_account_is_recognised_whose_name_was_divided_otherwise(node):
+    await send(node, "Prénom;Nom de famille\nALDER;Ada\n", create=True)
+    report = await send(node, "Nom\nALDER Ada\nBIRCH Bo\n", create=True)
+    assert accounts(report) == ["alder.ada", "bo.birch"] and report["people"][0]["state"] == "waiting"
+
+
 @pytest.mark.parametrize("heading", ["Klasse", "Riege"])
 async def test_the_chosen_column_has_groups_under_any_heading(node, heading):
     report = await send(node, f"Vorname;{heading}\nOle;Chor\nOle;Theater\n", group_column=heading)
