@@ -4,11 +4,14 @@ Commands are listed here and imported only when they run, so that `heliograph --
 quick and no command loads what another needs.
 """
 
+from collections.abc import Sequence
 from importlib import import_module
 from typing import Any, Final
 
 import click
 from click.shell_completion import CompletionItem
+
+from cli.client.streams import restart_with_utf8, tolerant_streams
 
 # Heading in --help → name of a command → (module:attribute, its line in --help).
 SECTIONS: Final[dict[str, dict[str, tuple[str, str]]]] = {
@@ -99,6 +102,13 @@ COMMANDS: Final = {name: entry for section in SECTIONS.values() for name, entry 
 
 class LazyGroup(click.Group):
     """A group that imports a command only when it runs or shows its help."""
+
+    def main(self, args: Sequence[str] | None = None, *options: Any, **named_options: Any) -> Any:
+        """Prepare the process for its locale before anything is parsed or printed."""
+        if args is None:
+            restart_with_utf8()
+        with tolerant_streams():
+            return super().main(args, *options, **named_options)
 
     def list_commands(self, ctx: click.Context) -> list[str]:
         return list(COMMANDS)

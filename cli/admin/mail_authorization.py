@@ -20,7 +20,7 @@ from urllib.parse import parse_qsl, quote, urlencode
 import click
 import msgspec
 
-from cli.client.output import Failure, note
+from cli.client.output import Failure, note, print_toml
 from cli.client.secret_input import ask
 from node.features.mail.oauth import Credentials, OAuthError, check_url, read_object, request_tokens
 from storage.directory import write_durably
@@ -126,7 +126,8 @@ def authorize(
     _write(file, credentials)
     note(f"{file} is written; the node must be able to read it. Add this to the settings, restart, and")
     note("try `heliograph mail test ADDRESS`. mail.user and mail.sender are the mailbox's address.")
-    click.echo(f'[mail]\nhost = "{usual.mail_host}"\noauth_file = {msgspec.json.encode(str(file)).decode()}')
+    oauth_file = msgspec.json.encode(str(file)).decode()
+    print_toml(f'[mail]\nhost = "{usual.mail_host}"\noauth_file = {oauth_file}\n')
 
 
 def _read_client(path: Path) -> GoogleClient:

@@ -16,6 +16,8 @@ from typing import Any, Final, NoReturn, TypeVar
 import click
 import msgspec
 
+from cli.client.streams import is_utf8_expected
+
 FAILED: Final = 1
 USAGE: Final = 2
 NOT_FOUND: Final = 3
@@ -62,12 +64,12 @@ def watch_option(command: F) -> F:
 def print_json(value: Any) -> None:
     """Print JSON. Characters that a terminal might interpret or hide are escaped, which keeps the values."""
     text = msgspec.json.format(msgspec.json.encode(value), indent=2).decode()
-    click.echo("\n".join(_UNPRINTABLE.sub(_escaped, line) for line in text.split("\n")))
+    click.echo("\n".join(_to_escape().sub(_escaped, line) for line in text.split("\n")))
 
 
 def print_json_line(value: Any) -> None:
     """Print JSON on one line, escaped like `print_json`."""
-    click.echo(_UNPRINTABLE.sub(_escaped, msgspec.json.encode(value).decode()))
+    click.echo(_to_escape().sub(_escaped, msgspec.json.encode(value).decode()))
 
 
 def print_result(result: Any, text: str, as_json: bool) -> None:
@@ -80,7 +82,7 @@ def print_result(result: Any, text: str, as_json: bool) -> None:
 
 def print_toml(text: str) -> None:
     """Print TOML, escaped like JSON."""
-    click.echo("\n".join(_UNPRINTABLE.sub(_escaped_in_toml, line) for line in text.split("\n")), nl=False)
+    click.echo("\n".join(_to_escape().sub(_escaped_in_toml, line) for line in text.split("\n")), nl=False)
 
 
 def print_table(columns: Sequence[str], rows: Iterable[Sequence[Any]], *, empty: str = "none") -> None:
@@ -153,6 +155,11 @@ _UNPRINTABLE: Final = re.compile(
     "\u205f-\u206f\ud800-\uf8ff\ufeff\ufff0-\uffff\U000110bd\U000110cd\U00013430-\U0001345f"
     "\U0001bca0-\U0001bca3\U0001d173-\U0001d17a\U000e0000-\U0010ffff]"
 )
+
+
+def _to_escape() -> re.Pattern[str]:
+    """JSON and TOML must be UTF-8, so only their ASCII form is right in other encodings too."""
+    return _UNPRINTABLE if is_utf8_expected() else re.compile("[^ -~]")
 
 
 def _escaped(match: re.Match[str]) -> str:

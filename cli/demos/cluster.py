@@ -87,7 +87,8 @@ class DemoCluster:
         port = self._port + number - 1 if self._port else _free_port(self._host)
         name = f"node{number}"
         data, config, log = (self._folder / (name + ending) for ending in ("", ".toml", ".log"))
-        config.write_text(_settings([*self._flags, f"http.host={self._host}", f"http.port={port}"]))
+        flags = [*self._flags, f"http.host={self._host}", f"http.port={port}"]
+        config.write_text(_settings(flags), encoding="utf-8")
         command = [sys.executable, "-c", PROGRAM, "node", "run", "--data", str(data), "--config", str(config)]
         with open(log, "ab") as file:
             # Each node gets its own session: Ctrl-C in the terminal ends the demo, which then ends its nodes.

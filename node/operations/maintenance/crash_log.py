@@ -20,14 +20,14 @@ LOGGED_LINES: Final = 12  # of a traceback
 
 def report_damage(data: Path, reason: str) -> None:
     """Make the next start check all shards before it serves."""
-    with open(data / CRASH, "a") as file:
+    with open(data / CRASH, "a", encoding="utf-8", errors="backslashreplace") as file:
         file.write(reason + "\n")
 
 
 def has_crashed(data: Path) -> bool:
     """Return whether damage or a fatal signal has ended the last run, and log it."""
     try:
-        lines = (data / CRASH).read_text(errors="replace").splitlines()
+        lines = (data / CRASH).read_text("utf-8", errors="replace").splitlines()
     except FileNotFoundError:
         return False
     if lines:
