@@ -69,7 +69,7 @@ def _trending(engine: Engine, posts: list[int]) -> Trending:
         feature.update(tables, rows, Batch(posts=posts, is_build=True))
         candidates, popularity, newest = find_candidates(tables, at_ms)
         trends = find_trends(rows, candidates, at_ms, partial(Reputations().read, at_ms=at_ms))
-    return Trending(trends, {}, popularity, newest)
+    return Trending(trends, popularity, newest)
 
 
 def _times(

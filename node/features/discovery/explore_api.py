@@ -119,7 +119,7 @@ async def trends(node: Node, viewer: int, query: TrendsQuery) -> Response:
     page = post_ids[start : start + limit]
     posts = await node.database.with_rows(lambda rows: suggested_posts(node, rows, viewer, page))
     with node.database.read() as rows:
-        hashtags = view_hashtags(rows, trending, query.period, viewer)
+        hashtags = view_hashtags(node, rows, trending, query.period, viewer)
     following = start + limit if start + limit < len(post_ids) else None
     return render(
         {"posts": [*map(msgspec.Raw, posts)], "hashtags": hashtags, "next_cursor": cursors.next(following)}

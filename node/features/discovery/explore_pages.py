@@ -36,7 +36,7 @@ async def trends_page(node: Node, web: Web, html: PostHtml, request: Request, vi
     def page(rows: Reader) -> Response:
         post_ids = [trend.post for trend in trending.posts[period][:TRENDS]]
         posts = suggested_posts(node, rows, viewer, post_ids)
-        hashtags = view_hashtags(rows, trending, period, viewer)
+        hashtags = view_hashtags(node, rows, trending, period, viewer)
         return web.page(
             request, "trends.html", rows=rows, pieces={"tiles": [html.tiles(posts, web.words(request))]},
             empty=not posts, hashtags=hashtags, period=period, periods=tuple(PERIODS),

@@ -23,7 +23,6 @@ from node.features.discovery.ranked_feed import RankedFeed, is_own_new
 from node.features.discovery.search_views import summary_of
 from node.features.discovery.trending import Trending, find_hashtags, unsuggested_hashtags
 from node.features.feeds.reader import Feeds
-from node.features.feeds.tag_rule_commands import all_rules
 from node.features.posts.views import PostView, decode_post
 from node.http.pagination import ListCursors
 from node.http.problems import Body
@@ -33,7 +32,7 @@ from node.social import people
 from node.social.feature_levels import Level
 from node.social.people import NOBODY, UserView, rfc3339
 from node.social.records import Post
-from node.social.visibility import members_only_among, require_visible_post
+from node.social.visibility import ANY_MEMBER, find_posts, require_visible_post
 from storage.rows import Reader
 
 EXPLORE_LIMIT: Final = 24  # posts of a page, if the request does not say otherwise
@@ -166,16 +165,24 @@ def view_posts(node: Node, rows: Reader, viewer: int, ids: Sequence[int]) -> lis
     return [*map(decode_post, suggested_posts(node, rows, viewer, ids))]
 
 
-def view_hashtags(rows: Reader, trending: Trending, period: str, viewer: int) -> tuple[HashtagTrendView, ...]:
-    """Without those for which moderators have set a rule since. For visitors, the posts of accounts for
-    members only do not count."""
-    trends = trending.hashtags[period]
-    if trends and viewer == NOBODY:
-        posts = [trend for trend in trending.posts[period] if trend.hashtags]
-        hidden = members_only_among(rows, {trend.author for trend in posts})
-        trends = find_hashtags(rows, [trend for trend in posts if trend.author not in hidden])
-    rules = all_rules(rows)
-    return tuple(HashtagTrendView(trend.name, trend.posts) for trend in trends if trend.name not in rules)
+def view_hashtags(
+    node: Node, rows: Reader, trending: Trending, period: str, viewer: int
+) -> tuple[HashtagTrendView, ...]:
+    """The trends may be seconds old, so only those posts count that all members, or for a visitor everybody,
+    can see now, with the hashtags that they have now."""
+    trends, reader = tuple(trending.posts[period]), NOBODY if viewer == NOBODY else ANY_MEMBER
+
+    def read(rows: Reader) -> tuple[HashtagTrendView, ...]:
+        posts = find_posts(rows, [trend.post for trend in trends if trend.hashtags], reader)
+        unwanted = unsuggested_hashtags(rows)
+        current = [
+            trend._replace(hashtags=post.hashtags)
+            for trend in trends
+            if (post := posts.get(trend.post)) and unwanted.isdisjoint(post.hashtags)
+        ]
+        return tuple(HashtagTrendView(trend.name, trend.posts) for trend in find_hashtags(rows, current))
+
+    return node.hot.values_for(rows).get(rows, ("trending hashtags", period, reader), read, stamp=trends)
 
 
 def view_reason(reason: Reason) -> ReasonView:

@@ -26,7 +26,6 @@ from node.features.discovery.trending import (
     NOTHING,
     Trend,
     Trending,
-    find_hashtags,
     measure_posts,
     select_trends,
 )
@@ -114,9 +113,7 @@ class TrendWatch:
         candidates, popularity, newest = await trio.to_thread.run_sync(merge_candidates, parts, at_ms)
         post_ids = sorted(set(chain(*candidates.values())))
         posts = select_trends(await self._index.gather_slowly(partial(_measure, posts=post_ids, at_ms=at_ms)))
-        with self._database.read() as rows:
-            hashtags = {period: find_hashtags(rows, trends) for period, trends in posts.items()}
-        self._trending = Trending(posts, hashtags, popularity, newest)
+        self._trending = Trending(posts, popularity, newest)
 
     async def measure(self, posts: Sequence[int], at_ms: int) -> dict[str, list[Trend]]:
         """Measure posts that this node holds."""

@@ -41,12 +41,11 @@ class HashtagTrend(NamedTuple):
 
 class Trending(msgspec.Struct, frozen=True):
     posts: Mapping[str, Sequence[Trend]]  # by period, the most popular first
-    hashtags: Mapping[str, Sequence[HashtagTrend]]
     popularity: Mapping[int, float]  # this week's, of all posts that have one
     newest: Sequence[tuple[int, int]] = ()  # posts with their authors, the newest first
 
 
-NOTHING: Final = Trending(dict.fromkeys(PERIODS, ()), dict.fromkeys(PERIODS, ()), {})
+NOTHING: Final = Trending(dict.fromkeys(PERIODS, ()), {})
 
 
 def find_trends(

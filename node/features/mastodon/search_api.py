@@ -222,7 +222,7 @@ async def followed_tags(node: Node, request: Request, parameters: Paging) -> Res
 async def trending_tags(node: Node, request: Request, parameters: Window) -> Response:
     trending = await node.get(Explorer).trends.current()
     with node.database.read() as rows:
-        tags = view_hashtags(rows, trending, PERIOD, request.viewer)
+        tags = view_hashtags(node, rows, trending, PERIOD, request.viewer)
     return render(await _tags(node, request, [tag.name for tag in tags[parameters.part(10)]]))
 
 

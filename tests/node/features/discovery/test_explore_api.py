@@ -3,6 +3,7 @@
 import pytest
 import trio
 
+from node.features.discovery.trend_watch import TrendWatch
 from tests.node.features.answers import problem
 from tests.node.node_fixture import picture
 
@@ -100,3 +101,36 @@ async def test_the_ranked_feed_explains_itself_and_is_remembered(node):
 
     trends = await until(lambda: cleo.call("GET", "/v1/trends?period=day"), lambda page: page["posts"])
     assert [post["id"] for post in trends["posts"]] == [first["id"]]
+
+
+@pytest.mark.slow
+async def test_a_hashtag_leaves_the_trends_at_once_when_its_posts_are_hidden(node, monkeypatch):
+    ada, bob, cleo = [await node.sign_up(name) for name in ("ada", "bob", "cleo")]
+    tags, posts = ["narrowed", "edited", "deleted", "suspended", "private"], {}
+    await ada.call("POST", f"/v1/posts/{(await cleo.post_photo(caption='#' + ' #'.join(tags)))['id']}/like")
+    for number, tag in enumerate(tags):
+        author = await node.sign_up(f"of_{tag}")
+        post = await author.post_photo(picture((number * 50, 0, 9)), caption=f"#{tag}")
+        posts[tag] = author, f"/v1/posts/{post['id']}"
+        await bob.call("POST", f"{posts[tag][1]}/like")
+
+    async def trending():
+        answers = [(await ask("GET", "/v1/trends")).json() for ask in (ada.ask, node.http.request)]
+        for_apps = (await node.http.get("/api/v1/trends/tags")).json()
+        return [{tag["name"] for tag in tags} for tags in (*(one["hashtags"] for one in answers), for_apps)]
+
+    async def keep_trends(_watch):
+        pass
+
+    await until(trending, lambda found: found == [set(tags)] * 3)
+    monkeypatch.setattr(TrendWatch, "refresh", keep_trends)
+    changes = [
+        lambda author, post: author.call("PATCH", post, json={"audience": "followers"}),
+        lambda author, post: author.call("PATCH", post, json={"caption": "Dusk"}),
+        lambda author, post: author.call("DELETE", post),
+        lambda author, _: node.admin.post(f"/v1/admin/accounts/{author.id}/suspend"),
+        lambda author, _: author.call("PATCH", "/v1/users/me", json={"private": True}),
+    ]
+    for done, (tag, change) in enumerate(zip(tags, changes, strict=True), 1):
+        await change(*posts[tag])
+        assert await trending() == [set(tags[done:])] * 3, tag
