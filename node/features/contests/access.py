@@ -21,6 +21,7 @@ from node.features.contests.rows import (
     Season,
     SeasonKey,
     entries_with_ids,
+    published_placings,
 )
 from node.features.member_groups.rows import ROLL_PARTS, is_member
 from node.social.audiences import group_of
@@ -139,7 +140,11 @@ def shown_entries(
     rows: Reader, access: ContestAccess, entries: Mapping[int, ContestEntry]
 ) -> dict[int, ShownEntry]:
     """Return those of the entries that the viewer may see, in the given order."""
-    entries = {entry_id: entry for entry_id, entry in entries.items() if _is_addressed(access, entry)}
+    if access.contest.state == "published":  # the organisers' later decisions count once they are published
+        competing = {line.entry for line in published_placings(rows, access.id)}
+    else:
+        competing = {entry_id for entry_id, entry in entries.items() if entry.status == "entered"}
+    entries = {key: entry for key, entry in entries.items() if _is_addressed(access, entry, key in competing)}
     posts = POSTS.get_many(rows, [PostKey(entry.photo.post) for entry in entries.values()])
     authors = {entry.author for entry in entries.values()}
     if access.contest.state == "published" and not access.is_organiser:
@@ -164,11 +169,11 @@ def active_people(rows: Reader, users: set[int]) -> set[int]:
     return {key.user for key, account in accounts.items() if account.state == "active"}
 
 
-def _is_addressed(access: ContestAccess, entry: ContestEntry) -> bool:
+def _is_addressed(access: ContestAccess, entry: ContestEntry, competes: bool) -> bool:
     contest = access.contest
     if entry.author == access.user or access.is_organiser:
         return True
-    if entry.status != "entered" or contest.state == "open":
+    if not competes or contest.state == "open":
         return False
     if contest.state == "published":
         return access.user != NOBODY or entry.is_public

@@ -58,6 +58,33 @@ async def test_results_are_secret_until_published_and_so_are_corrections(node):
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("status", ["disqualified", "dropped"])
+async def test_a_decision_changes_results_and_league_together_when_it_is_published(node, status):
+    ada, ben, cyd = await members(node)
+    contest, swan, _ = await judged(ada, ben, cyd)
+    season = (await ada.call("POST", f"{contest}/publish"))["season_id"]
+
+    async def seen():
+        table = await cyd.call("GET", f"/v1/contests/seasons/{season}/table")
+        return (
+            await results(cyd, contest),
+            [line["user"]["username"] for line in table["standings"]],
+            [entry["title"] for entry in (await node.http.get(f"{contest}/results")).json()["entries"]],
+            (await cyd.ask("GET", swan["photo_url"])).status_code,
+        )
+
+    with_swan = [("Swan", "first", 20), ("Duck", "second", 15)], ["ben", "cyd"], ["Swan"], 200
+    without_swan = [("Duck", "first", 15)], ["cyd"], [], 404
+    for decision, before, after in ((status, with_swan, without_swan), ("entered", without_swan, with_swan)):
+        body = {"status": decision, "reason": "Too late"}
+        await ada.call("PUT", f"{contest}/entries/{swan['id']}/decision", json=body)
+        assert await seen() == before
+        assert await results(ada, contest, "?preview=true") == after[0]
+        await ada.call("POST", f"{contest}/publish")
+        assert await seen() == after
+
+
+@pytest.mark.slow
 async def test_results_follow_consent_blocks_and_the_settings_of_accounts(node):
     ada, ben, cyd = await members(node)
     contest, swan, duck = await judged(ada, ben, cyd)
