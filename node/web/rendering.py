@@ -182,19 +182,19 @@ class Pages:
         me, path, site = values["me"], values["path"], values["site"]
         asking, cases, bare = values.get("asking", 0), values.get("cases", 0), values.get("bare", False)
         unread, admin, moderates = values.get("unread", 0), values["admin"], values["moderates"]
-        is_closed, is_public = site.sign_up == "closed", site.readers == "everyone"
+        offers_sign_up, is_public = values.get("offers_sign_up", False), site.readers == "everyone"
         if me and path.lower() == f"/@{me.username.lower()}":
             path = f"/@{_OWN_NAME}"
         elif me and (path.startswith("/@") or path.count("/") > 1):
             path = ""  # the header marks only pages at the top level
         logos = (site.logo, site.dark_logo, site.logo_only)
-        shown = (words("name"), bool(me), path, unread, asking, cases, bare, logos, is_closed, is_public)
+        shown = (words("name"), bool(me), path, unread, asking, cases, bare, logos, offers_sign_up, is_public)
         place = msgspec.msgpack.encode(("places", words.language, shown, admin, moderates))
         kept = self._headers.find(place)
         if kept is None:
             text = self.environment.get_template("places.html").render(
                 own_name=_OWN_NAME if me else "", path=path, unread=unread, asking=asking, cases=cases,
-                bare=bare, site=site, is_closed=is_closed, is_public=is_public, admin=admin,
+                bare=bare, site=site, offers_sign_up=offers_sign_up, is_public=is_public, admin=admin,
                 moderates=moderates, t=words,
             )  # fmt: skip
             kept = [Piece(part.encode()) for part in text.split(_OWN_NAME)]

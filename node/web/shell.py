@@ -19,6 +19,7 @@ from node.http.request import Request, Response, empty
 from node.runtime.caller import is_admin, is_moderator
 from node.runtime.node import ReadNode
 from node.runtime.problems import Problem, Restoring
+from node.runtime.site_settings import APPROVAL, INVITATION, OPEN, SiteView
 from node.social import people
 from node.social.people import ShortUser, Signed, UserView
 from node.social.visibility import allows_indexing
@@ -68,6 +69,7 @@ class Web:
         self.pages = pages
         pages.environment.globals["oidc"] = node.settings.oidc
         self.counts: dict[str, Callable[[Reader, Signed], int]] = {}  # that features show in the header
+        self.is_set_up: Callable[[], bool] = lambda: True  # false while the site awaits its first admin
         self.service_worker = pages.assets.service_worker(pages.href)
         urls = map(urlsplit, (node.settings.http.public_url, node.settings.http.media_url))
         # With a public URL, the addresses of photos begin with it, whatever the address of the page is.
@@ -103,6 +105,13 @@ class Web:
         scheme = "https" if self.cookies.is_secure(request) else request.scheme
         return public or f"{scheme}://{request.host}"
 
+    def offers_sign_up(self, site: SiteView) -> bool:
+        """Return whether the sign-up form opens without an invitation's link."""
+        oidc = self.node.settings.oidc
+        has_list = bool(oidc.allowed_groups or oidc.google_domains)  # it counts as an invitation
+        is_invited = site.sign_up == INVITATION and oidc.provider_only and has_list
+        return (site.sign_up in (OPEN, APPROVAL) or is_invited) and self.is_set_up()
+
     # --- pages -----------------------------------------------------------------------------------------
     def page(
         self,
@@ -127,6 +136,8 @@ class Web:
             request.by_cookie and request.path == "/" and status == 200 and self._is_suspended(request, rows)
         ):
             return self.problem(request, Problem("suspended"))  # instead of the front page for visitors
+        if values.get("me") is None:  # a node that has a problem reads no further rows
+            values.setdefault("offers_sign_up", status < 500 and self.offers_sign_up(site))
         exactness.stop_if_guessed()
         theme = request.cookies.get(THEME)
         values = {

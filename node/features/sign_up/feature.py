@@ -19,6 +19,7 @@ from node.features.sign_up.invitations import SiteInvitations
 
 def install(app: App) -> None:
     app.add(SiteInvitations(app.node), SignUps(app.node, app.node.get(Sessions)))
+    app.web.is_set_up = app.node.get(SiteInvitations).is_set_up
     app.serve(
         api.routes,
         applications_api.routes,

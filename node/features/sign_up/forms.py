@@ -101,6 +101,7 @@ def sign_up_form(
         "setup": is_setup,
         "by_provider": by_provider,
         "offers_provider": offers_provider and not by_provider and not is_first_admin,
+        "offers_sign_up": False,  # the header's link would lose the invitation, or the provider's proof
         "modes": MODES,
         "site_name": fields.get("site_name", site.name),
         "site_rules": fields.get("site_rules", site.rules),

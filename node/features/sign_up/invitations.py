@@ -9,6 +9,7 @@ from typing import Final
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from cluster.replication.waiters import Postponed
+from cluster.row_cache.exactness import exactness
 from node.features.sign_up import invitation_commands
 from node.features.sign_up.invitation_commands import SignUpInvitation
 from node.runtime.account_links import last_part
@@ -29,6 +30,7 @@ class SiteInvitations:
     def __init__(self, node: Node) -> None:
         self._database, self._signer, self._site = node.database, node.signer, node.site
         self._is_admin_first = node.settings.accounts.admin_first
+        self._is_set_up = False
 
     def first_admin_invitation(self) -> int | None:
         """Return the id of the invitation for the first admin; None if it has been used or revoked."""
@@ -87,6 +89,13 @@ class SiteInvitations:
             has_invitations = bool(invitation_commands.list_all(rows))
         # A new node serves for a moment before it has created the first admin's invitation.
         return self.first_admin_invitation() is not None or not (has_invitations or self._site.has_accounts())
+
+    def is_set_up(self) -> bool:
+        """Return the opposite of `awaits_admin`, and remember a yes, because each page for visitors asks."""
+        if not self._is_set_up and self.awaits_admin():
+            return False
+        self._is_set_up |= exactness.is_exact
+        return True
 
     async def prepare_setup(self) -> int | None:
         """Return the id of the invitation for the first admin; None if the site has been set up. A single
