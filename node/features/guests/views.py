@@ -5,6 +5,7 @@ from typing import Literal
 import msgspec
 
 from cluster.clock import now_ms
+from node.features.album_access.rows import ALBUMS
 from node.features.guests.links import LINK_PATH, token_of
 from node.features.posts.guest_consent_rows import is_given_for
 from node.features.posts.views import Renderer
@@ -12,13 +13,14 @@ from node.http.media_files import MODERATORS
 from node.runtime.node import Node, ReadNode
 from node.social import guest_links
 from node.social import media as media_rows
-from node.social.album_uses import is_album
+from node.social.album_uses import AlbumKey, is_album
 from node.social.guest_links import GuestLink
 from node.social.guest_photos import HELD, SHOWN, GuestPhoto, photos_of
 from node.social.keys import MediaKey, PostKey
 from node.social.people import rfc3339
 from node.social.records import MEDIA, POSTS, Media
-from node.social.visibility import GUESTS
+from node.social.visibility import GUESTS, find_post
+from node.web.rendering import shortened
 from storage.rows import Reader
 
 State = Literal["shown", "waiting", "held", "processing", "failed"]
@@ -49,6 +51,7 @@ class GuestLinkView(msgspec.Struct, frozen=True):
     review: bool
     works: bool  # false once it has expired, and while the post is hidden
     album_id: str | None = None
+    title: str = ""  # of the album, or the beginning of the post's caption
 
 
 def view_guest_photos(
@@ -102,16 +105,22 @@ def _state(photo: GuestPhoto, medium: Media | None) -> State:
 def own_links(node: Node, user: int, base: str) -> tuple[GuestLinkView, ...]:
     now = now_ms()
     with node.database.read() as rows:
-        links = [
-            (link, row, guest_links.find_link(rows, user, link, now) is not None, is_album(rows, row.post))
-            for link, row in guest_links.links_of(rows, user)
-        ]
-    return tuple(_view(node, base, user, *link) for link in links)
+        links = guest_links.links_of(rows, user)
+        return tuple(_view(node, rows, base, user, link, row, now) for link, row in links)
+
+
+def _title(rows: Reader, user: int, shared_id: int) -> str:
+    """Links lead only to the user's own albums and posts."""
+    if album := ALBUMS.get(rows, AlbumKey(shared_id)):
+        return album.title
+    post = find_post(rows, shared_id, user)
+    return shortened(post.caption) if post else ""
 
 
 def _view(
-    node: Node, base: str, user: int, link: int, row: GuestLink, works: bool, of_album: bool
+    node: Node, rows: Reader, base: str, user: int, link: int, row: GuestLink, now: int
 ) -> GuestLinkView:
+    of_album = is_album(rows, row.post)
     return GuestLinkView(
         id=str(link),
         url=f"{base}{LINK_PATH}/{token_of(node.signer, user, link)}",
@@ -123,5 +132,6 @@ def _view(
         may_add=row.may_add,
         may_download=row.may_download,
         review=row.reviews,
-        works=works,
+        works=guest_links.find_link(rows, user, link, now) is not None,
+        title=_title(rows, user, row.post) if row.post else "",
     )
