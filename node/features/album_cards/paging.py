@@ -49,6 +49,11 @@ class PageCards(NamedTuple):
     # Whether the site has any card. Scripts ask for cards only then, because older nodes would refuse.
     is_in_use: bool
 
+    @property
+    def has_later_posts(self) -> bool:
+        """Whether the next page goes on with posts, and not only with cards."""
+        return bool(self.cursor and not self.cursor.startswith(SEPARATOR))
+
 
 class CardPager:
     """The cards of one request. Raises Problem invalid_cursor."""

@@ -1,5 +1,5 @@
-"""What the home page shows of the feed: in the order that its reader chose, or people to follow if it is
-empty."""
+"""What the home page shows of the feed: in the order that its reader chose, and people to follow if it
+has no posts."""
 
 from collections.abc import Sequence
 from typing import Final, NamedTuple
@@ -74,7 +74,7 @@ def explained(web: Web, posts: Sequence[bytes], words: Words) -> list[Piece]:
 
 
 def people_to_follow(node: ReadNode, rows: Reader, viewer: int, newest: Sequence[int]) -> list[FoundPerson]:
-    """For somebody whose feed is empty. `newest`: authors of the newest posts."""
+    """For somebody whose feed has no posts. `newest`: authors of the newest posts."""
     if not isinstance(node, Node):
         raise ForMainProcess
     return view_people(node, rows, viewer, node.get(Explorer).suggest(rows, viewer, newest))

@@ -26,6 +26,7 @@ from node.features.comments.previews import with_first_comments
 from node.features.deletion.actions import needs_password
 from node.features.feeds.reader import Feeds
 from node.features.feeds.repost_commands import has_reposted, may_repost
+from node.features.follows import following_index
 from node.features.follows import reads as listings
 from node.features.guests.views import view_guest_photos
 from node.features.home.above_posts import FeedTop, read_feed_top, read_profile_top
@@ -92,21 +93,22 @@ def home(node: ReadNode, web: Web, request: Request, rows: Reader, newest_author
     top, stories = (above or _above_posts(node, rows, request.viewer)) if home.is_first else (None, ())
     raws = with_first_comments(node, rows, request.viewer, home.page.posts)
     cards, cursor, asks_for_cards = home.between
-    is_empty = home.is_first and not home.page.count and not cards and not cursor
-    newest = newest_authors.read(rows) if is_empty else []
+    lacks_posts = home.is_first and not home.page.count and not home.between.has_later_posts
+    is_empty = lacks_posts and not cards and not cursor
+    newest = newest_authors.read(rows) if lacks_posts else []
     words = web.words(request)
     html = node.get(PostHtml)
     posts = explained(web, raws, words) if home.is_ranked else html.posts(raws, words)
     return web.page(
-        request, "feed.html", rows=rows, keeps_frame=not is_empty,
+        request, "feed.html", rows=rows, keeps_frame=not lacks_posts,
         pieces={
             "posts": with_cards(web.pages, posts, cards, words),
             "preload": [html.preload(raw) for raw in raws[: min(1, cards[0].position) if cards else 1]],
         },
         cursor=cursor, empty=is_empty, has_cards=bool(cards), asks_for_cards=asks_for_cards,
-        top=top,
+        top=top, is_newcomer=lacks_posts and not following_index.read(rows, request.viewer),
         ranked=home.is_ranked, has_order=home.is_first and (home.is_ranked or home.page.count > 1),
-        found_people=people_to_follow(node, rows, request.viewer, newest) if is_empty else [],
+        found_people=people_to_follow(node, rows, request.viewer, newest) if lacks_posts else [],
         stories=stories,
     )  # fmt: skip
 
