@@ -1,6 +1,7 @@
 """Reading: long feeds, going back, the keyboard, no network, no scripts, and narrow screens."""
 
 import re
+import time
 
 import pytest
 from playwright.sync_api import expect
@@ -204,10 +205,15 @@ def test_server_and_scripts_render_the_same_notifications(visit, people, url):
     bob.follow(ada)
     bob.call("POST", f"/v1/posts/{post['id']}/like")
     bob.call("POST", f"/v1/posts/{post['id']}/comments", json={"text": "<i>Oh!</i>\nلا"})
+    album = f"/v1/albums/{bob.call('POST', '/v1/albums', json={'title': 'Walk'})['id']}"
+    for method in ("PUT", "DELETE"):  # the second notification is impersonal
+        bob.call(method, f"{album}/contributors/{ada.id}")
+    while not ada.call("GET", "/v1/notifications")["notifications"][0]["impersonal"]:
+        time.sleep(0.05)
     script, server = drawn(
         visit, url, ada, "notifications?grouped=true", ".happened", "notifications", "notificationView"
     )
-    assert len(server) == 3 and script == server
+    assert "#i-bell" in str(server[0]) and script == server
 
 
 @pytest.mark.release

@@ -9,7 +9,7 @@ import msgspec
 
 from node.features.live_events.event_types import EventType, View
 from node.features.notifications.groups import count_unread
-from node.features.notifications.reads import find_notified
+from node.features.notifications.reads import OF_OTHERS, find_notified
 from node.social import changes
 from node.social.people import ShortUser
 from storage.rows import Reader
@@ -22,6 +22,7 @@ class NotificationEvent(msgspec.Struct, frozen=True):
     type: str
     user: ShortUser
     post_id: str | None
+    impersonal: bool  # `user` is the reader, and has not acted
 
 
 class ReadEvent(msgspec.Struct, frozen=True):
@@ -40,7 +41,8 @@ def _notified(view: View, change: changes.Notified, viewer: int) -> Notification
     if notification is None or user is None:
         return None
     post_id = str(notification.post) if notification.post else None
-    return NotificationEvent(str(change.notification), notification.kind, user, post_id)
+    kind = notification.kind
+    return NotificationEvent(str(change.notification), kind, user, post_id, impersonal=kind not in OF_OTHERS)
 
 
 def _read(view: View, _: changes.NotificationsRead, viewer: int) -> ReadEvent:

@@ -7,7 +7,7 @@ import msgspec
 
 from cluster.clock import now_ms
 from node.features.notifications.groups import Entry, entries_page
-from node.features.notifications.reads import Kind, notifications_page, page_of
+from node.features.notifications.reads import OF_OTHERS, Kind, notifications_page, page_of
 from node.features.posts.views import Renderer
 from node.social.keys import PostKey, UserKey
 from node.social.people import ShortUser, rfc3339, short_users
@@ -24,7 +24,7 @@ class NotificationView(msgspec.Struct, frozen=True):
 
     id: str  # grows with time
     type: Kind
-    user: ShortUser  # who did it
+    user: ShortUser  # who did it; the reader, if it is impersonal
     post_id: str | None  # None for a follow
     thumbnail_url: str | None  # of the post's first photo
     text: str | None  # of a comment; the reason of a removal or another decision
@@ -34,6 +34,7 @@ class NotificationView(msgspec.Struct, frozen=True):
     others: int = 0  # in a grouped list: people besides `user`, at most 1000
     unread: bool = False  # only in a grouped list
     page: str | None = None  # the path of a page about it, besides that of its post; of a removal, to appeal
+    impersonal: bool = False  # it names nobody as having acted, so clients do not show `user`
 
 
 def find_entries(
@@ -76,6 +77,7 @@ def _views(
             others=others,
             unread=is_unread,
             page=page_of(notification.kind, notification.subject),
+            impersonal=notification.kind not in OF_OTHERS,
         )
         for notification, others, is_unread in entries
     )

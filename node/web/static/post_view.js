@@ -139,13 +139,15 @@ export function personView(user, kind) {
   return h("li", { class: "person", "data-user": user.id }, who(user, more), personButtons(user, kind));
 }
 
-export function notificationView({ id, type, user, post_id, page, thumbnail_url, text, created_at, removed, others, unread }) {
+export function notificationView({ id, type, user, post_id, page, thumbnail_url, text, created_at, removed, others, unread, impersonal }) {
   const parts = t(`did_${type}${others ? "_more" : ""}`, { name: "{name}", count: others }).split("{name}");
   const image = thumbnail_url && h("img", { src: thumbnail_url, alt: "", width: 150, height: 150, loading: "lazy", decoding: "async" });
   return h(
     "li",
     { class: unread ? "happened unread" : "happened", "data-notification": id, "data-post": post_id },
-    h("a", { href: href(`/@${user.username}`), tabindex: -1, "aria-hidden": "true" }, avatar(user)),
+    impersonal
+      ? h("span", { class: "avatar" }, icon("bell"))
+      : h("a", { href: href(`/@${user.username}`), tabindex: -1, "aria-hidden": "true" }, avatar(user)),
     h(
       "div",
       { class: "said" },

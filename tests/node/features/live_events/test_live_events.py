@@ -123,7 +123,7 @@ async def test_authors_learn_at_once_that_a_post_was_removed(autojump_clock, sit
     post = site.network.post(ann)
     await site.run(post, RemovePost(0, post, "Spam"))
     assert of_ann.names == ["post_removed", "notification"]
-    assert of_ann.events[-1][1]["type"] == "removal"
+    assert of_ann.events[-1][1]["type"] == "removal" and of_ann.events[-1][1]["impersonal"]
 
 
 async def test_a_stream_ends_with_its_session(autojump_clock, site, people):

@@ -18,6 +18,7 @@ FIELDS = {
     "subject_id",
     "others",
     "unread",
+    "impersonal",
 }
 
 
