@@ -28,7 +28,7 @@ from node.features.contests.photo_files import anonymous_outages
 from node.features.contests.requests import CONTEST_API, FOR_JUDGES, ORGANISED, JudgeQuery
 from node.features.contests.rows import ENTRIES_MAX
 from node.features.contests.score_sheets import write_results, write_score_sheet
-from node.features.contests.sheet_imports import ImportedMarks, import_marks, whole_sheet
+from node.features.contests.sheet_imports import ImportedMarks, import_marks, plan_import, whole_sheet
 from node.http.bodies import read_whole
 from node.http.problems import Body
 from node.http.request import Request, Response, render
@@ -59,6 +59,8 @@ class ScoreSheetQuery(NightQuery, frozen=True):
 
 class SheetImportQuery(JudgeQuery, frozen=True):
     judge_id: JudgeId | None = None
+    dry_run: Annotated[bool, Meta(description="Answer as usual, but save nothing")] = False
+    keep_newer: Annotated[bool, Meta(description="Replace nothing that is `unknown_to_sheet`")] = False
 
 
 class ResultsFileQuery(Body, frozen=True):
@@ -127,7 +129,12 @@ async def import_score_sheet(
 ) -> Response:
     data, judge_id = await read_whole(request, MARKS_BYTES_MAX), parse_judge_id(query.judge_id)
     access = marker_access(caller.node, request, contest_id)
-    return render(await import_marks(caller, access, data, judge_id, sheet_languages(web, request)))
+    plan = await plan_import(caller, access, data, judge_id, sheet_languages(web, request))
+    if query.keep_newer:
+        plan = plan.keeping_newer()
+    if not query.dry_run:
+        await import_marks(caller, access, plan)
+    return render(plan.result())
 
 
 @routes.add(

@@ -1,6 +1,8 @@
 """The projection of a club night, and the form that imports a score sheet."""
 
-from collections.abc import Sequence
+from base64 import b64decode, b64encode
+from collections.abc import Mapping, Sequence
+from typing import Final
 
 from cluster.partition.commands import Refused
 from node.features.contests.access import ContestAccess, require_contest
@@ -17,7 +19,13 @@ from node.features.contests.marking_requests import (
 from node.features.contests.marking_views import open_sheet
 from node.features.contests.page_parts import explain_refusal
 from node.features.contests.requests import CONTEST_PAGE, FOR_JUDGES, access_of
-from node.features.contests.sheet_imports import BadSheet, ImportedMarks, import_marks, require_presenter
+from node.features.contests.sheet_imports import (
+    BadSheet,
+    ImportedMarks,
+    import_marks,
+    plan_import,
+    require_presenter,
+)
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
@@ -27,6 +35,8 @@ from node.runtime.problems import Problem
 from node.web.file_forms import session_upload
 from node.web.shell import Web, private_page
 from storage.rows import Reader
+
+IMPORT_BYTES_MAX: Final = MARKS_BYTES_MAX * 3 // 2  # of a form: a sheet in Base64, and the other fields
 
 routes = Routes(WEB)
 
@@ -52,20 +62,13 @@ def contest_projection_page(
 
 
 def _import_page(
-    web: Web,
-    request: Request,
-    access: ContestAccess,
-    faults: Sequence[str] = (),
+    web: Web, request: Request, access: ContestAccess, judge_id: int = 0, faults: Sequence[str] = (),
     imported: ImportedMarks | None = None,
-) -> Response:
+) -> Response:  # fmt: skip
     return web.page(
-        request,
-        "contest_import.html",
-        422 if faults else 200,
-        access=access,
-        faults=faults,
-        imported=imported,
-    )
+        request, "contest_import.html", 422 if faults else 200, access=access, judge_id=judge_id,
+        faults=faults, imported=imported,
+    )  # fmt: skip
 
 
 @routes.add("GET", f"{CONTEST_PAGE}/import", "The form for a score sheet")
@@ -80,19 +83,40 @@ def contest_import_page(node: Node, web: Web, request: Request, rows: Reader, co
 
 @routes.add("POST", f"{CONTEST_PAGE}/import", "Import the marks of a score sheet")
 async def contest_import_form(caller: Caller, web: Web, request: Request, contest_id: int) -> Response:
-    access = await current_contest(caller, contest_id, organised=True)
+    access, judge_id = await current_contest(caller, contest_id, organised=True), 0
     try:
         fields, files = await session_upload(
-            web, request, request.path, "contests_sheet_import", files=["sheet"], bytes_max=MARKS_BYTES_MAX
-        )
-        judge_id, languages = parse_judge_id(fields.get("judge_id")), sheet_languages(web, request)
-        imported = await import_marks(caller, access, files.get("sheet", b""), judge_id, languages)
+            web, request, request.path, "contests_sheet_import", files=["sheet", "sent_sheet"],
+            bytes_max=IMPORT_BYTES_MAX,
+        )  # fmt: skip
+        judge_id = parse_judge_id(fields.get("judge_id"))
+        sheet = _sheet_in(files)
+        plan = await plan_import(caller, access, sheet, judge_id, sheet_languages(web, request))
+        if fields.get("do") == "keep":
+            plan = plan.keeping_newer()
+        if plan.newer_marks() and fields.get("shown") != plan.newer_digest():
+            return private_page(
+                web, request, "contest_import_question.html", access=access, plan=plan,
+                sent_sheet=b64encode(sheet).decode(),
+            )  # fmt: skip
+        await import_marks(caller, access, plan)
     except BadSheet as error:
-        return _import_page(web, request, access, error.lines)
+        return _import_page(web, request, access, judge_id, error.lines)
     except Refused as error:
-        return _import_page(web, request, access, [explain_refusal(web, request, error)])
+        return _import_page(web, request, access, judge_id, [explain_refusal(web, request, error)])
     except Problem as error:
         if error.code != "too_large":
             raise
-        return _import_page(web, request, access, [web.words(request)("contests_sheet_bad_size")])
-    return _import_page(web, request, access, imported=imported)
+        return _import_page(web, request, access, judge_id, [web.words(request)("contests_sheet_bad_size")])
+    return _import_page(web, request, access, imported=plan.result())
+
+
+def _sheet_in(files: Mapping[str, bytes]) -> bytes:
+    """Return the chosen file, or the one that a question's form has kept. Raises Problem."""
+    try:
+        sheet = files.get("sheet") or b64decode(files.get("sent_sheet", b""))
+    except ValueError:
+        raise Problem("malformed_form", "sent_sheet: want Base64") from None
+    if len(sheet) > MARKS_BYTES_MAX:
+        raise Problem("too_large", f"the sheet has more than {MARKS_BYTES_MAX} bytes")
+    return sheet

@@ -1,6 +1,7 @@
 """Writes score sheets and results as CSV, and reads score sheets as spreadsheets save them; pure.
 
 A line names its entry by number. Its title only proves that the sheet has this contest's present numbering.
+Its version is a digest of the mark and the comment at the download, so an import can tell if they are newer.
 """
 
 import re
@@ -8,6 +9,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 from unicodedata import normalize
+
+from blake3 import blake3
 
 from node.features.booking.guest_list import Form, plain, usual_form, write_guest_list
 from node.features.contests.entry_views import NamedEntry
@@ -43,6 +46,8 @@ _MARK: Final = re.compile(
     r"'?\+?(?=[\d½]|[.,]5)(\d{0,3})(?:([.,]50*|\s*½|\s+1/2)|[.,]0*)?(?:\s*/\s*(\d{1,3}))?"
 )
 _GUARD: Final = re.compile("""((?:^|[,;|])[\\s"']*)'(?=[=+@\uff1d\uff0b\uff0d\uff20-])""")  # of `plain`
+VERSION_BYTES: Final = 6
+_VERSION: Final = re.compile(f"v[0-9a-f]{{{2 * VERSION_BYTES}}}")  # spreadsheets keep it as text
 _VALUE_WORD: Final = re.compile(
     r"(jan|feb|m[aä]r|mrz|apr|ma[iy]|ju[nl]|aug|sep|o[ck]t|nov|de[cz]).{0,6}|[ap]m|[et]"
     r"|févr|avr|juin|juil|août|déc|ene|abr|ago|dic"
@@ -50,18 +55,25 @@ _VALUE_WORD: Final = re.compile(
 
 
 # --- writing -------------------------------------------------------------------------------------------
-def write_score_sheet(sheet: MarkSheet, entries: Iterable[MarkedEntry], t: Words, form: Form) -> bytes:
+def write_score_sheet(sheet: MarkSheet, entries: Sequence[MarkedEntry], t: Words, form: Form) -> bytes:
     """The sheets of a panel name their judge, so that none is imported for another one."""
     panel = sheet.access.contest.judges
     names = [judge.name for judge in panel if judge.id == sheet.marker and len(panel) > 1]
+    has_versions = any(map(version_of, entries))
     lines = [
         (str(entry.number), entry.title, entry.class_name, _decimal(entry.mark, t, form), entry.comment,
-         "x" * entry.held, *names)
+         "x" * entry.held, *names, *[version_of(entry)] * has_versions)
         for entry in entries
     ]  # fmt: skip
-    return _table(
-        ["number", "title", "class", "mark", "comment", "held", *["judge"] * len(names)], lines, t, form
-    )
+    optional = ["judge"] * len(names) + ["version"] * has_versions
+    return _table(["number", "title", "class", "mark", "comment", "held", *optional], lines, t, form)
+
+
+def version_of(entry: MarkedEntry) -> str:
+    """Return "" for an entry that has nothing to replace."""
+    if entry.mark is None and not entry.comment:
+        return ""
+    return "v" + blake3(f"{entry.id} {entry.mark} {entry.comment}".encode()).hexdigest(VERSION_BYTES)
 
 
 def write_results(entries: Iterable[NamedEntry], t: Words, form: Form) -> bytes:
@@ -142,6 +154,11 @@ def read_score_sheet(
     if not reading.changes and not reading.faults:
         reading.faults.append(SheetFault(0, "empty"))
     return reading
+
+
+def read_versions(data: bytes, language: str) -> set[str]:
+    """Return the versions in a readable sheet. Each is unique to its entry, so their places do not matter."""
+    return set(_VERSION.findall(_decode(data, language)))
 
 
 def _decode(data: bytes, language: str) -> str:

@@ -1,9 +1,12 @@
 """Imports the marks of a score sheet."""
 
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Mapping, Sequence, Set
+from typing import NamedTuple
 
 import msgspec
 import trio
+from blake3 import blake3
+from msgspec.structs import replace
 
 from node.features.checks.site_checks import SiteChecks
 from node.features.contests.access import ContestAccess
@@ -11,7 +14,7 @@ from node.features.contests.marking_actions import save_marks
 from node.features.contests.marking_commands import MarkChange, require_marker
 from node.features.contests.marking_requests import MARKS_BYTES_MAX
 from node.features.contests.marking_views import MarkedEntry, MarkSheet, marked_entries, open_sheet
-from node.features.contests.score_sheets import SheetFault, read_score_sheet
+from node.features.contests.score_sheets import SheetFault, read_score_sheet, read_versions, version_of
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -21,17 +24,52 @@ from storage.rows import Reader
 
 
 class ReplacedMark(msgspec.Struct, frozen=True):
-    """The earlier values that a sheet has overwritten, so that they can be restored if it was outdated."""
+    """The earlier values that a sheet overwrites, and the sheet's. Those that it leaves are null or empty."""
 
     number: int | None
     mark: float | None
     comment: str
+    title: str
+    new_mark: float | None
+    new_comment: str
+    unknown_to_sheet: bool  # the entry was marked after the download, or the sheet has no version for it
 
 
 class ImportedMarks(msgspec.Struct, frozen=True):
     entry_count: int
     skipped_numbers: tuple[int, ...]  # of entries that were withdrawn, dropped, disqualified or hidden
     replaced: tuple[ReplacedMark, ...]
+
+
+class SheetPlan(NamedTuple):
+    """What the import of a sheet would do."""
+
+    marker: int
+    changes: tuple[MarkChange, ...]
+    skipped_numbers: tuple[int, ...]
+    replaced: Mapping[int, ReplacedMark]  # by entry
+
+    def result(self) -> ImportedMarks:
+        return ImportedMarks(len(self.changes), self.skipped_numbers, tuple(self.replaced.values()))
+
+    def newer_marks(self) -> list[ReplacedMark]:
+        return [old for old in self.replaced.values() if old.unknown_to_sheet]
+
+    def newer_digest(self) -> str:
+        """Identify the newer marks, so that an agreement covers only those that a page has shown."""
+        return blake3(msgspec.msgpack.encode(self.newer_marks())).hexdigest()
+
+    def keeping_newer(self) -> "SheetPlan":
+        """Return the plan that leaves the newer marks and comments, and does everything else."""
+        changes = []
+        for change in self.changes:
+            if (old := self.replaced.get(change.entry)) and old.unknown_to_sheet:
+                halves = change.halves if old.mark is None else None
+                change = replace(change, halves=halves, comment=None if old.comment else change.comment)
+            if change != MarkChange(change.entry):
+                changes.append(change)
+        replaced = {entry_id: old for entry_id, old in self.replaced.items() if not old.unknown_to_sheet}
+        return self._replace(changes=tuple(changes), replaced=replaced)
 
 
 class BadSheet(Problem):
@@ -60,10 +98,10 @@ async def whole_sheet(
     return await node.database.with_rows(read)
 
 
-async def import_marks(
+async def plan_import(
     caller: Caller, access: ContestAccess, data: bytes, judge_id: int, languages: Sequence[Words]
-) -> ImportedMarks:
-    """Save all lines or none. Raises BadSheet in the first of the `languages`, and like `save_marks`."""
+) -> SheetPlan:
+    """Check a sheet. Raises BadSheet in the first of the `languages`, and Refused like `require_marker`."""
     sheet, entries = await whole_sheet(caller.node, access, judge_id)
     with caller.node.database.read() as rows:
         require_marker(rows, access, judge_id)
@@ -80,15 +118,29 @@ async def import_marks(
         faults.append(SheetFault(0, "size"))
     if faults:
         raise BadSheet(faults, languages[0])
-    await save_marks(caller, access, changes.values(), sheet.marker)
-    return ImportedMarks(len(changes), tuple(sorted(skipped)), tuple(_replaced(entries, changes.values())))
-
-
-def _replaced(entries: Iterable[MarkedEntry], changes: Iterable[MarkChange]) -> Iterator[ReplacedMark]:
+    versions = await trio.to_thread.run_sync(read_versions, data, languages[0].language)
     by_id = {int(entry.id): entry for entry in entries}
-    for change in changes:
-        entry = by_id[change.entry]
-        mark = None if change.halves is None or change.halves / 2 == entry.mark else entry.mark
-        comment = "" if change.comment in (None, entry.comment) else entry.comment
-        if mark is not None or comment:
-            yield ReplacedMark(entry.number, mark, comment)
+    replaced = {
+        change.entry: old
+        for change in changes.values()
+        if (old := _replaced(by_id[change.entry], change, versions))
+    }
+    return SheetPlan(sheet.marker, tuple(changes.values()), tuple(sorted(skipped)), replaced)
+
+
+def _replaced(entry: MarkedEntry, change: MarkChange, versions: Set[str]) -> ReplacedMark | None:
+    new_mark = None if change.halves is None else change.halves / 2
+    mark = None if new_mark in (None, entry.mark) else entry.mark
+    comment = "" if change.comment in (None, entry.comment) else entry.comment
+    if mark is None and not comment:
+        return None
+    return ReplacedMark(
+        entry.number, mark, comment, entry.title, new_mark=None if mark is None else new_mark,
+        new_comment=comment and (change.comment or ""), unknown_to_sheet=version_of(entry) not in versions,
+    )  # fmt: skip
+
+
+async def import_marks(caller: Caller, access: ContestAccess, plan: SheetPlan) -> None:
+    """Save all lines or none. Raises like `save_marks`."""
+    if plan.changes:
+        await save_marks(caller, access, plan.changes, plan.marker)

@@ -66,7 +66,7 @@ async def test_organisers_download_results_and_photos_by_author(node):
 async def test_a_sheet_is_imported_as_a_whole_or_not_at_all(node):
     ada, ben, contest, entries = await closed_contest(node)
     await forbid(node, "casino")
-    await mark(ada, contest, {entries[0]: 3}, comment="Soft")
+    await mark(ada, contest, {entries[0]: 12}, comment="Soft")
     async with Visitor(node) as browser:
         await browser.sign_in("ada")
 
@@ -77,9 +77,9 @@ async def test_a_sheet_is_imported_as_a_whole_or_not_at_all(node):
             )
             return (await browser.http.post(f"{contest[3:]}/import", files=files, data=data)).text
 
-        page = await send(b"1;12\n2;13;casino\n3;21")
+        page = await send(b"1;3\n2;13;casino\n3;21")
         assert "Line 3: The comment has a word" in page and "Line 4: “21”" in page
-        assert (await marks_of(ada, contest))[0] == (3, "Soft", False)
+        assert (await marks_of(ada, contest))[0] == (12, "Soft", False)
         await ben.call("DELETE", f"{contest}/entries/{entries[2]}")
         assert "were skipped: 3." in await send(b"1;12\n2;13;Calm\n3;14")
     assert await marks_of(ada, contest) == [(12, "Soft", False), (13, "Calm", False)]
