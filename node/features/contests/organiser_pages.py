@@ -12,12 +12,12 @@ from node.features.contests.entry_views import entries_page, placings_of, result
 from node.features.contests.fields import ContestChanges, EntryDecision, KeptEntries, NewContest
 from node.features.contests.forms import LIMITS, body_of, form_of, organiser_form
 from node.features.contests.page_parts import explain_refusal
-from node.features.contests.reads import suspended_voters, withheld_entries
+from node.features.contests.reads import organised_seasons, suspended_voters, withheld_entries
 from node.features.contests.requests import CONTEST_PAGE
 from node.features.contests.rows import AWARDS, ContestTerms
 from node.features.contests.scoring import valid_ballots
 from node.features.contests.views import summarise_contest, view_contest
-from node.features.member_groups.audience_views import group_choices
+from node.features.member_groups.audience_views import group_choices, group_fields
 from node.http.pagination import PAGE_LIMIT
 from node.http.problems import checked_id
 from node.http.request import Request, Response
@@ -42,6 +42,8 @@ routes = Routes(WEB)
 @routes.add("GET", NEW, "Organise a contest: the form")
 def new_contest_form(node: Node, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
     form = form_of(ContestTerms("", 0)) | {"season_id": request.query.get("season", "")}
+    if (audience := request.query.get("audience")) in group_choices(rows, viewer):
+        form["audience"] = audience
     if copied := request.query.get("copy"):
         model = require_contest(rows, checked_id("copy", copied), viewer, organised=True)
         form = form_of(replace(model.contest.terms, deadline_ms=0), model.season)
@@ -60,23 +62,33 @@ def _form_page(
     error: str = "",
 ) -> Response:  # fmt: skip
     with node.database.read() as rows:
-        season = access.season if access else None
-        if season_id := form.get("season_id"):
-            season = require_season(rows, checked_id("season", season_id), request.viewer, organised=True)
+        seasons = {} if access else _season_choices(rows, request.viewer, form.get("season_id", ""))
         group_id = group_of(form.get("audience", ""))
         return web.page(
             request, "contest_form.html", 422 if error else 200, rows=rows, form=form, error=error,
             limits=LIMITS, contest=access and summarise_contest(rows, access),
-            season_title=season.terms.title if season else "",
-            groups=group_choices(rows, request.viewer, str(group_id)),
+            seasons=seasons, groups=group_choices(rows, request.viewer, str(group_id)),
         )  # fmt: skip
+
+
+def _season_choices(rows: Reader, viewer: int, chosen: str) -> dict[str, tuple[str, str | None]]:
+    """Return the title and the group's name of each season that the form offers, by id. Raises Refused."""
+    seasons = organised_seasons(rows, viewer)
+    if chosen:
+        season_id = checked_id("season", chosen)
+        seasons[season_id] = require_season(rows, season_id, viewer, organised=True)
+    return {
+        str(season_id): (season.terms.title, group_fields(rows, season.audience, viewer).get("group_name"))
+        for season_id, season in seasons.items()
+    }
 
 
 @routes.add("POST", NEW, "Organise a contest", publishes=True)
 async def send_new_contest(caller: Caller, web: Web, request: Request) -> Response:
     form = await organiser_form(web, request, NEW)
     try:
-        body = body_of(NewContest, form)
+        # The form hides these fields while a season is chosen, but browsers still send them.
+        body = body_of(NewContest, form | {"classes": "", "audience": ""} if form.get("season_id") else form)
         contest_id = await actions.create_contest(caller, body.changes(), **body.placement())
     except (Refused, Problem) as error:
         return _form_page(caller.node, web, request, form, None, explain_refusal(web, request, error))

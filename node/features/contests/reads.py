@@ -93,6 +93,18 @@ def own_seasons(rows: Reader, user: int) -> dict[int, Season]:
     }
 
 
+def organised_seasons(rows: Reader, user: int) -> dict[int, Season]:
+    """Return all seasons to which the user can add a contest, newest first."""
+    keys = [SeasonKey(key.season) for key, _ in USER_SEASONS.scan(rows, user)]
+    seasons = SEASONS.get_many(rows, keys)
+    return {
+        key.season: season
+        for key in keys
+        if (season := seasons.get(key)) and season.terms.title and user in season.organisers
+        if sees_season(rows, season, user)
+    }
+
+
 def withheld_entries(rows: Reader, access: ContestAccess) -> tuple[int, ...]:
     """Return the entries that cannot compete, because moderators have hidden them or suspended their authors.
     A suspension does not cost a result that is already published."""
