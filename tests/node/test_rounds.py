@@ -43,7 +43,9 @@ BUDGETS = {
     "/api/v1/notifications": 4,
     "/groups/{section}": 5,
     "/groups/{section}/members": 3,
+    "/groups/{section}/contests": 4,
     "/contests": 5,
+    "/contests/new": 3,
     "/contests/{finished}": 5,
     "/contests/{voting}/marking": 5,
     "/contests/seasons/{season}": 5,
@@ -110,6 +112,8 @@ class Club:
 
     async def _hold_contests(self):
         organiser = self._members[-1]
+        for member in self._members[-3:]:
+            await new_contest(member, group_id=self.names["section"])
         for name, step in (("voting", "close"), ("finished", "publish")):
             contest = await new_contest(organiser, judging="members")
             for user in (self.ada, *self._members):

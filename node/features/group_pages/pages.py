@@ -1,4 +1,4 @@
-"""The list of groups, and the pages with a group's albums, events and posts."""
+"""The list of groups, and the pages with a group's albums, events, contests and posts."""
 
 from typing import Any, Final
 
@@ -8,6 +8,12 @@ from node.features.albums.views import view_albums
 from node.features.booking.coming import short_event
 from node.features.discovery.tag_posts import Place
 from node.features.group_pages import reads
+from node.features.group_pages.contest_reads import (
+    first_contests,
+    group_contests,
+    group_seasons,
+    season_titles,
+)
 from node.features.group_pages.posts import members_posts
 from node.features.member_groups.actions import maker_of
 from node.features.member_groups.commands import may_make
@@ -27,7 +33,7 @@ from storage.rows import Reader
 
 GROUP: Final = "/groups/<id:group_id>"
 PAGE_GROUPS: Final = 100
-FIRST_SHARED: Final = 6  # albums, and events, on a group's first page
+FIRST_SHARED: Final = 6  # each of albums, events, contests and seasons on a group's first page
 FIRST_POSTS: Final = 12
 routes = Routes(WEB)
 
@@ -54,7 +60,12 @@ async def group_page(caller: Caller, web: Web, request: Request, html: PostHtml,
     def shared(rows: Reader) -> dict[str, Any]:
         albums, _ = reads.group_albums(rows, group_id, viewer, None, FIRST_SHARED)
         events = reads.next_events(rows, group_id, viewer, now_ms(), FIRST_SHARED)
-        return {"albums": view_albums(node, rows, albums, viewer), "events": events}
+        seasons = group_seasons(rows, group_id, viewer)
+        contests = first_contests(rows, seasons, viewer, now_ms(), FIRST_SHARED)
+        return {
+            "albums": view_albums(node, rows, albums, viewer), "events": events, "contests": contests,
+            "seasons": season_titles(seasons)[:FIRST_SHARED],
+        }  # fmt: skip
 
     def expect(rows: Reader) -> None:
         if exactness.attempt:
@@ -66,7 +77,7 @@ async def group_page(caller: Caller, web: Web, request: Request, html: PostHtml,
     if has_posts:
         try:
             posts, last = await members_posts(node, group_id, viewer, after, FIRST_POSTS, expect)
-        except Problem as problem:  # Albums and events do not need the search index.
+        except Problem as problem:  # The other parts do not need the search index.
             if problem.code != "unavailable":
                 raise
 
@@ -100,3 +111,15 @@ def group_events_page(caller: Caller, web: Web, request: Request, rows: Reader, 
     return web.page(
         request, "group_shared.html", rows=rows, group=group, events=views, cursor=cursors.next(last)
     )
+
+
+@routes.add("GET", f"{GROUP}/contests", "The contests and seasons of a group")
+def group_contests_page(caller: Caller, web: Web, request: Request, rows: Reader, group_id: int) -> Response:
+    group = view_group(rows, caller, (group_id, require_group(rows, group_id)))
+    cursors, after = list_of(caller.node, request, f"group contests/{group_id}", int)
+    seasons = group_seasons(rows, group_id, caller.user)
+    contests, last = group_contests(rows, seasons, caller.user, after, PAGE_LIMIT)
+    return web.page(
+        request, "group_shared.html", rows=rows, group=group, contests=contests,
+        seasons=[] if after else season_titles(seasons), cursor=cursors.next(last),
+    )  # fmt: skip

@@ -1,0 +1,78 @@
+"""Finds the seasons and contests of a group that a viewer may see; pure."""
+
+from collections.abc import Mapping, Sequence
+from heapq import nlargest
+
+from node.features.contests.access import ContestAccess, sees_season
+from node.features.contests.rows import (
+    CONTESTS,
+    CURRENT_CONTESTS,
+    SEASONS,
+    SITE,
+    ContestKey,
+    CurrentContestKey,
+    Season,
+    SeasonKey,
+)
+from node.features.contests.views import ContestSummary, summarise_contest
+from node.features.member_groups.rows import GROUP_SEASONS, is_member
+from storage.rows import Reader
+
+
+def group_seasons(rows: Reader, group_id: int, viewer: int) -> dict[int, Season]:
+    """Return the seasons for a member, newest first, with those of single contests. All are read, so that
+    hidden ones take no place on a page."""
+    if not is_member(rows, group_id, viewer):
+        return {}
+    keys = [SeasonKey(key.season) for key, _ in GROUP_SEASONS.scan(rows, group_id)]
+    seasons = SEASONS.get_many(rows, keys)
+    # All have the same audience, so only their organisers decide.
+    samples = {season.organisers: season for season in seasons.values()}
+    visible = {organisers for organisers, season in samples.items() if sees_season(rows, season, viewer)}
+    return {key.season: seasons[key] for key in keys if key in seasons and seasons[key].organisers in visible}
+
+
+def season_titles(seasons: Mapping[int, Season]) -> list[tuple[int, str]]:
+    return [(season_id, season.terms.title) for season_id, season in seasons.items() if season.terms.title]
+
+
+def group_contests(
+    rows: Reader, seasons: Mapping[int, Season], viewer: int, after: int | None, limit: int
+) -> tuple[list[ContestSummary], int | None]:
+    """Return a page of the seasons' contests, newest first, and where the next one begins."""
+    newest = nlargest(limit + 1, (key for key in _contest_ids(seasons) if not after or key < after))
+    page = [summarise_contest(rows, access) for access in _contests(rows, seasons, viewer, newest[:limit])]
+    return page, newest[limit - 1] if newest[limit:] else None
+
+
+def first_contests(
+    rows: Reader, seasons: Mapping[int, Season], viewer: int, now_ms: int, limit: int
+) -> list[ContestSummary]:
+    """Return the running contests by their deadlines, and then the newest others."""
+    contest_ids = _contest_ids(seasons)
+    if not contest_ids:
+        return []
+    scan = CURRENT_CONTESTS.scan(rows, SITE, beyond=CurrentContestKey(SITE, now_ms, 0))
+    current = contest_ids & {key.contest for key, _ in scan}
+
+    def place(access: ContestAccess) -> tuple[int, int]:
+        is_running = access.id in current and access.contest.state != "published"
+        return (0, access.contest.terms.deadline_ms) if is_running else (1, -access.id)
+
+    candidates = _contests(rows, seasons, viewer, sorted({*current, *nlargest(limit, contest_ids)}))
+    return [summarise_contest(rows, access) for access in sorted(candidates, key=place)[:limit]]
+
+
+def _contest_ids(seasons: Mapping[int, Season]) -> set[int]:
+    return {contest_id for season in seasons.values() for contest_id in season.contests}
+
+
+def _contests(
+    rows: Reader, seasons: Mapping[int, Season], viewer: int, contest_ids: Sequence[int]
+) -> list[ContestAccess]:
+    contests = CONTESTS.get_many(rows, [ContestKey(contest_id) for contest_id in contest_ids])
+    return [
+        ContestAccess(contest_id, contest, seasons[contest.season], viewer)
+        for contest_id in contest_ids
+        if (contest := contests.get(ContestKey(contest_id)))
+    ]
