@@ -12,6 +12,8 @@ INSTALL = { test -x $(BIN)/uv || $(PIP) uv; } 2> /dev/null && $(BIN)/uv pip inst
 	--compile-bytecode --constraint requirements.lock --editable '.[$(1)]' 2> /dev/null || $(PIP) --editable '.[$(1)]'
 EXTRAS := video,jxl
 LOWEST := .venv-lowest
+NEWEST := .venv-newest
+PYTHON_NEWEST := 3.14
 # Programs for the proofs, from Debian (program:package) and conda-forge, and the folder of the latter. package.json lists those from npm.
 TEST_PACKAGES := kcat:kcat pebble:pebble mkfs.btrfs:btrfs-progs exiftool:libimage-exiftool-perl curl:curl npm:npm \
 	systemd-sysusers:systemd redis-server:redis-server nginx:nginx-light pg_ctlcluster:postgresql nghttp:nghttp2-client
@@ -40,7 +42,7 @@ SUDO   := $(if $(filter 0,$(shell id -u)),,sudo)
 # A second node on this machine needs an admin listener of its own: a free port, which the commands find by its data.
 ADMIN_PORT := $(if $(filter-out 8000,$(PORT)),--admin 127.0.0.1:0)
 
-.PHONY: help install run demo check check-tests test test-slow test-release test-programs conda-programs npm-programs proofs proofs-real proofs-simulated test-lowest test-web test-web-needs test-web-programs screenshots reference figures lint lint-scripts bench bench-needs simulate fuzz chaos clean
+.PHONY: help install run demo check check-tests test test-slow test-release test-programs conda-programs npm-programs proofs proofs-real proofs-simulated test-lowest test-newest test-web test-web-needs test-web-programs screenshots reference figures lint lint-scripts bench bench-needs simulate fuzz chaos clean
 help:
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1	/p' $(MAKEFILE_LIST) | expand -t 20
 
@@ -94,13 +96,14 @@ test-slow: $(STAMP)  ## the tests that take half a second or more each, most of 
 	$(KEEP_MEMORY) $(call PYTEST,2 * $$(nproc)) $(call MARKED,(slow or release) and not proof)
 
 # Each part takes at most half an hour on two slow cores.
-RELEASE_PARTS := slow simulated proofs benchmarks web
+RELEASE_PARTS := slow simulated proofs benchmarks web python
 PART_slow       := test-slow
 PART_simulated  := proofs-simulated PROOFS=small
 PART_proofs     := proofs-real PROOFS=small WITHIN=--ignore=tests/bench
 PART_benchmarks := proofs-real PROOFS=small WITHIN=tests/bench
 PART_web        := test-web
-test-release: $(STAMP)  ## the tests that .ci/run leaves out; PART=slow, simulated, proofs, benchmarks or web for one part
+PART_python     := test-newest
+test-release: $(STAMP)  ## the tests that .ci/run leaves out; PART=slow, simulated, proofs, benchmarks, web or python for one part
 	$(if $(value ONLY),$(error ONLY=… needs the target of its test: test-slow, proofs-real, proofs-simulated or test-web))
 	$(BIN)/python -m tests.landing.stages $(foreach part,$(or $(PART),$(RELEASE_PARTS)),\
 		'make $(or $(PART_$(part)),$(error PART is one of $(RELEASE_PARTS), not $(part))) SET=release')
@@ -142,6 +145,12 @@ test-lowest: ## the quick tests with the lowest versions that setup.cfg allows
 	@$(PYTHON) -m tests.lowest > $(LOWEST)/pins.txt
 	@$(LOWEST)/bin/pip install --quiet --disable-pip-version-check --constraint $(LOWEST)/pins.txt --editable '.[dev]'
 	$(LOWEST)/bin/python -m pytest -m 'not proof' $(QUICK)
+
+# conda-forge builds for old kernels, so its Python also lacks some names that others have.
+test-newest: ## the quick tests with the newest supported Python, from conda-forge
+	@test -x $(NEWEST)/base/bin/python$(PYTHON_NEWEST) || { rm -rf $(NEWEST) && micromamba create --yes --quiet \
+		--prefix $(CURDIR)/$(NEWEST)/base --override-channels --channel conda-forge python=$(PYTHON_NEWEST); }
+	@$(MAKE) --no-print-directory test VENV=$(NEWEST) PYTHON=$(NEWEST)/base/bin/python
 
 test-web-needs: $(STAMP) test-web-programs
 	@$(PIP) --editable '.[web]'
@@ -185,4 +194,4 @@ chaos: $(STAMP) conda-programs  ## five nodes as processes, killed, frozen and c
 	$(WITH_PROGRAMS) $(BIN)/python -m tests.chaos --minutes $(or $(MINUTES),30) $(CHAOS)
 
 clean:  ## remove the environment, not the data
-	rm -rf $(VENV) $(LOWEST) $(PROGRAMS) node_modules tsconfig.json build *.egg-info .test-data
+	rm -rf $(VENV) $(LOWEST) $(NEWEST) $(PROGRAMS) node_modules tsconfig.json build *.egg-info .test-data

@@ -59,6 +59,7 @@ def stages_in(text):
 
 
 LANDING = stages_in((ROOT / ".ci" / "run").read_text())
+NEWEST_PYTHON = "test-newest SET=release"
 
 
 def test_every_commit_gets_all_checks():
@@ -83,7 +84,15 @@ def runs_of(stages, file, marks):
 @pytest.mark.parametrize("folder", ["node", "bench", "cluster/simulation", "browser"])
 def test_each_test_runs_once_and_the_marker_release_decides_in_which_set(folder):
     release, file = stages_in(commands("test-release")), f"tests/{folder}/test_new.py"
+    release.remove(NEWEST_PYTHON)  # it repeats the quick tests
     for marks in ([], ["slow"], ["proof"], ["slow", "proof"]):
         assert (runs_of(LANDING, file, marks), runs_of(release, file, marks)) == (1, 0)
         marks.append("release")
         assert (runs_of(LANDING, file, marks), runs_of(release, file, marks)) == (0, 1)
+
+
+def test_the_release_set_has_the_quick_tests_with_the_newest_python_that_is_allowed():
+    first_refused = int(re.search(r"python_requires = .*<3\.(\d+)", (ROOT / "setup.cfg").read_text())[1])
+    assert f"python=3.{first_refused - 1};" in commands(NEWEST_PYTHON)
+    assert ".venv-newest/bin/python -m pytest" in commands(NEWEST_PYTHON)
+    assert runs_of([NEWEST_PYTHON], "tests/node/test_new.py", []) == 1

@@ -39,7 +39,7 @@ def test_additional_fields_of_a_newer_node_are_ignored():
         msgspec.msgpack.encode([250]),
         msgspec.msgpack.encode([3, "text"]),
         b"\x93\x14\xa1\xff\xa0",  # a text that is not UTF-8
-        pytest.param(b"\x93\x03\x90" + b"\x91" * 30_000 + b"\x00", id="a deeply nested further field"),
+        pytest.param(b"\x93\x03\x90" + b"\x91" * 10**6 + b"\x00", id="a deeply nested further field"),
     ],
 )
 @pytest.mark.parametrize("decode", [messages.decode_request, messages.decode_response, messages.decode_frame])

@@ -279,7 +279,7 @@ async def test_files_outside_the_page_cache_are_read_by_a_thread(tmp_path):
     path = tmp_path / "blob"
     path.write_bytes(DATA)
     with FileIO(path) as file:
-        assert in_page_cache(file.fileno(), 0, len(DATA))
+        assert in_page_cache(file.fileno(), 0, len(DATA)) == hasattr(os, "RWF_NOWAIT")
         os.fsync(file.fileno())
         os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
         # true on file systems in memory, which never drop pages
@@ -298,7 +298,7 @@ async def test_files_outside_the_page_cache_are_read_by_a_thread(tmp_path):
                 await send_file(ours_, b"", answer, 5.0, 65_536)
     assert got == DATA
     with FileIO(path) as file:
-        assert was_cached or in_page_cache(file.fileno(), 0, len(DATA))
+        assert was_cached or in_page_cache(file.fileno(), 0, len(DATA)) == hasattr(os, "RWF_NOWAIT")
 
 
 async def test_errors_of_the_client_and_of_the_disk_are_distinguished(tmp_path):

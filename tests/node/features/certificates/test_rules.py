@@ -106,6 +106,7 @@ def test_wrong_settings_say_what_is_allowed(flags, words):
 
 
 def test_no_test_can_reach_a_real_ca():
-    texts = {path.name: path.read_text() for path in (ROOT / "tests").rglob("*.py")}
-    with_domain = {name: text for name, text in texts.items() if re.search(r"acme\.domain|--domain", text)}
+    texts = {path: path.read_text() for path in (ROOT / "tests").rglob("*.py")}
+    domain = re.compile(r'acme\.domain|--domain(?!", "none")')
+    with_domain = {name: text for name, text in texts.items() if domain.search(text)}
     assert [name for name, text in with_domain.items() if not re.search("pebble|directory_url", text)] == []

@@ -98,7 +98,7 @@ async def test_a_stream_that_cannot_begin_is_closed(tmp_path, protocol):
             await stream.send_all(b"GET /events HTTP/1.1\r\nHost: x\r\n\r\n")
             assert (await read_all(stream)).endswith(b"\r\n\r\n")
             await until(lambda: running.server.statistics().failed_total)
-            running.server._failed = 0
+            running.server._errors.count = 0
 
 
 async def test_a_reset_while_the_source_waits_for_rows_ends_the_stream(tmp_path, monkeypatch):
