@@ -267,7 +267,8 @@ class Plan:
         self.skipped += answer.skipped
         self.people += answer.people
         self.settings += [settings for settings in answer.settings if settings not in self.settings]
-        self.changes |= {change.source_id: change.choices for change in answer.changes}
+        for change in answer.changes:
+            self.changes.setdefault(change.source_id, {}).update(change.choices)
         self.collections += answer.collections
         theirs, mine = answer.profile, self.profile
         if theirs is not None:

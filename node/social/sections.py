@@ -15,6 +15,7 @@ shows only what the API shows to the person.
 from collections.abc import Callable, Iterator
 from typing import Any, Final, NamedTuple
 
+from node.social.entry_photos import EntryTexts
 from node.social.people import usernames
 from node.social.visibility import account_access
 from storage.rows import Reader, Table
@@ -22,6 +23,8 @@ from storage.rows import Reader, Table
 Collect = Callable[[Reader, int], Iterator[Any]]
 EXPORTED: Final[list[Table[Any, Any]]] = []
 EXCLUDED: Final[dict[Table[Any, Any], str]] = {}
+# Each takes an author and one of their posts, and returns the texts with which a feature shows it, if any.
+POST_TEXTS: Final[list[Callable[[Reader, int, int], EntryTexts | None]]] = []
 
 
 class Section(NamedTuple):

@@ -16,6 +16,7 @@ from node.features.album_access.rows import (
 )
 from node.features.albums.card_commands import CARDS, SITE_CARDS
 from node.features.albums.reads import file_name, shown_order
+from node.social import grids
 from node.social.album_uses import ALBUM_USES, AlbumKey
 from node.social.audiences import NAMES, without_group
 from node.social.entry_photos import ENTERED_POSTS
@@ -25,15 +26,19 @@ from storage.rows import Reader
 
 @section("albums", ALBUMS, ALBUM_ORDERS, ALBUM_PHOTOS, USER_ALBUMS, own=True)
 def albums(rows: Reader, user: int) -> Iterator[Any]:
-    """The albums that the user owns or was invited to. The files of their own photos are with their posts."""
-    for key, _ in USER_ALBUMS.scan(rows, user):
-        album = ALBUMS.get(rows, AlbumKey(key.album))
+    """The albums that the user owns or was invited to, and with only their own photos, the others that they
+    added to, such as those of groups. The files of their own photos are with their posts."""
+    whole = dict.fromkeys(key.album for key, _ in USER_ALBUMS.scan(rows, user))
+    own_media = _own_media(rows, user)
+    for album_id in whole | dict.fromkeys(own_media):
+        album = ALBUMS.get(rows, AlbumKey(album_id))
         if album is None or not (album.owner == user or may_see(rows, album, user)):
             continue
-        listed = key.album, album
-        photos = [
-            photo for media in shown_order(rows, listed) if (photo := find_shown(rows, listed, media, user))
-        ]
+        listed = album_id, album
+        order = shown_order(rows, listed)
+        if album_id not in whole:
+            order = [media for media in order if media in own_media[album_id]]
+        photos = [photo for media in order if (photo := find_shown(rows, listed, media, user))]
         yield {
             "title": album.title,
             "text": album.text,
@@ -51,12 +56,21 @@ def albums(rows: Reader, user: int) -> Iterator[Any]:
                     "number": photo.post.media.index(photo.medium),  # among the media of its post, from 0
                     "cover": photo.medium.media == album.cover,
                     "name": file_name(photo, user),
-                    "full_size": has_full_size(rows, key.album, photo.photo),
+                    "full_size": has_full_size(rows, album_id, photo.photo),
                     "guest": photo.photo.more.guest if photo.photo.more else None,
                 }
                 for photo in photos
             ],
         }
+
+
+def _own_media(rows: Reader, user: int) -> dict[int, set[int]]:
+    """Return the user's media in each album that has some."""
+    by_album: dict[int, set[int]] = {}
+    for _, post_id in grids.places(rows, user, grids.TOP, own=True):
+        for use, _ in ALBUM_USES.scan(rows, post_id):
+            by_album.setdefault(use.album, set()).add(use.media)
+    return by_album
 
 
 exclude("indexes of albums", SITE_ALBUMS, EVENT_ALBUMS, ALBUM_USES, CARDS, SITE_CARDS)

@@ -10,6 +10,8 @@ from typing import Final, NamedTuple
 import msgspec
 from blake3 import blake3
 
+from node.features.album_access.rows import ALBUMS, may_see
+from node.features.albums.reads import upload_details
 from node.features.messages.reads import kept_messages
 from node.features.posts import views as post_views
 from node.features.posts.choices import ALL_RIGHTS_RESERVED
@@ -20,6 +22,7 @@ from node.features.posts.switch_rows import switches_of
 from node.features.posts.warning_rows import split_caption
 from node.images.probe import HEIC, JXL, RAW_TYPES, TIFF_RAW_TYPES
 from node.social import grids, guest_photos
+from node.social.album_uses import ALBUM_USES, AlbumKey
 from node.social.audiences import COMMENT_AUDIENCES, NAMES, AudienceName, audience_of
 from node.social.grids import Place
 from node.social.held_uploads import is_held_upload
@@ -40,6 +43,7 @@ from node.social.records import (
     Post,
     User,
 )
+from node.social.sections import POST_TEXTS
 from node.social.story_rows import every_story
 from node.social.validation import IMPORT_MARK_BYTES
 from node.social.visibility import NOBODY, is_closed, is_gone, is_members_only, may_federate
@@ -77,6 +81,7 @@ class ArchivedMedium(msgspec.Struct, frozen=True):
     edit: PhotoEdit | None = None  # what others saw of `file`, which is the whole original
     accepted: bool | None = None  # of a guest's photo: all readers of the post see it. Null in older archives
     facts: PhotoFacts | None = None  # of a post's photo, in place of those in `file`. Null in older archives
+    name: str = ""  # of the file, if it was uploaded to an album
 
 
 class ArchivedComment(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -121,6 +126,9 @@ class ArchivedPost(msgspec.Struct, frozen=True):
     federates: bool = True  # False: the account kept away from other servers
     account_members_only: bool = False  # versions that do not know this make the account private instead
     all_show_facts: tuple[str, ...] = ()  # in place of `show_facts`, if that leaves some out
+    title: str = ""  # this and the next: of an entry in a contest
+    description: str = ""
+    albums: tuple[str, ...] = ()  # the titles of the albums that have its photos, and that the author sees
 
 
 class PostsDocument(msgspec.Struct, frozen=True):
@@ -229,9 +237,11 @@ def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, lis
         medium = get_medium(rows, post.author, entry.media)
         if medium is not None:
             file = archived_medium(entry.media, medium, entry.alt, files)
-            media.append(msgspec.structs.replace(file, facts=_facts(medium)))
+            name = upload.name if (upload := upload_details(rows, post_id, entry.media)) else ""
+            media.append(msgspec.structs.replace(file, facts=_facts(medium), name=name))
             guarded.update(typed_facts_of(medium))
     newest_comments = list(islice(comments_of(rows, post_id, post.author), COMMENTS_MAX))
+    texts = next(filter(None, (find(rows, post.author, post_id) for find in POST_TEXTS)), None)
     archived = ArchivedPost(
         key=key_of(post_id, post),
         id=str(post_id),
@@ -263,8 +273,17 @@ def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, lis
         private=author is None or is_closed(author),
         federates=may_federate(author),
         account_members_only=author is not None and is_members_only(author),
+        title=texts.title if texts else "",
+        description=texts.description if texts else "",
+        albums=_album_titles(rows, post_id, post.author),
     )
     return archived, files
+
+
+def _album_titles(rows: Reader, post_id: int, author: int) -> tuple[str, ...]:
+    keys = dict.fromkeys(AlbumKey(use.album) for use, _ in ALBUM_USES.scan(rows, post_id))
+    albums = ALBUMS.get_many(rows, list(keys)).values()
+    return tuple(album.title for album in albums if album.owner == author or may_see(rows, album, author))
 
 
 def _facts(medium: Media) -> PhotoFacts | None:

@@ -70,12 +70,15 @@ class ArchivePages:
 
 def _post(t: Words, post: ArchivedPost, top: str) -> Iterator[str]:
     yield f'<article id="p{post.id}">\n'
+    if post.title:
+        yield f'<h2 dir="auto">{escape(post.title)}</h2>\n'
     for medium in (*post.media, *post.guest_photos):
         yield from _medium(medium, top)
-    if post.caption:
-        yield f'<p class="text" dir="auto">{escape(post.caption)}</p>\n'
+    for text in filter(None, (post.caption, post.description)):
+        yield f'<p class="text" dir="auto">{escape(text)}</p>\n'
     when = post.date or (post.published_at or post.created_at)[:10]
-    facts = [when, post.location, t("draft") if post.draft else "", t("likes", count=post.like_count)]
+    facts = [when, post.location, *post.albums, *(medium.name for medium in post.media)]
+    facts += [t("draft") if post.draft else "", t("likes", count=post.like_count)]
     yield f'<p class="meta" dir="auto">{escape(" · ".join(filter(None, facts)))}</p>\n'
     if post.comments:
         yield '<ul class="comments">\n'

@@ -17,8 +17,9 @@ from node.features.contests.rows import (
     published_placings,
 )
 from node.features.contests.scoring import score_of
+from node.social.entry_photos import EntryTexts, entered_in
 from node.social.people import rfc3339
-from node.social.sections import exclude, link, section
+from node.social.sections import POST_TEXTS, exclude, link, section
 from storage.rows import Reader
 
 
@@ -78,6 +79,17 @@ def entries(rows: Reader, user: int) -> Iterator[Any]:
                 "score": line and float(score_of(contest.terms.judging, line.halves, line.marks)),
                 "comments": list(comments.values()),
             }
+
+
+def entry_texts(rows: Reader, author: int, post_id: int) -> EntryTexts | None:
+    if contest_id := entered_in(rows, post_id):
+        for entry in own_entries(rows, contest_id, author).values():
+            if entry.photo.post == post_id:
+                return EntryTexts(entry.title, entry.description)
+    return None
+
+
+POST_TEXTS.append(entry_texts)
 
 
 @section("contest_votes", tables.BALLOTS, own=True)

@@ -178,8 +178,9 @@ def _command(node: Node, viewer: int, post: ImportedPost) -> ImportPost:
     audiences = tuple(audience_given(comment.audience) or EVERYONE for comment in post.comments)
     if any(audiences) or facts:
         node.database.require_level(Level.VERSION_1_1)
+    caption = post.caption or post.choices.caption
     return ImportPost(
-        viewer, bytes.fromhex(post.key), at_ms, post.caption, post.location, hashtags(post.caption), files,
+        viewer, bytes.fromhex(post.key), at_ms, caption, post.location, hashtags(caption), files,
         post.sensitive, choices, None, details, comments,
         post.unpublished, caption_sizes(node, viewer, post.files), post.choices.comments_off,
         post.choices.reposts_off, edits, audiences if any(audiences) else (), tuple(facts.items()),

@@ -115,10 +115,13 @@ def plan_import(
     if chosen == "me":  # nothing is shown, so the account may stay public
         settings = [replace(entry, private=False) for entry in settings]
         collections = _hidden(collections)
+    changes = [entry for entry in entries if isinstance(entry, PlannedChange)]
+    if node.database.level < Level.VERSION_1_3:  # older nodes would refuse the post
+        changes = [change for change in changes if not change.choices.caption]
     plan = ImportPlan(
         posts, skipped, here, replace(profile, settings=NO_SETTINGS) if profile else None,
         tuple(entry for entry in dict.fromkeys(settings) if entry != NO_SETTINGS),
-        tuple(entry for entry in entries if isinstance(entry, PlannedChange)), tuple(collections),
+        tuple(changes), tuple(collections),
         bool(document.privacy_of) and any(map(STATES_PRIVACY[READERS[document]], items)),
     )  # fmt: skip
     return plan if chosen else _without_privacy(plan, path)

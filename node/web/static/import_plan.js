@@ -176,7 +176,7 @@ function add(plan, { posts = [], skipped, people = [], collections = [], setting
   plan.people.push(...people);
   plan.collections.push(...collections);
   for (const chosen of settings) plan.settings.add(JSON.stringify(chosen));
-  for (const { source_id, choices } of changes) plan.changes.set(source_id, choices);
+  for (const { source_id, choices } of changes) plan.changes.set(source_id, { ...plan.changes.get(source_id), ...choices });
   for (const [name, value] of Object.entries(profile ?? {})) plan.profile[name] ||= value;
 }
 

@@ -88,6 +88,7 @@ READERS: Final[dict[Document, Read]] = {
     Document(r"(^|/)data/muted\.json$", LIST): heliograph.mutes,
     Document(r"(^|/)data/hashtags\.json$", LIST): heliograph.hashtags,
     Document(r"(^|/)data/post_switches\.json$", LIST): heliograph.switches,
+    Document(r"(^|/)data/contest_entries\.json$", LIST): heliograph.entries,
     Document(r"(^|/)data/pinned\.json$", LIST): heliograph.pins,
     Document(r"(^|/)data/albums\.json$", LIST): heliograph.albums,
     Document(r"(^|/)data/highlights\.json$", LIST): heliograph.highlights,

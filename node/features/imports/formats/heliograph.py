@@ -39,6 +39,7 @@ from node.features.imports.formats.planned import (
     settings,
 )
 from node.features.imports.formats.quotes import own_comments
+from node.features.posts.commands import CAPTION_MAX
 from node.social.audiences import AudienceName
 from node.social.records import PhotoEdit
 from node.social.validation import IMPORT_MARK_BYTES
@@ -60,6 +61,12 @@ class _Switches(msgspec.Struct):
     post: str
     comments_off: bool = False
     reposts_off: bool = False
+
+
+class _Entry(msgspec.Struct):
+    post: str
+    title: str = ""
+    description: str = ""
 
 
 class _Listed(msgspec.Struct):
@@ -99,7 +106,8 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
             yield SkippedItem("", UNREADABLE)
             continue
         files = tuple(_files(archived.media))
-        name = name_of(archived.caption, list(files))
+        caption = archived.caption or _entry_caption(archived)
+        name = name_of(caption, list(files))
         if not files:
             yield SkippedItem(name, NO_MEDIA)
             continue
@@ -113,7 +121,7 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
             name=name,
             created_at=archived.published_at or archived.created_at,
             files=files,
-            caption=archived.caption,
+            caption=caption,
             location=archived.location,
             date=archived.date,
             license=archived.license,
@@ -147,6 +155,11 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
             unguarded=unguarded,
             needs_privacy_of="" if has_flag(item, "private") else SOURCE,
         )
+
+
+def _entry_caption(entry: ArchivedPost | _Entry) -> str:
+    """The contest stays behind, so the photo keeps the texts of its entry as a caption."""
+    return "\n\n".join(filter(None, (entry.title, entry.description)))[:CAPTION_MAX]
 
 
 def _files(media: Iterable[ArchivedMedium]) -> Iterator[PlannedFile]:
@@ -239,6 +252,13 @@ def switches(_document: str, items: list[Any]) -> Iterator[Planned]:
         if chosen := convert(item, _Switches):
             choices = PostChoices(comments_off=chosen.comments_off, reposts_off=chosen.reposts_off)
             yield PlannedChange(_source_id(chosen.post), choices)
+
+
+def entries(_document: str, items: list[Any]) -> Iterator[Planned]:
+    """Older archives have the texts of entries only here."""
+    for item in items:
+        if entry := convert(item, _Entry):
+            yield PlannedChange(_source_id(entry.post), PostChoices(caption=_entry_caption(entry)))
 
 
 def pins(_document: str, items: list[Any]) -> Iterator[Planned]:

@@ -90,6 +90,7 @@ class PostChoices(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
     federates: bool = True  # False: it is local-only unless the account has opted out
     has_facts: bool = False  # it shows the `facts` of its files, or none if the client does not send them
     members_only: bool = False  # it becomes a draft unless the account is for members only
+    caption: Annotated[str, Meta(max_length=CAPTION_MAX)] = ""  # if the post has none. Only from level 13 on
 
 
 NO_CHOICES: Final = PostChoices()
