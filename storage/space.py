@@ -224,6 +224,7 @@ class ReserveFile:
         self._path = path
         self._size = size
         self._is_checked = False
+        self.exceeds_quota = False  # the last attempt to allocate it met a quota of the operating system
 
     @property
     def held(self) -> bool:
@@ -270,11 +271,14 @@ class ReserveFile:
     def allocate(self, margin_bytes: int = 0) -> bool:
         """Allocate the file, if there is space for it and `margin_bytes` more. Returns whether there was."""
         self._is_checked = True
-        return _allocate(self._path, self._size, margin_bytes)
+        error = _allocate(self._path, self._size, margin_bytes)
+        self.exceeds_quota = error == errno.EDQUOT
+        return not error
 
 
-def _allocate(path: Path, size: int, margin_bytes: int) -> bool:
-    """Make a file that occupies `size` bytes of disk, if there is space for that and the margin."""
+def _allocate(path: Path, size: int, margin_bytes: int) -> int:
+    """Make a file that occupies `size` bytes of disk, if there is space for that and the margin. Returns 0,
+    or the error that says which space is lacking."""
     try:
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
@@ -288,8 +292,8 @@ def _allocate(path: Path, size: int, margin_bytes: int) -> bool:
         path.unlink(missing_ok=True)
         if not is_no_space(error):
             raise
-        return False
-    return True
+        return error.errno or errno.ENOSPC
+    return 0
 
 
 def _is_allocated(path: Path, size: int) -> bool:

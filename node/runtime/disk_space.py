@@ -3,13 +3,14 @@
 When a limit is reached, commands that add data are rejected before they enter the log; reads and deletes
 continue. The limits are the quota, the reserve of free disk space, the disk's inodes and the map size of the
 shards. A limit that cannot be measured, such as a disk quota of the operating system, is detected when a
-write fails. A reserve file keeps space for the journal and for LMDB commits, even if something else fills the
-disk.
+write fails, or the reserve file does not fit. That file keeps space for the journal and for LMDB commits,
+even if something else fills the disk.
 
 In a cluster, a node without space also transfers its leaderships (`node.membership.rebalancer`). It takes
 none back until it has had space for LEAD_DELAY_S, so that leaderships do not move back and forth.
 """
 
+import errno
 import math
 import time
 from collections.abc import Callable
@@ -26,6 +27,7 @@ from storage.shard import ShardStatistics
 from storage.space import (
     ALLOCATE_MARGIN_BYTES,
     INODES,
+    NO_SPACE,
     RESERVE_FILE_BYTES,
     WARN_SHARE,
     DiskSpace,
@@ -68,6 +70,7 @@ class DiskSpaceMonitor:
         self._usage = usage
         size = min(RESERVE_FILE_BYTES, settings.reserve_bytes)
         self._reserve = ReserveFile(directory.reserve, size) if size else None
+        self._remedy = f"; writes resume when {mib(size + ALLOCATE_MARGIN_BYTES)} are free" if size else ""
         self._limits = SpaceLimits(settings.quota_bytes or None, settings.reserve_bytes)
         self._failure = ""  # why a write failed for lack of space; empty once there is space again
         self._failed_at = 0.0
@@ -126,6 +129,8 @@ class DiskSpaceMonitor:
         if self._reserve is not None:
             if not self._failure:
                 self._reserve.update(free)
+                if self._reserve.exceeds_quota:  # as after a restart; photos would take the reserve's place
+                    self._failure, self._failed_at = NO_SPACE[errno.EDQUOT], time.monotonic()
             free = self._reserve.available(free)
         limits = limits_of(self.used_bytes, self.disk, free, self._limits)
         spare = [limit.left - limit.warn_below for limit in limits if limit.name != INODES]
@@ -133,7 +138,7 @@ class DiskSpaceMonitor:
         limits += _map_limits(usage.shards)
         before, verdict = self.verdict, assess(self.verdict, limits)
         if self._failure and not isinstance(verdict, Full):
-            verdict = Full(self._failure)
+            verdict = Full(self._failure + self._remedy)
         self.verdict = verdict
         if isinstance(verdict, Full):
             self._full_at = time.monotonic()

@@ -23,6 +23,17 @@ pytestmark = pytest.mark.proof
 
 DELETE_TIMEOUT_S = 60.0
 POSTS_MAX = 2000
+IN_QUOTA = (f"storage.reserve_bytes={64 * MIB}", "storage.segment_bytes=8388608")
+
+
+def limit_subvolume(disk):
+    """Make the folder `own`, with a quota."""
+    for command in (
+        ["subvolume", "create", disk / "own"],
+        ["quota", "enable", disk],
+        ["qgroup", "limit", str(250 * MIB), disk / "own"],
+    ):
+        subprocess.run(["btrfs", *command], check=True, capture_output=True)
 
 
 async def post_until_full(person):
@@ -48,7 +59,7 @@ async def deleting_makes_room(person):
         while (answer := await person.ask("DELETE", f"/v1/posts/{post['id']}")).status_code == 507:
             assert time.monotonic() < deadline, answer.text
             await trio.sleep(0.2)
-        assert answer.status_code == 204, answer.text
+        assert answer.status_code in (204, 404), answer.text  # 404: a restart took the first answer
     while True:
         operation = person.post(None)
         answer = await person.ask(operation.method, operation.path, **operation.request)
@@ -67,11 +78,12 @@ async def fill_and_delete(node, limit, before=None):
         await clients.sign_up()
         if before is not None:
             await before(ada)
+        earlier = node.words().count("storage_full")
         assert await post_until_full(ada) > 5
-        while (said := node.said("storage_full")) is None:  # the node checks once per second
+        while node.words().count("storage_full") == earlier:  # the node checks once per second
             await trio.sleep(0.1)
-            await post_until_full(ada)  # a restart after SIGBUS releases the reserve
-        assert limit in said["reason"], said
+            await post_until_full(ada)
+        assert limit in node.said("storage_full")["reason"]
         await deleting_makes_room(ada)
 
     await clients.connected(node.url, use)
@@ -89,15 +101,9 @@ async def test_a_quota_of_the_operating_system_has_the_effect_of_a_full_disk(tmp
     """If a quota group has no page left, btrfs answers a write to LMDB's mapped lock file with SIGBUS. The
     node then has to come back by itself, although the quota is still used up."""
     with btrfs(tmp_path, 768 * MIB) as disk:
-        for command in (
-            ["subvolume", "create", disk / "own"],
-            ["quota", "enable", disk],
-            ["qgroup", "limit", str(250 * MIB), disk / "own"],
-        ):
-            subprocess.run(["btrfs", *command], check=True, capture_output=True)
-        flags = (f"storage.reserve_bytes={64 * MIB}", "storage.segment_bytes=8388608")
+        limit_subvolume(disk)
         address = ("--http", f"127.0.0.1:{free_port()}")
-        with NodeProcess(disk / "own" / "node", *flags, words=address, log=tmp_path / "node.log") as node:
+        with NodeProcess(disk / "own" / "node", *IN_QUOTA, words=address, log=tmp_path / "node.log") as node:
 
             async def another_program_fills_it(person):
                 ask = person.ask
@@ -120,8 +126,26 @@ async def test_a_quota_of_the_operating_system_has_the_effect_of_a_full_disk(tmp
                 node.process.send_signal(signal.SIGCONT)
                 await person.get(f"/v1/users/{person.id}/photos")
                 (disk / "own" / "ballast").unlink()
+                await deleting_makes_room(person)  # there is nothing to delete, so it only waits
 
             await fill_and_delete(node, "EDQUOT", another_program_fills_it)
+
+
+@pytest.mark.release
+async def test_photos_do_not_take_the_place_of_a_reserve_that_a_quota_has_no_room_for(tmp_path):
+    """A node that restarts at its quota is in this state. The disk's free space does not show it."""
+    with btrfs(tmp_path, 768 * MIB) as disk:
+        limit_subvolume(disk)
+        (disk / "own" / "ballast").write_bytes(Random(1).randbytes(200 * MIB))
+        with NodeProcess(disk / "own" / "node", *IN_QUOTA, log=tmp_path / "node.log") as node:
+            assert node.metric("heliograph_storage_full") == 1
+            reason = node.said("storage_full")["reason"]
+            assert "EDQUOT" in reason and "128 MiB" in reason
+            (disk / "own" / "ballast").unlink()
+            with trio.fail_after(DELETE_TIMEOUT_S):
+                while node.metric("heliograph_storage_full"):
+                    await trio.sleep(0.2)
+            assert (disk / "own" / "node" / "reserve").stat().st_size == 64 * MIB
 
 
 def test_a_start_releases_the_reserve_if_a_quota_leaves_too_little_for_the_journal(tmp_path):
