@@ -68,12 +68,16 @@ class Codec(Generic[T]):
         self.version = version
         self._type = type_
         self._upgrades = dict(upgrades or {})
-        self._encode: Callable[[Any], bytes] = _encode if keeps_long_head else encode_stored
+        self._encode: Callable[[Any], bytes] = _encode
+        self._shortens_heads = not keeps_long_head
         self._decode = msgspec.msgpack.Decoder(type_).decode
         self._version_byte = bytes((version,))
 
     def encode(self, key: bytes, value: T) -> bytes:
-        body = self._version_byte + self._encode(value)
+        body = self._encode(value)
+        if self._shortens_heads and _LONG_MAP_HEAD in body:  # as `encode_stored` does, without a call
+            body = _encode(_decode_untyped(body))
+        body = self._version_byte + body
         return crc32(body, crc32(key)).to_bytes(4, "big") + body
 
     def decode(self, key: bytes, data: bytes) -> T:
@@ -152,5 +156,6 @@ class FixedCodec(Codec[T]):
                 raise msgspec.DecodeError(f"{len(body)} bytes instead of {fields.size}")
             return type_(*fields.unpack(body))
 
+        self._shortens_heads = False  # its bytes are not msgpack
         self._encode = lambda value: fields.pack(*msgspec.structs.astuple(value))
         self._decode = decode

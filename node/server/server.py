@@ -319,23 +319,22 @@ class Server:
                 self._accepted += is_new
                 give = self._give_copy if self._others is not None else None
                 connection = Connection(self._serving, client, first, turn, give=give)
-                await self._run(connection)
+                self._open.add(connection)
+                await connection.run()
             finally:
-                if connection is None:  # otherwise it owns the turn and the socket
-                    self._end_turn(turn)
-                    client.close()
                 if peer:
                     self._limiter.leave(peer)
+                if connection is not None:
+                    self._forget(connection)
+                else:  # a connection would have owned both
+                    self._end_turn(turn)
+                    client.close()
 
-    async def _run(self, connection: Connection) -> None:
-        self._open.add(connection)
-        try:
-            await connection.run()
-        finally:
-            self._open.remove(connection)
-            if connection.reason:
-                self._cut += 1
-                log.debug("a connection was cut", reason=connection.reason)
+    def _forget(self, connection: Connection) -> None:
+        self._open.remove(connection)
+        if connection.reason:
+            self._cut += 1
+            log.debug("a connection was cut", reason=connection.reason)
 
     async def _run_relayed(self, connection: Connection) -> None:
         with self._errors.contained():

@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from node.features.backup_schedule.commands import SCHEDULES, Schedule
-from storage.records import Codec, GrownCodec, RecordDamaged, RecordTooNew, encode_stored
+from storage.records import Codec, FixedCodec, GrownCodec, RecordDamaged, RecordTooNew, encode_stored
 from tests.storage.declared import TABLES, table_examples
 from tests.storage.freeze import frozen_records
 
@@ -178,7 +178,12 @@ PLAIN_VALUES = st.recursive(
 @given(PLAIN_VALUES)
 def test_the_bytes_of_a_long_head_in_other_values_change_nothing(value):
     record = (0xDE00, b"\xde\x00\x01", value)
-    assert encode_stored(record) == msgspec.msgpack.encode(record)
+    assert encode_stored(record) == Codec(tuple).encode(KEY, record)[5:] == msgspec.msgpack.encode(record)
+
+
+def test_fields_of_fixed_size_may_look_like_a_long_head():
+    record = msgspec.defstruct("Fixed", [("number", int)])
+    assert FixedCodec(record, "I").encode(KEY, record(0xDE000100))[5:] == b"\xde\x00\x01\x00"
 
 
 def test_the_backup_schedule_keeps_the_long_head_with_which_it_was_released():
