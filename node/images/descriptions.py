@@ -212,7 +212,8 @@ def _iim_texts(block: bytes, known: Collection[str]) -> dict[int, list[str]]:
 def credit_properties(data: bytes, kind: MediaType) -> str:
     """Return creator, copyright and credit line as properties for `xmp.write`; empty if all are unknown.
 
-    Credits are read again whenever files are made, so a wider search would add names to published photos."""
+    Credits are read again whenever files are made, so a search in further places or fields would add
+    names to published photos."""
     description, credit_line = _read(standard_metadata(data, kind))
     parts = (
         ("creator", "Seq", "", description.creator),
