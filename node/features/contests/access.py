@@ -7,6 +7,8 @@ Otherwise, a voter could block somebody and watch which entry disappears.
 from collections.abc import Mapping
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.contests.rows import (
@@ -141,7 +143,8 @@ def shown_entries(
 ) -> dict[int, ShownEntry]:
     """Return those of the entries that the viewer may see, in the given order."""
     if access.contest.state == "published":  # the organisers' later decisions count once they are published
-        competing = {line.entry for line in published_placings(rows, access.id)}
+        placed = {line.entry for line in published_placings(rows, access.id)}
+        competing = {key for key, entry in entries.items() if key in placed and entry.is_listed}
     else:
         competing = {entry_id for entry_id, entry in entries.items() if entry.status == "entered"}
     entries = {key: entry for key, entry in entries.items() if _is_addressed(access, entry, key in competing)}
@@ -162,6 +165,13 @@ def shown_entries(
             is_sensitive = bool(post.more and post.more.sensitive)
             shown[entry_id] = ShownEntry(entry, is_sensitive, not post.published, is_gone(post))
     return shown
+
+
+def as_announced(entry: ContestEntry, *, is_placed: bool) -> ContestEntry:
+    """Return an entry for its author, who is told of a disqualification at once, but that it was dropped only
+    when it leaves the published results."""
+    is_pending = is_placed and entry.awaits_correction and entry.status == "dropped"
+    return replace(entry, status="entered", reason="") if is_pending else entry
 
 
 def active_people(rows: Reader, users: set[int]) -> set[int]:

@@ -44,6 +44,7 @@ from node.features.contests.rows import (
 )
 from node.features.contests.season_commands import class_named, note_participant, use_class
 from node.social.entry_photos import EntryPhotoGone
+from node.social.feature_levels import Level
 from node.social.media import check_text
 from node.social.published_texts import Published, Unreviewed
 from node.social.state_machine import encode
@@ -276,6 +277,8 @@ def decide_entry(apply: Apply, command: DecideEntry) -> None:
             text = f"{entry.title}: {command.reason}"
             notify(apply, entry.author, "contest_disqualified", by=0, subject=access.id, text=text)
     if command.status is not None:
+        if apply.level >= Level.VERSION_1_3 and access.contest.state == "published":
+            entry = replace(entry, awaits_correction=entry.is_listed and command.status != "entered")
         entry = replace(
             entry, status=command.status, reason="" if command.status == "entered" else command.reason
         )

@@ -8,7 +8,13 @@ import msgspec
 from msgspec.structs import asdict, replace
 
 from cluster.partition.commands import Refused
-from node.features.contests.access import ContestAccess, ShownEntry, require_contest, shown_entries
+from node.features.contests.access import (
+    ContestAccess,
+    ShownEntry,
+    as_announced,
+    require_contest,
+    shown_entries,
+)
 from node.features.contests.judge_links import judge_token
 from node.features.contests.reads import withheld_entries
 from node.features.contests.rows import (
@@ -140,7 +146,7 @@ def named_entries(
                 award=line.award if line else None,
                 score=None if score is None else rounded(score),
                 mark_count=line.marks if line else None,
-                details=_details(rows, access, entry_id, shown[entry_id]) if is_inside else None,
+                details=_details(rows, access, entry_id, shown[entry_id], line) if is_inside else None,
             )
         )
     return views
@@ -150,8 +156,11 @@ def rounded(score: Fraction) -> float:
     return round(float(score), SCORE_DIGITS)
 
 
-def _details(rows: Reader, access: ContestAccess, entry_id: int, shown: ShownEntry) -> EntryDetails:
-    entry, judges = shown.entry, access.contest.judges
+def _details(
+    rows: Reader, access: ContestAccess, entry_id: int, shown: ShownEntry, line: Placing | None
+) -> EntryDetails:
+    entry = shown.entry if access.is_organiser else as_announced(shown.entry, is_placed=line is not None)
+    judges = access.contest.judges
     has_comments = judges and (access.is_organiser or access.contest.state == "published")
     comments = comments_on(rows, access.id, entry_id) if has_comments else {}
     entry_ids = (*own_entry_ids(rows, access.id, entry.author), entry_id)  # a guess may lack the row

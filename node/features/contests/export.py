@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from node.features.contests import rows as tables
-from node.features.contests.access import ContestAccess, sees_season
+from node.features.contests.access import ContestAccess, as_announced, sees_season
 from node.features.contests.rows import (
     ParticipantKey,
     Season,
@@ -64,8 +64,9 @@ def seasons(rows: Reader, user: int) -> Iterator[Any]:
 def entries(rows: Reader, user: int) -> Iterator[Any]:
     for access in _contests(rows, user):
         contest, placings = access.contest, {line.entry: line for line in published_placings(rows, access.id)}
-        for entry_id, entry in own_entries(rows, access.id, user).items():
+        for entry_id, stored in own_entries(rows, access.id, user).items():
             line = placings.get(entry_id)
+            entry = as_announced(stored, is_placed=line is not None)
             comments = comments_on(rows, access.id, entry_id) if contest.state == "published" else {}
             yield {
                 "contest": _theme(rows, access),

@@ -209,6 +209,14 @@ class ContestEntry(msgspec.Struct, frozen=True, omit_defaults=True):
     status: EntryStatus = "entered"
     reason: str = ""  # for the status
     award: Award | None = None  # None: the score decides
+    # It was dropped or disqualified after the results, which keep it until they are corrected. Only from
+    # level 13 on; earlier decisions hid it at once.
+    awaits_correction: bool = False
+
+    @property
+    def is_listed(self) -> bool:
+        """Whether published results that have it may show it."""
+        return self.status == "entered" or self.awaits_correction
 
 
 class Ballot(msgspec.Struct, frozen=True, omit_defaults=True):

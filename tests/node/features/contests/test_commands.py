@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from node.features.contests import rows as tables
-from node.features.contests.access import require_season
+from node.features.contests.access import require_contest, require_season, shown_entries
 from node.features.contests.commands import ChangeContest, CloseContest, CloseDueContests, CreateContest
 from node.features.contests.deletion_commands import DeleteContest, DeleteSeason
 from node.features.contests.entry_commands import (
@@ -32,6 +32,7 @@ from node.features.contests.rows import (
 from node.features.contests.scoring import competing_entries
 from node.features.contests.season_commands import AssignClass, ChangeSeason, CreateSeason
 from node.features.deletion.commands import DeleteAccount
+from node.social.feature_levels import Level
 from node.social.stored_notifications import STORED_NOTIFICATIONS
 from storage.rows import Table
 from tests.node.features.contests.machine import Show
@@ -157,6 +158,17 @@ def test_the_judge_decides_ties_and_commendations(network, ann, bob, chosen, awa
         show.do(DecideEntry, entries[index], award=award)
     given = show.judge(dict(zip(entries, (20, 20, 19, 18), strict=True)))
     assert [given[entry] for entry in entries] == awards.split()
+
+
+@pytest.mark.parametrize(("level", "is_shown"), [(Level.VERSION_1_2, False), (Level.VERSION_1_3, True)])
+def test_an_entry_that_a_disqualification_has_hidden_stays_hidden(network, ann, bob, cat, level, is_shown):
+    show = Show(network, ann)
+    entry = show.enter(bob)
+    show.judge({entry: 20})
+    for network.level in (level, Level.VERSION_1_3):
+        show.do(DecideEntry, entry, status="disqualified", reason="Too late")
+    access = require_contest(network.rows, show.id, cat)
+    assert bool(shown_entries(network.rows, access, all_entries(network.rows, show.id))) == is_shown
 
 
 def test_a_removed_judge_leaves_no_marks_and_a_revoked_one_does(network, ann, bob):

@@ -79,6 +79,8 @@ async def test_a_decision_changes_results_and_league_together_when_it_is_publish
         body = {"status": decision, "reason": "Too late"}
         await ada.call("PUT", f"{contest}/entries/{swan['id']}/decision", json=body)
         assert await seen() == before
+        own = (await ben.call("GET", f"{contest}/entries/{swan['id']}"))["details"]["status"]
+        assert own == ("entered" if decision == "dropped" else decision)
         assert await results(ada, contest, "?preview=true") == after[0]
         await ada.call("POST", f"{contest}/publish")
         assert await seen() == after
