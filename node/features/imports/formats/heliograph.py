@@ -106,7 +106,7 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
             yield SkippedItem("", UNREADABLE)
             continue
         files = tuple(_files(archived.media))
-        caption = archived.caption or _entry_caption(archived)
+        caption = _entry_caption(archived, archived.caption) if archived.title else archived.caption
         name = name_of(caption, list(files))
         if not files:
             yield SkippedItem(name, NO_MEDIA)
@@ -157,9 +157,9 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
         )
 
 
-def _entry_caption(entry: ArchivedPost | _Entry) -> str:
+def _entry_caption(entry: ArchivedPost | _Entry, caption: str = "") -> str:
     """The contest stays behind, so the photo keeps the texts of its entry as a caption."""
-    return "\n\n".join(filter(None, (entry.title, entry.description)))[:CAPTION_MAX]
+    return "\n\n".join(filter(None, (caption, entry.title, entry.description)))[:CAPTION_MAX]
 
 
 def _files(media: Iterable[ArchivedMedium]) -> Iterator[PlannedFile]:
@@ -267,10 +267,14 @@ def pins(_document: str, items: list[Any]) -> Iterator[Planned]:
 
 
 def albums(_document: str, items: list[Any]) -> Iterator[Planned]:
-    """Yield the person's own albums, with their own photos. The oldest comes first, unlike in archives."""
+    """Yield the person's own albums, with their own photos, and for each album of others a private one with
+    what they uploaded to it. The oldest comes first, unlike in archives."""
     older = defaultdict[str, list[set[tuple[str, int]]]](list)  # the photos of the albums with a title
     for item in reversed(items):
         album = convert(item, _Album)
+        if album is not None and album.audience is None:  # only one's own uploads have names there
+            uploads = [photo for photo in album.photos if photo.name]
+            album = _Album(album.title, uploads, uploads[0].by, audience="me") if uploads else None
         if album is None or album.audience is None:
             continue
         seen, photos = Counter[str](), list[CollectedPost]()

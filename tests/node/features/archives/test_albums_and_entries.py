@@ -10,7 +10,7 @@ from node.social.feature_levels import Level
 from tests.node.features.albums.test_uploads import new_album, send
 from tests.node.features.contests.clubs import enter, new_contest
 from tests.node.features.imports.test_api import planned
-from tests.node.features.imports.test_moves import at_terminal, typed
+from tests.node.features.imports.test_moves import at_terminal, processed, typed
 from tests.node.features.member_groups.groups import new_group
 from tests.node.node_fixture import running
 
@@ -42,6 +42,15 @@ async def test_uploads_to_albums_of_others_have_their_names_and_the_titles_that_
         "Fair": ["IMG_3.jpg"],
     }
     assert b"Trip &lt;7a&gt; \xc2\xb7 IMG_&lt;2&gt;.jpg" in files["index.html"]
+
+    cyd = await node.sign_up("cyd")
+    await typed(await at_terminal(cyd, tmp_path / "cyd"), "import", tmp_path / "member" / "archive.zip")
+    await processed(cyd)
+    imported = json.loads((await archive_of(cyd, tmp_path / "cyd"))["data/albums.json"])
+    assert {(one["title"], one["audience"], one["photos"][0]["name"]) for one in imported} == {
+        ("Trip <7a>", "me", "IMG_<2>.jpg"),
+        ("Fair", "me", "IMG_3.jpg"),
+    }
 
     await ada.call("DELETE", f"{group.path}/members/{ben.id}")
     files = await archive_of(ben, tmp_path / "left")
