@@ -4,6 +4,7 @@ It is one group, a list of groups, or a map. A group is a name, or an object suc
 or SCIM's `{value, display}`. The caller checks the texts.
 """
 
+import re
 from collections.abc import Iterator
 from typing import Any, Final, Literal
 
@@ -11,6 +12,9 @@ from node.runtime.settings import Oidc
 
 NAME_FIELDS: Final = ("act", "name", "displayName", "display_name", "display", "path")
 ID_FIELDS: Final = ("id", "uuid", "gid", "value")
+UNIQUE_FIELDS: Final = ("act", "gid", "path")  # unlike display names, no two groups share these
+# A UUID, or a number: PHP writes a list with gaps as a map.
+_ID: Final = re.compile(r"\d+|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
 
 Label = tuple[Literal["name", "id"], str]
 
@@ -29,10 +33,11 @@ def labels(key: str | None, group: Any, settings: Oidc) -> Iterator[Label]:
     if isinstance(group, dict):
         names, ids = _names(group), _ids(group)
     else:
-        # PHP writes a list with gaps as a map with numbers as keys. Other maps have the names as keys.
-        names, ids = [group] if isinstance(group, str) and (key is None or key.isdecimal()) else [], []
+        # The keys of a map are the names, unless they look like ids.
+        names = [group] if isinstance(group, str) and (key is None or _ID.fullmatch(key)) else []
+        ids = [str(group)] if key is None and type(group) is int else []
     if key is not None:
-        yield "id" if names and (key in ids or key.isdecimal()) else "name", key
+        yield "id" if names and (key in ids or _ID.fullmatch(key)) else "name", key
     yield from (("name", name) for name in names if not _is_disguised(name, group, settings))
     yield from (("id", group_id) for group_id in ids)
 
@@ -46,9 +51,10 @@ def _ids(group: dict[str, Any]) -> list[str]:
 
 
 def _is_disguised(name: str, group: Any, settings: Oidc) -> bool:
-    """IServ's account names (`act`) are unique and in lower case. A group must not get another's role by
-    taking that group's account name as its display name."""
-    if not isinstance(group, dict) or group.get("act", name) == name or not name.islower():
+    """A group must not get another's role by taking that group's unique name as its display name. IServ's
+    unique names (`act`) are in lower case, so its other display names can give a role."""
+    unique = [group[field] for field in UNIQUE_FIELDS if field in group] if isinstance(group, dict) else []
+    if not unique or name in unique or ("act" in group and not name.islower()):
         return False
     with_role = (*settings.admin_groups, *settings.moderator_groups)
     return name.removeprefix("/") in (entry.removeprefix("/") for entry in with_role)

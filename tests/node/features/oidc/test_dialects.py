@@ -17,6 +17,7 @@ from tests.node.features.oidc.test_check import findings
 from tests.node.features.oidc.test_provider import fake as fake
 from tests.node.features.oidc.test_provider import refused, sign_in, start
 
+UUID = "0b6f3c1e-7a52-4d0c-9f11-5c2e8d4a6b70"
 CLASS = {"id": "7f3c", "act": "klasse.7a", "name": "Klasse 7a"}
 
 
@@ -72,6 +73,8 @@ async def test_redirects_are_limited(fake, client):
         (CLASS, ("klasse.7a", "Klasse 7a"), ("7f3c",)),
         ([{"id": "ROLE_TEACHER", "displayName": "Lehrer"}], ("Lehrer",), ("ROLE_TEACHER",)),
         ([{"value": 12, "display": "Choir"}], ("Choir",), ("12",)),
+        ([12, True], (), ("12",)),
+        ({UUID: "Choir"}, ("Choir",), (UUID,)),
         ({"0": "it", "2": "7a"}, ("it", "7a"), ("0", "2")),
         ({"it": {"1234": "school.example"}, "7a": "office"}, ("it", "7a"), ()),
         ([{"name": ["it"], "id": True, "act": "\0", "owner": "it"}, [CLASS], None], (), ()),
@@ -88,11 +91,15 @@ def test_an_id_matches_no_prefix():
     assert local_names(settings, person.groups, person.group_ids) == {"Choir", "Klasse 7a"}
 
 
-def test_a_display_name_cannot_pass_for_the_account_name_of_admins():
-    settings = Oidc(admin_groups=("admins",))
-    for act, role in (("chess", "user"), ("admins", "admin")):
-        person = read_person({"sub": "ann", "groups": [{"act": act, "name": "admins"}]}, {}, settings)
-        assert role_of(settings, person.groups) == role
+@pytest.mark.parametrize(
+    ("field", "own", "other"),
+    [("act", "admins", "chess"), ("gid", "admins", "chess"), ("path", "/admins", "/pupils/admins")],
+)
+def test_a_display_name_cannot_pass_for_the_unique_name_of_admins(field, own, other):
+    settings = Oidc(admin_groups=(own,))
+    for unique, role in ((other, "user"), (own, "admin")):
+        person = read_person({"sub": "ann", "groups": [{field: unique, "name": "admins"}]}, {}, settings)
+        assert role_of(settings, [*person.groups, *person.group_ids]) == role
 
 
 @pytest.mark.slow
