@@ -68,8 +68,8 @@ _PASSING_STATUS: Final = re.compile(r"4\..*|5\.(1\.(7|8|90)|2\.(2|12[12]|252)|3\
 _WRONG_RECIPIENT_STATUS: Final = re.compile(r"5\.1\.([1236]|10)")
 # Providers give their limits almost any status, such as Microsoft's 5.2.0, or none. So the words decide.
 _LIMIT_WORDS: Final = re.compile(
-    r"quota|(?<![a-z])(rate)?limit|exceed|throttl|too (many|fast|often)|per (minute|hour|day)|hourly|daily"
-    r"|try (again )?later|unusual|outboundspam|continue sending"
+    r"quota|(?<!\bde)limit|exceed|throttl|too (many|fast|often)|per (minute|hour|day)|hourly|daily"
+    r"|try (again )?later|unusual|outboundspam|continue sending|maximum number|credits|temporar"
     r"|sending (\w+ ){0,3}(paused|suspended|disabled)",
     re.I,
 )
