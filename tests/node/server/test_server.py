@@ -251,7 +251,6 @@ async def test_connections_are_counted_and_limited():
         await get_ok(running)
 
 
-@pytest.mark.slow
 async def test_a_python_without_the_name_of_a_socket_option_serves_connections(monkeypatch):
     monkeypatch.delattr(socket, "TCP_NOTSENT_LOWAT", raising=False)
     async with running_server(make_app()) as running:
@@ -277,6 +276,7 @@ async def test_an_error_in_any_step_of_a_connection_ends_only_that_one(monkeypat
         await get_ok(running)
 
 
+@pytest.mark.slow
 async def test_slow_headers_and_idle_connections_are_closed(idle_clock):
     async with running_server(make_app(), header_s=0.3, idle_s=0.6) as running:
         stream = await running.connect()
