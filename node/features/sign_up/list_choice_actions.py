@@ -43,8 +43,14 @@ from storage.rows import Reader
 
 Hiding = Literal["", "set", "lock"]
 
-# What stands between the groups of a cell. "5/6" and "7a/b" are one class each.
-SEVERAL_GROUPS: Final = re.compile(r"[,;|]|(?<=[^\W\d]{3}) ?/ ?(?=[^\W\d]{3})")
+# What stands between the groups of a cell. "5/6", "7a/b", "CM1/CM2" and "2025/26" are one group each.
+SEVERAL_GROUPS: Final = re.compile(
+    r"""[,;|]
+    | (?: (?<=LLL) | (?<=\dL) ) \ ?/\ ? (?= LLL | \d+L )  # between words and classes such as 7a
+    | (?<=LLL) \ ?/\ ? (?=L+\d) | (?<=L\d) \ ?/\ ? (?=LLL)  # between a word and a class such as Q1
+    """.replace("L", r"[^\W\d]"),
+    re.VERBOSE,
+)
 CELL_GROUPS_MAX: Final = 20  # that a cell is split into; one with more has other text
 
 
@@ -237,7 +243,8 @@ def _avoid_second_account(rows: Reader, plan: Planned, listed_users: set[int]) -
         or (is_only_a_name(plan.person.identity) and imported_account_commands.find(rows, user))
         for user in unlisted.values()
     )
-    return replace(plan, username="" if is_probable else plan.username, namesake=", ".join(unlisted))
+    namesake = ", ".join(unlisted) if plan.username else plan.namesake
+    return replace(plan, username="" if is_probable else plan.username, namesake=namesake)
 
 
 def _by_group(people: list[Planned]) -> dict[str, tuple[str, list[Planned]]]:

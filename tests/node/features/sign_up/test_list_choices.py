@@ -294,3 +294,14 @@ async def test_level_11_imports_nothing_with_these_choices(tmp_path, monkeypatch
         assert "upgraded" in page.text
         assert "upgraded" in (await send(node, create=True, group_column="Klasse"))["detail"]
         assert {person["state"] for person in (await send(node, create=True))["people"]} == {"new"}
+
+
+@pytest.mark.slow
+async def test_a_slash_divides_words_and_classes_but_not_numbers(node):
+    whole = ["1/2", "7a/b", "CM1/CM2", "Chor 2025/26"]
+    cells = ["7a/Chor", "Chor/7a", "7a / 7b", "Q1/Chor", *whole]
+    text = "ID;Name;Klasse\n" + "".join(f"{at};Anna Alt;{cell}\n" for at, cell in enumerate(cells))
+    report = await send(node, text, group_column="Klasse")
+    assert [name for name, *_ in groups(report)] == whole and codes(report) == ["several_groups"] * 4
+    report = await send(node, text, group_column="Klasse", split_groups=True)
+    assert [name for name, *_ in groups(report)] == ["7a", "Chor", "7b", "Q1", *whole]
