@@ -7,6 +7,7 @@ Commands are sent a few at a time, so that others notice nothing of 2,000 new ac
 
 import unicodedata
 from collections import Counter
+from collections.abc import Sequence
 from itertools import islice
 from typing import Final
 
@@ -32,6 +33,7 @@ from node.features.sign_up.imported_account_commands import (
 from node.features.sign_up.lists.reading import (
     PeopleList,
     Person,
+    has_own_key,
     is_only_a_name,
     name_identities,
     read_people,
@@ -65,6 +67,7 @@ class Planned(msgspec.Struct, frozen=True):
     is_doubtful: bool = False  # only a name connects the person to `user`
     members_only: AdminStep | None = None
     candidates: dict[str, int] = {}  # the accounts that an admin can confirm, by their usernames
+    account_name: str = ""  # the display name of `user`
 
 
 async def read_list(data: bytes, group_column: str) -> PeopleList:
@@ -75,18 +78,55 @@ async def read_list(data: bytes, group_column: str) -> PeopleList:
 async def plan_accounts(node: Node, listed: PeopleList) -> list[Planned]:
     """Find the account of each person, or a free username."""
     await node.database.require_current(*range(node.partitions))
+    planned = await _plan_others(node, listed.people, {})
+    if listed.earlier_people:
+        found = await _find_by_both_readings(node, listed, planned)
+        settled = found | {plan.person.line: plan for plan in await _plan_others(node, listed.people, found)}
+        planned = [settled[person.line] for person in listed.people]
+    return await _with_namesakes(node, planned, {plan.user for plan in planned})
+
+
+async def _plan_others(node: Node, persons: Sequence[Person], found: dict[int, Planned]) -> list[Planned]:
+    """Plan the people whose lines are not in `found`."""
     planned: list[Planned] = []
-    taken = {folded(listed_person.username) for listed_person in listed.people if listed_person.username}
-    matched_users: set[int] = set()  # accounts of people in the list
-    remaining = iter(listed.people)
+    taken = {folded(person.username) for person in persons if person.username}
+    matched_users = {plan.user for plan in found.values()}  # accounts of people in the list
+    remaining = (person for person in persons if person.line not in found)
     while batch := list(islice(remaining, PLANNED_AT_ONCE)):
         with node.database.read() as rows:
             for person in batch:
-                planned.append(_plan_by_any_name(node, rows, person, taken, matched_users))
+                planned.append(_plan_one(node, rows, person, taken, matched_users))
                 taken.add(folded(planned[-1].username))
                 matched_users.add(planned[-1].user)
         await trio.lowlevel.checkpoint()
-    return await _with_namesakes(node, planned, matched_users)
+    return planned
+
+
+async def _find_by_both_readings(
+    node: Node, listed: PeopleList, planned: list[Planned]
+) -> dict[int, Planned]:
+    """Return by line the plans that make no account: those of `planned` that have one, and those whose
+    account version 1.2 made of the same line, with another name, username or identity."""
+    persons = {person.line: person for person in listed.people}
+    earlier = [person for person in listed.earlier_people if person.line in persons]
+    # "MARTIN Paul" now reads as "PAUL Martin" did. The name of the account shows whose it is.
+    earlier_names = {person.display_name for person in earlier}
+    found = {
+        plan.person.line: plan
+        for plan in planned
+        if plan.user
+        and (plan.account_name == plan.person.display_name or plan.account_name not in earlier_names)
+    }
+    owners: dict[tuple[str, str], str] = {}  # usernames, by the earlier identity and the present name
+    for plan in await _plan_others(node, earlier, found):
+        person = persons[plan.person.line]
+        key = plan.person.identity, person.display_name.casefold()
+        if plan.user:
+            found[person.line] = msgspec.structs.replace(plan, person=person)
+            owners[key] = plan.username
+        elif key in owners and not has_own_key(person):  # probably a further line of that person
+            found[person.line] = Planned(person, "", NEW, b"", namesake=owners[key])
+    return found
 
 
 async def _with_namesakes(node: Node, planned: list[Planned], matched_users: set[int]) -> list[Planned]:
@@ -107,7 +147,7 @@ async def _with_namesakes(node: Node, planned: list[Planned], matched_users: set
         accounts = plan.candidates | ({} if names_account else by_name[_compared(plan.person.display_name)])
         candidates = {name: user for name, user in sorted(accounts.items()) if user not in certain_users}
         unlisted = (name for name, user in candidates.items() if user not in matched_users)
-        namesake = plan.namesake or next(unlisted, "") if plan.username and not plan.user else ""
+        namesake = plan.namesake or (next(unlisted, "") if plan.username and not plan.user else "")
         noted[at] = msgspec.structs.replace(plan, namesake=namesake, candidates=candidates)
     return noted
 
@@ -118,18 +158,6 @@ def _compared(name: str) -> str:
     return " ".join(
         sorted("".join(letter for letter in letters if not unicodedata.combining(letter)).split())
     )
-
-
-def _plan_by_any_name(
-    node: Node, rows: Reader, person: Person, taken: set[str], matched_users: set[int]
-) -> Planned:
-    """Find the account also if an earlier import divided the name otherwise, and so chose its username."""
-    plan = _plan_one(node, rows, person, taken, matched_users)
-    for first, last in () if plan.user or person.username else person.other_names:
-        divided = msgspec.structs.replace(person, first=first, last=last)
-        if (earlier := _plan_one(node, rows, divided, taken, matched_users)).user:
-            return msgspec.structs.replace(earlier, person=person)
-    return plan
 
 
 def _plan_one(node: Node, rows: Reader, person: Person, taken: set[str], matched_users: set[int]) -> Planned:
@@ -156,6 +184,7 @@ def _plan_one(node: Node, rows: Reader, person: Person, taken: set[str], matched
                 return Planned(
                     person, username, WAITING if is_waiting else JOINED, known.person, user,
                     is_doubtful=is_only_a_name(identities[known.person]), candidates=candidates,
+                    account_name=account.display_name if account else "",
                 )  # fmt: skip
             if account is not None and account.display_name.casefold() == person.display_name.casefold():
                 namesake = namesake or username

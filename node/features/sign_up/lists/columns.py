@@ -18,7 +18,7 @@ ID: Final = "id"
 GROUP: Final = "group"
 
 # Headings without case, accents, spaces and punctuation. A running number ("Nr.") identifies nobody: it
-# changes with the list.
+# changes with the list. `earlier_columns_of` depends on this table, so new headings go into the next one.
 HEADINGS: Final = {
     FIRST: "vorname vornamen rufname firstname firstnames givenname givennames forename forenames first "
     "prenom preferredfirstname preferredforename legalforename prenoms nombre nombres nome voornaam "
@@ -49,15 +49,16 @@ HEADINGS: Final = {
     "registrationgroup reggroup homeroom klassenname klassename klasseinformation lerngruppe classe groupe "
     "clase grupo klas klasa trida",
 }
-# These count only in a list that has none of the above with the same meaning. Imported people are recognised
-# by their cells, so a heading that is added here never replaces the column of an earlier import.
+# These count only in a list that has none of the above with the same meaning.
 FURTHER_HEADINGS: Final = {
-    FIRST: "primernombre nombredepila",
-    LAST: "apellidopaterno 1erapellido nompatronymique",
+    FIRST: "legalfirstname primernombre nombredepila",
+    LAST: "legallastname apellidopaterno 1erapellido nompatronymique",
     FULL: "learner participant studentfullname eleve eleves etudiant etudiante apprenant enfant membre "
     "adherent nomaffiche prenomnom prenometnom nomsetprenoms nometprenoms nomprenoms alumno alumna alumnoa "
     "alumnos alumnado estudiante estudiantes participante miembro socio nombrevisible nombreyapellido "
-    "nombreapellidos nombresyapellidos apellidosynombre apellidosynombres apellidoynombre apellidosnombre",
+    "nombreapellidos nombresyapellidos apellidosynombre apellidosynombres apellidoynombre apellidosnombre "
+    "students pupils learners participants legalname lernende lernender sus schuelerinnenundschueler "
+    "schuelerundschuelerinnen etudiants apprenants alumnas",
     USERNAME: "nomdutilisateur utilisateur nombredeusuario usuario",
     EMAIL: "courriel adressecourriel adresseemail adressemail adressedecourriel adresseelectronique correo "
     "correoelectronico direcciondecorreo direcciondecorreoelectronico",
@@ -70,20 +71,17 @@ FURTHER: Final = {word: meaning for meaning, known in FURTHER_HEADINGS.items() f
 MEANINGS: Final = {heading: meaning for meaning, known in HEADINGS.items() for heading in known.split()}
 # Columns with a further part of the family name, such as "van" or the second of two.
 LAST_PARTS: Final = (
-    "tussenvoegsel",
-    "tussenvoegsels",
-    "segundoapellido",
-    "apellido2",
-    "segoncognom",
-    "cognom2",
-    "apellidomaterno",
-    "2oapellido",
+    *("tussenvoegsel", "tussenvoegsels", "segundoapellido", "apellido2", "segoncognom", "cognom2"),
 )
+FURTHER_LAST_PARTS: Final = ("apellidomaterno", "2oapellido")
 # Words in headings such as "Schüler: Vorname" and "Vorname des Kindes", which say nothing about the column.
 OWNERS: Final = re.compile(
     "^(?:schuelerin|schueler|student|pupil|kind|child|mitglied|member|teilnehmer)(?:s|in)?|(?:des|der|des/der)?"
     "(?:kindes|schuelers|schuelerin|mitglieds|mitgliedes|teilnehmers|kind)$"
-    "|(?:del?|dela)?(?:eleve|enfant|etudiante?|alumno|alumna|alumnoa|estudiante)$"
+)
+FURTHER_OWNERS: Final = re.compile(
+    f"{OWNERS.pattern}|^learners?|of(?:the)?(?:student|pupil|learner|child|member)$"
+    "|(?:d|del?|dela)?(?:eleve|enfant|etudiante?|alumno|alumna|alumnoa|estudiante)$"
 )
 REMARK: Final = re.compile(r"\[.*?\]|\(.*?\)")  # such as "[Required]"
 GERMAN: Final = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue"})
@@ -97,9 +95,16 @@ LAST_FIRST: Final = (
 TWO_LAST_FIRST: Final = ("apellidosynombre", "apellidosynombres", "apellidosnombre")
 # Headings that mean a whole name, or the half that no other column has.
 ANY_NAME: Final = ("name", "names", "nom", "naam", "navn", "namn", "nume", "nimi", "nev")
-# Columns that are filled only for people whose name differs from that in another column.
-EXTRA: Final = ("preferredfirstname", "preferredforename", "preferredsurname", "nomdusage")
-OPTIONAL: Final = (*EXTRA, "rufname", "roepnaam", "nomdenaissance")  # may also be the only column
+# Columns that may be filled only for people whose name differs from that in another column.
+OPTIONAL: Final = (
+    *("preferredfirstname", "preferredforename", "preferredsurname", "nomdusage", "rufname", "roepnaam"),
+    "nomdenaissance",
+)
+# Remarks that say which of a person's names a column has.
+WHICH_NAME: Final = re.compile(
+    r"[(\[](?:preferred|legal|optional|bevorzugt|rufname|usuel|d.usage|facultatif|preferido|opcional)[)\]]",
+    re.IGNORECASE,
+)
 
 
 class Columns(msgspec.Struct, frozen=True):
@@ -108,6 +113,7 @@ class Columns(msgspec.Struct, frozen=True):
     meanings: tuple[str, ...]
     family_words: int = 0  # how many family names precede the first name in a full one
     spares: dict[int, str] = {}  # by position, the meaning of columns that replace an empty name
+    may_be_half: bool = False  # the heading of the whole names is also one for first names
 
     @property
     def known(self) -> int:
@@ -125,6 +131,8 @@ class Columns(msgspec.Struct, frozen=True):
     @property
     def has_half_names(self) -> bool:
         """Whether there is a column for first names or for last names, but none with the rest."""
+        if FULL in self.meanings:
+            return self.may_be_half
         return (FIRST in self.meanings) != (LAST in self.meanings)
 
     def with_groups(self, chosen: Sequence[int]) -> "Columns":
@@ -152,55 +160,102 @@ class Columns(msgspec.Struct, frozen=True):
         return " ".join(sorted(parts, key=lambda part: not part.islower()))
 
 
-def columns_of(headings: Sequence[str]) -> Columns:
-    """Return the columns of a row, if it is the one with the headings."""
+def columns_of(headings: Sequence[str], rows: Sequence[Sequence[str]] = ()) -> Columns:
+    """Return the columns of a row, if it is the one with the headings. `rows`: some of those below it."""
     spellings = [_known_spelling(heading) for heading in headings]
-    meanings = _with_both_halves(spellings)
+    taken = {MEANINGS.get(spelling) for spelling in spellings} - {FIRST, LAST}
+    meanings = [
+        MEANINGS.get(spelling) or ("" if FURTHER.get(spelling) in taken else FURTHER.get(spelling, ""))
+        for spelling in spellings
+    ]
+    optional = {
+        at for at, heading in enumerate(headings) if spellings[at] in OPTIONAL or WHICH_NAME.search(heading)
+    }
+    may_be_half = "nombre" in spellings and not {LAST, FULL} & set(meanings)  # In Spanish, it is either.
+    if may_be_half:
+        meanings = [FULL if meaning == FIRST else meaning for meaning in meanings]
+    elif FULL in meanings and (FIRST in meanings) != (LAST in meanings):
+        # Next to a first name, "Name" is the last one, as in German lists, unless its cells show otherwise.
+        half, other = (FIRST, LAST) if FIRST in meanings else (LAST, FIRST)
+        whole = min(_positions(meanings, FULL), key=lambda at: spellings[at] not in ANY_NAME)
+        halves = _positions(meanings, half)
+        if not _has_whole_names(rows, whole, halves[0], is_optional=optional.issuperset(halves)):
+            meanings[whole] = other
     first_columns: dict[str, int] = {}
     spares = {}
-    for at, meaning in enumerate(meanings):
+    for at, meaning in sorted(enumerate(meanings), key=lambda column: spellings[column[0]] in FURTHER):
         if (first := first_columns.setdefault(meaning, at)) != at and meaning != GROUP:
             meanings[at] = ""
             # Other repeated headings, such as "Vorname (Mutter)", are those of other people.
-            is_optional = spellings[at] in OPTIONAL or spellings[first] in OPTIONAL
-            if meaning in (FIRST, LAST) and is_optional and not REMARK.search(headings[at]):
+            is_own = not REMARK.search(WHICH_NAME.sub("", headings[at]))
+            if meaning in (FIRST, LAST) and optional & {at, first} and is_own:
                 spares[at] = meaning
-    if LAST in meanings:
-        if FIRST in meanings and "nom" in spellings and spellings[meanings.index(LAST)] in OPTIONAL:
-            spares[spellings.index("nom")] = LAST  # for those without a "Nom d'usage"
-        meanings = [
-            LAST if plain(heading) in LAST_PARTS else meaning
-            for heading, meaning in zip(headings, meanings, strict=True)
-        ]
+    if FIRST in meanings and LAST in meanings and "nom" in spellings and meanings.index(LAST) in optional:
+        spares[spellings.index("nom")] = LAST  # for those without a "Nom d'usage"
     full = spellings[meanings.index(FULL)] if FULL in meanings else ""
-    return Columns(tuple(meanings), 2 if full in TWO_LAST_FIRST else int(full in LAST_FIRST), spares)
+    family_words = 2 if full in TWO_LAST_FIRST else int(full in LAST_FIRST)
+    with_parts = _with_last_parts(headings, meanings, LAST_PARTS + FURTHER_LAST_PARTS)
+    return Columns(with_parts, family_words, spares, may_be_half)
 
 
-def _with_both_halves(spellings: Sequence[str]) -> list[str]:
-    """Return the meanings of headings. Next to a first name, "Name" is the last one, as in German lists."""
-    usual = {MEANINGS.get(spelling) for spelling in spellings}
-    further = {word: FURTHER[word] for word in FURTHER.keys() & spellings if FURTHER[word] not in usual}
-    meanings = [MEANINGS.get(spelling) or further.get(spelling, "") for spelling in spellings]
-    wholes = [at for at, meaning in enumerate(meanings) if meaning == FULL]
-    if not wholes:
-        is_alone = "nombre" in spellings and LAST not in meanings  # In Spanish, it is a whole name then.
-        return [FULL if is_alone and meaning == FIRST else meaning for meaning in meanings]
-    whole = next((at for at in wholes if spellings[at] in ANY_NAME), wholes[0])
-    for half, other in ((FIRST, LAST), (LAST, FIRST)):
-        halves = {spelling for spelling, meaning in zip(spellings, meanings, strict=True) if meaning == half}
-        if halves and other not in meanings:
-            if halves.issubset(EXTRA):
-                return ["" if meaning == half else meaning for meaning in meanings]
-            meanings[whole] = other
-    return meanings
+def earlier_columns_of(headings: Sequence[str]) -> Columns:
+    """Return the columns as version 1.2 read them. Its accounts are found by them, so this never changes."""
+    meanings = [
+        next((MEANINGS[spelling] for spelling in _spellings(heading, OWNERS) if spelling in MEANINGS), "")
+        for heading in headings
+    ]
+    if FULL in meanings and (FIRST in meanings) != (LAST in meanings):
+        meanings[meanings.index(FULL)] = LAST if FIRST in meanings else FIRST
+    firsts = {meaning: at for at, meaning in reversed(list(enumerate(meanings)))}
+    meanings = [text if text == GROUP or firsts[text] == at else "" for at, text in enumerate(meanings)]
+    is_last_first = FULL in meanings and plain(headings[meanings.index(FULL)]) in LAST_FIRST
+    return Columns(_with_last_parts(headings, meanings, LAST_PARTS), int(is_last_first))
+
+
+def _positions(meanings: Sequence[str], meaning: str) -> list[int]:
+    return [at for at, other in enumerate(meanings) if other == meaning]
+
+
+def _with_last_parts(headings: Sequence[str], meanings: list[str], parts: Sequence[str]) -> tuple[str, ...]:
+    if LAST not in meanings:
+        return tuple(meanings)
+    return tuple(LAST if plain(heading) in parts else meanings[at] for at, heading in enumerate(headings))
+
+
+def _has_whole_names(rows: Sequence[Sequence[str]], whole: int, half: int, *, is_optional: bool) -> bool:
+    """Return whether most cells of a column repeat the half of the name that another one has. Next to an
+    optional half, it is enough that they have several names, or that the half is missing."""
+    pairs = [(row[whole], "".join(row[half : half + 1])) for row in rows if any(row[whole : whole + 1])]
+    count = sum(
+        bool(rest_of_name(name, part))
+        or (is_optional and (not part or sum(not word.islower() for word in name.split()) > 1 or "," in name))
+        for name, part in pairs
+    )
+    return 2 * count > len(pairs)
+
+
+def rest_of_name(full: str, half: str) -> str:
+    """Return the other half of a whole name; empty unless the name begins or ends with `half`."""
+    words, known = full.replace(",", " ").split(), half.casefold().split()
+    for part, rest in (
+        (words[: len(known)], words[len(known) :]),
+        (words[-len(known) :], words[: -len(known)]),
+    ):
+        if known and [word.casefold() for word in part] == known:
+            return " ".join(rest)
+    return ""
 
 
 def _known_spelling(heading: str) -> str:
     """Return a heading as the tables have it; empty if it is unknown."""
-    whole, short = plain(heading), plain(REMARK.sub("", heading))
-    numbered = f"{short}number" if heading.endswith("#") else ""  # "Student #"
-    spellings = (numbered, whole, short, OWNERS.sub("", short), short.rstrip("0123456789"))
+    numbered = f"{plain(REMARK.sub('', heading))}number" if heading.endswith("#") else ""  # "Student #"
+    spellings = (numbered, *_spellings(heading, FURTHER_OWNERS))
     return next((spelling for spelling in spellings if spelling in MEANINGS or spelling in FURTHER), "")
+
+
+def _spellings(heading: str, owners: re.Pattern[str]) -> tuple[str, ...]:
+    short = plain(REMARK.sub("", heading))
+    return plain(heading), short, owners.sub("", short), short.rstrip("0123456789")
 
 
 def plain(heading: str) -> str:

@@ -6,7 +6,8 @@ the character set and the meaning of each column.
 
 import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
 from typing import Final
 from unicodedata import normalize
 
@@ -15,10 +16,10 @@ import msgspec
 from cluster.partition.commands import Refused
 from node.features.sign_up.imported_account_commands import GROUP_MAX
 from node.features.sign_up.lists import columns
-from node.features.sign_up.lists.columns import Columns, columns_of
+from node.features.sign_up.lists.columns import Columns, columns_of, earlier_columns_of
 from node.features.sign_up.lists.decoding import decode_table
 from node.features.sign_up.lists.errors import Finding, NotAList
-from node.features.sign_up.lists.names import is_label, split_at_capitals, split_by_order, split_name
+from node.features.sign_up.lists.names import has_capitals, is_label, split_by_order, split_name
 from node.features.sign_up.lists.writing import unguarded
 from node.runtime.csv_rows import OpenQuote, read_rows
 from node.social import validation
@@ -59,7 +60,6 @@ class Person(msgspec.Struct, frozen=True):
     identity: str  # what the same person has in the next list
     other_identities: tuple[str, ...] = ()  # what earlier lists may have had, with other columns
     member_groups: tuple[str, ...] = ()  # from the column that the admin has chosen
-    other_names: tuple[tuple[str, str], ...] = ()  # first and last, as an earlier import may have read them
 
 
 class PeopleList(msgspec.Struct, frozen=True):
@@ -68,6 +68,7 @@ class PeopleList(msgspec.Struct, frozen=True):
     headings: tuple[tuple[str, str], ...]  # each with its meaning; empty for columns that are not used
     people: tuple[Person, ...]
     findings: tuple[Finding, ...]  # in the order of the lines
+    earlier_people: tuple[Person, ...] = ()  # the same lines as version 1.2 read them, unless all are alike
 
 
 class _Row(msgspec.Struct, frozen=True):
@@ -84,40 +85,36 @@ def read_people(data: bytes, group_column: str = "") -> PeopleList:
     if not text.strip():
         raise NotAList("empty")
     rows = list(_rows(text))
-    layout, at = _find_headings(rows)
+    at = _find_headings(rows)
+    head = rows[at] if rows else _Row(1, [], 0)
+    body = [row for row in rows[at + 1 :] if row.cells != head.cells]  # headings recur after page breaks
+    layout = columns_of(head.cells, [row.cells for row in body[:SAMPLE_ROWS]])
     if not layout.has_people:
-        start = rows[0] if rows else _Row(1, [], 0)
-        raise NotAList("no_headings", start.line, found=", ".join(filter(None, start.cells))[:100])
-    people: list[Person] = []
+        raise NotAList("no_headings", head.line, found=", ".join(filter(None, head.cells))[:100])
     findings: list[Finding] = []
     if reading.doubt:
         word, other = reading.doubt
         line = text.count("\n", 0, max(0, text.find(word))) + 1
         findings.append(Finding(line, "doubtful_letters", {"name": word, "other": other}))
-    chosen = _columns_named(rows[at], group_column) if group_column else []
-    grouped = layout.with_groups(chosen)
-    findings += _check_whole_names(rows[at], rows[at + 1 : at + SAMPLE_ROWS], grouped)
-    if columns.GROUP not in layout.meanings:  # Otherwise, namesakes keep the identities of earlier imports.
-        layout = grouped
+    chosen = _columns_named(head, group_column) if group_column else []
+    findings += _check_whole_names(head, body[:SAMPLE_ROWS], layout.with_groups(chosen))
+    layout, earlier_layout = (
+        # Next to a known column of groups, namesakes keep their identities whichever column is chosen.
+        known if columns.GROUP in known.meanings else known.with_groups(chosen)
+        for known in (layout, earlier_columns_of(head.cells))
+    )
     meanings = (layout.spares.get(number, meaning) for number, meaning in enumerate(layout.meanings))
-    headings = tuple(zip(rows[at].cells, meanings, strict=True))
-    has_capitals = _has_capitals(rows[at + 1 : at + SAMPLE_ROWS], layout)
-    for row in rows[at + 1 :]:
-        if row.cells == rows[at].cells:
-            continue  # the headings again, after a page break
-        parsed = _person(row, layout, rows[at].width, has_capitals=has_capitals)
-        if isinstance(parsed, Person):
-            people.append(msgspec.structs.replace(parsed, member_groups=_group_names(row, chosen)))
-            if LOST.search(parsed.display_name):
-                findings.append(Finding(parsed.line, "lost_letters", {"name": parsed.display_name}))
-            if ROUNDED.fullmatch(number := layout.cell(row.cells, columns.ID)):
-                findings.append(
-                    Finding(parsed.line, "lost_digits", {"name": parsed.display_name, "number": number})
-                )
-        else:
-            findings.append(parsed)
+    headings = tuple(zip(head.cells, meanings, strict=True))
+    usable, ignored = _without_unusable_cells(body, layout, earlier_layout)
+    parsed = list(_people(usable, layout, head.width, chosen))
+    people = [one for one in parsed if isinstance(one, Person)]
+    findings += (one for one in parsed if isinstance(one, Finding))
+    lines = {person.line for person in people}
+    findings += (finding for finding in ignored if finding.line in lines)
     if len(people) > PEOPLE_MAX:
         raise NotAList("too_many", people[PEOPLE_MAX].line, count=str(PEOPLE_MAX))
+    people, earlier = _told_apart(people), _earlier_people(body, earlier_layout, head.width)
+    is_alike = earlier == [msgspec.structs.replace(person, member_groups=()) for person in people]
     people, doubles = _distinct(people)
     if chosen:
         findings += _check_groups(people)
@@ -126,6 +123,7 @@ def read_people(data: bytes, group_column: str = "") -> PeopleList:
     return PeopleList(
         reading.text, reading.encoding, headings, tuple(people),
         tuple(sorted((*findings, *doubles), key=lambda finding: finding.line)),
+        () if is_alike else tuple(earlier),
     )  # fmt: skip
 
 
@@ -160,13 +158,14 @@ def _clean(cell: str) -> str:
     return unguarded(" ".join(INVISIBLE.sub("", normalize("NFC", cell)).split()))
 
 
-def _find_headings(rows: Sequence[_Row]) -> tuple[Columns, int]:
-    """Return the columns, and the row that names most of them."""
-    candidates = [(columns_of(row.cells), at) for at, row in enumerate(rows[:HEADING_ROWS])]
-    with_people = [candidate for candidate in candidates if candidate[0].has_people]
-    return max(
-        with_people, key=lambda candidate: (candidate[0].known, -candidate[1]), default=(Columns(()), 0)
-    )
+def _find_headings(rows: Sequence[_Row]) -> int:
+    """Return the row that names most columns; 0 if none has people. A title such as "Pupils" comes last."""
+    candidates = [
+        (layout.known, earlier_columns_of(row.cells).known, -at)
+        for at, row in enumerate(rows[:HEADING_ROWS])
+        if (layout := columns_of(row.cells)).has_people
+    ]
+    return -max(candidates)[-1] if candidates else 0
 
 
 def _columns_named(headings: _Row, heading: str) -> list[int]:
@@ -221,27 +220,75 @@ def _check_whole_names(headings: _Row, rows: Sequence[_Row], layout: Columns) ->
     )
 
 
-def _person(row: _Row, layout: Columns, width: int, *, has_capitals: bool) -> Person | Finding:
-    """Return the person of a row, or why it has none. `width`: cells of the row with the headings."""
+def _without_unusable_cells(
+    rows: list[_Row], layout: Columns, earlier_layout: Columns
+) -> tuple[list[_Row], list[Finding]]:
+    """Empty the cells under further headings that identify nobody: placeholders, and usernames that are
+    invalid or that several people have. Such a column may mean something else, and must cost no account."""
+    further = {columns.ID, columns.EMAIL, columns.USERNAME} - set(earlier_layout.meanings)
+    if not {columns.FIRST, columns.LAST, columns.FULL} & set(layout.meanings):
+        return rows, []
+    owners: dict[str, set[str]] = {}
+    for row in rows:
+        name = " ".join(layout.cell(row.cells, part) for part in (columns.FIRST, columns.LAST, columns.FULL))
+        owners.setdefault(layout.cell(row.cells, columns.USERNAME).casefold(), set()).add(name.casefold())
+    usable, findings = list[_Row](), list[Finding]()
+    for row in rows:
+        cells = list(row.cells)
+        for at, (cell, meaning) in enumerate(zip(row.cells, layout.meanings, strict=False)):
+            if not cell or meaning not in further:
+                continue
+            is_username = meaning == columns.USERNAME and "@" not in cell
+            if PLACEHOLDER.fullmatch(cell) or (is_username and len(owners[cell.casefold()]) > 1):
+                cells[at] = ""
+            elif is_username and not _is_username(cell.removeprefix("#")):
+                cells[at] = ""
+                findings.append(Finding(row.line, "bad_username", {"name": cell[:40]}))
+        usable.append(msgspec.structs.replace(row, cells=cells))
+    return usable, findings
+
+
+def _people(rows: list[_Row], layout: Columns, width: int, chosen: list[int]) -> Iterator[Person | Finding]:
+    full_names = [name for row in rows[:SAMPLE_ROWS] for name in layout.cells(row.cells, columns.FULL)]
+    split = partial(split_name, family_words=layout.family_words, has_capitals=has_capitals(full_names))
+    for row in rows:
+        one = _check_is_person(row, layout) or _person(row, layout, width, split)
+        if isinstance(one, Finding):
+            yield one
+            continue
+        yield msgspec.structs.replace(one, member_groups=_group_names(row, chosen))
+        if LOST.search(one.display_name):
+            yield Finding(one.line, "lost_letters", {"name": one.display_name})
+        if ROUNDED.fullmatch(number := layout.cell(row.cells, columns.ID)):
+            yield Finding(one.line, "lost_digits", {"name": one.display_name, "number": number})
+
+
+def _earlier_people(rows: list[_Row], layout: Columns, width: int) -> list[Person]:
+    """Return the people as version 1.2 read them, with the lines that it took for repetitions."""
+
+    def split(full: str, _first: str, _last: str) -> tuple[str, str]:
+        return split_by_order(full, layout.family_words)
+
+    parsed = (_person(row, layout, width, split) for row in rows)
+    return _told_apart([one for one in parsed if isinstance(one, Person)])
+
+
+def _person(
+    row: _Row, layout: Columns, width: int, split: Callable[[str, str, str], tuple[str, str]]
+) -> Person | Finding:
+    """Return the person of a row, or why it has none. `width`: cells of the row with the headings. `split`
+    gets a whole name and the halves from other columns, and returns the first and the last name."""
     line, cells = row.line, row.cells
     if len(cells) > width:
         return Finding(line, "too_many_cells", {"cell": cells[-1][:40]}, is_skipped=True)
     first, last = layout.name(cells, columns.FIRST), layout.name(cells, columns.LAST)
-    full, other_names = layout.cell(cells, columns.FULL), list[tuple[str, str]]()
+    full = layout.cell(cells, columns.FULL)
     username = layout.cell(cells, columns.USERNAME).removeprefix("#")  # as Brightspace marks them
     email = layout.cell(cells, columns.EMAIL)
     if "@" in username:  # as other services name their users
         email, username = email or username, ""
-    written = f"{first} {last}" if first and last else full or first or last
-    if _is_no_person(written, cells, layout):
-        return Finding(line, "no_person", {"name": written[:40]}, is_skipped=True)
     if full and not (first and last):
-        if (first or last) and not re.search("[ ,]", full) and full.casefold() != (first or last).casefold():
-            first, last = first or full, last or full  # "Name" has the half that is missing.
-        else:
-            first, last = split_name(full, layout.family_words, has_capitals=has_capitals)
-        readings = dict.fromkeys((split_by_order(full, layout.family_words), (full, "")))
-        other_names = [names for names in readings if names != (first, last)]
+        first, last = split(full, first, last)
     elif not (first or last or username) or (layout.has_full_names and bool(first) != bool(last)):
         return Finding(line, "no_name", {"found": (first or last)[:40]}, is_skipped=True)
     name = " ".join(filter(None, (first, last))) or username
@@ -249,19 +296,19 @@ def _person(row: _Row, layout: Columns, width: int, *, has_capitals: bool) -> Pe
         return Finding(line, "no_name", {"found": name[:40]}, is_skipped=True)
     if len(name) > DISPLAY_NAME_MAX or validation.has_control(name):
         return Finding(line, "long_name", {"name": name[:40]}, is_skipped=True)
-    if username:
-        try:
-            validation.check_new_username(username, Level.SITE)
-        except Refused:
-            return Finding(line, "bad_username", {"name": username[:40]}, is_skipped=True)
+    if username and not _is_username(username):
+        return Finding(line, "bad_username", {"name": username[:40]}, is_skipped=True)
     group = ", ".join(dict.fromkeys(layout.cells(cells, columns.GROUP)))[:GROUP_MAX]
-    number = layout.cell(cells, columns.ID)
-    identity, *others = dict.fromkeys(
-        text
-        for reading in (name, *(" ".join(names).strip() for names in other_names))
-        for text in _identities(number, username, email, reading, group)
-    )
-    return Person(line, first, last, name, username, group, identity, tuple(others), (), tuple(other_names))
+    identity, *others = _identities(layout.cell(cells, columns.ID), username, email, name, group)
+    return Person(line, first, last, name, username, group, identity, tuple(others))
+
+
+def _is_username(text: str) -> bool:
+    try:
+        validation.check_new_username(text, Level.SITE)
+    except Refused:
+        return False
+    return True
 
 
 def _identities(number: str, username: str, email: str, name: str, group: str) -> list[str]:
@@ -291,10 +338,9 @@ def is_only_a_name(identity: str) -> bool:
     return identity.startswith(f"{columns.FULL}:")
 
 
-def _has_capitals(rows: Sequence[_Row], layout: Columns) -> bool:
-    """Return whether most whole names have a family name in capitals."""
-    full_names = [name for row in rows for name in layout.cells(row.cells, columns.FULL)]
-    return 2 * sum(bool(split_at_capitals(name)) for name in full_names) > len(full_names)
+def has_own_key(person: Person) -> bool:
+    """Return whether a line has a number or a username. An address may be that of either parent."""
+    return bool(person.username) or person.identity.startswith(f"{columns.ID}:")
 
 
 def _is_remark(cells: Sequence[str]) -> bool:
@@ -303,14 +349,20 @@ def _is_remark(cells: Sequence[str]) -> bool:
     return len(filled) == 1 and (filled[0][0] == "#" or any(letter.isdigit() for letter in filled[0]))
 
 
-def _is_no_person(name: str, cells: Sequence[str], layout: Columns) -> bool:
-    """Return whether a row has a program's label, or points without the number and the group of a person."""
-    if is_label(name):
-        return True
-    meanings = (columns.ID, columns.GROUP, columns.USERNAME, columns.EMAIL)
-    if not name or not {columns.ID, columns.GROUP} <= set(layout.meanings):
-        return False
-    return any(map(POINTS.fullmatch, cells)) and not any(layout.cell(cells, meaning) for meaning in meanings)
+def _check_is_person(row: _Row, layout: Columns) -> Finding | None:
+    """Report a row with a program's label, or with points but not the number and the group of a person."""
+    first, last = layout.name(row.cells, columns.FIRST), layout.name(row.cells, columns.LAST)
+    full = layout.cell(row.cells, columns.FULL)
+    name = f"{first} {last}" if first and last else " ".join(filter(None, (first, full, last)))
+    keys = (columns.ID, columns.GROUP, columns.USERNAME, columns.EMAIL)
+    has_only_points = (
+        {columns.ID, columns.GROUP} <= set(layout.meanings)
+        and any(map(POINTS.fullmatch, row.cells))
+        and not any(layout.cell(row.cells, key) for key in keys)
+    )
+    if is_label(name) or (name and has_only_points):
+        return Finding(row.line, "no_person", {"name": name[:40]}, is_skipped=True)
+    return None
 
 
 def _same_number(text: str) -> str:
@@ -323,22 +375,29 @@ def _same_number(text: str) -> str:
     return (plain.lstrip("0") or "0") if plain.isascii() and plain.isdecimal() else text
 
 
-def _distinct(people: list[Person]) -> tuple[list[Person], list[Finding]]:
-    """Leave out lines that repeat a person. People who only share their name are told apart by their groups,
-    and a family that shares a number by its names."""
+def _told_apart(people: list[Person]) -> list[Person]:
+    """Tell people who only share their name apart by their groups."""
     groups: dict[str, set[str]] = {}
     names = Counter(person.display_name.casefold() for person in people)
     for one in people:
         groups.setdefault(one.identity, set()).add(one.group)
-    kept: dict[tuple[str, str], Person] = {}
-    usernames: set[str] = set()
-    findings: list[Finding] = []
+    told = []
     for one in people:
         if is_only_a_name(one.identity) and len(groups[one.identity]) > 1:
             one = msgspec.structs.replace(one, identity=f"{one.identity}\n{one.group}")
         if names[one.display_name.casefold()] > 1:  # a name alone would mix them up
             by_id = tuple(other for other in one.other_identities if other.startswith(f"{columns.ID}:"))
             one = msgspec.structs.replace(one, other_identities=by_id)
+        told.append(one)
+    return told
+
+
+def _distinct(people: list[Person]) -> tuple[list[Person], list[Finding]]:
+    """Leave out lines that repeat a person. A family that shares a number is told apart by its names."""
+    kept: dict[tuple[str, str], Person] = {}
+    usernames: set[str] = set()
+    findings: list[Finding] = []
+    for one in people:
         key = one.identity, one.display_name.casefold() if one.identity.startswith(f"{columns.ID}:") else ""
         if (before := kept.setdefault(key, one)) is not one:
             further = tuple(name for name in one.member_groups if name not in before.member_groups)

@@ -2,6 +2,7 @@
 
 import pytest
 
+from node.features.sign_up.lists.errors import NotAList
 from node.features.sign_up.lists.reading import read_people
 from node.web.i18n import Catalogue
 
@@ -84,3 +85,64 @@ def test_number_signs_are_no_part_of_usernames_and_numbers():
     text = "OrgDefinedId,Username,Last Name,First Name,Sections,End-of-Line Indicator\n"
     [person] = read_people(f"{text}#1001,#aalder,Alder,Ada,7a,#".encode()).people
     assert (person.username, person.group, person.identity) == ("aalder", "7a", "id:1001")
+
+
+@pytest.mark.parametrize(
+    "text",
+    [
+        "Name,Preferred first name\nAlder,Ada\nBirch,Bo",
+        "Name;Rufname\nAlder;Ada\nBirch;Bo",
+        "Name;Rufname\nAda Alder;\nBo Birch;Bobby",
+        "Élève;Prénom\nAlder Ada;Ada\nBirch, Bo;Bo",
+        "Name,Last name\nAda Alder,Alder\nBo Birch,Birch",
+        "First name (preferred),First name,Last name\n,Ada,Alder\nBo,Robert,Birch",
+        "Legal First Name,Last Name,Preferred First Name\nAda,Alder,\nRobert,Birch,Bo",
+        "Legal First Name,Legal Last Name\nAda,Alder\nBo,Birch",
+        "Pupils\nName\nAda Alder\nBo Birch",
+    ],
+)
+def test_names_are_put_together_from_the_columns_that_have_them(text):
+    assert names(text) == [("Ada", "Alder"), ("Bo", "Birch")]
+
+
+def test_spanish_first_names_are_not_taken_for_whole_ones():
+    with pytest.raises(NotAList, match="half_names"):
+        names("Nombre;Apell.\nAna María;García\n")
+
+
+@pytest.mark.parametrize(
+    "heading",
+    [
+        "Students", "Pupils", "Name of student", "Learner name", "Nom d'élève", "Lernende", "SuS",
+        "Schülerinnen und Schüler",
+    ],
+)  # fmt: skip
+def test_usual_headings_of_whole_names(heading):
+    assert names(f"{heading};Class\nAlder, Ada;7a\n") == [("Ada", "Alder")]
+
+
+@pytest.mark.parametrize("note", ["(EAL)", "7A", "MBE"])
+def test_a_note_in_capitals_is_no_family_name(note):
+    assert names(f"Name\nAda Alder {note}\n") == [("Ada", f"Alder {note}")]
+
+
+def test_short_family_names_and_sharp_s_count_among_capitals():
+    assert names("Name\nGROß Anna\nMary Ann LEE\n") == [("Anna", "GROß"), ("Mary Ann", "LEE")]
+
+
+def test_sums_are_no_people_but_people_may_have_their_names():
+    labels = [
+        "Maximum score", "Total points", "Average score", "Class mean", "Standard deviation", "Media",
+        "Notendurchschnitt", "Moyenne du groupe", "Note maximale", "Total de alumnos",
+    ]  # fmt: skip
+    people = ["Max Total", "Anna Media", "Mark Score", "Le Mean"]
+    listed = read_people(("Name;Class;Quiz\n" + "".join(f"{name};;9\n" for name in labels + people)).encode())
+    assert [person.display_name for person in listed.people] == people
+    assert [finding.code for finding in listed.findings] == ["no_person"] * len(labels)
+
+
+def test_unusable_cells_under_further_headings_cost_no_account():
+    text = "Nombre;Usuario;DNI;Grupo\nAda Alder;si;-;1A\nBo Birch;si;-;1A\nAda Alder;a-a;-;2B\n"
+    listed = read_people(text.encode())
+    assert [person.username for person in listed.people] == ["", "", ""]
+    assert [(one.line, one.code, one.is_skipped) for one in listed.findings] == [(4, "bad_username", False)]
