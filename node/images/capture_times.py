@@ -35,15 +35,23 @@ OF_FILE: Final = Fields(
     (62, 63),
 )
 OLDER_YEARS_MIN: Final = 2  # a smaller difference comes from a wrong clock, or from last year's template
-# Programs write the first day of their calendar for an unknown date.
-EPOCHS: Final = ("1899-12-30", "1900-01-01", "1904-01-01", "1969-12-31", "1970-01-01", "1980-01-01")
+# A camera has the right time, unless it copies a print from before digital cameras were common.
+PRINT_YEARS_MIN: Final = 10
+PRINT_YEAR_MAX: Final = 1999
+# Programs write the first day of their calendar for an unknown date, and cameras after a reset.
+EPOCHS: Final = (
+    *("1899-12-30", "1900-01-01", "1904-01-01", "1969-12-31", "1970-01-01", "1980-01-01"),
+    *("2000-01-01", "2001-01-01"),
+)
 
 _DAY: Final = re.compile(r"(\d{4})(?:\D(\d\d?)\D(\d\d?)|(\d\d)(\d\d)(?!\d))")
 # An unknown month or day is left out, or filled with zeros or spaces.
 _MONTH: Final = re.compile(r"(\d{4})(?:[-:/.]?(\d\d)|[-:/.](\d))?(?:[-:/.]?00?(?:[T ].*)?|[-:/. 0]*)")
-# A sign after the date or the minutes begins the zone, unless it separates all numbers.
+# A sign after an ISO date, the hour or the minutes begins the zone, unless it separates all numbers.
 _CLOCK: Final = re.compile(
-    r"(?![+-]\d\d:\d\d$)\D+(\d\d?)(\D)(\d\d?)(?:(?:\2|[^\d+-])(\d\d?))?|[T ](\d\d)(\d\d)(\d\d)?"
+    r"T([01]\d|2[0-3])(?=Z|\+|-\d\d:?\d\d$)"
+    r"|(?!(?:\+|(?<=-\d\d)-)\d\d:\d\d$)\D+(\d\d?)(\D)(\d\d?)(?:(?:\3|[^\d+-])(\d\d?))?"
+    r"|[T ](\d\d)(\d\d)(\d\d)?"
 )
 _AFTER_CLOCK: Final = re.compile(r"(?:[.,](\d+))?(.*)")
 _ZONE: Final = re.compile(r"Z|([+-])(0?\d|1[0-4])(?::?([0-5]\d))?")
@@ -53,20 +61,23 @@ class Time(NamedTuple):
     clock: str = ""  # as `PhotoFacts.taken`
     zone: str = ""
     fraction: str = ""
+    is_exif: bool = False
 
 
-def read_time(metadata: Metadata) -> tuple[str, ExactTime | None]:
+def read_time(metadata: Metadata, *, by_camera: bool) -> tuple[str, ExactTime | None]:
     """Return the time as `PhotoFacts.taken` has it, with its zone and its fraction of a second."""
     created, digitised = (
         [time for time in _times(metadata, fields) if time.clock] for fields in (OF_CREATION, OF_FILE)
     )
-    clocks = [time.clock for time in created or digitised]
+    known = [time for time in created if time.is_exif or not time.clock.startswith(EPOCHS)]
+    clocks = [time.clock for time in known or digitised or created]
     if not clocks:
         return "", None
     taken = clocks[0]
     # A scanner, or a camera that copies a print, writes its own time as that of the creation too.
     if not digitised or any(time.clock == taken for time in digitised):
-        taken = next((clock for clock in clocks if _is_much_older(clock, taken)), taken)
+        taken = next((clock for clock in clocks if _is_much_older(clock, taken, by_camera)), taken)
+    taken = next((time.clock for time in created + digitised if time.clock.startswith(f"{taken}T")), taken)
     return taken, _exact([time for time in created + digitised if time.clock == taken and "T" in taken])
 
 
@@ -76,8 +87,10 @@ def standard_time(tags: exif.Directory) -> str:
     return next((clock for clock in clocks if len(clock) > len("1998-07")), "")
 
 
-def _is_much_older(clock: str, other: str) -> bool:
-    return int(other[:4]) - int(clock[:4]) >= OLDER_YEARS_MIN and not clock.startswith(EPOCHS)
+def _is_much_older(clock: str, other: str, by_camera: bool) -> bool:
+    year, later = int(clock[:4]), int(other[:4])
+    latest = min(later - PRINT_YEARS_MIN, PRINT_YEAR_MAX) if by_camera else later - OLDER_YEARS_MIN
+    return year <= latest and not clock.startswith(EPOCHS)
 
 
 def _times(metadata: Metadata, fields: Fields) -> Iterator[Time]:
@@ -85,8 +98,9 @@ def _times(metadata: Metadata, fields: Fields) -> Iterator[Time]:
     for tags in metadata.tags:
         entries = tags.exif.image | tags.exif.photo  # TIFF and DNG files may have only the first directory
         text, zone, fraction = (exif.text_of(entries.get(tag)).strip() for tag in fields.exif)
-        yield _parsed(text)._replace(zone=zone, fraction=fraction)
-        yield _parsed(text)
+        time = _parsed(text)._replace(is_exif=True)
+        yield time._replace(zone=zone, fraction=fraction)
+        yield time
     yield from (_parsed(text) for name in fields.xmp for text in metadata.properties.get(name, ())[:1])
     sets = iim_sets(metadata.iim)
     day, hour = (exif.decoded(sets.get((2, number), [b""])[0]).strip() for number in fields.iim)

@@ -73,6 +73,7 @@ BRANDS: Final = frozenset(
 )  # with other makers' names
 UNKNOWN: Final = frozenset(("", "unknown", "none", "n/a", "null", "undefined", "default", "other"))
 _NO_LENS: Final = re.compile(r"[0. -]+mm(?: f/?[0.-]+)?|no[ -]?lens|unknown\b.*|\d{5,}", re.IGNORECASE)
+_SCANNER: Final = re.compile(r"scan|perfection|opticfilm|noritsu|frontier|\bSP-?\d000\b", re.IGNORECASE)
 _FRACTION: Final = re.compile(r"(-?\d+(?:\.\d+)?)(?:/(\d+))?")
 
 
@@ -93,9 +94,15 @@ def read_photo(data: bytes, kind: MediaType) -> PhotoDetails:
         Exif(tags.exif.order, tags.exif.image, tags.exif.image | tags.exif.photo) for tags in metadata.tags
     ]
     sources.append(_as_tags(metadata.properties))
-    taken, exact_time = read_time(metadata)
-    facts = msgspec.structs.replace(_all_facts(metadata, sources), taken=taken)
+    facts = _all_facts(metadata, sources)
+    taken, exact_time = read_time(metadata, by_camera=_is_by_camera(facts))
+    facts = msgspec.structs.replace(facts, taken=taken)
     return PhotoDetails(read_description(metadata), facts, standard, exact_time)
+
+
+def _is_by_camera(facts: PhotoFacts) -> bool:
+    has_exposure = facts.aperture or facts.shutter_speed or facts.iso
+    return bool(has_exposure or facts.camera) and not _SCANNER.search(facts.camera)
 
 
 def _all_facts(metadata: Metadata, sources: Sequence[Exif]) -> PhotoFacts:

@@ -36,6 +36,10 @@ def time_of(data):
     ("2007-11-19T10:30-08:00", "2007-11-19T10:30:00", ExactTime(-480)),
     ("2007-11-19T10:30+0530", "2007-11-19T10:30:00", ExactTime(330)),
     ("2007-11-19T10:30Z", "2007-11-19T10:30:00", ExactTime(0)),
+    ("2007:11:19-10:30", "2007-11-19T10:30:00", None),
+    ("1954-07-21-08:00", "1954-07-21", None),
+    ("1954-07-21T10+02:00", "1954-07-21T10:00:00", ExactTime(120)),
+    ("1954-07-21T10-0800", "1954-07-21T10:00:00", ExactTime(-480)),
     ("2007-11-19-10-30-08", "2007-11-19T10:30:08", None),
     ("20071119T103008+01", "2007-11-19T10:30:08", ExactTime(60)),
     *((text, SCANNED, None) for text in ("0000", "1700", "1954-13", "1954-02-30", "1950s", "1954-1956", "")),
@@ -60,6 +64,9 @@ def test_a_month_in_any_format(name):
     (b"19690721", b"025615-0500", "1969-07-21T02:56:15", ExactTime(-300)),
     (b"19690721", b"0256", "1969-07-21T02:56:00", None),
     (b"00000000", b"025615", SCANNED, None),
+    (b"19700101", b"", SCANNED, None),
+    (b"20240309", b"", SCANNED, None),
+    (b"20240000", b"", "2024", None),
 ])  # fmt: skip
 def test_dates_in_iptc_come_before_the_scan(day, hour, taken, exact):
     assert time_of(jpeg(exif=tags(x9004=SCAN), extra=iptc_sets({55: day, 60: hour}))) == (taken, exact)
@@ -78,6 +85,24 @@ def test_a_year_in_exif_is_no_standard_fact(text):
 ])  # fmt: skip
 def test_only_a_much_older_date_replaces_the_time_of_a_device(original, text, taken):
     assert time_of(jpeg(exif=tags(x9003=original, x9004=SCAN), xmp=created(text))) == (taken, None)
+
+
+@pytest.mark.parametrize(("device", "of_2019"), [
+    ({"x010F": "Canon", "x0110": "Canon EOS R5"}, SCANNED),
+    ({"x8827": 100}, SCANNED),
+    ({"x010F": "Canon", "x0110": "CanoScan 9000F"}, "2019-01-01"),
+    ({}, "2019-01-01"),
+])  # fmt: skip
+def test_a_camera_keeps_its_time_unless_it_copies_an_old_print(device, of_2019):
+    block = tags(x9003=SCAN, x9004=SCAN, **device)
+    assert time_of(jpeg(exif=block, extra=iptc_sets({55: b"20190101"})))[0] == of_2019
+    assert time_of(jpeg(exif=block, xmp=created("2000-01-01T00:03")))[0] == SCANNED
+    assert time_of(jpeg(exif=block, xmp=created("1954")))[0] == "1954"
+
+
+def test_the_first_day_of_a_calendar_counts_in_exif_or_alone():
+    assert time_of(jpeg(exif=tags(x9003="1980:01:01 12:00:00", x9004=SCAN)))[0] == "1980-01-01T12:00:00"
+    assert time_of(jpeg(xmp=created("2000-01-01T00:03")))[0] == "2000-01-01T00:03:00"
 
 
 def test_the_other_dates_of_xmp():
