@@ -1,7 +1,8 @@
 """Writes score sheets and results as CSV, and reads score sheets as spreadsheets save them; pure.
 
 A line names its entry by number. Its title only proves that the sheet has this contest's present numbering.
-Its version is a digest of the mark and the comment at the download, so an import can tell if they are newer.
+Its version is a digest of the mark and the comment at the download, and a digit that says which of the mark,
+the comment and the hold were set. So an import can tell if the site's are newer, or were cleared.
 """
 
 import re
@@ -47,7 +48,7 @@ _MARK: Final = re.compile(
 )
 _GUARD: Final = re.compile("""((?:^|[,;|])[\\s"']*)'(?=[=+@\uff1d\uff0b\uff0d\uff20-])""")  # of `plain`
 VERSION_BYTES: Final = 6
-_VERSION: Final = re.compile(f"v[0-9a-f]{{{2 * VERSION_BYTES}}}")  # spreadsheets keep it as text
+_VERSION: Final = re.compile(f"v[0-9a-f]{{{2 * VERSION_BYTES}}}[1-7]")  # spreadsheets keep it as text
 _VALUE_WORD: Final = re.compile(
     r"(jan|feb|m[aä]r|mrz|apr|ma[iy]|ju[nl]|aug|sep|o[ck]t|nov|de[cz]).{0,6}|[ap]m|[et]"
     r"|févr|avr|juin|juil|août|déc|ene|abr|ago|dic"
@@ -71,9 +72,15 @@ def write_score_sheet(sheet: MarkSheet, entries: Sequence[MarkedEntry], t: Words
 
 def version_of(entry: MarkedEntry) -> str:
     """Return "" for an entry that has nothing to replace."""
-    if entry.mark is None and not entry.comment:
-        return ""
-    return "v" + blake3(f"{entry.id} {entry.mark} {entry.comment}".encode()).hexdigest(VERSION_BYTES)
+    bits = (entry.mark is not None) + 2 * bool(entry.comment) + 4 * entry.held
+    digest = blake3(f"{entry.id} {entry.mark} {entry.comment}".encode()).hexdigest(VERSION_BYTES)
+    return f"v{digest}{bits}" if bits else ""
+
+
+def set_in_version(version: str) -> tuple[bool, bool, bool]:
+    """Return whether the entry had a mark, a comment and a hold."""
+    bits = int(version[-1:] or 0)
+    return bool(bits & 1), bool(bits & 2), bool(bits & 4)
 
 
 def write_results(entries: Iterable[NamedEntry], t: Words, form: Form) -> bytes:
@@ -120,6 +127,7 @@ class SheetReading(NamedTuple):
     changes: dict[int, MarkChange]  # by line
     skipped: list[int]  # the numbers of entries that no longer compete
     faults: list[SheetFault]
+    versions: dict[int, str]  # by entry; empty for a line without one
 
 
 def read_score_sheet(
@@ -129,8 +137,8 @@ def read_score_sheet(
     try:
         heading, columns, rows = _read_table(data, languages)
     except SheetFault as fault:
-        return SheetReading({}, [], [fault])
-    reading, by_number = SheetReading({}, [], []), {entry.number: entry for entry in entries}
+        return SheetReading({}, [], [fault], {})
+    reading, by_number = SheetReading({}, [], [], {}), {entry.number: entry for entry in entries}
     titles, first_lines = {entry.title for entry in by_number.values()}, dict[int, int]()
     for row in rows:
         cells = dict.fromkeys(HEADINGS, "") | dict(zip(columns, row.cells, strict=False))
@@ -149,16 +157,12 @@ def read_score_sheet(
                 raise SheetFault(row.line, "title", number=number, title=entry.title, cell=cells["title"])
             if (change := _change(row.line, cells, sheet, entry)) != MarkChange(change.entry):
                 reading.changes[row.line] = change
+                reading.versions[change.entry] = next(filter(_VERSION.fullmatch, reversed(row.cells)), "")
         except SheetFault as fault:
             reading.faults.append(fault)
     if not reading.changes and not reading.faults:
         reading.faults.append(SheetFault(0, "empty"))
     return reading
-
-
-def read_versions(data: bytes, language: str) -> set[str]:
-    """Return the versions in a readable sheet. Each is unique to its entry, so their places do not matter."""
-    return set(_VERSION.findall(_decode(data, language)))
 
 
 def _decode(data: bytes, language: str) -> str:

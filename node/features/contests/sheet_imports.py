@@ -1,20 +1,19 @@
 """Imports the marks of a score sheet."""
 
-from collections.abc import Iterable, Mapping, Sequence, Set
+from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 import msgspec
 import trio
 from blake3 import blake3
-from msgspec.structs import replace
 
 from node.features.checks.site_checks import SiteChecks
-from node.features.contests.access import ContestAccess
+from node.features.contests.access import ContestAccess, require_contest
 from node.features.contests.marking_actions import save_marks
 from node.features.contests.marking_commands import MarkChange, require_marker
 from node.features.contests.marking_requests import MARKS_BYTES_MAX
 from node.features.contests.marking_views import MarkedEntry, MarkSheet, marked_entries, open_sheet
-from node.features.contests.score_sheets import SheetFault, read_score_sheet, read_versions, version_of
+from node.features.contests.score_sheets import SheetFault, read_score_sheet, set_in_version, version_of
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -24,7 +23,8 @@ from storage.rows import Reader
 
 
 class ReplacedMark(msgspec.Struct, frozen=True):
-    """The earlier values that a sheet overwrites, and the sheet's. Those that it leaves are null or empty."""
+    """The earlier values that a sheet overwrites, and the sheet's. Those that it leaves are null or empty,
+    as are earlier ones that were cleared after the download."""
 
     number: int | None
     mark: float | None
@@ -32,7 +32,8 @@ class ReplacedMark(msgspec.Struct, frozen=True):
     title: str
     new_mark: float | None
     new_comment: str
-    unknown_to_sheet: bool  # the entry was marked after the download, or the sheet has no version for it
+    restores_hold: bool
+    unknown_to_sheet: bool  # the marks changed after the download, or the sheet has no version for it
 
 
 class ImportedMarks(msgspec.Struct, frozen=True):
@@ -60,12 +61,16 @@ class SheetPlan(NamedTuple):
         return blake3(msgspec.msgpack.encode(self.newer_marks())).hexdigest()
 
     def keeping_newer(self) -> "SheetPlan":
-        """Return the plan that leaves the newer marks and comments, and does everything else."""
+        """Return the plan that leaves the newer marks, comments and holds, and does everything else."""
         changes = []
         for change in self.changes:
             if (old := self.replaced.get(change.entry)) and old.unknown_to_sheet:
-                halves = change.halves if old.mark is None else None
-                change = replace(change, halves=halves, comment=None if old.comment else change.comment)
+                change = MarkChange(
+                    change.entry,
+                    halves=change.halves if old.new_mark is None else None,
+                    comment=None if old.new_comment else change.comment,
+                    held=None if old.restores_hold else change.held,
+                )
             if change != MarkChange(change.entry):
                 changes.append(change)
         replaced = {entry_id: old for entry_id, old in self.replaced.items() if not old.unknown_to_sheet}
@@ -105,7 +110,7 @@ async def plan_import(
     sheet, entries = await whole_sheet(caller.node, access, judge_id)
     with caller.node.database.read() as rows:
         require_marker(rows, access, judge_id)
-    changes, skipped, faults = await trio.to_thread.run_sync(
+    changes, skipped, faults, versions = await trio.to_thread.run_sync(
         read_score_sheet, data, sheet, entries, languages
     )
     for line, change in changes.items():  # the command's own check would not name the line
@@ -118,25 +123,33 @@ async def plan_import(
         faults.append(SheetFault(0, "size"))
     if faults:
         raise BadSheet(faults, languages[0])
-    versions = await trio.to_thread.run_sync(read_versions, data, languages[0].language)
-    by_id = {int(entry.id): entry for entry in entries}
+    # The checks take time, in which somebody may have saved marks.
+    if not sheet.marker:  # the first mark adds a judge
+        with caller.node.database.read() as rows:
+            access = require_contest(rows, access.id, access.user)
+    _, latest = await whole_sheet(caller.node, access, judge_id)
+    by_id = {int(entry.id): entry for entry in entries + latest}
     replaced = {
         change.entry: old
         for change in changes.values()
-        if (old := _replaced(by_id[change.entry], change, versions))
+        if (old := _replaced(by_id[change.entry], change, versions[change.entry]))
     }
     return SheetPlan(sheet.marker, tuple(changes.values()), tuple(sorted(skipped)), replaced)
 
 
-def _replaced(entry: MarkedEntry, change: MarkChange, versions: Set[str]) -> ReplacedMark | None:
-    new_mark = None if change.halves is None else change.halves / 2
-    mark = None if new_mark in (None, entry.mark) else entry.mark
-    comment = "" if change.comment in (None, entry.comment) else entry.comment
-    if mark is None and not comment:
+def _replaced(entry: MarkedEntry, change: MarkChange, version: str) -> ReplacedMark | None:
+    had_mark, had_comment, was_held = set_in_version(version)
+    mark = None if change.halves is None else change.halves / 2
+    replaces_mark = mark not in (None, entry.mark) and (had_mark or entry.mark is not None)
+    replaces_comment = change.comment not in (None, entry.comment) and (had_comment or bool(entry.comment))
+    restores_hold = was_held and bool(change.held) and not entry.held
+    if not (replaces_mark or replaces_comment or restores_hold):
         return None
+    old_mark, new_mark = (entry.mark, mark) if replaces_mark else (None, None)
+    old_comment, new_comment = (entry.comment, change.comment or "") if replaces_comment else ("", "")
     return ReplacedMark(
-        entry.number, mark, comment, entry.title, new_mark=None if mark is None else new_mark,
-        new_comment=comment and (change.comment or ""), unknown_to_sheet=version_of(entry) not in versions,
+        entry.number, old_mark, old_comment, entry.title, new_mark, new_comment, restores_hold,
+        unknown_to_sheet=version_of(entry) != version,
     )  # fmt: skip
 
 

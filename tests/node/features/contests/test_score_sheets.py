@@ -28,7 +28,7 @@ def read(text, title="Möwe", encoding="utf-8"):
 def test_our_own_sheet_comes_back_unchanged(form, t):
     entries = [entry(1, '=1+1; "@x"', 17.5, "- soft,\n+ calm", held=True), entry(2, "Duck")]
     reading = read_score_sheet(write_score_sheet(SHEET, entries, t, form), SHEET, entries, LANGUAGES)
-    assert reading == ({2: MarkChange(1, 35, held=True)}, [], [])
+    assert reading[:3] == ({2: MarkChange(1, 35, held=True)}, [], [])
 
 
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "utf-16-le", "cp1252", "mac-roman"])
@@ -37,7 +37,7 @@ def test_rows_and_columns_may_move(encoding, separator):
     text = "Abend\r\n\r\nPunkte (1-20)|Bemerkung|Titel|Nr.|Kommentar\r\n"
     text += '9||Duck|2\r\n"17,5"|x|Möwe|001|"\'- grün\nschön"\r\n1|||3'
     reading = read(text.replace("|", separator), encoding=encoding)
-    assert reading == ({4: MarkChange(2, 18), 5: MarkChange(1, 35, "- grün\nschön")}, [3], [])
+    assert reading[:3] == ({4: MarkChange(2, 18), 5: MarkChange(1, 35, "- grün\nschön")}, [3], [])
 
 
 @pytest.mark.parametrize(
@@ -45,14 +45,14 @@ def test_rows_and_columns_may_move(encoding, separator):
     ["Number;Mark;Held;Note\n1;9;x;3", "Numéro;Note;Mise de côté\n1;9;OUI", "Número;Nota;Apartada\n1;9;Sí"],
 )
 def test_a_note_is_the_mark_unless_another_column_has_it(text):
-    assert read(text) == ({2: MarkChange(1, 18, held=True)}, [], [])
+    assert read(text)[:3] == ({2: MarkChange(1, 18, held=True)}, [], [])
 
 
 @pytest.mark.parametrize(
     "headings", ["N°;Notes;Commentaires", "Numéro;Note /20;Remarques", "N.º;Puntuación;Comentarios"]
 )
 def test_french_and_spanish_headings(headings):
-    assert read(f"{headings}\n1;9;bien") == ({2: MarkChange(1, 18, "bien")}, [], [])
+    assert read(f"{headings}\n1;9;bien")[:3] == ({2: MarkChange(1, 18, "bien")}, [], [])
 
 
 @pytest.mark.parametrize("cell", ["17.5", "17,50", "17½", "17 ½", "17 1/2", "'17.5", "17.5/20"])

@@ -1,7 +1,9 @@
 """A score sheet replaces no mark that it does not know, until the organiser agrees."""
 
 import pytest
+import trio
 
+from node.features.contests import sheet_imports
 from node.features.contests.marking_requests import MARKS_BYTES_MAX
 from tests.node.features.contests.clubs import mark
 from tests.node.features.contests.test_marking import add_judge, closed_contest, marks_of
@@ -48,6 +50,37 @@ async def test_the_page_asks_before_an_old_sheet_replaces_marks(node):
         assert (await points_of(ada, contest))[:2] == [(20, "<b>Sharp"), (13, "Soft")]
         assert "Entry 1 had the mark 20" in (await answer(browser, contest, question, "replace")).text
         assert (await points_of(ada, contest))[:2] == [(11, "Soft"), (13, "Soft")]
+
+
+async def test_the_page_asks_before_an_old_sheet_restores_what_was_cleared(node):
+    ada, _, contest, entries = await closed_contest(node)
+    await mark(ada, contest, {entries[0]: 11})
+    await mark(ada, contest, {entries[1]: 12}, comment="Soft")
+    await mark(ada, contest, {entries[2]: None}, held=True)
+    sheet = (await download(ada, contest)).replace(b'"11",""', b"11,New")
+    await mark(ada, contest, {entries[0]: None, entries[1]: 12, entries[2]: None}, comment="", held=False)
+    async with Visitor(node) as browser:
+        await browser.sign_in("ada")
+        question = await upload(browser, contest, sheet)
+        assert len(Elements(question.text).named("dl")) == 3
+        assert "Soft" in question.text and "Held back" in question.text
+        await answer(browser, contest, question, "keep")
+        assert await marks_of(ada, contest) == [(None, "New", False), (12, "", False), (None, "", False)]
+        await answer(browser, contest, question, "replace")
+        assert await marks_of(ada, contest) == [(11, "New", False), (12, "Soft", False), (None, "", True)]
+
+
+async def test_a_mark_that_is_saved_while_the_sheet_is_read_is_newer(node, monkeypatch):
+    ada, _, contest, entries = await closed_contest(node, ["Swan"])
+    read = sheet_imports.read_score_sheet
+
+    def read_slowly(*arguments):
+        trio.from_thread.run(mark, ada, contest, {entries[0]: 19})
+        return read(*arguments)
+
+    monkeypatch.setattr(sheet_imports, "read_score_sheet", read_slowly)
+    await ada.call("PUT", f"{contest}/score-sheet.csv?keep_newer=true", content=b"Number,Mark\n1,3")
+    assert await points_of(ada, contest) == [(19, "")]
 
 
 async def test_a_sheet_that_adds_marks_or_is_current_needs_no_answer(node):
