@@ -22,6 +22,7 @@ ENVIRONMENT_PREFIX = "HELIOGRAPH_"
 DOMAIN_LENGTH_MAX = 253
 _MEDIA_URL = re.compile(r"https?://([a-z0-9.-]+|\[[0-9a-f:]+\])(:[0-9]{1,5})?(/[\w.~-]*)*", re.ASCII)
 _DOMAIN = re.compile(r"((?!-)[a-z0-9-]{1,63}(?<!-)\.)*[a-z][a-z0-9-]{0,62}(?<!-)")
+_MAIL_SPECIAL = re.compile(r'[()\[\]\\,;:"\x00-\x1f\x7f]')
 WITH_DOMAINS = ("mail.host", "mail.sender", "acme.email")  # their protocols know only ASCII
 # Variables with the prefix that are not settings: the command line finds the node and the session with them.
 # The password of the mail server must not be shown with the settings.
@@ -318,10 +319,27 @@ def _check_mail(settings: Settings) -> None:
             f"mail.host (from {source}) is set, but mail.sender is {mail.sender!r} and not an address "
             "such as photos@example.org"
         )
+    if fault := _address_fault(mail.sender):
+        raise SettingsError(
+            f"mail.sender: {mail.sender!r} (from {settings.sources.get('mail.sender', 'default')}) {fault}; "
+            "write an address such as photos@example.org"
+        )
     if not settings.http.public_url:
         raise SettingsError(
             f"mail.host (from {source}) is set without http.public_url, which links in mails begin with"
         )
+
+
+def _address_fault(address: str) -> str:
+    """Return why a mail's header cannot have this address (RFC 5322, §3.4.1), or "" if it can."""
+    local, _, domain = address.partition("@")
+    if not re.fullmatch(r'"([!#-\[\]-~]|\\[!-~])+"', local) and (sign := _MAIL_SPECIAL.search(local)):
+        return f"has {sign[0]!r} before the @"
+    if re.fullmatch(r"\[[!-Z^-~]+\]", domain):  # such as [127.0.0.1]
+        return ""
+    if sign := _MAIL_SPECIAL.search(domain):
+        return f"has {sign[0]!r} after the @"
+    return "has a domain with a dot at an end, or two in a row" if "" in domain.split(".") else ""
 
 
 def _with_ascii_domain(key: str, value: str, source: str) -> str:

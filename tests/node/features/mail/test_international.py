@@ -2,6 +2,7 @@
 
 import pytest
 
+from node.features.mail.smtp import compose
 from node.runtime.settings import SettingsError
 from node.runtime.settings_sources import load
 from tests.node.features.mail.test_api import server as server
@@ -53,3 +54,30 @@ def test_settings_have_their_domains_in_ascii():
 def test_what_cannot_be_sent_is_refused_with_its_cause(flag, cause):
     with pytest.raises(SettingsError, match=f"{flag.partition('=')[0]}.*{cause}"):
         load(flags=[flag], environment={})
+
+
+def mail_settings(sender):
+    flags = ["mail.host=127.0.0.1", "http.public_url=https://photos.example", f"mail.sender={sender}"]
+    return load(flags=flags, environment={}).mail
+
+
+@pytest.mark.parametrize(("sender", "cause"), [
+    *((f"fotos@{domain}", "dot") for domain in ("schule..example", "example.org.", ".org", "süd.example.")),
+    ("fotos@[x", "'[' after the @"),
+    ("fotos@example.org,", "',' after the @"),
+    ("mailto:fotos@example.org", "':' before the @"),
+    ('"fotos@example.org"', "'\"' before the @"),
+])  # fmt: skip
+def test_a_sender_that_no_header_can_have_is_refused_with_its_cause(sender, cause):
+    with pytest.raises(SettingsError, match=r"mail\.sender") as refusal:
+        mail_settings(sender)
+    assert cause in str(refusal.value)
+
+
+@pytest.mark.parametrize(
+    "sender",
+    ["photos@localhost", "a@my_host.lan", "a@[127.0.0.1]", "a@[IPv6:::1]", "o'neil+x@b.org", '"a,b"@b.org'],
+)
+def test_unusual_senders_are_valid(sender):
+    mail = compose(mail_settings(sender), "Photos", "ada@example.org", "Hello", "Text", "1", 0)
+    assert mail["From"].addresses[0].addr_spec == sender
