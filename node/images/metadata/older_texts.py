@@ -16,6 +16,7 @@ from node.runtime.text_encodings import likely_encoding
 ENCODINGS: Final = (
     *("cp1252", "mac_roman", "cp1250", "cp1251", "cp1253", "cp1254", "cp1255", "cp1256", "cp1257", "cp1258"),
     *("cp874", "cp932", "euc_jp", "gb18030", "cp949", "cp950", "iso8859_2", "koi8_u", "mac_cyrillic"),
+    "cp850",
 )
 TEXTS_MAX: Final = 40  # that are rated
 TEXT_BYTES_MAX: Final = 8800  # of each: the longest caption, with four bytes for each character
@@ -28,9 +29,23 @@ PARTS: Final = {
 # "fšr" (ö), "Ÿber" (ü), "Repœblica" (ú), "Regi—n" (ó), "Mu–oz" (ñ), "Garc’a" (í), "S¿ren" (ø).
 _CONSONANT: Final = "[b-df-hj-np-tv-xzB-DF-HJ-NP-TV-XZ]"
 _MISREAD_MAC: Final = re.compile(
-    rf"(?![rj]š[kpt]){_CONSONANT}[š¿]{_CONSONANT}|Ÿ[a-z]|[a-z]œ[bcm]| ˆ "
+    rf"(?![rj]š(?:[kpt]|n[ij])|(?<=[aeiou])[rj]š){_CONSONANT}[š¿]{_CONSONANT}|Ÿ[a-z]|[a-z]œ[bcm]| ˆ "
     r"|(?:i—n|[aeiou]–[ao][sz]?|\w\w[cdflr]’as?)\b"
 )
+# The same for other encodings, most of whose letters become Icelandic ones. The first match counts.
+_MISREAD: Final = {
+    "mac_roman": _MISREAD_MAC,
+    # "ºcoala" (ş), "þarã" (ţ, ă), "Gyõzõ" (ő)
+    "cp1250": re.compile(
+        r"(?<![\dNnM.])[ºª](?:[a-z]{2}|i\b)|[Þþ][a-z]{0,9}ã|ã[a-z]{0,9}[þî]|þi[aei]\b"
+        rf"|\w{_CONSONANT}õ\b|[Gg]yõ"
+    ),
+    # "ðalis" (š), "Þukaitë" (ž, ė)
+    "cp1257": re.compile(r"\bð[a-z]{2}|[Þþð][a-z]{0,9}[àâèëî]|[àâèëî][a-z]{0,9}[þð]"),
+    # "Ayþe", "baþka" (ş), "Yýlmaz" (ı), "Çaðla" (ğ)
+    "cp1254": re.compile(r"[Yy]ý|[a-zý]þ(?:[iue]?\b|[klmt])|[Ççü][a-z]{0,9}[ýþð]|[Þþðý][a-z]{0,9}[çü]"),
+}
+_DOS_UMLAUT: Final = re.compile(rb"[A-Za-z][\x81\x84\x94]")  # without one, Mac Roman is likelier than cp850
 _COPYRIGHT_SIGN: Final = re.compile(rb"(?<![A-Za-z\x80-\xff])\xa9(?![\x80-\xff])")  # "©Ada" is not "ŠAda"
 
 
@@ -57,8 +72,11 @@ def _encoding(texts: list[bytes], known: Collection[str]) -> str:
     sample = _COPYRIGHT_SIGN.sub(b"", b"\n".join(texts)[:TEXT_BYTES_MAX])
     if sample.isascii():
         return encodings[0]
-    if _MISREAD_MAC.search(sample.decode("cp1252", "replace")):
-        encodings.sort(key=lambda name: name != "mac_roman")
+    if not _DOS_UMLAUT.search(sample):
+        encodings = [name for name in encodings if name != "cp850"] or encodings
+    western = sample.decode("cp1252", "replace")
+    hinted = next((name for name, misread in _MISREAD.items() if misread.search(western)), None)
+    encodings.sort(key=lambda name: name != hinted)
     return likely_encoding(sample, encodings)
 
 
