@@ -32,14 +32,16 @@ def test_only_clips_are_skipped(visit, people, tmp_path):
         (*(f"IMG_{number}.HEIC" for number in range(1, 9)), "a.jpg", "b.jpg", "c.jpg", "PXL_1.MP.jpg"),
         picture(),
     ) | {"Renamed.jpg": picture() + IDENTIFIER.encode(), "Galaxy.jpg": picture() + b"MotionPhoto"}
+    photos |= dict.fromkeys(("IMG_1(1).HEIC", "IMG_20 (2).HEIC", "IMG_E21.HEIC", "IMG_E22.HEIC"), picture())
     clips = {
         "IMG_1_HEVC.MOV": other, "IMG_2.MP4": short, "IMG_3.HEIC.mov": short, "IMG_4(1).MP4": other,
         "a_3.mov": other, "b-live.mov": short, "PXL_1.MP": short, "Galaxy.mp4": short, "Moving.mov": marked,
+        "IMG_1_HEVC(1).MOV": short, "IMG_20_HEVC (2).MOV": other, "IMG_21.MOV": short,
     }  # fmt: skip
     videos = {
         "IMG_5.mp4": film("c.mp4", 40), "IMG_6.mov": film("d.mov", 40, metadata=mark),
         "IMG_7.mp4": film("e.mp4", 40, "frag_keyframe+empty_moov"), "IMG_8_goal.mp4": short,
-        "IMG_10.MOV": other, "c.mp4": short,
+        "IMG_10.MOV": other, "c.mp4": short, "IMG_1_goal(1).mp4": short, "IMG_22.mp4": film("f.mp4", 40),
     }  # fmt: skip
     folder = folder_with(tmp_path / "export", photos | clips | videos)
     ada = people("ada")

@@ -14,6 +14,8 @@ const CLIP = /\.(mov|mp4|mp|mv)$/i;
 const PIXEL_CLIP = /\.m[pv]$/i; // PXL_1.MP belongs to PXL_1.MP.jpg
 const HEIC = /\.(hei[cf]|hif)$/i;
 const CLIP_SUFFIX = /^[-_. ]+\(?(hevc|hei[cf]|jpe?g|live([-_ ]?(photo|video))?|motion|mp)\)?$/;
+const COPY_NUMBER = / ?\(\d+\)$/; // exports put it last: IMG_1_HEVC(1).MOV belongs to IMG_1(1).HEIC
+const APPLE_NAME = /(^|\/)img_(?=\d[^/]*$)/; // the edited version of IMG_1 is IMG_E1
 const APPLE_MARK = "com.apple.quicktime.content.identifier";
 const MOTION_MARK = /MotionPhoto|MicroVideo/;
 const IDENTIFIER = /[\dA-F]{8}(?:-[\dA-F]{4}){3}-[\dA-F]{12}/gi; // Apple writes the same one into both files
@@ -68,8 +70,13 @@ async function inspect(file) {
  * @param {Map<string, Chosen>} photos
  */
 function namesake(stem, photos) {
+  const photoOf = (/** @type {string} */ name) => photos.get(name) ?? photos.get(name.replace(APPLE_NAME, "$&e"));
+  const number = stem.match(COPY_NUMBER)?.[0] ?? "";
   for (let end = stem.length; end > stem.lastIndexOf("/") + 1; end -= 1) {
-    const photo = /^[-_. (]?$/.test(stem.charAt(end)) && photos.get(stem.slice(0, end));
+    if (!/^[-_. (]?$/.test(stem.charAt(end))) continue;
+    const copy = number && photoOf(stem.slice(0, end) + number);
+    if (copy) return { photo: copy, suffix: stem.slice(end, -number.length) };
+    const photo = photoOf(stem.slice(0, end));
     if (photo) return { photo, suffix: stem.slice(end) };
   }
   return null;
