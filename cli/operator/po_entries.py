@@ -16,7 +16,10 @@ from node.web.locales import BadLanguage
 
 COMPILED: Final = (b"\xde\x12\x04\x95", b"\x95\x04\x12\xde")  # the beginnings of MO files
 _CHARSET: Final = re.compile(rb'^[^#\r\n]*?charset *= *(?:\\")?([\w-]+)', re.IGNORECASE | re.MULTILINE)
-_LINE: Final = re.compile(r'(?:(msgctxt|msgid|msgid_plural|msgstr)(\[[0-9]\])?\s*)?"((?:[^"\\]|\\.)*+)"')
+_LINE: Final = re.compile(
+    r'(?:(msgctxt|msgid|msgid_plural|msgstr)(\[[0-9]\])?)?(?:\s*"((?:[^"\\]|\\.)*+)")?'
+    r'(?:\s++#.*|#[^"]*)?'  # a comment, but not the rest of "Use "#sun" here"
+)
 _ALL_FORMS: Final = ('msgid ""', r'msgstr "Plural-Forms: nplurals=10; plural=0;\n"')  # keeps surplus forms
 # The keywords that may follow each one. The empty one stands for the beginning and the end of the file.
 _NEXT: Final = {
@@ -79,7 +82,7 @@ def _entries(lines: Sequence[str]) -> Iterator[Entry]:
 
 def _numbered(lines: Sequence[str]) -> Iterator[str]:
     """Yield the lines for Babel. Raises BadLanguage for those that it would misread."""
-    previous, is_fuzzy = "", False
+    previous, is_fuzzy, lacks_text = "", False, False
     for number, line in enumerate(lines, 1):
         if line.startswith("#~"):
             is_fuzzy = False  # The mark was that of this obsolete entry.
@@ -91,11 +94,16 @@ def _numbered(lines: Sequence[str]) -> Iterator[str]:
             raise BadLanguage(f'line {number} is not valid PO: a text is in quotes, and has \\" for a quote')
         name, index, string = match.groups("")
         if (keyword := name + index) or not previous:
+            if lacks_text:
+                raise BadLanguage(f"line {number}: missing the text of {previous} before this line")
             if not keyword or keyword not in _NEXT[previous]:
                 raise BadLanguage(f"line {number}: missing {_NEXT[previous][0]} before this line")
             if is_fuzzy and keyword in _NEXT[""] and previous != "msgctxt":
                 yield "#, fuzzy"
             previous, is_fuzzy = keyword, False
+        lacks_text = match[3] is None  # it may begin on the next line
         yield f'msgid "{number}:{string}"' if keyword == "msgid" else f'{keyword} "{string}"'
+    if lacks_text:
+        raise BadLanguage(f"line {len(lines)}: missing the text of {previous} at the end of the file")
     if "" not in _NEXT[previous]:
         raise BadLanguage(f"line {len(lines)}: missing {_NEXT[previous][0]} at the end of the file")

@@ -5,6 +5,8 @@ from pathlib import Path
 
 import pytest
 
+from cli.operator.po_entries import parse_po
+from node.web.locales import BadLanguage
 from tests.cli.operator.test_language import FOLDER, HOME, LIKES, in_own_folder, language  # noqa: F401
 
 SLAVIC = "n%10==1 && n%100!=11 ? 0 : n%10>=2 && n%10<=4 && (n%100<12 || n%100>14) ? 1 : 2"
@@ -44,6 +46,24 @@ def test_a_header_that_is_not_needed_stops_nothing(field):
 )
 def test_comments_and_obsolete_entries_do_not_affect_the_next_entry(before):
     assert imported(f"\n{before}\n{HOME}") == ({"home": "Però"}, {})
+
+
+@pytest.mark.parametrize(
+    "entry",
+    [
+        'msgctxt\n"home"\nmsgid\n"Home"\nmsgstr\n\n"Casa "\n"#1"',
+        'msgctxt "home"\nmsgid "Home"\nmsgstr "Casa #1" # not "Inizio"',
+        'msgctxt "home"\nmsgid "Home"\nmsgstr ""\n"Casa #1"# short',
+    ],
+)
+def test_a_text_may_begin_on_the_next_line_or_have_a_comment_after_it(entry):
+    assert imported(f"\n{entry}\n") == ({"home": "Casa #1"}, {})
+
+
+@pytest.mark.parametrize("rest", ['\nmsgstr "a"', ' "a"\nmsgstr', ' "a"\nmsgstr "Use "#sun" here"'])
+def test_a_keyword_needs_a_whole_text(rest):
+    with pytest.raises(BadLanguage, match=r"line \d"):
+        parse_po(f"msgid{rest}".encode())
 
 
 def test_a_second_translation_is_named():
