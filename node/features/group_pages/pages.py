@@ -8,7 +8,7 @@ from node.features.albums.views import view_albums
 from node.features.booking.coming import short_event
 from node.features.discovery.tag_posts import Place
 from node.features.group_pages import reads
-from node.features.group_pages.contest_reads import (
+from node.features.group_pages.contest_views import (
     first_contests,
     group_contests,
     group_seasons,

@@ -1,4 +1,4 @@
-"""Finds the seasons and contests of a group that a viewer may see; pure."""
+"""Finds the seasons and contests of a group that a viewer may see."""
 
 from collections.abc import Mapping, Sequence
 from heapq import nlargest
