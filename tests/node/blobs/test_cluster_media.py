@@ -109,7 +109,7 @@ async def test_the_steps_of_an_upload_can_use_different_nodes(tmp_path):
                 while (post := await asked.call("GET", f"/v1/posts/{promised['post_id']}"))[
                     "upload_status"
                 ] != "complete":
-                    assert post["upload_status"] == "processing"
+                    assert post["upload_status"] in ("pending", "processing")  # this node may lag
                     await trio.sleep(0.02)
 
 
