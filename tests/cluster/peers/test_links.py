@@ -27,13 +27,17 @@ async def test_an_error_of_an_accepted_link_ends_only_that_link(tmp_path):
                 a.links.send_raft(B, b"later")
 
 
-async def test_an_error_while_dialling_ends_only_that_attempt(tmp_path):
-    a, b = make_node(tmp_path, A), make_node(tmp_path, B)
+async def test_an_error_while_dialling_ends_only_that_attempt(tmp_path, monkeypatch):
+    def fail(*_):
+        failed.set()
+        raise ValueError("a bug")
+
+    a, b, failed = make_node(tmp_path, A), make_node(tmp_path, B), trio.Event()
     async with running(a, b):
-        a.links.connect_to({B: "\u00fc..invalid:1"})  # cannot be encoded, so it is never looked up
-        with pytest.raises(PeerUnreachable):
-            await a.links.call(B, ReadIndex((1,)), deadline_s=10)
-        a.links.connect_to({B: b.address})
+        with monkeypatch.context() as patches:
+            patches.setattr("cluster.peers.client.open_wire", fail)
+            a.links.connect_to({B: b.address})
+            await failed.wait()
         await a.connected(B)
 
 
