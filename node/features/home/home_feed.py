@@ -1,5 +1,4 @@
-"""What the home page shows of the feed: in the order that its reader chose, and people to follow if it
-has no posts."""
+"""Reads the feed for the home page in its reader's order, and suggests people if it has no posts."""
 
 from collections.abc import Sequence
 from typing import Final, NamedTuple

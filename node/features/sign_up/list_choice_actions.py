@@ -43,7 +43,7 @@ from storage.rows import Reader
 
 Hiding = Literal["", "set", "lock"]
 
-# What stands between the groups of a cell. "5/6", "7a/b", "CM1/CM2" and "2025/26" are one group each.
+# These separate the groups of a cell. "5/6", "7a/b", "CM1/CM2" and "2025/26" are one group each.
 SEVERAL_GROUPS: Final = re.compile(
     r"""[,;|]
     | (?: (?<=LLL) | (?<=\dL) ) \ ?/\ ? (?= LLL | \d+L )  # between words and classes such as 7a

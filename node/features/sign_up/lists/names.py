@@ -18,7 +18,7 @@ WORDS_MAX: Final = 12  # of a name that is searched for capitals, which takes qu
 INITIALS_MAX: Final = 2  # letters of a first name such as "AJ"
 ABBREVIATION_MAX: Final = 4  # letters of a title or note after a name, such as "MBE"
 WORD: Final = re.compile(r"[^\W\d_]+(?:[-‐–'’`´?\ufffd]+[^\W\d_]*)*")  # neither "(EAL)", "7A" nor "J.R."
-# What programs write in the place of a name, in the included languages: points, sums and test accounts.
+# Programs write these in the place of a name, in the included languages: points, sums and test accounts.
 LABELS: Final = (
     "max points, max score, out of, due date, sum, max punkte, test student, demo student, sample student, "
     "test user, zzdemo zzstudent, testteilnehmer, teststudent, testschüler, test teilnehmer, test schüler, "
