@@ -33,6 +33,11 @@ class EntryTexts(msgspec.Struct, frozen=True):
     title: str
     description: str
 
+    def as_caption(self, caption: str = "") -> str:
+        """Return the caption of a photo that outlasts its contest. Apply functions use this, so its result
+        must never change."""
+        return "\n\n".join(filter(None, (caption, self.title, self.description)))
+
 
 class ReportedEntry(msgspec.Struct, frozen=True, omit_defaults=True):
     texts: EntryTexts  # at the time of the latest report

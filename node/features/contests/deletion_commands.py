@@ -1,7 +1,7 @@
 """Deletes contests and seasons, and removes deleted accounts from them.
 
-The photos of a deleted contest stay with their authors, as private uploads. A season outlasts the account of
-its maker while it has another organiser.
+The photos of a deleted contest stay with their authors, as private uploads with the entries' texts as their
+captions. A season outlasts the account of its maker while it has another organiser.
 """
 
 from collections.abc import Callable

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.contests.access import ContestAccess, require_contest
-from node.features.contests.photo_commands import EntryPhotoReleased, PhotoEntered
+from node.features.contests.photo_commands import EntryPhotoKept, EntryPhotoReleased, PhotoEntered
 from node.features.contests.refusals import check_range, refusal
 from node.features.contests.rows import (
     CONTEST_ENTRIES,
@@ -43,10 +43,10 @@ from node.features.contests.rows import (
     running_order,
 )
 from node.features.contests.season_commands import class_named, note_participant, use_class
-from node.social.entry_photos import EntryPhotoGone
+from node.social.entry_photos import EntryPhotoGone, EntryTexts
 from node.social.feature_levels import Level
 from node.social.media import check_text
-from node.social.published_texts import Published, Unreviewed
+from node.social.published_texts import PublishedProse, Unreviewed
 from node.social.state_machine import encode
 from node.social.stored_notifications import notify
 from storage.ids import partition_of
@@ -56,9 +56,9 @@ from storage.rows import Reader
 class EntryFields(msgspec.Struct, frozen=True, omit_defaults=True):
     """None leaves a field unchanged."""
 
-    title: Published | None = None
+    title: PublishedProse | None = None
     folded_title: str = ""  # folding depends on Python's version
-    description: Published | None = None
+    description: PublishedProse | None = None
     class_name: str | None = None
     is_public: bool | None = None
     priority: int | None = None  # the position among the author's entries, from 1
@@ -240,7 +240,10 @@ def entry_photo_gone(apply: Apply, _: int, message: EntryPhotoGone) -> None:
 
 
 def release_photo(apply: Apply, entry: ContestEntry, *, deletes: bool) -> None:
-    apply.send(partition_of(entry.author), encode(EntryPhotoReleased(entry.photo.post, deletes)))
+    message: EntryPhotoReleased | EntryPhotoKept = EntryPhotoReleased(entry.photo.post, deletes)
+    if not deletes and apply.level >= Level.VERSION_1_3:
+        message = EntryPhotoKept(entry.photo.post, EntryTexts(entry.title, entry.description))
+    apply.send(partition_of(entry.author), encode(message))
 
 
 def remove_entry(apply: Apply, contest_id: int, entry_id: int, author: int) -> None:

@@ -4,11 +4,12 @@ from collections.abc import Callable
 from typing import Any, Final
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
-from node.features.posts.commands import begin_deletion
+from node.features.posts.commands import CAPTION_MAX, begin_deletion
 from node.social.changes import Edited, announce
-from node.social.entry_photos import ENTERED_POSTS, EnteredPostKey, EntryPhotoGone
+from node.social.entry_photos import ENTERED_POSTS, EnteredPostKey, EntryPhotoGone, EntryTexts
 from node.social.keys import PostKey
 from node.social.records import POSTS
 from node.social.state_machine import encode
@@ -31,6 +32,13 @@ class EntryPhotoReleased(msgspec.Struct, array_like=True, frozen=True, tag=2952)
     deletes: bool  # the author replaced or withdrew it; otherwise it stays as a private upload
 
 
+class EntryPhotoKept(msgspec.Struct, array_like=True, frozen=True, tag=3001):
+    """Like `EntryPhotoReleased` for a post that stays, and gets the entry's texts as its caption."""
+
+    post: int
+    texts: EntryTexts
+
+
 def photo_entered(apply: Apply, _: int, message: PhotoEntered) -> None:
     post = POSTS.get(apply, PostKey(message.post))
     if post is None or post.deleting:
@@ -49,10 +57,22 @@ def entry_photo_released(apply: Apply, _: int, message: EntryPhotoReleased) -> N
     if message.deletes:
         begin_deletion(apply, message.post, post)
     elif post.published:
-        announce(apply, Edited(post.author, message.post))  # The picture search may index it now.
+        announce(apply, Edited(post.author, message.post))  # The searches may index its picture and caption.
+
+
+def entry_photo_kept(apply: Apply, source: int, message: EntryPhotoKept) -> None:
+    """The texts passed the checks of captions when they were entered. Their hashtags and mentions take effect
+    only if the author edits the caption. A removed post gets them too, because an appeal may restore it."""
+    post = POSTS.get(apply, PostKey(message.post))
+    if post is not None and not post.deleting:
+        # Nothing is cut: a locked post has no caption, and the longest texts fill half of one.
+        caption = message.texts.as_caption(post.caption)[:CAPTION_MAX]
+        POSTS.put(apply, PostKey(message.post), replace(post, caption=caption))
+    entry_photo_released(apply, source, EntryPhotoReleased(message.post, deletes=False))
 
 
 MESSAGES: Final[dict[type, Callable[..., Any]]] = {
     PhotoEntered: photo_entered,
     EntryPhotoReleased: entry_photo_released,
+    EntryPhotoKept: entry_photo_kept,
 }

@@ -41,6 +41,7 @@ from node.features.imports.formats.planned import (
 from node.features.imports.formats.quotes import own_comments
 from node.features.posts.commands import CAPTION_MAX
 from node.social.audiences import AudienceName
+from node.social.entry_photos import EntryTexts
 from node.social.records import PhotoEdit
 from node.social.validation import IMPORT_MARK_BYTES
 
@@ -159,7 +160,7 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
 
 def _entry_caption(entry: ArchivedPost | _Entry, caption: str = "") -> str:
     """The contest stays behind, so the photo keeps the texts of its entry as a caption."""
-    return "\n\n".join(filter(None, (caption, entry.title, entry.description)))[:CAPTION_MAX]
+    return EntryTexts(entry.title, entry.description).as_caption(caption)[:CAPTION_MAX]
 
 
 def _files(media: Iterable[ArchivedMedium]) -> Iterator[PlannedFile]:
