@@ -1,9 +1,10 @@
 """Marks, comments and held entries: judges and voters give them, and organisers type them for a judge."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from typing import Any, Final
 
 import msgspec
+from blake3 import blake3
 from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
@@ -28,6 +29,7 @@ from node.features.contests.rows import (
     ballot_of,
     comments_on,
     entries_with_ids,
+    entry_numbers,
     running_order,
 )
 from node.features.contests.season_commands import note_participant
@@ -56,6 +58,19 @@ class SetMarks(msgspec.Struct, array_like=True, frozen=True, tag=2970):
     changes: tuple[MarkChange, ...]
     link: int = 0  # of a judge
     judge: int = 0  # for whom an organiser types; 0: the only one, who is added if there is none
+
+
+class SetMarksIfUnchanged(SetMarks, frozen=True, tag=3000):
+    """Like `SetMarks`, but refused `conflict` unless the entries have the values that the sender saw."""
+
+    seen: bytes = b""  # `marks_digest` of these values, in the order of `changes`
+
+
+MarkValues = tuple[int | None, str, bool]  # the half points, the comment and the hold of an entry
+
+
+def marks_digest(values: Iterable[MarkValues]) -> bytes:
+    return blake3(msgspec.msgpack.encode(list(values))).digest()
 
 
 def scale_halves(terms: ContestTerms) -> range:
@@ -100,6 +115,8 @@ def set_marks(apply: Apply, command: SetMarks) -> None:
     entries = entries_with_ids(apply, access.id, {change.entry: None for change in command.changes})
     for change in command.changes:
         _check_change(access, change, entries.get(change.entry))
+    if isinstance(command, SetMarksIfUnchanged):
+        _require_unchanged(apply, command, marker)
     if not marker:
         marker = apply.mint()
         CONTESTS.put(apply, ContestKey(access.id), replace(access.contest, judges=(Judge(marker),)))
@@ -132,6 +149,17 @@ def _check_change(access: ContestAccess, change: MarkChange, entry: ContestEntry
             raise Refused("invalid_field", "comment, held: voters give only marks")
 
 
+def _require_unchanged(rows: Reader, command: SetMarksIfUnchanged, marker: int) -> None:
+    """A contest without a judge has blank values, like one whose new judge has not marked these entries."""
+    ballot, numbers = ballot_of(rows, command.contest, marker), entry_numbers(rows, command.contest)
+    values = []
+    for change in command.changes:
+        number, comments = numbers[change.entry], comments_on(rows, command.contest, change.entry)
+        values.append((ballot.halves(number), comments.get(marker, ""), number in ballot.held))
+    if marks_digest(values) != command.seen:
+        raise refusal("changed")
+
+
 def _put_ballot(apply: Apply, access: ContestAccess, marker: int, ballot: Ballot) -> None:
     """An empty ballot is deleted, so that a trial mark does not fix the contest's terms forever."""
     key, contest = BallotKey(access.id, marker), access.contest
@@ -149,4 +177,4 @@ def _put_ballot(apply: Apply, access: ContestAccess, marker: int, ballot: Ballot
         BALLOTS.delete(apply, key)
 
 
-COMMANDS: Final[dict[type, Callable[..., Any]]] = {SetMarks: set_marks}
+COMMANDS: Final[dict[type, Callable[..., Any]]] = {SetMarks: set_marks, SetMarksIfUnchanged: set_marks}

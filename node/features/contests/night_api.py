@@ -28,7 +28,7 @@ from node.features.contests.photo_files import anonymous_outages
 from node.features.contests.requests import CONTEST_API, FOR_JUDGES, ORGANISED, JudgeQuery
 from node.features.contests.rows import ENTRIES_MAX
 from node.features.contests.score_sheets import write_results, write_score_sheet
-from node.features.contests.sheet_imports import ImportedMarks, import_marks, plan_import, whole_sheet
+from node.features.contests.sheet_imports import ImportedMarks, import_sheet, whole_sheet
 from node.http.bodies import read_whole
 from node.http.problems import Body
 from node.http.request import Request, Response, render
@@ -129,11 +129,10 @@ async def import_score_sheet(
 ) -> Response:
     data, judge_id = await read_whole(request, MARKS_BYTES_MAX), parse_judge_id(query.judge_id)
     access = marker_access(caller.node, request, contest_id)
-    plan = await plan_import(caller, access, data, judge_id, sheet_languages(web, request))
-    if query.keep_newer:
-        plan = plan.keeping_newer()
-    if not query.dry_run:
-        await import_marks(caller, access, plan)
+    plan = await import_sheet(
+        caller, access, data, judge_id, sheet_languages(web, request), keeps_newer=query.keep_newer,
+        is_agreed=lambda _: not query.dry_run,
+    )  # fmt: skip
     return render(plan.result())
 
 

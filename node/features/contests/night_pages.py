@@ -22,8 +22,8 @@ from node.features.contests.requests import CONTEST_PAGE, FOR_JUDGES, access_of
 from node.features.contests.sheet_imports import (
     BadSheet,
     ImportedMarks,
-    import_marks,
-    plan_import,
+    SheetPlan,
+    import_sheet,
     require_presenter,
 )
 from node.http.request import Request, Response
@@ -91,15 +91,19 @@ async def contest_import_form(caller: Caller, web: Web, request: Request, contes
         )  # fmt: skip
         judge_id = parse_judge_id(fields.get("judge_id"))
         sheet = _sheet_in(files)
-        plan = await plan_import(caller, access, sheet, judge_id, sheet_languages(web, request))
-        if fields.get("do") == "keep":
-            plan = plan.keeping_newer()
-        if plan.newer_marks() and fields.get("shown") != plan.newer_digest():
+
+        def is_agreed(plan: SheetPlan) -> bool:
+            return not plan.newer_marks() or fields.get("shown") == plan.newer_digest()
+
+        plan = await import_sheet(
+            caller, access, sheet, judge_id, sheet_languages(web, request),
+            keeps_newer=fields.get("do") == "keep", is_agreed=is_agreed,
+        )  # fmt: skip
+        if not is_agreed(plan):
             return private_page(
                 web, request, "contest_import_question.html", access=access, plan=plan,
                 sent_sheet=b64encode(sheet).decode(),
             )  # fmt: skip
-        await import_marks(caller, access, plan)
     except BadSheet as error:
         return _import_page(web, request, access, judge_id, error.lines)
     except Refused as error:

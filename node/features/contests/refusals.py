@@ -18,6 +18,7 @@ REFUSALS: Final = {
     "marked": ("conflict", "marking has begun, so only the theme and the description can change"),
     "open": ("conflict", "the contest is still open for entries; close it first"),
     "counted": ("conflict", "marking has ended"),
+    "changed": ("conflict", "marks were saved during the import, so nothing was imported; try again"),
     "voting": ("conflict", "the totals are secret until the vote has ended"),
     "vote": ("forbidden", "organisers, and members who joined after the closing, cannot vote"),
     "own": ("forbidden", "you cannot vote for your own entry"),

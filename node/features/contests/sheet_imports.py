@@ -1,25 +1,30 @@
 """Imports the marks of a score sheet."""
 
-from collections.abc import Iterable, Mapping, Sequence
-from typing import NamedTuple
+from collections.abc import Callable, Iterable, Mapping, Sequence
+from typing import Final, NamedTuple
 
 import msgspec
 import trio
 from blake3 import blake3
 
+from cluster.partition.commands import Refused
 from node.features.checks.site_checks import SiteChecks
 from node.features.contests.access import ContestAccess, require_contest
 from node.features.contests.marking_actions import save_marks
-from node.features.contests.marking_commands import MarkChange, require_marker
+from node.features.contests.marking_commands import MarkChange, MarkValues, marks_digest, require_marker
 from node.features.contests.marking_requests import MARKS_BYTES_MAX
 from node.features.contests.marking_views import MarkedEntry, MarkSheet, marked_entries, open_sheet
+from node.features.contests.refusals import REFUSALS
 from node.features.contests.score_sheets import SheetFault, read_score_sheet, set_in_version, version_of
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.published_texts import marked_texts
 from node.web.i18n import Words
+from storage.ids import partition_of
 from storage.rows import Reader
+
+PLANS_MAX: Final = 3  # of one import, so that a judge who keeps marking cannot hold up its request
 
 
 class ReplacedMark(msgspec.Struct, frozen=True):
@@ -49,6 +54,7 @@ class SheetPlan(NamedTuple):
     changes: tuple[MarkChange, ...]
     skipped_numbers: tuple[int, ...]
     replaced: Mapping[int, ReplacedMark]  # by entry
+    seen: Mapping[int, MarkValues]  # by entry: the stored values on which the plan rests
 
     def result(self) -> ImportedMarks:
         return ImportedMarks(len(self.changes), self.skipped_numbers, tuple(self.replaced.values()))
@@ -134,7 +140,11 @@ async def plan_import(
         for change in changes.values()
         if (old := _replaced(by_id[change.entry], change, versions[change.entry]))
     }
-    return SheetPlan(sheet.marker, tuple(changes.values()), tuple(sorted(skipped)), replaced)
+    seen = {
+        entry_id: (None if entry.mark is None else int(2 * entry.mark), entry.comment, entry.held)
+        for entry_id, entry in by_id.items()
+    }
+    return SheetPlan(sheet.marker, tuple(changes.values()), tuple(sorted(skipped)), replaced, seen)
 
 
 def _replaced(entry: MarkedEntry, change: MarkChange, version: str) -> ReplacedMark | None:
@@ -153,7 +163,23 @@ def _replaced(entry: MarkedEntry, change: MarkChange, version: str) -> ReplacedM
     )  # fmt: skip
 
 
-async def import_marks(caller: Caller, access: ContestAccess, plan: SheetPlan) -> None:
-    """Save all lines or none. Raises like `save_marks`."""
-    if plan.changes:
-        await save_marks(caller, access, plan.changes, plan.marker)
+async def import_sheet(
+    caller: Caller, access: ContestAccess, data: bytes, judge_id: int, languages: Sequence[Words], *,
+    keeps_newer: bool, is_agreed: Callable[[SheetPlan], bool],
+) -> SheetPlan:  # fmt: skip
+    """Plan an import, and save all its lines if the plan `is_agreed`. A plan that other marks overtake is
+    made again. Returns the last plan. Raises like `plan_import` and `save_marks`."""
+    plans_left = PLANS_MAX
+    while True:
+        plan, plans_left = await plan_import(caller, access, data, judge_id, languages), plans_left - 1
+        if keeps_newer:
+            plan = plan.keeping_newer()
+        try:
+            if plan.changes and is_agreed(plan):
+                seen = marks_digest(plan.seen[change.entry] for change in plan.changes)
+                await save_marks(caller, access, plan.changes, plan.marker, seen)
+            return plan
+        except Refused as error:
+            if (error.code, error.detail) != REFUSALS["changed"] or not plans_left:
+                raise
+        await caller.node.database.require_current(partition_of(access.id))

@@ -16,6 +16,7 @@ from node.features.contests.entry_commands import (
     WithdrawEntry,
 )
 from node.features.contests.judge_commands import AddJudge, ChangeJudge
+from node.features.contests.marking_commands import MarkChange, SetMarks, SetMarksIfUnchanged, marks_digest
 from node.features.contests.result_commands import EndMarking, PublishResults
 from node.features.contests.rows import (
     ENTRIES_EACH_MAX,
@@ -169,6 +170,32 @@ def test_an_entry_that_a_disqualification_has_hidden_stays_hidden(network, ann, 
         show.do(DecideEntry, entry, status="disqualified", reason="Too late")
     access = require_contest(network.rows, show.id, cat)
     assert bool(shown_entries(network.rows, access, all_entries(network.rows, show.id))) == is_shown
+
+
+@pytest.mark.parametrize(
+    ("newer", "values"),
+    [
+        ({"halves": 8}, (8, "", False)),
+        ({"comment": "Soft"}, (None, "Soft", False)),
+        ({"held": True}, (None, "", True)),
+    ],
+)
+def test_an_import_is_refused_if_one_of_its_entries_has_changed(network, ann, bob, newer, values):
+    show, blank = Show(network, ann), (None, "", False)
+    first, second, other = (show.enter(bob) for _ in range(3))
+    show.do(CloseContest)
+
+    def save(entries, *seen):
+        changes = tuple(MarkChange(entry, 20, "Sharp", held=False) for entry in entries)
+        network.run(show.id, SetMarksIfUnchanged(show.id, ann, changes, seen=marks_digest(seen)))
+
+    save([other], blank)
+    network.run(show.id, SetMarks(show.id, ann, (MarkChange(second, **newer),)))
+    refused("conflict", save, [first, second], blank, blank)
+    assert not comments_on(network.rows, show.id, first)
+    show.mark(ann, {other: 3})
+    save([first, second], blank, values)
+    assert comments_on(network.rows, show.id, second) == {show.row.judges[0].id: "Sharp"}
 
 
 def test_a_removed_judge_leaves_no_marks_and_a_revoked_one_does(network, ann, bob):

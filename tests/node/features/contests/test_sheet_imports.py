@@ -1,12 +1,17 @@
 """A score sheet replaces no mark that it does not know, until the organiser agrees."""
 
+from functools import partial
+
 import pytest
 import trio
 
+from cluster.members import meta_rows
 from node.features.contests import sheet_imports
 from node.features.contests.marking_requests import MARKS_BYTES_MAX
+from node.social.feature_levels import Level
 from tests.node.features.contests.clubs import mark
 from tests.node.features.contests.test_marking import add_judge, closed_contest, marks_of
+from tests.node.node_fixture import running
 from tests.node.web.visitors import Elements, Visitor
 
 pytestmark = pytest.mark.slow
@@ -125,3 +130,58 @@ async def test_the_api_has_a_dry_run_and_can_keep_newer_marks(node):
     assert await points_of(ada, contest) == [(19, ""), (13, "")]
     await ada.call("PUT", path, content=sheet)
     assert await points_of(ada, contest) == [(11, ""), (13, "")]
+
+
+def before_commits(monkeypatch, *writes):
+    """Run one of the writes between each plan of an import and its command."""
+    save, pending = sheet_imports.save_marks, list(writes)
+
+    async def save_later(*arguments, **named):
+        if pending:
+            await pending.pop(0)()
+        await save(*arguments, **named)
+
+    monkeypatch.setattr(sheet_imports, "save_marks", save_later)
+
+
+@pytest.mark.parametrize("has_judge", [False, True])
+async def test_the_page_asks_about_a_mark_that_arrives_before_the_commit(node, monkeypatch, has_judge):
+    ada, _, contest, entries = await closed_contest(node, ["Swan", "Duck"])
+    if has_judge:
+        await add_judge(ada, contest)
+    before_commits(monkeypatch, *(partial(mark, ada, contest, {entries[0]: points}) for points in (19, 20)))
+    async with Visitor(node) as browser:
+        await browser.sign_in("ada")
+        question = await upload(browser, contest, b"Number,Mark\n1,3\n2,4")
+        assert await points_of(ada, contest) == [(19, ""), (None, "")]
+        question = await answer(browser, contest, question, "replace")  # it has not shown the 20
+        assert await points_of(ada, contest) == [(20, ""), (None, "")]
+        assert "Entry 1 had the mark 20" in (await answer(browser, contest, question, "replace")).text
+        assert await points_of(ada, contest) == [(3, ""), (4, "")]
+
+
+async def test_the_api_lists_or_keeps_what_arrives_before_the_commit(node, monkeypatch):
+    ada, _, contest, entries = await closed_contest(node, ["Swan", "Duck"])
+    before_commits(monkeypatch, partial(mark, ada, contest, {entries[0]: 19}))
+    path = f"{contest}/score-sheet.csv"
+    [old] = (await ada.call("PUT", path, content=b"Number,Mark\n1,3"))["replaced"]
+    assert (old["mark"], old["new_mark"], old["unknown_to_sheet"]) == (19, 3, True)
+    before_commits(monkeypatch, partial(mark, ada, contest, {entries[1]: None}, comment="Sharp"))
+    await ada.call("PUT", f"{path}?keep_newer=true", content=b"Number,Mark,Comment\n1,5\n2,4,Soft")
+    assert await points_of(ada, contest) == [(3, ""), (4, "Sharp")]
+
+
+async def test_an_import_saves_nothing_while_its_marks_keep_changing(node, monkeypatch):
+    ada, _, contest, entries = await closed_contest(node, ["Swan", "Duck"])
+    before_commits(monkeypatch, *(partial(mark, ada, contest, {entries[0]: points}) for points in (7, 8, 9)))
+    refusal = await ada.ask("PUT", f"{contest}/score-sheet.csv", content=b"Number,Mark\n1,3\n2,4")
+    assert refusal.status_code == 409
+    assert await points_of(ada, contest) == [(9, ""), (None, "")]
+
+
+async def test_a_sheet_is_imported_before_all_nodes_are_upgraded(tmp_path, monkeypatch):
+    monkeypatch.setattr(meta_rows, "supported_level", lambda _: Level.VERSION_1_2)
+    async with running(tmp_path) as node:
+        ada, _, contest, _ = await closed_contest(node, ["Swan"])
+        await ada.call("PUT", f"{contest}/score-sheet.csv", content=b"Number,Mark\n1,3")
+        assert await points_of(ada, contest) == [(3, "")]
