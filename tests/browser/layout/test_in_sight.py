@@ -60,6 +60,7 @@ def test_a_notice_stays_above_viewers_dialogs_and_the_full_screen(visit, people)
         require_in_sight(notice)
         browser.expected = ["422"]
         page.route("**/like", lambda route: route.fulfill(**REFUSAL))
+        page.evaluate("0")  # waits until the page has the route, which a key could overtake
         page.keyboard.press("l")
         require_in_sight(page.locator(".notice").nth(1))
         page.locator(".viewer .close").click()
