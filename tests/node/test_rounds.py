@@ -34,6 +34,7 @@ BUDGETS = {
     "/notifications": 4,
     "/explore": 4,
     "/explore?q=bridge": 3,
+    "/explore?q=river": 3,
     "/tags/river": 3,
     "/community": 3,
     "/people": 3,
@@ -50,7 +51,7 @@ BUDGETS = {
     "/contests/{voting}/marking": 5,
     "/contests/seasons/{season}": 5,
 }
-CAPTION = "A bridge at dusk #river"
+CAPTION = "A bridge at dusk #river #town"
 
 
 class Club:

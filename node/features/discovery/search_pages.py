@@ -83,7 +83,7 @@ async def start_page(node: Node, web: Web, html: PostHtml, request: Request) -> 
             post_ids = [post for post, _ in explorer.trends.trending.newest[:EXPLORE_LIMIT]]
             newest = suggested_posts(node, rows, viewer, post_ids)
         followed = tag_rule_commands.not_banned(rows, circle.hashtags)
-        others = [entry for entry in popular if entry[0] not in followed]
+        others = tag_views.shown_tags(node, rows, popular, {*followed, *tag_rule_commands.all_rules(rows)})
         first = photos[:PHOTOS_BEFORE_PEOPLE] if people else []
         lists = {"newest": newest, "first_photos": first, "people": people, "photos": photos[len(first) :]}
         users = [*(photo.post.author for photo in photos), *(person.user for person in people)]
@@ -98,7 +98,7 @@ async def start_page(node: Node, web: Web, html: PostHtml, request: Request) -> 
         response = web.page(
             request, "explore.html", rows=rows, pieces=pieces, has=lists, found_cursor=cursor, text="",
             kind=None, found=search_views.Found(), text_max=QUERY_MAX, followed=followed,
-            popular=tag_views.shown_tags(others, tag_rule_commands.all_rules(rows))[:POPULAR_TAGS],
+            popular=others[:POPULAR_TAGS],
             indexable=web.is_indexable(request, authors_shown(shown), rows),
         )  # fmt: skip
         # Only a run that has missed no row gets here.

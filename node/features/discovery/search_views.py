@@ -23,6 +23,7 @@ from node.features.discovery.search import EXAMPLES_MAX, Kind, Match, Rank, add_
 from node.features.discovery.search_tables import event_text
 from node.features.discovery.site_index import SiteIndex
 from node.features.discovery.site_search import SiteSearch
+from node.features.discovery.tag_examples import find_examples_now, unused_tags
 from node.features.discovery.text import has_all, terms, words
 from node.features.feeds import tag_rule_commands
 from node.features.feeds.reader import Feeds
@@ -183,11 +184,15 @@ class _Visible:
         }
 
     def _tags(self, matches: Sequence[Match]) -> Mapping[int, TagView]:
-        rules = self._rules
+        rules, index, for_visitors = self._rules, self._node.get(SiteIndex), self._viewer == NOBODY
+        unwanted = self._all_banned | self._unsuggested
+        allowed = [match for match in matches if match.name not in unwanted]
+        examples = find_examples_now(index, [match.name for match in allowed], for_visitors=for_visitors)
+        unused = unused_tags(self._rows, examples, for_visitors=for_visitors)
         return {
             match.id: TagView(match.name, match.posts, rules.get(match.name) == tag_rule_commands.SENSITIVE)
-            for match in matches
-            if rules.get(match.name) != tag_rule_commands.BANNED and match.name not in self._unsuggested
+            for match in allowed
+            if match.name not in unused
         }
 
     def _places(self, matches: Sequence[Match]) -> Mapping[int, PlaceView]:
@@ -321,8 +326,7 @@ async def find(
         groups = joined_or_requested(rows, viewer)  # The rows decide later, so requests do no harm.
     search = SiteSearch(node.get(SiteIndex), {*await followed_by(node, viewer), *groups})
     kinds: list[Kind] = [*limits, "uploads"] if with_uploads and "posts" in limits else [*limits]
-    if not node.get(SiteIndex).is_local:
-        kinds = [kind for kind in kinds if node.database.level >= _LEVELS.get(kind, 0)]
+    kinds = [kind for kind in kinds if node.get(SiteIndex).answers_from(_LEVELS.get(kind, 0))]
     matches = await from_index(search.run(kinds, text))
 
     def read(rows: Reader) -> tuple[Found, list[Kind]]:
@@ -330,10 +334,10 @@ async def find(
         results = visible.results(matches, limits, after)
         return results, [kind for kind in _OVERCOUNTED if visible.has_few(kind, matches.get(kind, ()))]
 
-    results, few = await node.database.with_rows(read)
+    results, few = await from_index(node.database.with_rows(read))
     for kind in few:
         add_new(matches[kind], await from_index(search.corrected_matches(kind, text)))
-    return (await node.database.with_rows(read))[0] if few else results
+    return (await from_index(node.database.with_rows(read)))[0] if few else results
 
 
 async def resolve(caller: Caller, text: str) -> Resolved:

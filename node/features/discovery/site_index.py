@@ -77,6 +77,10 @@ class SiteIndex:
         """Whether this node's index answers alone."""
         return not self._holdings.is_distributed or len(self.local.complete()) == self._node.partitions
 
+    def answers_from(self, level: int) -> bool:
+        """Return whether a query that is new in this level can be used."""
+        return self.is_local or self._node.database.level >= level
+
     async def gather(self, query: "partial[T]", *, for_visitors: bool = False) -> list[T]:
         """Return the results of a query with keyword arguments, for scopes that cover all partitions. Raises
         NotReady, NoHolder. `for_visitors` is passed on only once accounts can be for members only, because

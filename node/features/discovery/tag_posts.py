@@ -7,7 +7,7 @@ The async functions merge the answers of the nodes, and raise NotReady and NoHol
 
 import sqlite3
 from collections import Counter
-from collections.abc import Collection
+from collections.abc import Awaitable, Callable, Collection
 from functools import partial
 from heapq import nlargest
 from itertools import chain
@@ -17,9 +17,9 @@ import msgspec
 
 from node.features.discovery.scope import ALL, Scope, public
 from node.features.discovery.site_index import SiteIndex, index_query
+from node.features.discovery.tag_examples import RELATED_POSTS, Examples, find_examples
 
 RELATED_MAX: Final = 12
-RELATED_POSTS: Final = 300  # the newest ones, whose other hashtags are related
 MOST_LIKED_OF: Final = 5000  # newest posts, so that a common hashtag costs a few milliseconds
 POPULAR_SPARE: Final = 5  # each node proposes so many times the popular hashtags that are needed
 
@@ -40,6 +40,15 @@ class Tagged(NamedTuple):
     post: int
     author: int
     tag: str
+
+
+class TagList(NamedTuple):
+    """Hashtags for a list that nobody asked for. The caller checks them with `unused_tags`."""
+
+    counts: list[tuple[str, int]]  # of public posts
+    examples: Examples
+    for_visitors: bool
+    beside: str  # the hashtag to which they are related
 
 
 async def count_posts(index: SiteIndex, kind: str, names: list[str], *, for_visitors: bool) -> Counter[str]:
@@ -125,11 +134,21 @@ def _tag_posts(
     return [Place(*row) for row in tables.execute(query, {**values, "since": since, **place._asdict()})]
 
 
-async def related_tags(index: SiteIndex, tag: str, *, for_visitors: bool) -> list[tuple[str, int]]:
-    """Hashtags that are often in the same public posts, with their numbers of posts."""
+async def related_tags(index: SiteIndex, tag: str, *, for_visitors: bool) -> TagList:
+    """Return the hashtags that are often in the same public posts."""
+    find = partial(_find_related, index, tag, for_visitors=for_visitors)
     return await index.shared(
-        ("related", tag, for_visitors), partial(_find_related, index, tag, for_visitors=for_visitors)
+        ("related", tag, for_visitors), partial(_listed, index, find, for_visitors, tag)
     )
+
+
+async def _listed(
+    index: SiteIndex, find: Callable[[], Awaitable[list[tuple[str, int]]]], for_visitors: bool, beside: str
+) -> TagList:
+    counts = await find()
+    names = [name for name, _ in counts]
+    examples = await find_examples(index, names, for_visitors=for_visitors, beside=beside)
+    return TagList(counts, examples, for_visitors, beside)
 
 
 async def _find_related(index: SiteIndex, tag: str, *, for_visitors: bool) -> list[tuple[str, int]]:
@@ -163,10 +182,11 @@ def _tags_of_newest(
     return msgspec.json.decode(tables.execute(query, (tag,)).fetchone()[0], type=list[tuple[int, list[str]]])
 
 
-async def popular_tags(index: SiteIndex, limit: int, *, for_visitors: bool) -> list[tuple[str, int]]:
+async def popular_tags(index: SiteIndex, limit: int, *, for_visitors: bool) -> TagList:
     """Return the hashtags with the most public posts, among those that are popular on some node."""
+    find = partial(_find_popular, index, limit, for_visitors=for_visitors)
     return await index.shared(
-        ("popular", limit, for_visitors), partial(_find_popular, index, limit, for_visitors=for_visitors)
+        ("popular", limit, for_visitors), partial(_listed, index, find, for_visitors, "")
     )
 
 

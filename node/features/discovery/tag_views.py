@@ -9,7 +9,8 @@ import msgspec
 from node.features.discovery import followed_tag_commands, tag_posts
 from node.features.discovery.search_views import TagView, followed_by, from_index, visible_posts
 from node.features.discovery.site_index import SiteIndex
-from node.features.discovery.tag_posts import Order, Place
+from node.features.discovery.tag_examples import unused_tags
+from node.features.discovery.tag_posts import Order, Place, TagList
 from node.features.feeds import tag_rule_commands
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -54,14 +55,25 @@ async def tag_details(node: Node, viewer: int, tag: str) -> TagDetails:
         rules = tag_rule_commands.all_rules(rows)
         follows = viewer != NOBODY and followed_tag_commands.follows(rows, viewer, tag)
         is_sensitive = rules.get(tag) == tag_rule_commands.SENSITIVE
-        return TagDetails(tag, count, is_sensitive, follows, shown_tags(related, rules))
+        return TagDetails(tag, count, is_sensitive, follows, shown_tags(node, rows, related, rules))
 
     return await node.database.with_rows(details)
 
 
-def shown_tags(counts: Collection[tuple[str, int]], rules: dict[str, str]) -> tuple[TagView, ...]:
-    """Hashtags for a list that nobody asked for: without those that have a rule."""
-    return tuple(TagView(name, count, False) for name, count in counts if name not in rules and count)
+def shown_tags(node: Node, rows: Reader, tags: TagList, left_out: Collection[str]) -> tuple[TagView, ...]:
+    """Return the hashtags that are still in use. `left_out` must include those that have a rule."""
+    counts, examples, for_visitors, beside = tags
+    unused = node.hot.values_for(rows).get(
+        rows,
+        ("unused hashtags", for_visitors, beside),
+        partial(unused_tags, examples=examples, for_visitors=for_visitors, beside=beside),
+        stamp=tuple(examples.items()),
+    )
+    return tuple(
+        TagView(name, count, False)
+        for name, count in counts
+        if count and name not in left_out and name not in unused
+    )
 
 
 async def posts_page(

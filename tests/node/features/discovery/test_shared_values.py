@@ -5,6 +5,7 @@ import re
 import pytest
 
 from node.features.discovery import read_connection, search
+from node.features.discovery.index import DiscoveryIndex
 from node.features.discovery.trend_watch import TrendWatch
 from tests.node.features.discovery.test_search import captions, until
 from tests.node.node_fixture import picture
@@ -136,6 +137,67 @@ async def test_popular_and_related_hashtags_follow_the_index(site):
     assert await shown() == (["pier"], ["dusk", "pier"])
     await site.eve.call("PATCH", f"/v1/posts/{site.photo}", json={"caption": "#dusk #boat"})
     await until(is_renewed)
+
+
+async def hashtags_shown(site, *, is_visitor):
+    """Return the hashtags of each list that the index makes."""
+    token = site.ada.access_token
+    api, cookie = (
+        ({}, {})
+        if is_visitor
+        else ({"Authorization": f"Bearer {token}"}, {"Cookie": f"heliograph-session={token}~"})
+    )
+    lists = {
+        "/v1/tags/dusk": "related",
+        "/v1/search?q=pier": "tags",
+        "/v1/search/suggestions?q=pie": "tags",
+        "/api/v2/search?q=pier": "hashtags",
+    }
+    shown = {
+        path: {tag["name"] for tag in (await site.node.http.get(path, headers=api)).json()[field]}
+        for path, field in lists.items()
+    }
+    popular = re.findall(r'href="/tags/(\w+)"', (await site.node.http.get("/explore", headers=cookie)).text)
+    return {**shown, "/explore": set(popular)}
+
+
+async def lists_with_pier(site, *, is_visitor=False):
+    return [
+        path for path, tags in (await hashtags_shown(site, is_visitor=is_visitor)).items() if "pier" in tags
+    ]
+
+
+def stop_index(monkeypatch):
+    monkeypatch.setattr(DiscoveryIndex, "_follow", lambda *_: False)
+
+
+HIDING = {
+    **{name: CHANGES[name] for name in ("private", "suspended", "deleted", "audience")},
+    "edited": lambda site: site.eve.ask("PATCH", f"/v1/posts/{site.photo}", json={"caption": "#dusk"}),
+    "members": lambda site: site.eve.ask("PATCH", "/v1/users/me", json={"members_only": True}),
+}
+
+
+@pytest.mark.parametrize("change", HIDING)
+async def test_a_hashtag_is_hidden_with_its_last_post_while_the_index_lags(site, change, monkeypatch):
+    everywhere = await lists_with_pier(site)
+    assert len(everywhere) == 5 and await lists_with_pier(site, is_visitor=True) == everywhere
+    stop_index(monkeypatch)
+    assert (await HIDING[change](site)).status_code < 300
+    assert await lists_with_pier(site, is_visitor=True) == []
+    assert await lists_with_pier(site) == (everywhere if change == "members" else [])
+    assert (await hashtags_shown(site, is_visitor=True))["/explore"] == {"dusk"}
+
+
+async def test_an_older_post_keeps_a_hashtag_but_not_its_relation(site, monkeypatch):
+    await site.bob.post_photo(picture((3, 3, 3)), caption="#pier")
+    newest = await site.eve.post_photo(picture((4, 4, 4)), caption="#pier newest")
+    await until(lambda: captions(site.ada, "newest"))
+    everywhere = await lists_with_pier(site)
+    stop_index(monkeypatch)
+    await site.eve.call("DELETE", f"/v1/posts/{newest['id']}")
+    await site.eve.call("PATCH", f"/v1/posts/{site.photo}", json={"caption": "#pier"})
+    assert ["/v1/tags/dusk", *await lists_with_pier(site)] == everywhere
 
 
 async def test_readers_share_the_matches_of_a_common_word(node, monkeypatch):

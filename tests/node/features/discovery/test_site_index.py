@@ -115,6 +115,23 @@ async def test_partial_nodes_answer_as_before(tmp_path, monkeypatch):
         places = (await b.node.http.get("/v1/search?q=lisbon")).json()["places"]
         assert places == [{"name": "Lisbon", "post_count": len(posts) - 2}]
 
+        # The rows hide a hashtag that the indexes still have.
+        async def finding_dawn():
+            found = [
+                await member.node.http.get("/v1/search?q=dawn", headers=signed(users[3]))
+                for member in members
+            ]
+            return [bool(answer.json()["tags"]) for answer in found]
+
+        assert all(await finding_dawn())
+        monkeypatch.setattr(DiscoveryIndex, "_follow", lambda *_: False)
+        await users[3].call("PATCH", f"/v1/posts/{posts[3]}", json={"audience": "followers"})
+
+        async def is_hidden():
+            return not any(await finding_dawn())
+
+        await until(is_hidden)
+
         # A silent holder is replaced. Without any holder, nothing passes for a complete answer.
         monkeypatch.setattr(b.services.get(DiscoveryIndex), "read", lambda _: trio.sleep_forever())
         for member in (a, c):
