@@ -3,11 +3,13 @@
 import pytest
 import trio
 
-from node.features.discovery import feature, search, tag_posts
+from cluster.members import meta_rows
+from node.features.discovery import feature, search, site_index, tag_posts
 from node.features.discovery.index import DiscoveryIndex
 from node.features.discovery.scope import Scope
 from node.features.discovery.trend_watch import TrendWatch
 from node.social import media
+from node.social.feature_levels import Level
 from tests.node.cluster_fixture import apply_layout, rows_moved, running_cluster
 from tests.node.features.discovery.test_search import until
 from tests.node.node_fixture import PARTITIONS, picture
@@ -140,3 +142,24 @@ async def test_partial_nodes_answer_as_before(tmp_path, monkeypatch):
             monkeypatch.setattr(member.services.get(DiscoveryIndex), "complete", frozenset)
         for path in ("/v1/search?q=harbour", "/v1/community", "/v1/feed"):
             assert (await a.node.http.get(path, headers=signed(reader))).status_code == 503
+
+
+@pytest.mark.proof
+@pytest.mark.release
+async def test_hashtags_are_listed_beside_nodes_that_name_no_examples(tmp_path, started_nodes, monkeypatch):
+    monkeypatch.setattr(meta_rows, "supported_level", lambda _: Level.VERSION_1_2)
+    monkeypatch.delitem(site_index._QUERIES, "tag_examples")
+    async with running_cluster(tmp_path, "abc") as members:
+        a = members[0]
+        await (await a.node.sign_up("ada")).post_photo(caption="#dusk #pier")
+        setting = {"name": "replication_factor", "value": "1"}
+        assert (await a.node.admin.post("/v1/admin/cluster/settings", json=setting)).status_code < 300
+        await apply_layout(a, "distributed")
+        await rows_moved(members)
+        await a.until(lambda: not started_nodes[0].get(site_index.SiteIndex).is_local)
+
+        async def is_listed():
+            pages = [await a.node.http.get(path) for path in ("/explore", "/explore?q=pie", "/v1/tags/dusk")]
+            return all('/tags/pier"' in page.text or '"name":"pier"' in page.text for page in pages)
+
+        await until(is_listed)
