@@ -38,6 +38,7 @@ class ReplacedMark(msgspec.Struct, frozen=True):
     new_mark: float | None
     new_comment: str
     restores_hold: bool
+    releases_hold: bool  # one that the sheet does not know
     unknown_to_sheet: bool  # the marks changed after the download, or the sheet has no version for it
 
 
@@ -75,7 +76,7 @@ class SheetPlan(NamedTuple):
                     change.entry,
                     halves=change.halves if old.new_mark is None else None,
                     comment=None if old.new_comment else change.comment,
-                    held=None if old.restores_hold else change.held,
+                    held=None if old.restores_hold or old.releases_hold else change.held,
                 )
             if change != MarkChange(change.entry):
                 changes.append(change)
@@ -153,12 +154,13 @@ def _replaced(entry: MarkedEntry, change: MarkChange, version: str) -> ReplacedM
     replaces_mark = mark not in (None, entry.mark) and (had_mark or entry.mark is not None)
     replaces_comment = change.comment not in (None, entry.comment) and (had_comment or bool(entry.comment))
     restores_hold = was_held and bool(change.held) and not entry.held
-    if not (replaces_mark or replaces_comment or restores_hold):
+    releases_hold = not was_held and change.held is False and entry.held
+    if not (replaces_mark or replaces_comment or restores_hold or releases_hold):
         return None
     old_mark, new_mark = (entry.mark, mark) if replaces_mark else (None, None)
     old_comment, new_comment = (entry.comment, change.comment or "") if replaces_comment else ("", "")
     return ReplacedMark(
-        entry.number, old_mark, old_comment, entry.title, new_mark, new_comment, restores_hold,
+        entry.number, old_mark, old_comment, entry.title, new_mark, new_comment, restores_hold, releases_hold,
         unknown_to_sheet=version_of(entry) != version,
     )  # fmt: skip
 

@@ -75,6 +75,21 @@ async def test_the_page_asks_before_an_old_sheet_restores_what_was_cleared(node)
         assert await marks_of(ada, contest) == [(11, "New", False), (12, "Soft", False), (None, "", True)]
 
 
+async def test_the_page_asks_before_a_sheet_releases_a_newer_hold(node):
+    ada, _, contest, entries = await closed_contest(node)
+    await mark(ada, contest, {entries[0]: None}, held=True)
+    async with Visitor(node) as browser:
+        await browser.sign_in("ada")
+        question = await upload(browser, contest, b"Number,Mark,Held\n1,11,no\n2,12,no")
+        assert len(Elements(question.text).named("dl")) == 1 and "Held back" in question.text
+        await answer(browser, contest, question, "keep")
+        assert (await marks_of(ada, contest))[:2] == [(11, "", True), (12, "", False)]
+        await answer(
+            browser, contest, await upload(browser, contest, b"Number,Mark,Held\n1,11,no"), "replace"
+        )
+        assert (await marks_of(ada, contest))[0] == (11, "", False)
+
+
 async def test_a_mark_that_is_saved_while_the_sheet_is_read_is_newer(node, monkeypatch):
     ada, _, contest, entries = await closed_contest(node, ["Swan"])
     read = sheet_imports.read_score_sheet
