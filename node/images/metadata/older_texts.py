@@ -37,7 +37,7 @@ _MISREAD: Final = {
     "mac_roman": _MISREAD_MAC,
     # "ºcoala" (ş), "þarã" (ţ, ă), "Gyõzõ" (ő)
     "cp1250": re.compile(
-        r"(?<![\dNnM.])[ºª](?:[a-z]{2}|i\b)|[Þþ][a-z]{0,9}ã|ã[a-z]{0,9}[þî]|þi[aei]\b"
+        r"(?<![\dNnMD.])[ºª](?:[a-z]{2}|i\b)|[Þþ][a-z]{0,9}ã|ã[a-z]{0,9}[þî]|þi[aei]\b"
         rf"|\w{_CONSONANT}õ\b|[Gg]yõ"
     ),
     # "ðalis" (š), "Þukaitë" (ž, ė)

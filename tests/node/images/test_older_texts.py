@@ -24,6 +24,7 @@ TEXTS = [
     ("cp850", "Schülerinnen überqueren die Brücke", "Büro Süd"),
     ("mac_roman", "Portrait", "Páez"),
     ("cp1252", "Alþingi, Mývatn og Þórsmörk: íþróttir við Húnaþing", "Guðrún Müller"),
+    ("cp1252", "Dªmaria señora", "Ada"),
     ("cp1252", "1ªedición, Nºuno, 25ºC, Camões", "MªJosé"),
     *(("cp1252", "Portrait", name) for name in ("Moršnik", "Kršnik", "Ðoko", "Tõnu", "Energiø")),
     ("cp1253", "Οι μαθητές περνούν τη γέφυρα.", "Νίκος"),
