@@ -23,7 +23,7 @@ from node.features.discovery.search import EXAMPLES_MAX, Kind, Match, Rank, add_
 from node.features.discovery.search_tables import event_text
 from node.features.discovery.site_index import SiteIndex
 from node.features.discovery.site_search import SiteSearch
-from node.features.discovery.tag_examples import find_examples_now, unused_tags
+from node.features.discovery.tag_examples import Examples, find_examples, unused_tags
 from node.features.discovery.text import has_all, terms, words
 from node.features.feeds import tag_rule_commands
 from node.features.feeds.reader import Feeds
@@ -32,7 +32,7 @@ from node.features.member_groups.rows import joined_or_requested
 from node.features.posts import reads as post_pages
 from node.features.posts.comment_mark_rows import is_unlisted
 from node.features.posts.reads import CommentView, comment_view
-from node.features.posts.views import covered
+from node.features.posts.views import covered, decode_post
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -53,7 +53,7 @@ MIXED: Final[dict[Kind, int]] = {
 PAGE: Final = 24  # results of one kind
 # The index also counts hidden ones of these, so a missing correction would reveal their words.
 _OVERCOUNTED: Final[tuple[Kind, ...]] = (
-    "people", "places", "posts", "comments", "albums", "events", "uploads",
+    "people", "tags", "places", "posts", "comments", "albums", "events", "uploads",
 )  # fmt: skip
 # Nodes below these levels reject a query for these kinds.
 _LEVELS: Final = {"albums": Level.VERSION_1_1, "events": Level.VERSION_1_2, "uploads": Level.VERSION_1_2}
@@ -91,8 +91,11 @@ class _Visible:
     """Selects what the viewer may see, and renders it."""
 
     def __init__(
-        self, node: Node, rows: Reader, viewer: int, text: str, suggests: bool, resolved: Resolved
-    ) -> None:
+        self, node: Node, rows: Reader, viewer: int, text: str, suggests: bool, resolved: Resolved,
+        examples: Examples,
+    ) -> None:  # fmt: skip
+        self.needed_tags: set[str] = set()  # those without `examples` pass unchecked
+        self._examples = examples
         self._node = node
         self._rows = rows
         self._viewer = viewer
@@ -184,11 +187,13 @@ class _Visible:
         }
 
     def _tags(self, matches: Sequence[Match]) -> Mapping[int, TagView]:
-        rules, index, for_visitors = self._rules, self._node.get(SiteIndex), self._viewer == NOBODY
-        unwanted = self._all_banned | self._unsuggested
+        rules, unwanted = self._rules, self._all_banned | self._unsuggested
         allowed = [match for match in matches if match.name not in unwanted]
-        examples = find_examples_now(index, [match.name for match in allowed], for_visitors=for_visitors)
-        unused = unused_tags(self._rows, examples, for_visitors=for_visitors)
+        self.needed_tags.update(match.name for match in allowed)
+        examples = {
+            match.name: self._examples[match.name] for match in allowed if match.name in self._examples
+        }
+        unused = unused_tags(self._rows, examples, for_visitors=self._viewer == NOBODY)
         return {
             match.id: TagView(match.name, match.posts, rules.get(match.name) == tag_rule_commands.SENSITIVE)
             for match in allowed
@@ -253,7 +258,7 @@ class _Visible:
         return {
             post: raw
             for post, raw in visible.items()
-            if not banned.get(post) or banned[post].isdisjoint(summary_of(raw).hashtags)
+            if not banned.get(post) or banned[post].isdisjoint(_written_hashtags(raw))
         }
 
     def _banned_for(self, match: Match) -> set[str]:
@@ -299,6 +304,12 @@ class PostSummary(msgspec.Struct, frozen=True):
 summary_of: Final = msgspec.json.Decoder(PostSummary).decode
 
 
+def _written_hashtags(raw: bytes) -> set[str]:
+    """The caption that a deleted contest leaves has no stored hashtags."""
+    post = decode_post(raw)
+    return {*post.hashtags, *hashtags(post.caption)}
+
+
 def authors_shown(posts: Iterable[bytes]) -> Iterator[ShortUser]:
     """Yield the authors of posts, which are given as JSON."""
     return (summary_of(raw).user for raw in posts)
@@ -324,20 +335,37 @@ async def find(
     rule are only there if the text is exactly their name. Raises Problem unavailable."""
     with node.database.read() as rows:
         groups = joined_or_requested(rows, viewer)  # The rows decide later, so requests do no harm.
-    search = SiteSearch(node.get(SiteIndex), {*await followed_by(node, viewer), *groups})
+    index = node.get(SiteIndex)
+    search = SiteSearch(index, {*await followed_by(node, viewer), *groups})
     kinds: list[Kind] = [*limits, "uploads"] if with_uploads and "posts" in limits else [*limits]
-    kinds = [kind for kind in kinds if node.get(SiteIndex).answers_from(_LEVELS.get(kind, 0))]
+    kinds = [kind for kind in kinds if index.answers_from(_LEVELS.get(kind, 0))]
     matches = await from_index(search.run(kinds, text))
+    examples: dict[str, tuple[int, ...]] = {}
+    asked: set[str] = set()  # hashtags; older nodes name no examples
 
-    def read(rows: Reader) -> tuple[Found, list[Kind]]:
-        visible = _Visible(node, rows, viewer, text, suggests, resolved)
+    def read(rows: Reader) -> tuple[Found, list[Kind], set[str]]:
+        visible = _Visible(node, rows, viewer, text, suggests, resolved, examples)
         results = visible.results(matches, limits, after)
-        return results, [kind for kind in _OVERCOUNTED if visible.has_few(kind, matches.get(kind, ()))]
+        few = [kind for kind in _OVERCOUNTED if visible.has_few(kind, matches.get(kind, ()))]
+        return results, few, visible.needed_tags
 
-    results, few = await from_index(node.database.with_rows(read))
+    async def read_checked() -> tuple[Found, list[Kind]]:
+        """Read until all hashtags that matter are checked. Each turn doubles their number."""
+        tags = matches.get("tags", [])
+        ahead = [match.name for match in tags if after is None or match.rank > after]
+        needed = {match.name for match in tags[:2]}  # for `has_few`
+        while True:
+            names = sorted({*needed, *ahead[: limits.get("tags", 0) + 1 + 2 * len(asked)]} - asked)
+            examples.update(await from_index(find_examples(index, names, for_visitors=viewer == NOBODY)))
+            asked.update(names)
+            results, few, needed = await node.database.with_rows(read)
+            if needed <= asked:
+                return results, few
+
+    results, few = await read_checked()
     for kind in few:
         add_new(matches[kind], await from_index(search.corrected_matches(kind, text)))
-    return (await from_index(node.database.with_rows(read)))[0] if few else results
+    return (await read_checked())[0] if few else results
 
 
 async def resolve(caller: Caller, text: str) -> Resolved:

@@ -4,7 +4,7 @@ The index names the newest public posts of each hashtag. A hashtag is shown only
 still has it and is still public."""
 
 import sqlite3
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from heapq import nlargest
 from itertools import chain
@@ -32,17 +32,7 @@ async def find_examples(
     if not names or not index.answers_from(Level.VERSION_1_3):
         return {}
     query = partial(_examples, names=list(names), beside=beside, for_visitors=for_visitors)
-    return _merged(names, await index.gather(query))
-
-
-def find_examples_now(index: SiteIndex, names: Sequence[str], *, for_visitors: bool) -> Examples:
-    """The same for plain functions of the event loop, and the hashtags of one page."""
-    if not names or not index.answers_from(Level.VERSION_1_3):
-        return {}
-    return _merged(names, index.gather_now(partial(_examples, names=list(names), for_visitors=for_visitors)))
-
-
-def _merged(names: Sequence[str], answers: Iterable[_Answer]) -> Examples:
+    answers = await index.gather(query)
     return {
         name: tuple(post for _, post in nlargest(EXAMPLES_MAX, chain(*parts)))
         for name, *parts in zip(names, *answers, strict=True)

@@ -53,6 +53,18 @@ async def test_only_the_author_finds_the_caption_and_nobody_is_notified(node):
 
 
 @pytest.mark.slow
+async def test_a_banned_hashtag_of_the_caption_finds_nothing(node):
+    host, ada, contest = await club(node)
+    (await node.admin.post("/v1/admin/tags", json={"tag": "dawn", "rule": "banned"})).raise_for_status()
+    await enter(ada, contest, "Swan", description="#dawn")
+    await host.call("DELETE", contest)
+    [post] = await uploads_of(ada)
+    await ada.call("PATCH", f"/v1/posts/{post['id']}", json={"audience": "everyone"})
+    await until(lambda: captions(host, "swan"))
+    assert not await captions(host, "#dawn")
+
+
+@pytest.mark.slow
 async def test_a_removed_photo_has_its_texts_when_moderators_restore_it(node):
     host, ada, contest = await club(node)
     await enter(ada, contest, "Swan")

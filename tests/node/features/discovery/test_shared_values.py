@@ -200,6 +200,26 @@ async def test_an_older_post_keeps_a_hashtag_but_not_its_relation(site, monkeypa
     assert ["/v1/tags/dusk", *await lists_with_pier(site)] == everywhere
 
 
+async def test_hidden_hashtags_take_no_place_and_prevent_no_correction(site, monkeypatch):
+    caption = " ".join(f"#harbouk{number or ''}" for number in range(20))
+    for number in range(2):
+        await site.eve.post_photo(picture((number, 7, 7)), caption=caption)
+    await site.bob.post_photo(picture((7, 7, 7)), caption="#harbour #harbours")
+
+    async def found(text):
+        page = await site.ada.call("GET", f"/v1/search?kind=tags&limit=2&q={text}")
+        return [(tag["name"], tag["post_count"]) for tag in page["tags"]]
+
+    async def is_indexed():
+        return await found("harbouk19") == [("harbouk19", 2)] and await found("harbours") == [("harbours", 1)]
+
+    await until(is_indexed)
+    stop_index(monkeypatch)
+    await CHANGES["private"](site)
+    for text in ("harbou", "harbouk"):
+        assert sorted(await found(text)) == [("harbour", 1), ("harbours", 1)], text
+
+
 async def test_readers_share_the_matches_of_a_common_word(node, monkeypatch):
     for module, name, value in (
         (search, "CANDIDATES_MAX", 2),
