@@ -8,13 +8,15 @@ import re
 from collections.abc import Iterator
 from typing import Any, Final, Literal
 
+from node.features.member_groups.provided_names import mappings
 from node.runtime.settings import Oidc
 
 NAME_FIELDS: Final = ("act", "name", "displayName", "display_name", "display", "path")
 ID_FIELDS: Final = ("id", "uuid", "gid", "value")
 UNIQUE_FIELDS: Final = ("act", "gid", "path")  # unlike display names, no two groups share these
-# A UUID, or a number: PHP writes a list with gaps as a map.
-_ID: Final = re.compile(r"\d+|[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
+_UUID: Final = re.compile("[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}", re.IGNORECASE)
+_ID: Final = re.compile(rf"\d+|{_UUID.pattern}", re.IGNORECASE)  # PHP writes a list with gaps as a map
+_ACT: Final = re.compile("[a-z0-9._-]+")  # IServ's unique names
 
 Label = tuple[Literal["name", "id"], str]
 
@@ -38,6 +40,8 @@ def labels(key: str | None, group: Any, settings: Oidc) -> Iterator[Label]:
         ids = [str(group)] if key is None and type(group) is int else []
     if key is not None:
         yield "id" if names and (key in ids or _ID.fullmatch(key)) else "name", key
+    if ids or (key is not None and _UUID.fullmatch(key)):  # a display name must not pass for another's id
+        names = [name for name in names if not _UUID.fullmatch(name.removeprefix("/"))]
     yield from (("name", name) for name in names if not _is_disguised(name, group, settings))
     yield from (("id", group_id) for group_id in ids)
 
@@ -51,10 +55,14 @@ def _ids(group: dict[str, Any]) -> list[str]:
 
 
 def _is_disguised(name: str, group: Any, settings: Oidc) -> bool:
-    """A group must not get another's role by taking that group's unique name as its display name. IServ's
-    unique names (`act`) are in lower case, so its other display names can give a role."""
+    """A group must not get another's rights by taking that group's unique name as its display name. Beside a
+    `gid` or `path`, any display name could be such a name, so only roles are protected."""
     unique = [group[field] for field in UNIQUE_FIELDS if field in group] if isinstance(group, dict) else []
-    if not unique or name in unique or ("act" in group and not name.islower()):
+    if not unique or name in unique:
         return False
-    with_role = (*settings.admin_groups, *settings.moderator_groups)
-    return name.removeprefix("/") in (entry.removeprefix("/") for entry in with_role)
+    plain, protected = name.removeprefix("/"), [*settings.admin_groups, *settings.moderator_groups]
+    if "act" in group:
+        if not _ACT.fullmatch(plain):
+            return False
+        protected += [*settings.allowed_groups, *(theirs for theirs, _ in mappings(settings))]
+    return plain in (entry.removeprefix("/") for entry in protected)

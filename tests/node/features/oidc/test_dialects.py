@@ -102,6 +102,27 @@ def test_a_display_name_cannot_pass_for_the_unique_name_of_admins(field, own, ot
         assert role_of(settings, [*person.groups, *person.group_ids]) == role
 
 
+@pytest.mark.parametrize(
+    ("entry", "claim_of"),
+    [
+        ("choir", lambda unique, name: [{"id": "1", "act": unique, "name": name}]),
+        (UUID, lambda unique, name: [{"value": unique, "display": name}]),
+        (UUID, lambda unique, name: {unique: name}),
+    ],
+)
+def test_a_display_name_that_copies_a_unique_one_gives_nothing(entry, claim_of):
+    settings = Oidc(allowed_groups=(entry,), member_groups=(f"{entry}=Singers",))
+    other = UUID.replace("0", "1")
+    for unique, name, expected in (
+        (entry, "Choir", ("user", {"Singers"})),
+        (other, entry, (None, set())),
+        (other, f"/{entry}", (None, set())),
+    ):
+        person = read_person({"sub": "ann", "groups": claim_of(unique, name)}, {}, settings)
+        role = role_of(settings, [*person.groups, *person.group_ids])
+        assert (role, local_names(settings, person.groups, person.group_ids)) == expected
+
+
 @pytest.mark.slow
 async def test_groups_as_objects_admit_and_give_roles(provider, tmp_path):
     async with site_of(provider, tmp_path, "oidc.groups_claim=iserv:groups") as site:
