@@ -158,7 +158,7 @@ def suggested_posts(node: Node, rows: Reader, viewer: int, ids: Sequence[int]) -
     about a hashtag since the posts were chosen."""
     unwanted = unsuggested_hashtags(rows)
     posts = node.get(Feeds).visible(rows, viewer, ids, now_ms(), suggested=True)
-    return [raw for raw in posts if not unwanted or unwanted.isdisjoint(summary_of(raw).hashtags)]
+    return [raw for raw in posts if not unwanted or unwanted.isdisjoint(summary_of(raw).written_hashtags())]
 
 
 def view_posts(node: Node, rows: Reader, viewer: int, ids: Sequence[int]) -> list[PostView]:

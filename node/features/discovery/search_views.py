@@ -32,7 +32,7 @@ from node.features.member_groups.rows import joined_or_requested
 from node.features.posts import reads as post_pages
 from node.features.posts.comment_mark_rows import is_unlisted
 from node.features.posts.reads import CommentView, comment_view
-from node.features.posts.views import covered, decode_post
+from node.features.posts.views import covered
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -258,7 +258,7 @@ class _Visible:
         return {
             post: raw
             for post, raw in visible.items()
-            if not banned.get(post) or banned[post].isdisjoint(_written_hashtags(raw))
+            if not banned.get(post) or banned[post].isdisjoint(summary_of(raw).written_hashtags())
         }
 
     def _banned_for(self, match: Match) -> set[str]:
@@ -299,15 +299,14 @@ class PostSummary(msgspec.Struct, frozen=True):
     id: str
     user: ShortUser
     hashtags: tuple[str, ...]
+    caption: str
+
+    def written_hashtags(self) -> tuple[str, ...]:
+        """Return the hashtags for moderators' rules. None are stored for a deleted contest's captions."""
+        return self.hashtags or hashtags(self.caption)
 
 
 summary_of: Final = msgspec.json.Decoder(PostSummary).decode
-
-
-def _written_hashtags(raw: bytes) -> set[str]:
-    """The caption that a deleted contest leaves has no stored hashtags."""
-    post = decode_post(raw)
-    return {*post.hashtags, *hashtags(post.caption)}
 
 
 def authors_shown(posts: Iterable[bytes]) -> Iterator[ShortUser]:
@@ -392,7 +391,9 @@ def covered_by_id(rules: Mapping[str, str], posts: Iterable[bytes]) -> dict[int,
     visible = {}
     for raw in posts:
         post = summary_of(raw)
-        visible[int(post.id)] = raw if sensitive.isdisjoint(post.hashtags) else covered(raw)
+        visible[int(post.id)] = (
+            covered(raw) if sensitive and sensitive.intersection(post.written_hashtags()) else raw
+        )
     return visible
 
 

@@ -53,7 +53,7 @@ async def test_only_the_author_finds_the_caption_and_nobody_is_notified(node):
 
 
 @pytest.mark.slow
-async def test_a_banned_hashtag_of_the_caption_finds_nothing(node):
+async def test_the_rules_of_hashtags_apply_to_the_caption(node):
     host, ada, contest = await club(node)
     (await node.admin.post("/v1/admin/tags", json={"tag": "dawn", "rule": "banned"})).raise_for_status()
     await enter(ada, contest, "Swan", description="#dawn")
@@ -62,6 +62,9 @@ async def test_a_banned_hashtag_of_the_caption_finds_nothing(node):
     await ada.call("PATCH", f"/v1/posts/{post['id']}", json={"audience": "everyone"})
     await until(lambda: captions(host, "swan"))
     assert not await captions(host, "#dawn")
+    (await node.admin.post("/v1/admin/tags", json={"tag": "dawn", "rule": "sensitive"})).raise_for_status()
+    [found] = (await host.call("GET", "/v1/search?q=swan"))["posts"]
+    assert found["sensitive"]
 
 
 @pytest.mark.slow
