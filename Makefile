@@ -17,6 +17,9 @@ PYTHON_NEWEST := 3.14
 # Programs for the proofs, from Debian (program:package) and conda-forge, and the folder of the latter. package.json lists those from npm.
 TEST_PACKAGES := kcat:kcat pebble:pebble mkfs.btrfs:btrfs-progs exiftool:libimage-exiftool-perl curl:curl npm:npm \
 	systemd-sysusers:systemd redis-server:redis-server nginx:nginx-light pg_ctlcluster:postgresql nghttp:nghttp2-client
+# Only the release set needs these, for its hosts in network namespaces and its Debian with systemd.
+RELEASE_PACKAGES := ip:iproute2 nft:nftables dnsmasq:dnsmasq-base haproxy:haproxy debootstrap:debootstrap \
+	systemd-nspawn:systemd-container
 WEBKIT_PACKAGES := webkit2gtk-driver xvfb xauth dbus-x11 gstreamer1.0-libav gstreamer1.0-plugins-good gstreamer1.0-plugins-bad
 CONDA_PROGRAMS := docker-compose garage rclone
 PROGRAMS := .programs
@@ -108,12 +111,15 @@ test-release: $(STAMP)  ## the tests that .ci/run leaves out; PART=slow, simulat
 	$(BIN)/python -m tests.landing.stages $(foreach part,$(or $(PART),$(RELEASE_PARTS)),\
 		'make $(or $(PART_$(part)),$(error PART is one of $(RELEASE_PARTS), not $(part))) SET=release')
 
+check proofs-real: TEST_PACKAGES += $(if $(filter landing,$(SET)),,$(RELEASE_PACKAGES))
 # What cannot be installed is left out, and the summary of the tests names what was skipped.
+# Debian starts a newly installed HAProxy, but the tests run their own.
 test-programs:
 	@PATH=$$PATH:/usr/sbin:/sbin; for pair in $(TEST_PACKAGES); do \
 		command -v $${pair%:*} > /dev/null || missing="$$missing $${pair#*:}"; done; test -z "$$missing" \
 		|| { $(SUDO) apt-get update -q && $(SUDO) apt-get install -y -q --no-install-recommends $$missing; } > /dev/null \
-		|| echo "some tests are left out; install these packages:$$missing"
+		|| echo "some tests are left out; install these packages:$$missing"; \
+		case "$$missing" in *haproxy*) { $(SUDO) service haproxy stop; $(SUDO) systemctl disable haproxy; } > /dev/null 2>&1 || true;; esac
 
 conda-programs:
 	@PATH=$$PATH:$(PROGRAMS)/bin; for program in $(CONDA_PROGRAMS); do command -v $$program > /dev/null || missing=yes; done; \

@@ -62,6 +62,12 @@ LANDING = stages_in((ROOT / ".ci" / "run").read_text())
 NEWEST_PYTHON = "test-newest SET=release"
 
 
+def test_only_the_release_set_installs_its_packages():
+    assert not any("haproxy:haproxy" in commands(stage) for stage in LANDING)
+    for target in ("proofs-real SET=release", "proofs", "check SLOW=1"):
+        assert "haproxy:haproxy" in commands(target)
+
+
 def test_every_commit_gets_all_checks():
     proofs = {f"proofs-{kind} PROOFS=small SET=landing" for kind in ("real", "simulated")}
     tests = {"test", "test-slow SET=landing", "test-web SET=landing"}
