@@ -1,0 +1,1 @@
+"""Test hosts with their own addresses, in network namespaces. These proofs need root."""
