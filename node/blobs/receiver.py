@@ -26,6 +26,7 @@ from cluster.routing.router import StorageFull
 from node.blobs.account_quota import AccountQuota
 from node.blobs.step_retries import with_retries
 from node.images.probe import SNIFF_BYTES, SUPPORTED_TYPES, MediaType, name_of, sniff, sniff_video
+from node.runtime.cores import cores
 from node.runtime.database import Database
 from node.runtime.problems import CodedError
 from node.social import blob_references
@@ -85,7 +86,7 @@ class UploadReceiver:
         self._blobs = blobs
         self._placement = placement
         # Imports send as fast as the node can write and hash. One core stays free for the event loop.
-        self._import_writers = trio.CapacityLimiter(max(1, len(os.sched_getaffinity(0)) - 1))
+        self._import_writers = trio.CapacityLimiter(max(1, cores() - 1))
 
     async def receive(self, chunks: AsyncIterable[bytes], bytes_max: int) -> Received:
         """Stage and hash an upload. Raises TooLarge, StorageFull, and what `chunks` raises; then nothing is

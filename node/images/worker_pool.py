@@ -39,6 +39,7 @@ from node.images.worker_frames import (
     frame,
     said_in,
 )
+from node.runtime.cores import cores
 from node.runtime.memory_file import memory_file
 from node.social.records import PhotoEdit
 from storage.blobs import BlobMismatch
@@ -75,7 +76,7 @@ SYSTEM_LANGUAGE = "C.UTF-8"
 class PoolSettings(msgspec.Struct, frozen=True):
     """Limits of image processing. The defaults admit every image within the published limits."""
 
-    workers: int = max(1, len(os.sched_getaffinity(0)) - 1)
+    workers: int = max(1, cores() - 1)
     queue_max: int = 64  # callers that wait for a worker; further ones are rejected
     still_s: float = 60.0  # without any processor time
     wall_s: float = 3600.0  # per job, by the clock: a job that is slower makes room for others

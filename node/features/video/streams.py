@@ -5,7 +5,6 @@ are lists that name other files.
 """
 
 import errno
-import os
 import re
 from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
@@ -25,6 +24,7 @@ from node.features.video.parts_file import PartsFile
 from node.features.video.recipes import WORKER_PROCESSORS_MAX
 from node.features.video.sound import damaged_tracks, has_only_unusable_sound, heard_tracks, known_tracks
 from node.images.variant_specs import ImageRefused
+from node.runtime.cores import cores
 
 FORMATS: Final = {  # MIME type → FFmpeg's demuxer
     "video/mp4": "mov",
@@ -42,7 +42,7 @@ FORMATS: Final = {  # MIME type → FFmpeg's demuxer
 UNINDEXED: Final = ("mpegts", "mpeg")
 UNINDEXED_EARLIER_S: Final = 10
 STILL_S: Final = 1  # a picture that is shown for longer is repeated; players would take it for a gap
-THREADS: Final = min(WORKER_PROCESSORS_MAX, len(os.sched_getaffinity(0)))
+THREADS: Final = min(WORKER_PROCESSORS_MAX, cores())
 # A track that begins later than the other one is extended, because browsers wait for both at the beginning.
 LATE_S_MAX: Final = Fraction(1, 5)
 MICROSECONDS: Final = 1_000_000  # FFmpeg's unit for times of a container

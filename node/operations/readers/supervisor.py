@@ -16,7 +16,6 @@ from cluster.replication.applier import ApplyReport
 from cluster.replication.engine import Engine
 from node.operations.readers.busy_time import BusyTime
 from node.operations.readers.channel import Channel, TooLarge
-from node.operations.readers.cores import cores
 from node.operations.readers.messages import (
     Begin,
     CatchUp,
@@ -39,6 +38,7 @@ from node.operations.readers.scaling import Scaling
 from node.operations.readers.shared_limit import shared_reads, table_bytes
 from node.operations.readers.shared_memory import CONNECTIONS_MAX, SharedMemory
 from node.runtime.activity import sleep_until_next
+from node.runtime.cores import cores
 from node.runtime.database import Database
 from node.runtime.logs import get_logger
 from node.runtime.rate_limits import Limits
