@@ -108,11 +108,12 @@ def _is_readable(path: Path) -> bool:
     return not path.is_dir()
 
 
-def is_clock_synchronised() -> bool:
-    """Return whether a program such as chrony keeps the kernel's clock right; True if nobody can tell."""
+def is_clock_synchronised() -> bool | None:
+    """Return whether a program such as chrony keeps the kernel's clock right; None if the state cannot be
+    read, for example because a sandbox refuses the call."""
     try:
         adjtimex = ctypes.CDLL(None).adjtimex
     except (OSError, AttributeError):
-        return True
+        return None
     state: int = adjtimex(ctypes.create_string_buffer(TIMEX_BYTES))  # zeros: reads, and changes nothing
-    return state != UNSYNCHRONISED
+    return None if state < 0 else state != UNSYNCHRONISED

@@ -131,10 +131,12 @@ def _is_own_host(host: str) -> bool:
     return host == "localhost" or host.endswith(".localhost") or (host[:1].isdigit() and _is_local(host))
 
 
-def check_clock(trouble: str | None, *, is_synchronised: bool) -> Finding:
-    """`trouble`: as `node.membership.clock_check` describes it."""
+def check_clock(trouble: str | None, *, is_synchronised: bool | None) -> Finding | None:
+    """`trouble`: as `node.membership.clock_check` describes it. `is_synchronised`: None if it is unknown."""
     if trouble:
         return problem("clock", trouble, "set the clock, and install chrony so that it stays right")
+    if is_synchronised is None:
+        return None
     if not is_synchronised:
         return problem("clock", "nothing keeps this machine's clock right", "install and start chrony")
     return fine("clock", "synchronised")
