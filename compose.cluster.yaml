@@ -2,10 +2,27 @@
 #   docker compose -f compose.cluster.yaml up -d
 #   docker compose -f compose.cluster.yaml exec a heliograph cluster status
 # They survive the loss of a container, but not of the machine. docs/operators/cluster.md spreads them over several.
+# Behind a proxy on this machine, write PUBLIC_URL=https://photos.example.org into the file .env.
+# EXTRAS=[video,jxl] in .env adds videos and JPEG XL.
 name: heliograph-cluster
 
+x-image: &image
+  build:
+    context: .
+    args:
+      EXTRAS: ${EXTRAS:-}
+  logging: # Docker's default keeps all lines forever.
+    driver: json-file
+    options: {max-size: 20m, max-file: "5"}
+
+x-settings: &settings # Any setting can be added as HELIOGRAPH_SECTION_KEY.
+  HELIOGRAPH_HTTP_PUBLIC_URL: ${PUBLIC_URL:-}
+  # A proxy on this machine arrives from the gateway of the network below.
+  HELIOGRAPH_HTTP_TRUSTED_PROXIES: ${TRUSTED_PROXIES:-${PUBLIC_URL:+${NETWORK:-10.87.213}.1}}
+  HELIOGRAPH_HTTP_READY_DELAY_S: ${READY_DELAY_S:-0} # twice the interval at which the proxy checks /readyz
+
 x-node: &node
-  build: .
+  <<: *image
   restart: unless-stopped
   ulimits:
     nofile: 65536
@@ -32,13 +49,14 @@ services:
   a:
     <<: *node
     environment:
+      <<: *settings
       HELIOGRAPH_CLUSTER_ADVERTISE: a:8002
     ports: ["127.0.0.1:8081:8000"]
     volumes: ["data-a:/data", "backups:/backups"]
 
   # Creates the cluster, and a token for each other node. Later it ends at once, because `a` alone has no majority.
   invite:
-    build: .
+    <<: *image
     network_mode: service:a
     depends_on: [a]
     healthcheck:
@@ -66,6 +84,7 @@ services:
     <<: *joining
     command: [b]
     environment:
+      <<: *settings
       HELIOGRAPH_CLUSTER_ADVERTISE: b:8002
     ports: ["127.0.0.1:8082:8000"]
     volumes: ["data-b:/data", "backups:/backups", "invitations:/invitations:ro"]
@@ -74,9 +93,17 @@ services:
     <<: *joining
     command: [c]
     environment:
+      <<: *settings
       HELIOGRAPH_CLUSTER_ADVERTISE: c:8002
     ports: ["127.0.0.1:8083:8000"]
     volumes: ["data-c:/data", "backups:/backups", "invitations:/invitations:ro"]
+
+networks:
+  default: # Its addresses are fixed, so that the nodes can trust the gateway alone. NETWORK in .env chooses others.
+    ipam:
+      config:
+        - subnet: ${NETWORK:-10.87.213}.0/24
+          gateway: ${NETWORK:-10.87.213}.1
 
 volumes:
   data-a:

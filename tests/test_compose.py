@@ -29,11 +29,12 @@ def of_image(instruction):
 
 
 class Project:
-    def __init__(self, file, folder, **variables):
-        command = ["docker-compose", "--env-file", os.devnull, "-f", file, "config", "--format", "json"]
+    def __init__(self, file, folder, dot_env=os.devnull, **variables):
+        command = ["docker-compose", "--env-file", dot_env, "-f", file, "config", "--format", "json"]
         read = subprocess.run(command, cwd=ROOT, env=environment(**variables), capture_output=True, text=True)
         assert read.returncode == 0, read.stderr
-        self.services = json.loads(read.stdout)["services"]
+        self.config = json.loads(read.stdout)
+        self.services = self.config["services"]
         self.folder = folder
         network = f"127.{os.getpid() % 250 + 1}.{len(self.services)}"
         self.addresses = {name: f"{network}.{number}" for number, name in enumerate(self.services, 1)}
@@ -52,6 +53,7 @@ class Project:
 
         variables = dict(re.findall(r"(HELIOGRAPH_\w+)=(\S+)", DOCKERFILE)) | service.get("environment", {})
         variables = {key: placed(value) for key, value in variables.items()}
+        variables["HELIOGRAPH_HTTP_HOST"] = variables["HELIOGRAPH_HTTP_HOST"] or address
         variables |= {"HELIOGRAPH_ADMIN_HOST": address, "PYTHONPATH": str(ROOT)}
         variables["PATH"] = f"{Path(sys.executable).parent}:{os.environ['PATH']}"
         if words is None and service.get("entrypoint"):
@@ -69,6 +71,10 @@ class Project:
                 return output
             assert time.monotonic() < deadline, output + errors
             time.sleep(1)
+
+    def settings(self, name):
+        rows = json.loads(self.output(name, "heliograph", "config", "show", "--json"))
+        return {row["key"]: row["value"] for row in rows}
 
     @contextmanager
     def up(self):
@@ -109,11 +115,39 @@ def test_one_node_becomes_healthy_and_keeps_its_data(tmp_path):
 
 def test_a_domain_moves_the_node_to_the_published_ports(tmp_path):
     project = Project("compose.yaml", tmp_path, DOMAIN="photos.example.org", AGREE_TERMS="true")
-    rows = json.loads(project.output("node", "heliograph", "config", "show", "--json"))
-    settings = {row["key"]: row["value"] for row in rows}
+    settings = project.settings("node")
     published = {port["target"] for port in project.services["node"]["ports"] if "host_ip" not in port}
     assert {settings["http.port"], settings["acme.http_port"]} == published
     assert settings["acme.agree_terms"] and settings["http.public_url"] == "https://photos.example.org"
+
+
+def test_ipv6_visitors_reach_the_node_without_a_relay(tmp_path):
+    project = Project("compose.yaml", tmp_path)
+    assert project.config["networks"]["default"]["enable_ipv6"]
+    assert project.services["node"]["environment"]["HELIOGRAPH_HTTP_HOST"] == ""
+    assert not Project("compose.yaml", tmp_path, IPV6="false").config["networks"]["default"]["enable_ipv6"]
+
+
+@pytest.mark.parametrize("file", ["compose.yaml", "compose.cluster.yaml"])
+def test_every_service_keeps_its_extras_and_limits_its_log(file, tmp_path):
+    (tmp_path / ".env").write_text("EXTRAS=[video,jxl]\n")
+    for service in Project(file, tmp_path, tmp_path / ".env").services.values():
+        assert service["build"]["args"] == {"EXTRAS": "[video,jxl]"}
+        assert set(service["logging"]["options"]) == {"max-size", "max-file"}
+
+
+def test_a_public_url_prepares_the_cluster_for_a_proxy(tmp_path):
+    url = "https://photos.example.org"
+    project = Project("compose.cluster.yaml", tmp_path, PUBLIC_URL=url, READY_DELAY_S="4")
+    settings = project.settings("b")
+    assert (settings["http.public_url"], settings["http.ready_delay_s"]) == (url, 4)
+    (network,) = project.config["networks"]["default"]["ipam"]["config"]
+    assert settings["http.trusted_proxies"] == [network["gateway"]]
+    for variables, proxies in ({}, ""), ({"PUBLIC_URL": url, "TRUSTED_PROXIES": "10.0.0.9"}, "10.0.0.9"):
+        services = Project("compose.cluster.yaml", tmp_path, **variables).services
+        for name in "abc":
+            assert services[name]["environment"]["HELIOGRAPH_HTTP_TRUSTED_PROXIES"] == proxies
+            assert [port["host_ip"] for port in services[name]["ports"]] == ["127.0.0.1"]
 
 
 @pytest.mark.release

@@ -43,7 +43,10 @@ class Deployment(msgspec.Struct, frozen=True):
     def install(self, extra: str) -> str:
         """Return how to add an extra."""
         if self is IMAGE:
-            return f"build the image with `--build-arg EXTRAS='[{extra}]'` and any extras that it has now"
+            return (
+                f"write EXTRAS=[{extra}] into the file .env, with any extras that the image has now, and run "
+                f"`docker compose up -d --build`; without Compose, use `--build-arg EXTRAS='[{extra}]'`"
+            )
         lock = [word for path in LOCKS if path.exists() for word in ("--constraint", str(path))][:2]
         sudo = [] if self is not SERVICE and os.access(sys.prefix, os.W_OK) else ["sudo"]
         words = [*sudo, sys.executable, "-m", "pip", "install", *lock, *EXTRAS[extra]]

@@ -93,6 +93,7 @@ BAD = [
     ),
     (check_videos(SERVICE, is_supported=False), "systemctl restart heliograph"),
     (check_videos(IMAGE, is_supported=False), "--build-arg EXTRAS='[video]'"),
+    (check_videos(IMAGE, is_supported=False), "EXTRAS=[video] into the file .env"),
     (check_classifier("model.onnx", SERVICE, is_supported=False), f"sudo {sys.executable} -m pip install"),
     (check_open_files(1024, 30_000, SERVICE), "sudo heliograph setup"),
     (check_open_files(1024, 30_000, IMAGE), "--ulimit nofile=30000"),
