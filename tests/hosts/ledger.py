@@ -3,6 +3,7 @@
 from collections import Counter
 from itertools import count
 from random import Random
+from urllib.parse import urlsplit
 
 from blake3 import blake3
 
@@ -68,7 +69,8 @@ class Ledger:
         _require_unique(post["caption"] for post in posts.values())
         for post in map(posts.get, self.posts):
             assert post["upload_status"] == "complete", post
-            assert blake3(self._get(host, post["photo_url"]).content).hexdigest() in post["photo_url"], post
+            path = urlsplit(post["photo_url"]).path
+            assert blake3(self._get(host, path).content).hexdigest() in path, post
         for post_id in set(self.comments.values()):
             comments = self._list(host, f"/v1/posts/{post_id}/comments", "comments")
             texts = [comment["text"] for comment in comments]

@@ -13,6 +13,17 @@ from contextlib import suppress
 
 CLONE_NEWNET = 0x40000000  # linux/sched.h
 COMMAND_TIMEOUT_S = 120.0  # so that a hang fails the test
+# Keeps the namespaces until its input ends, as it also does when the test is killed. Then it kills what still
+# runs in their network, unless that is the test's own.
+HOLD = """
+[ /proc/$$/ns/net -ef /proc/$PPID/ns/net ] && exit
+echo
+read -r _
+for process in /proc/[0-9]*; do
+    id=${process#/proc/}
+    [ $id != $$ ] && [ $process/ns/net -ef /proc/$$/ns/net ] && kill -9 $id
+done
+"""
 
 
 class Namespace:
@@ -20,11 +31,12 @@ class Namespace:
         self.name, self.folder = name, folder
         folder.mkdir(parents=True)
         self._processes = []
-        # This process ends with its input, so also when the test is killed.
         self._holder = subprocess.Popen(
-            ["unshare", "--net", "--uts", "--mount", "--propagation=private", "sh", "-c", "echo; exec cat"],
+            ["unshare", "--net", "--uts", "--mount", "--propagation=private", "sh", "-c", HOLD],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
+            cwd=folder,
+            process_group=0,
         )
         self.pid = self._holder.pid
         assert self._holder.stdout.readline(), "unshare failed"
@@ -42,14 +54,15 @@ class Namespace:
         """Replace the hosts file by `localhost` and lines such as "127.0.1.1 a.test"."""
         (self.folder / "hosts").write_text("".join(f"{line}\n" for line in ("127.0.0.1 localhost", *lines)))
 
-    def _entering(self, words, cwd):
+    def entering(self, words, cwd):
+        """Return the command line that runs a program here."""
         enter = ("nsenter", f"--target={self.pid}", "--net", "--uts", "--mount")
         return [*enter, "env", f"--chdir={cwd or self.folder}", *map(str, words)]
 
     def run(self, *words, cwd=None, env=None, stdin=""):
         """Run a program, and return its `returncode`, `stdout` and `stderr`."""
         return subprocess.run(
-            self._entering(words, cwd),
+            self.entering(words, cwd),
             input=stdin,
             env={**os.environ, **(env or {})},
             capture_output=True,
@@ -67,7 +80,7 @@ class Namespace:
         """Start a program that appends its output to the file `log`. `close` ends it and its children."""
         with open(log, "ab") as output:
             process = subprocess.Popen(
-                self._entering(words, cwd),
+                self.entering(words, cwd),
                 env={**os.environ, **(env or {})},
                 stdin=subprocess.DEVNULL,
                 stdout=output,
@@ -92,7 +105,6 @@ class Namespace:
     def close(self):
         for process in self._processes:
             kill_group(process)
-        self._holder.kill()
         self._holder.communicate()
 
 
