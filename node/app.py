@@ -52,7 +52,7 @@ from node.runtime.disk_space import DiskSpaceMonitor, Usage
 from node.runtime.guarded_client import GuardedClient
 from node.runtime.hot_rows import HotRows
 from node.runtime.key_service import KeyService
-from node.runtime.listeners import allow_files, check_free, files_needed
+from node.runtime.listeners import allow_files, check_free, files_needed, reachable_host
 from node.runtime.logs import get_logger
 from node.runtime.metrics import Metrics
 from node.runtime.node import Node
@@ -159,8 +159,9 @@ async def _serve(
                 from node.features.certificates.plain_listener import run_plain_listener
 
                 await listeners.start(run_plain_listener, node, stop)
-            node.get(ClusterAdmin).serve(http_address.url, node.urls.own)
-            node.urls.own = node.urls.own or http_address.url
+            url = msgspec.structs.replace(http_address, host=reachable_host(http_address.host, settings)).url
+            node.get(ClusterAdmin).serve(url, node.urls.own)
+            node.urls.own = node.urls.own or url
             addresses = Addresses(
                 http_address,
                 admin_address,
@@ -212,7 +213,7 @@ async def open_node(
     listening = await listen(settings.cluster) if join_state.has_cluster(directory) else None
     if listening is not None:
         secret = directory.keys / CLUSTER_SECRET
-        admission = join_state.complete(directory, listening.address, settings.cluster, secret)
+        admission = join_state.complete(directory, *listening, settings.cluster, secret)
         await startup.unless_stopped(admission, stop)
     engine, shards, stores = await trio.to_thread.run_sync(open_engine, directory, settings)
     with stores:  # closed last, after all tasks and threads that read or write have ended

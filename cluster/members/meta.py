@@ -71,6 +71,7 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import FEATURE_LEVEL, Refused
 from cluster.partition.keys import META_PARTITION
 from cluster.raft.messages import MEMBERS_MAX
+from storage.rows import Reader
 
 EDGE_LEVEL: Final = 4  # the feature level that introduced edge nodes
 STANDBY_LEVEL: Final = 9
@@ -317,17 +318,24 @@ def _invite(apply: Apply, command: Invite) -> None:
     INVITATIONS.put(apply, InvitationKey(META_PARTITION, command.id), row)
 
 
+def valid_invitation(
+    rows: Reader, invitation: bytes, secret_hash: bytes, node: bytes, now: int
+) -> Invitation:
+    """Return the invitation, if it admits this node. Raises Refused."""
+    row = INVITATIONS.get(rows, InvitationKey(META_PARTITION, invitation))
+    if row is None or not hmac.compare_digest(row.secret_hash, secret_hash):
+        raise Refused("invitation_unknown", "there is no such invitation")
+    if row.expires_ms <= now:
+        raise Refused("invitation_expired", f"this invitation expired {(now - row.expires_ms) // 1000} s ago")
+    if row.used_by not in (b"", node):
+        raise Refused("invitation_used", f"node {row.used_by.hex()} has joined with this invitation")
+    return row
+
+
 def _admit(apply: Apply, command: Admit) -> None:
     _check_founded(apply)
     key = InvitationKey(META_PARTITION, command.invitation)
-    row = INVITATIONS.get(apply, key)
-    if row is None or not hmac.compare_digest(row.secret_hash, command.secret_hash):
-        raise Refused("invitation_unknown", "there is no such invitation")
-    if row.expires_ms <= apply.now:
-        ago = f"{(apply.now - row.expires_ms) // 1000} s ago"
-        raise Refused("invitation_expired", f"this invitation expired {ago}")
-    if row.used_by not in (b"", command.node):
-        raise Refused("invitation_used", f"node {row.used_by.hex()} has joined with this invitation")
+    row = valid_invitation(apply, command.invitation, command.secret_hash, command.node, apply.now)
     _check_not_revoked(apply, command.node)
     _check_bytes("node", command.node, ID_BYTES)
     _check_level(apply, command.level)

@@ -2,7 +2,7 @@
 
 TCP provides the flow control: the sender writes a chunk, waits until the connection has accepted it, and then
 reads the next one. A few idle connections per peer are kept for later streams, because making one costs two
-round trips and a signature.
+round trips and a signature. A stream fails for lack of progress, and not because it is slow.
 """
 
 from collections.abc import AsyncIterator, Awaitable, Callable
@@ -31,16 +31,17 @@ class Chunks(AsyncIterator[bytes]):
 
     def __init__(self, wire: Wire, idle_s: float, count: Callable[[int], None]) -> None:
         self._wire = wire
-        self._count = count  # called for every piece, for statistics
+        self._count = count  # called with the size of every piece, and with 0 for parts of one
         self._idle_s = idle_s
         self._ready: list[frames.Frame] = []
         self.done = False  # the peer ended the stream properly, so the connection can be reused
 
     async def first(self) -> None:
         """Wait for the peer's first frame. Raises LinkBroken, trio.TooSlowError."""
-        with trio.fail_after(self._idle_s):
-            while not self._ready:
+        while not self._ready:
+            with trio.fail_after(self._idle_s):  # for any bytes: a whole chunk may take much longer
                 self._ready = await self._wire.receive()
+            self._count(0)
         self._ready.reverse()
 
     def __aiter__(self) -> "Chunks":
@@ -88,6 +89,7 @@ class Pool:
         self._connect = connect
         self._slots = trio.Semaphore(STREAMS_MAX)
         self._idle: list[tuple[float, Wire]] = []
+        self._arrivals = 0  # of any bytes, in all streams
         self.pulled_bytes = 0
 
     @property
@@ -96,14 +98,20 @@ class Pool:
 
     def _count_pulled(self, size: int) -> None:
         self.pulled_bytes += size
+        self._arrivals += 1
+
+    async def _acquire(self, idle_s: float) -> None:
+        """Wait for a slot while the active streams make progress. Raises PeerUnreachable."""
+        while True:
+            before = self._arrivals
+            with trio.move_on_after(idle_s):
+                return await self._slots.acquire()
+            if self._arrivals == before:
+                raise PeerUnreachable(f"{STREAMS_MAX} streams from it are already active")
 
     @asynccontextmanager
     async def stream(self, request: bytes, idle_s: float) -> AsyncIterator[AsyncIterator[bytes]]:
-        try:
-            with trio.fail_after(idle_s):
-                await self._slots.acquire()
-        except trio.TooSlowError:
-            raise PeerUnreachable(f"{STREAMS_MAX} streams from it are already active") from None
+        await self._acquire(idle_s)
         try:
             wire, chunks = await self._begin(request, idle_s)
             try:

@@ -10,11 +10,10 @@ If the node cannot be reached directly, or its link falls silent, the link is ma
 (`cluster.peers.tunnels`), until a direct connection works again.
 """
 
-import os
 import random
 import ssl
 from collections import deque
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Callable, Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import Any, Final, NamedTuple
 
@@ -24,7 +23,7 @@ import trio
 
 from cluster.beat import Defer
 from cluster.connection_errors import ConnectionErrors
-from cluster.peers import frames, hello, messages, tunnels
+from cluster.peers import frames, hello, messages, sockets, tunnels
 from cluster.peers.bulk import Pool
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.frames import Frame
@@ -32,6 +31,7 @@ from cluster.peers.handshake import BAD_FRAME, BROKEN, LinkBroken, LinkRefused, 
 from cluster.peers.hello import Admits, Hello, Name, Refusal
 from cluster.peers.link import ONE_WAY_BYTES_MAX, ONE_WAY_FRAMES_MAX, RAFT_BYTES_MAX, RAFT_FRAMES_MAX, Link
 from cluster.peers.rejections import Rejections, log
+from cluster.peers.sockets import Transport
 from cluster.portals import without_portal
 
 CONNECT_TIMEOUT_S: Final = 3.0
@@ -51,8 +51,6 @@ CALLS_POLL_S: Final = 0.01
 ROUND_TRIP_S_MAX: Final = 2.0  # longer ones are pauses of a process, and must not lengthen timeouts further
 REQUEST_ROUND_TRIPS: Final = 2  # added to the timeout of a request: its own, and as much for variation
 DIAL_ROUND_TRIPS: Final = 8  # TCP, TLS and Hello take three, and seven through a tunnel
-
-Transport = Callable[[str], Awaitable[trio.abc.Stream]]
 
 
 class PeerContext(NamedTuple):
@@ -89,6 +87,24 @@ class PeerStatistics(msgspec.Struct, frozen=True):
     links_made: int
     last_error: str
     through: bytes = DIRECT  # the node through which the link leads
+    trouble: str = ""  # as in `Route`, like the next field
+    mtu: int = 0
+
+
+class Route:
+    """The direct route to a node. `cluster.peers.route_checks` keeps it current."""
+
+    def __init__(self, target: str) -> None:
+        self.target = target  # the address that is dialled
+        self.segment_bytes = 0  # limit for the segments of new connections; 0: that of the interface
+        self.mtu = 0  # larger packets are lost; 0: none are
+        self.trouble = ""  # why new connections fail
+        self.connections = 0  # that have succeeded
+        self.doubted = trio.Event()  # asks for a check
+
+    def connected(self) -> None:
+        self.trouble = ""
+        self.connections += 1
 
 
 class Peer:
@@ -97,6 +113,7 @@ class Peer:
     def __init__(self, node: bytes, address: str, context: PeerContext) -> None:
         self.node = node
         self.address = address
+        self.route = Route(address)
         self.link: Link | None = None
         self.hello: Hello | None = None  # the last Hello of the node
         self.through = DIRECT  # the route of the link, or of the last one
@@ -127,6 +144,8 @@ class Peer:
         """Note that the node has connected to this one. A lost link is tried again, even if it is unused."""
         if self.is_lost:
             self._use()
+        if self.route.trouble:
+            self.route.doubted.set()
 
     def send_gossip(self, frame: bytes) -> None:
         """Send a frame that may get lost: without a link, it only causes one to be opened."""
@@ -287,6 +306,8 @@ class Peer:
         long before the link counts as broken."""
         while True:
             await link.checked()
+            if link.is_silent:
+                self.route.doubted.set()
             helper = self._next_helper() if link.is_silent else None
             if helper is not None and await self._responds(helper) and link.is_silent:
                 return self._reroute(link, helper)
@@ -300,6 +321,14 @@ class Peer:
             while self._calls:
                 await trio.sleep(CALLS_POLL_S)
         self._reroute(link, DIRECT)
+
+    async def use_segments(self, segment_bytes: int) -> None:
+        """Replace all connections by ones with smaller segments."""
+        if self.route.segment_bytes != segment_bytes:
+            self.route.segment_bytes = segment_bytes
+            if self.link is not None:
+                self._reroute(self.link, DIRECT)
+            await self._pool.aclose()
 
     def _reroute(self, link: Link, through: bytes) -> None:
         self.through = through
@@ -331,9 +360,9 @@ class Peer:
         return None, DIRECT
 
     async def connect(self) -> trio.abc.Stream:
-        """Open a direct connection, without a handshake. Raises OSError, trio.TooSlowError."""
-        with trio.fail_after(CONNECT_TIMEOUT_S):
-            return await self._context.transport(self.address)
+        """Open a direct connection, without a handshake. Raises OSError."""
+        route, transport = self.route, self._context.transport
+        return await sockets.connect(route.target, CONNECT_TIMEOUT_S, transport, route.segment_bytes)
 
     async def _tunnel(self, through: bytes) -> trio.abc.Stream:
         """Open a connection through another node, without a handshake. Raises LinkBroken."""
@@ -350,11 +379,12 @@ class Peer:
         try:
             mine = msgspec.structs.replace(context.me, lane=lane)
             transport = await (self._tunnel(through) if through else self.connect())
-            return await open_wire(transport, context.tls_context(), mine, self.node, context.admits)
-        except trio.TooSlowError:
-            code, detail = BROKEN, f"no connection within {CONNECT_TIMEOUT_S:g} s"
+            wire = await open_wire(transport, context.tls_context(), mine, self.node, context.admits)
+            if not through:
+                self.route.connected()
+            return wire
         except OSError as error:
-            code, detail = BROKEN, os.strerror(error.errno) if error.errno else str(error)
+            code, detail = BROKEN, str(error)
         except LinkBroken as broken:
             code, detail = broken.code, broken.detail
         except LinkRefused as refused:
@@ -370,12 +400,15 @@ class Peer:
         wire, _ = await self._dial_any_route(hello.BULK)
         if wire is None:
             raise PeerUnreachable(f"node {self.node.hex()}: {self._last_error}")
+        wire.reset_on_close()
         return wire
 
     def _report(self, connected: bool) -> None:
         if connected != self._reported:
             self._reported = connected
             self._since = trio.current_time()
+            if not connected:
+                self.route.doubted.set()
             self._context.on_connected(self.node, connected)
 
     def _receive(self, frame: Frame) -> None:
@@ -467,4 +500,6 @@ class Peer:
             links_made=self._links_made,
             last_error=self._last_error,
             through=self.through if self._reported else DIRECT,
+            trouble=self.route.trouble,
+            mtu=self.route.mtu,
         )

@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 import trio
 
-from cluster.peers import frames, hello
+from cluster.peers import frames, hello, sockets
 from cluster.peers.frames import Frame, FrameError, Reader
 from cluster.peers.hello import Admits, Hello, Name, Refusal
 from cluster.tls import TlsStream
@@ -109,6 +109,10 @@ class Wire:
 
     async def aclose(self) -> None:
         await trio.aclose_forcefully(self._stream)
+
+    def reset_on_close(self) -> None:
+        """Free the peer's end when this one is closed, even if its data is stuck."""
+        sockets.reset_on_close(self._stream.transport_stream)
 
     def restrict(self, kinds: Container[int], bytes_max: int) -> None:
         """Set which frames the peer may send, and how large."""

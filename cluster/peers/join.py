@@ -14,16 +14,16 @@ from typing import Final
 import msgspec
 import trio
 
-from cluster.peers import certificates, frames, hello, messages
+from cluster.peers import certificates, frames, hello, messages, sockets
 from cluster.peers.certificates import BadCertificate
-from cluster.peers.client import Transport
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.handshake import LinkBroken, LinkRefused, Wire, open_wire
 from cluster.peers.hello import ID_BYTES, Hello
 from cluster.peers.invitations import Invitation, is_authority
-from cluster.peers.links import introduction, tcp
+from cluster.peers.links import introduction
 from cluster.peers.messages import Describe, Described, Failed, Join, Joined
 from cluster.peers.rejections import Rejections
+from cluster.peers.sockets import Transport, tcp
 
 CONNECT_TIMEOUT_S: Final = 10.0  # longer than for links, which try again
 DESCRIBE_TIMEOUT_S: Final = 5.0
@@ -172,11 +172,8 @@ def _decode_response(frame: frames.Frame) -> object:
 
 async def _connect(address: str, context: ssl.SSLContext, mine: Hello, transport: Transport) -> Wire:
     try:
-        with trio.fail_after(CONNECT_TIMEOUT_S):
-            stream = await transport(address)
+        stream = await sockets.connect(address, CONNECT_TIMEOUT_S, transport)
         return await open_wire(stream, context, mine, None, None)
-    except trio.TooSlowError:
-        raise PeerUnreachable(f"{address}: no connection within {CONNECT_TIMEOUT_S:g} s") from None
     except (OSError, LinkBroken) as error:
         raise PeerUnreachable(f"{address}: {error}") from None
     except LinkRefused as refused:

@@ -2,8 +2,9 @@
 pings.
 
 Everything in the queue is sent together, in pieces of up to `SEND_BYTES`. The link ends if the peer does not
-accept a piece within `SEND_TIMEOUT_S`, or sends nothing during several ping intervals. The
-link does not interpret received frames, but passes them to its owner.
+accept more of it in time, or sends nothing during several ping intervals. On a slow network, pings wait behind
+other frames; meanwhile the accepting side repeats its last pong. The link does not interpret received frames,
+but passes them to its owner.
 """
 
 from collections.abc import Callable
@@ -25,7 +26,8 @@ RAFT_FRAMES_MAX: Final = 12_288
 ONE_WAY_BYTES_MAX: Final = 6 << 20  # … and requests that may get lost leave space for both
 ONE_WAY_FRAMES_MAX: Final = 6144
 SEND_BYTES: Final = 256 << 10  # of one piece
-SEND_TIMEOUT_S: Final = 5.0  # for one piece: a peer that accepts less than 50 KB/s is too slow for a cluster
+SEND_TIMEOUT_S: Final = 5.0  # for a step …
+STEP_BYTES: Final = 64 << 10  # … of this size: 13 KB/s, one of 16 transfers at 2 Mbit/s
 PING_INTERVAL_S: Final = 1.0
 PINGS_MISSED_MAX: Final = 5  # not a time, so that a suspended process does not close its links
 
@@ -60,6 +62,9 @@ class Link:
         self._withdrawn: set[int] = set()  # later requests whose callers no longer wait
         self._wake = trio.Event()
         self._received = True
+        self._ping_us: int | None = None  # of the last ping that has arrived
+        self._pong_us: int | None = None  # … and of the last pong
+        self._is_ping_late = False  # no ping has arrived in the present interval
         self._scope = trio.CancelScope()
         self._refusal: Refusal | None = None
 
@@ -144,14 +149,12 @@ class Link:
                 await self._wake.wait()
                 self._wake = trio.Event()
                 for piece, count in _pieces(self._drain()):
-                    with trio.move_on_after(SEND_TIMEOUT_S) as timeout:
-                        await self.wire.send(piece)
-                    if timeout.cancelled_caught:
-                        self.end(
-                            SHED,
-                            f"{self.queued_bytes} bytes are queued, none accepted for {SEND_TIMEOUT_S:g} s",
-                        )
-                        return
+                    for at in range(0, len(piece), STEP_BYTES):
+                        with trio.move_on_after(SEND_TIMEOUT_S) as timeout:
+                            await self.wire.send(piece[at : at + STEP_BYTES])
+                        if timeout.cancelled_caught:
+                            waiting = f"{self.queued_bytes} bytes are queued"
+                            return self.end(SHED, f"{waiting}, none accepted for {SEND_TIMEOUT_S:g} s")
                     self.queued_bytes -= len(piece)
                     self.queued_frames -= count
         except LinkBroken as broken:
@@ -178,7 +181,7 @@ class Link:
         """Send pings, and end the link if nothing arrives any more. A half-open connection looks like an idle
         one."""
         while self._missed < PINGS_MISSED_MAX:
-            self._received = False
+            self._received, self._is_ping_late = False, True
             if self._pings:
                 if self.wire.needs_new_keys:
                     # The dialling side replaces the link at once.
@@ -187,6 +190,8 @@ class Link:
             # All links of a node use the same moments, so that they share their wake-ups.
             await trio.sleep_until((round(trio.current_time() / PING_INTERVAL_S) + 1) * PING_INTERVAL_S)
             self._missed = 0 if self._received else self._missed + 1
+            if self._received and self._is_ping_late and self._ping_us is not None:
+                self.ping_received(self._ping_us)
             checked, self._checked = self._checked, trio.Event()
             checked.set()
         self.end(SILENT, f"nothing received for {PINGS_MISSED_MAX * PING_INTERVAL_S:g} s")
@@ -200,10 +205,15 @@ class Link:
         """Whether nothing has arrived for a whole ping interval, or since."""
         return self._missed > 0 and not self._received
 
+    def ping_received(self, sent_us: int) -> None:
+        self._ping_us, self._is_ping_late = sent_us, False
+        self.send(frames.encode(frames.PONG, b"", sent_us))
+
     def pong_received(self, sent_us: int) -> float:
         """Measure the round trip of a ping. Its response repeats the time at which it was sent, because
         several can be under way."""
-        self.round_trip_s = max(0, self._age_us() - sent_us) / 1e6
+        if self.round_trip_s is None or sent_us != self._pong_us:  # a repeated one measures nothing
+            self.round_trip_s, self._pong_us = max(0, self._age_us() - sent_us) / 1e6, sent_us
         return self.round_trip_s
 
     def _age_us(self) -> int:

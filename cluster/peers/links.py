@@ -8,7 +8,6 @@ At first, a node keeps a link to every other member, and another node is reachab
 `ask_membership`, links are opened on demand, and membership by gossip says who is reachable.
 """
 
-import os
 import random
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
@@ -23,12 +22,14 @@ from cluster.beat import Defer, never
 from cluster.connection_errors import ConnectionErrors
 from cluster.peers import frames, hello, messages
 from cluster.peers.certificates import Credentials, client_context, server_context
-from cluster.peers.client import Peer, PeerContext, PeerStatistics, Transport
+from cluster.peers.client import Peer, PeerContext, PeerStatistics
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.hello import Admits, Hello, Refusal
 from cluster.peers.messages import Request, Response
 from cluster.peers.rejections import Rejections
+from cluster.peers.route_checks import RouteChecks
 from cluster.peers.server import PeerServer
+from cluster.peers.sockets import Transport, tcp
 from cluster.peers.tunnels import NO_ROUTE, TUNNEL_LEVEL
 
 __all__ = ["Links", "LinksStatistics", "PeerRefused", "PeerSilent", "PeerUnreachable", "introduction", "tcp"]
@@ -44,6 +45,7 @@ class LinksStatistics(msgspec.Struct, frozen=True):
     requests: int  # requests of others in progress
     streamed_bytes: int  # sent in streams to others
     refused: dict[str, int]  # refused and broken links, by code
+    callers: tuple[bytes, ...] = ()  # the nodes that have dialled the accepted links
 
 
 def introduction(
@@ -52,21 +54,6 @@ def introduction(
     """Make this node's Hello. `start`: START_BYTES random bytes of this start of the process."""
     versions = hello.VERSION_MIN, hello.VERSION_MAX
     return Hello(*versions, cluster, node, boot, start, level, hello.CONTROL, address)
-
-
-async def tcp(address: str) -> trio.abc.Stream:
-    """Connect to `host:port`, or `[IPv6 address]:port`. Raises OSError."""
-    host, _, port = address.rpartition(":")
-    if not host or not port.isascii() or not port.isdigit() or len(port) > 5 or int(port) > 65535:
-        raise OSError(f"{address!r} is not host:port")
-    try:
-        return await trio.open_tcp_stream(host.removeprefix("[").removesuffix("]"), int(port))
-    except OSError as error:
-        if isinstance(error.__cause__, ExceptionGroup):  # one exception for each address of the name
-            cause = error.__cause__.exceptions[0]
-            reason = os.strerror(cause.errno) if isinstance(cause, OSError) and cause.errno else cause
-            raise OSError(f"{address}: {reason}") from None
-        raise
 
 
 class Links:
@@ -114,6 +101,7 @@ class Links:
         self._peers: dict[bytes, Peer] = {}
         self._scopes: dict[bytes, trio.CancelScope] = {}
         self._nursery: trio.Nursery | None = None
+        self._checks: RouteChecks | None = None
         self._server: ssl.SSLContext
         self._client: ssl.SSLContext
         self.use_credentials(credentials)
@@ -184,8 +172,26 @@ class Links:
             raise PeerRefused(NO_ROUTE, "this node has no direct link to it")
         try:
             return await peer.connect()
-        except (OSError, trio.TooSlowError) as error:
-            raise PeerRefused(NO_ROUTE, str(error) or "no connection in time") from None
+        except OSError as error:
+            raise PeerRefused(NO_ROUTE, str(error)) from None
+
+    # --- checks of the direct routes ------------------------------------------------------------------
+    def check_routes(self, last_good: Mapping[str, str], further: Sequence[str]) -> None:
+        """Check the routes to all peers, as `RouteChecks` describes. Call it before `run`."""
+        self._checks = RouteChecks(self._context, self._peers, last_good, further)
+
+    @property
+    def last_good(self) -> dict[str, str]:
+        """The argument of `check_routes` for the next start."""
+        return self._checks.last_good if self._checks is not None else {}
+
+    @property
+    def hindrance(self) -> str:
+        """Why this node should not lead: its own network loses large packets. Empty if it does not. A single
+        such route does not show at which end the fault is."""
+        mtus = [peer.route.mtu for peer in self._peers.values() if peer.route.mtu]
+        is_here = len(mtus) > 1 and 2 * len(mtus) > len(self._peers)
+        return f"its network loses packets above an MTU of {min(mtus)} bytes" if is_here else ""
 
     # --- requests to others ---------------------------------------------------------------------------
     def send_raft(self, node: bytes, frame: bytes) -> None:
@@ -312,6 +318,9 @@ class Links:
             try:
                 for peer in self._peers.values():
                     self._start(peer)
+                if self._checks is not None:
+                    for address in self._checks.further:
+                        nursery.start_soon(self._checks.search, address)
                 if listeners:
                     await nursery.start(partial(trio.serve_listeners, self.accept, list(listeners)))
                 task_status.started()
@@ -327,7 +336,7 @@ class Links:
     def _start(self, peer: Peer) -> None:
         if self._nursery is not None:
             scope = self._scopes[peer.node] = trio.CancelScope()
-            self._nursery.start_soon(_run_within, scope, peer)
+            self._nursery.start_soon(_run_within, scope, peer, self._checks)
 
     def statistics(self) -> LinksStatistics:
         return LinksStatistics(
@@ -336,9 +345,14 @@ class Links:
             self._acceptor.in_flight,
             self._acceptor.streamed_bytes,
             dict(self.rejections.counts),
+            self._acceptor.callers,
         )
 
 
-async def _run_within(scope: trio.CancelScope, peer: Peer) -> None:
+async def _run_within(scope: trio.CancelScope, peer: Peer, checks: RouteChecks | None) -> None:
     with scope:
-        await peer.run()
+        async with trio.open_nursery() as nursery:
+            if checks is not None:
+                peer.route.target = checks.last_good.get(peer.address, peer.address)
+                nursery.start_soon(checks.watch, peer)
+            await peer.run()

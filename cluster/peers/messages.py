@@ -326,6 +326,12 @@ class OpenTunnel(_PeerMessage, frozen=True, tag=1100):
     node: bytes
 
 
+class Echo(_PeerMessage, frozen=True, tag=3002):
+    """Send these bytes back in a stream (`cluster.peers.route_checks`)."""
+
+    padding: bytes
+
+
 class SummarizeLogs(_PeerMessage, frozen=True, tag=1101):
     """Return a summary of each log of the receiver, for a recovery. Only sent if all reachable nodes support
     feature level 9."""
@@ -480,6 +486,7 @@ Request = (
     | FetchBlobs
     | RunTask
     | OpenTunnel
+    | Echo
     | SummarizeLogs
     | TakeOver
     | JoinStandby

@@ -24,6 +24,7 @@ from cluster.peers.messages import (
     OVERLOADED,
     UNKNOWN_REQUEST,
     Describe,
+    Echo,
     Failed,
     Join,
     JoinStandby,
@@ -63,7 +64,7 @@ class PeerServer:
         """`connect` opens a connection to a member, for a tunnel, or raises PeerRefused."""
         self.handlers: dict[type, Handler] = {}
         self.instant_handlers: dict[type, Callable[[bytes, Any], Any]] = {}
-        self.stream_handlers: dict[type, StreamHandler] = {}
+        self.stream_handlers: dict[type, StreamHandler] = {Echo: _echo}
         self.raft_listeners: list[Callable[[bytes, bytes], None]] = []
         self.gossip_listeners: list[Callable[[bytes, bytes], None]] = []
         self.hello_listeners: list[Callable[[Hello], None]] = []
@@ -85,6 +86,11 @@ class PeerServer:
     @property
     def links(self) -> int:
         return len(self._links)
+
+    @property
+    def callers(self) -> tuple[bytes, ...]:
+        """The nodes whose links to this one work."""
+        return tuple(node for node, link in self._links.items() if not link.is_silent)
 
     def send_gossip(self, node: bytes, frame: bytes) -> bool:
         """Send a frame that may get lost. Returns whether there is a link that `node` has opened."""
@@ -180,7 +186,7 @@ class PeerServer:
         elif frame.kind == frames.GOSSIP:
             self.gossip_received(link.wire.peer.node, frame.body)
         elif frame.kind == frames.PING:
-            link.send(frames.encode(frames.PONG, b"", frame.request))
+            link.ping_received(frame.request)
         else:
             self._receive_refusal(link, frame)
 
@@ -323,6 +329,10 @@ class PeerServer:
             self._rejections.counts[broken.code] += 1
         finally:
             self._unauthenticated_links -= 1
+
+
+async def _echo(_: bytes, request: Echo) -> AsyncIterator[bytes]:
+    yield request.padding
 
 
 def _request_in(frame: Frame) -> Any:

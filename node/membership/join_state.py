@@ -12,6 +12,7 @@ cluster. If it crashes in between, its next start finds the cluster in its own r
 """
 
 from collections.abc import Sequence
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -21,7 +22,7 @@ import trio
 from cluster.members.meta import STANDBY_LEVEL, STANDBY_LEVEL_TOO_LOW
 from cluster.members.meta_rows import Cluster as ClusterRow
 from cluster.partition.commands import FEATURE_LEVEL, LEVEL_MIN
-from cluster.peers import certificates, invitations, join
+from cluster.peers import addresses, certificates, dial_back, invitations, join
 from cluster.peers.certificates import BadCertificate, Credentials
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.hello import Name
@@ -44,6 +45,7 @@ FINAL_REFUSALS: Final = frozenset(  # codes after which a retry would fail too
     {"invitation_unknown", "invitation_expired", "invitation_used", "revoked", "conflict", "level_too_low",
      "invalid_field"}
 )  # fmt: skip
+DIAL_BACKS_MAX: Final = 3  # that fail, before the start does
 NEW_TOKEN: Final = ". Each token admits one node: `heliograph cluster invite` prints a new one"
 
 
@@ -63,6 +65,7 @@ class JoinState(msgspec.Struct, frozen=True):
     # The node existed before the cluster, so it is the only member of groups without stored members.
     founder: bool = False
     peers: dict[str, str] = {}  # node id → address; the node connects to them until it has the members' rows
+    last_good: dict[str, str] = {}  # address of a member → the numeric one at which it answered last
 
     @property
     def cluster_id(self) -> bytes:
@@ -230,9 +233,16 @@ async def begin(path: Path, token: str, settings: Settings, now: float) -> DataD
     return directory
 
 
-async def complete(directory: DataDirectory, address: str, settings: ClusterSettings, secret: Path) -> None:
+async def complete(
+    directory: DataDirectory,
+    listeners: Sequence[trio.SocketListener],
+    address: str,
+    settings: ClusterSettings,
+    secret: Path,
+) -> None:
     """Request admission to the cluster and store the result, unless the node is admitted already. `address`
-    is that of this node for other nodes; `secret` is the file for the cluster's secret. Raises CannotJoin."""
+    is that of `listeners` for other nodes; `secret` is the file for the cluster's secret. Raises
+    CannotJoin."""
     state = decode_state(cluster_file(directory.path))
     if state is None or not state.token:
         return
@@ -248,7 +258,7 @@ async def complete(directory: DataDirectory, address: str, settings: ClusterSett
         settings.weight,
         settings.edge or settings.standby,
     )
-    described, joined = await _request_admission(invitation, state, request)
+    described, joined = await _request_admission(invitation, state, request, listeners)
     store_certificates(directory, described.ca, joined.chain)
     write_durably(secret, joined.secret)
     write_state(directory, JoinState(state.cluster, peers=encode_peers(joined.members)))
@@ -256,10 +266,10 @@ async def complete(directory: DataDirectory, address: str, settings: ClusterSett
 
 
 async def _request_admission(
-    invitation: Invitation, state: JoinState, request: Join
+    invitation: Invitation, state: JoinState, request: Join, listeners: Sequence[trio.SocketListener]
 ) -> tuple[Described, Joined]:
     """Request admission until there is a response. Retries are safe, because the response is the same."""
-    delay_s = ADMISSION_RETRY_DELAYS_S[0]
+    delay_s, dial_backs = ADMISSION_RETRY_DELAYS_S[0], 0
     last: Exception | str = "the cluster is busy with other joining nodes"
     with trio.move_on_after(ADMISSION_TIMEOUT_S):
         while True:
@@ -270,13 +280,16 @@ async def _request_admission(
                         f"{address} belongs to cluster {described.cluster.hex()}, not to {state.cluster}"
                     )
                 _check_level(described.level, is_standby=isinstance(request, JoinStandby))
-                return described, await join.join(invitation, address, described, request)
+                joining = partial(join.join, invitation, address, described, request)
+                return described, await dial_back.answer_during(joining, listeners, request.node)
             except NotInvited as error:
                 raise CannotJoin(str(error)) from error
             except PeerRefused as error:
                 if error.code in FINAL_REFUSALS:
                     hint = NEW_TOKEN if error.code.startswith("invitation_") else ""
                     raise CannotJoin(f"not admitted: {error}{hint}") from error
+                if error.code == dial_back.UNREACHABLE and (dial_backs := dial_backs + 1) == DIAL_BACKS_MAX:
+                    raise CannotJoin(f"not admitted: {error.detail}. The token is still valid") from error
                 last = error
             except (PeerSilent, PeerUnreachable) as error:
                 last = error
@@ -292,7 +305,10 @@ async def _describe_cluster(invitation: Invitation) -> tuple[str, Described]:
     try:
         return await join.described(invitation)
     except (NotInvited, PeerUnreachable, PeerSilent, PeerRefused) as error:
-        raise CannotJoin(f"no node in the invitation can be reached: {error}") from error
+        words = f"no node in the invitation can be reached: {error}"
+        if isinstance(error, PeerUnreachable):
+            words += f". If that node runs: {addresses.remedy(invitation.addresses[-1])}"
+        raise CannotJoin(words) from error
 
 
 async def _cluster_of(invitation: Invitation, path: Path) -> bytes:

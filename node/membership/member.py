@@ -21,7 +21,7 @@ from cluster.members.meta_rows import Cluster as ClusterRow
 from cluster.members.reconcile import is_needed
 from cluster.partition.commands import FEATURE_LEVEL, LEVEL_MIN, Refused
 from cluster.partition.keys import META_PARTITION
-from cluster.peers import certificates, hello, invitations
+from cluster.peers import certificates, dial_back, hello, invitations
 from cluster.peers.certificates import BadCertificate
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.hello import Hello, Refusal
@@ -42,7 +42,7 @@ from cluster.replication.waiters import Postponed
 from cluster.routing.router import Router
 from node.membership import join_state
 from node.membership.join_state import CannotJoin, Expelled, JoinState
-from node.runtime.listeners import CannotListen, open_listeners
+from node.runtime.listeners import WILDCARD_HOSTS, CannotListen, open_listeners
 from node.runtime.logs import get_logger
 from node.runtime.settings import Cluster as ClusterSettings
 from node.runtime.tokens import EDGE_SECRET_BYTES, edge_secret
@@ -56,8 +56,6 @@ CERTIFICATE_CHECK_INTERVAL_S: Final = 3600.0  # the certificate is renewed ten d
 # The meta group's rows are read when they change, and at this interval in case a change was missed.
 POLL_INTERVAL_S: Final = 5.0
 MS: Final = 1000
-# Addresses to listen on, which other nodes cannot connect to.
-WILDCARD_HOSTS: Final = frozenset({"0.0.0.0", "::", ""})
 TOO_OLD: Final = "level_too_low"
 NO_ROWS: Final = "this node has just joined and has not received the cluster's data yet"
 _META_ROWS: Final = META_PARTITION.to_bytes(2, "big")
@@ -207,6 +205,7 @@ class ClusterMember:
         me = introduction(cluster_id, self.me, directory.boots, self.start, FEATURE_LEVEL, listening.address)
         credentials = join_state.credentials(directory, cluster_id)
         links = Links(me, credentials, self._admits, on_refused=self._refused, defer=self._engine.beat.defer)
+        links.check_routes(self._join_state.last_good, self._settings.peers)
         links.on_raft(self._engine.frame)
         links.on_connected(self._engine.connected)
         links.on_hello(self._hello_received)
@@ -260,6 +259,7 @@ class ClusterMember:
         self._engine.set_peers(addresses)
         self.links.connect_to(addresses)
         self.links.recheck()
+        self._store_last_good(self.links.last_good)
         for listener in self._listeners:
             listener()
 
@@ -270,6 +270,16 @@ class ClusterMember:
         if self._join_state is not None and not self._join_state.token and self._join_state.peers != others:
             self._join_state = msgspec.structs.replace(self._join_state, peers=others)
             join_state.write_state(self._directory, self._join_state)
+
+    def _store_last_good(self, last_good: dict[str, str]) -> None:
+        """Store the numeric addresses of the members, because the name server may be down at the next
+        start."""
+        if self._join_state is not None and self._join_state.last_good != last_good:
+            self._join_state = msgspec.structs.replace(self._join_state, last_good=last_good)
+            try:
+                join_state.write_state(self._directory, self._join_state)
+            except OSError as error:
+                log.warning("addresses_not_stored", reason=str(error))
 
     def _admits(self, peer: Hello) -> Refusal | None:
         """Return why a connecting node is refused, or None. A node that has a certificate but no row was
@@ -542,6 +552,7 @@ class ClusterMember:
             raise PeerRefused(TOO_OLD, meta.STANDBY_LEVEL_TOO_LOW)
         try:
             chain = join_state.sign(row, self._secret, request.csr, request.node, now_ms())
+            await self._dial_back(request)
             await self._execute(
                 (meta.AdmitStandby if is_standby else meta.Admit)(
                     request.invitation,
@@ -567,6 +578,17 @@ class ClusterMember:
         log.info("admitted", node=request.node.hex(), address=request.address)
         secret = edge_secret(self._secret) if request.is_edge else self._secret
         return Joined(chain, secret, tuple(addresses.items()))
+
+    async def _dial_back(self, request: Join) -> None:
+        """Check that the node can be reached. Only a valid invitation makes this node connect anywhere.
+        Raises Refused, Unavailable."""
+        await self._router.confirm_for_write(META_PARTITION)
+        secret_hash = invitations.secret_hash(request.secret)
+        with self._router.read() as rows:
+            meta.valid_invitation(rows, request.invitation, secret_hash, request.node, now_ms())
+        address = request.address[: hello.ADDRESS_CHARS_MAX]
+        if reason := await dial_back.check(address, request.node, request.level):
+            raise Refused(dial_back.UNREACHABLE, reason)
 
     # --- rows and commands -----------------------------------------------------------------------------
     async def _execute(self, command: meta.Command) -> None:

@@ -86,6 +86,7 @@ class Rebalancer:
         self._attached.set()
         links.on_raft(self._frame_received)
         links.on_connected(self._link_changed)
+        self.on_hindrance(lambda: links.hindrance)
 
     def hurry(self) -> None:
         """Start a round soon, because members, links or leaders have changed."""

@@ -1,16 +1,22 @@
 """Opens the sockets on which the node accepts connections: of clients, admins and other nodes. Says how
 many open files they need, for the node itself, for `doctor`, and for its service."""
 
+import fcntl
 import resource
+import socket
+from contextlib import suppress
 from typing import Final
 
 import trio
 
+from cluster.peers import addresses
 from node.runtime.settings import Settings
 
 BACKLOG: Final = 1024  # connections that the kernel queues until they are accepted
 SPARE_FILES: Final = 512  # for files, LMDB and peers, in addition to one per connection
 PLAIN_CONNECTIONS_MAX: Final = 256  # next to HTTPS; each lasts for one short request
+WILDCARD_HOSTS: Final = frozenset({"0.0.0.0", "::", ""})  # to listen on; nobody can connect to them
+SIOCGIFADDR: Final = 0x8915  # of netdevice(7)
 
 
 class CannotListen(Exception):
@@ -36,6 +42,25 @@ async def check_free(host: str, port: int) -> None:
     """Check the address before a slow start, or one that uses up an invitation. Raises CannotListen."""
     for listener in await open_listeners(host, port):
         listener.socket.close()
+
+
+def reachable_host(host: str, settings: Settings) -> str:
+    """Return the host for links to a listener. In place of a wildcard, that is the host at which other nodes
+    reach this one, or else the address of the first network interface."""
+    if host not in WILDCARD_HOSTS:
+        return host
+    cluster = settings.cluster
+    for_peers = cluster.advertise or addresses.join(cluster.host or "::", cluster.port)
+    if not addresses.is_local(for_peers):
+        return addresses.split(for_peers)[0]
+    with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
+        for _, name in sorted(socket.if_nameindex()):
+            with suppress(OSError):  # it has no address
+                ifreq = fcntl.ioctl(sock, SIOCGIFADDR, name.encode().ljust(40, b"\0"))
+                found = socket.inet_ntoa(ifreq[20:24])
+                if not found.startswith(("127.", "169.254.")):
+                    return found
+    return "localhost"
 
 
 def files_needed(settings: Settings) -> int:

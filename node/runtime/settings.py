@@ -179,6 +179,10 @@ class Cluster(Struct, frozen=True, forbid_unknown_fields=True):
     advertise: Annotated[
         str, _note("HOST:PORT at which other nodes reach this one; empty: cluster.host and cluster.port")
     ] = ""
+    peers: Annotated[
+        tuple[str, ...],
+        _note("further HOST:PORT at which to look for members that cannot be reached; comma-separated"),
+    ] = ()
     zone: Annotated[
         str,
         _note("name for what fails as a whole, such as a rack or a building; voters are spread over zones"),

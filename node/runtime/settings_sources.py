@@ -263,6 +263,8 @@ def _check_together(settings: Settings) -> None:
             f"storage.shards: {shards} (from {source}) is not a power of two such as 2, 4 or 8"
         )
     _check_advertised(settings, "cluster.advertise", settings.cluster.advertise, "a.example:8002")
+    for address in settings.cluster.peers:
+        _check_advertised(settings, "cluster.peers", address, "a.example:8002")
     _check_acme(settings)
     _check_kafka(settings)
     _check_networks(settings)

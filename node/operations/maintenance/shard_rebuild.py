@@ -163,6 +163,7 @@ class _Rebuild:
         )
         credentials = join_state.credentials(directory, state.cluster_id)
         links = self._links = Links(me, credentials, lambda _: None, on_refused=self._refused)
+        links.check_routes(state.last_good, settings.peers)
         links.on_hello(self._met)
         links.serve(NodeStatus, self._status)
         links.connect_to(self._addresses)

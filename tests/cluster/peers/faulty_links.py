@@ -4,6 +4,8 @@ import trio
 from trio.testing import memory_stream_pair
 
 BUFFER_BYTES = 64 << 10  # in each direction; then the sender waits, as with TCP
+ETHERNET_SEGMENT_BYTES, HEADER_BYTES = 1460, 40
+SLOW_PIECE_BYTES = 8 << 10
 
 
 class End(trio.abc.Stream):
@@ -16,8 +18,13 @@ class End(trio.abc.Stream):
         self.buffered = 0
         self.other = None
         self._room = trio.Event()
+        self.is_lost = lambda size: False  # then TCP delivers nothing after it either
+        self.bytes_per_s = lambda: None
 
     async def send_all(self, data):
+        if self.is_lost(len(data)):
+            self.is_lost = lambda size: True
+            return await trio.lowlevel.checkpoint()
         for start in range(0, len(data), BUFFER_BYTES):
             piece = data[start : start + BUFFER_BYTES]
             while self.buffered + len(piece) > BUFFER_BYTES:
@@ -31,7 +38,11 @@ class End(trio.abc.Stream):
 
     async def receive_some(self, max_bytes=None):
         await self._carries.wait()
-        data = await self._stream.receive_some(max_bytes)
+        if rate := self.bytes_per_s():
+            data = await self._stream.receive_some(SLOW_PIECE_BYTES)
+            await trio.sleep(len(data) / rate)
+        else:
+            data = await self._stream.receive_some(max_bytes)
         await self._carries.wait()
         self.other.buffered -= len(data)
         self.other._room.set()
@@ -71,13 +82,18 @@ class Network:
         self.dialled = []  # (when, address)
         self.down = set()  # addresses that refuse connections
         self.silent = set()  # addresses that never respond
+        self.mtus = {}  # address → size above which packets from and to it are lost
+        self.bytes_per_s = None  # of each connection
 
-    async def connect(self, address):
+    async def connect(self, address, segment_bytes=ETHERNET_SEGMENT_BYTES):
         self.dialled.append((trio.current_time(), address))
         await trio.lowlevel.checkpoint()
         if address in self.down or address not in self.nodes:
             raise OSError("connection refused")
         cable = Cable()
+        for end in cable.ends:
+            end.is_lost = lambda size: min(size, segment_bytes) + HEADER_BYTES > self.mtus.get(address, 9000)
+            end.bytes_per_s = lambda: self.bytes_per_s
         if address in self.silent:
             cable.stall()
         self.cables.append(cable)

@@ -190,7 +190,7 @@ async def test_a_silent_server_does_not_block_the_join(autojump_clock):
         return ours
 
     with pytest.raises(PeerUnreachable, match="no TLS within 5 s"):
-        await join.described(invited("mute:1"), transport=mute)
+        await join.described(invited("mute"), transport=mute)
 
 
 async def test_a_join_without_a_response_has_an_unknown_outcome(tmp_path, monkeypatch):

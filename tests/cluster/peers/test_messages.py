@@ -17,6 +17,7 @@ def test_every_request_except_those_for_streams_has_a_response_type():
         FetchBlobs,
         FetchSnapshot,
         messages.OpenTunnel,
+        messages.Echo,
     }
     assert set(messages.RESPONSES.values()) <= set(RESPONSES)
 

@@ -18,6 +18,7 @@ from cluster.peers import (
     link,
     messages,
     rate_limit,
+    route_checks,
     server,
     tunnels,
 )
@@ -29,7 +30,7 @@ from cluster.snapshots import state_stream
 TEXT = Path(__file__).resolve().parents[3].joinpath("docs/developers/protocol.md").read_text()
 MODULES = (
     *(bulk, certificates, client, frames, handshake, hello, link, messages, server, rate_limit),
-    *(snapshots, state_stream, gossip_messages, tunnels),
+    *(snapshots, state_stream, gossip_messages, tunnels, route_checks),
 )
 
 
