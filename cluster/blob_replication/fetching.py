@@ -16,10 +16,12 @@ process has verified before. It sends cached blobs too, but does not list them, 
 """
 
 import os
+from collections import Counter
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable, Container, Sequence
 from contextlib import AbstractAsyncContextManager, aclosing, suppress
 from functools import partial
 from io import FileIO
+from math import inf
 from typing import Any, Final, Protocol, TypeVar
 
 import msgspec
@@ -44,8 +46,10 @@ from storage.shared_files import SharedFile
 FETCHES_MAX: Final = 64  # blobs that readers wait for at the same time; more are rejected, not queued
 CACHE_FETCHES_MAX: Final = 16  # at the same time, because a node sends four streams to each other one …
 CACHE_FETCHES_QUEUED_MAX: Final = 1000  # … and blobs that wait for that; further ones are rejected
-FETCH_TIMEOUT_S: Final = 10.0  # for a small blob …
+FETCH_TIMEOUT_S: Final = 10.0  # after which no further node is asked for a small blob …
 SLOW_BYTES_PER_S: Final = 1 << 20  # … and the additional time for larger ones
+# For a transfer that makes progress: 100 MB at 0.5 Mbit/s, and half of the time for which a blob is reserved.
+TRANSFER_TIMEOUT_S: Final = 1800.0
 # A source that needs longer than this is replaced by the next one: for a small blob, and for larger ones.
 SOURCE_TIMEOUT_S: Final = 1.0
 SOURCE_ROUND_TRIPS: Final = 12  # are added: four to connect and ask, and the slow start of TCP
@@ -180,6 +184,8 @@ class Fetching:
         # Separate, so that slow edge nodes do not delay uploads, which wait for the owners.
         self._sends_to_owners = trio.CapacityLimiter(SENDS_MAX)
         self._sends_to_readers = trio.CapacityLimiter(SENDS_MAX)
+        self._sends_of: Counter[bytes] = Counter()  # in progress, by receiver
+        self._sent_at: dict[bytes, float] = {}  # when the last one ended
         self.disk = trio.CapacityLimiter(DISK_THREADS)
         # Sends blobs that this node does not store, while it restores a backup. Raises PeerRefused.
         self.send_from_backup: Callable[[bytes], AsyncGenerator[bytes, None]] | None = None
@@ -353,8 +359,11 @@ class Fetching:
         """Return the first node from which `pull` succeeds, and its result."""
         errors: list[str] = []
         is_certain, is_archived = True, False
-        with trio.move_on_after(FETCH_TIMEOUT_S + reference.size / SLOW_BYTES_PER_S):
+        ask_until = trio.current_time() + FETCH_TIMEOUT_S + reference.size / SLOW_BYTES_PER_S
+        with trio.move_on_after(TRANSFER_TIMEOUT_S):
             for node in nodes:
+                if trio.current_time() >= ask_until:
+                    break
                 try:
                     return node, await pull(node, reference)
                 except PeerRefused as error:
@@ -542,11 +551,16 @@ class Fetching:
     async def _list_held(self, _: bytes, request: HaveBlobs) -> Held:
         return Held(tuple(await self._in_thread(self._blobs.indexes, request.hashes)))
 
+    def last_sent_at(self, receiver: bytes) -> float:
+        """Return when a blob was last being sent to the node. A stream without progress ends by itself."""
+        return trio.current_time() if self._sends_of[receiver] else self._sent_at.get(receiver, -inf)
+
     async def _send(self, receiver: bytes, request: FetchBlob) -> AsyncIterator[bytes]:
         borrower = object()
         is_owner = receiver in self.owners(self._references.home(request.hash))
         sends = self._sends_to_owners if is_owner else self._sends_to_readers
         await sends.acquire_on_behalf_of(borrower)
+        self._sends_of[receiver] += 1
         try:
             try:
                 file, data = await self._open_blob(request.hash)
@@ -571,6 +585,8 @@ class Fetching:
             raise PeerRefused("unavailable", str(error)) from None
         finally:
             sends.release_on_behalf_of(borrower)
+            self._sends_of[receiver] -= 1
+            self._sent_at[receiver] = trio.current_time()
 
     async def _send_from_bucket(self, digest: bytes) -> AsyncGenerator[bytes, None]:
         try:

@@ -5,6 +5,9 @@ responds. Rows may refer to the blob once enough owners have it. The others cont
 that fails, `cluster.blob_replication.repair` fetches the blob later. A single node has no other nodes to wait
 for.
 
+On a slow network that takes long, also for a small blob behind large ones. So the timeout of an offer only
+runs while the node fetches nothing from this one.
+
 Clients may upload to any node, even to one without space. Such a node accepts no copies, and deletes an
 uploaded blob as soon as enough other owners have it.
 """
@@ -18,7 +21,7 @@ import msgspec
 import trio
 
 from cluster.blob_replication.copies import BlobReference, Copies, Owners, name
-from cluster.blob_replication.fetching import Fetching, Links
+from cluster.blob_replication.fetching import TRANSFER_TIMEOUT_S, Fetching, Links
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.messages import Done, OfferBlob
 from storage.blobs import BlobMismatch, Blobs, BlobsFull, BlobTooLarge
@@ -48,10 +51,13 @@ class PlacementStatistics(msgspec.Struct, frozen=True):
 class _Attempt:
     """A blob and its copies. `changed` is set, and replaced by a new event, at each response."""
 
-    def __init__(self, copies: Copies, offer: OfferBlob, deadline: float) -> None:
+    def __init__(self, copies: Copies, offer: OfferBlob) -> None:
         self.copies = copies
         self.offer = offer
-        self.deadline = deadline
+        self.began = trio.current_time()
+        self.timeout_s = PLACE_TIMEOUT_S + offer.size / SLOW_BYTES_PER_S
+        self.deadline = self.began + TRANSFER_TIMEOUT_S
+        self.under_way = 0  # offers
         self.changed = trio.Event()
 
     def notify(self) -> None:
@@ -111,16 +117,14 @@ class Placement:
             return
         if self._nursery is None:
             raise NotEnoughCopies("the node is stopping")
-        timeout_s = PLACE_TIMEOUT_S + size / SLOW_BYTES_PER_S
-        attempt = _Attempt(copies, OfferBlob(digest, size, index), trio.current_time() + timeout_s)
+        attempt = _Attempt(copies, OfferBlob(digest, size, index))
         for node in copies.others:
             self._begin(attempt, node)
-        with trio.move_on_at(attempt.deadline):
-            while not copies.is_enough and not copies.cannot_succeed:
-                await attempt.changed.wait()
+        while attempt.under_way and not copies.is_enough and not copies.cannot_succeed:
+            await attempt.changed.wait()
         if not copies.is_enough:
             for node in copies.unanswered:
-                copies.failed(node, f"no response within {timeout_s:.0f} s", final=False)
+                copies.failed(node, f"no response within {attempt.timeout_s:.0f} s", final=False)
             raise NotEnoughCopies(f"blob {name(digest)}…: {copies.evidence()}")
         present = self._owners(self._home(digest))
         if present.version != owners.version and present.counted != owners.counted:
@@ -132,11 +136,9 @@ class Placement:
         """Remove the copy of this node, which has no space, once enough others have one. If the owners have
         changed, the others may delete theirs because this node has one."""
         copies, offer = attempt.copies, attempt.offer
-        with trio.move_on_at(attempt.deadline):
-            while not copies.is_enough_elsewhere:
-                await attempt.changed.wait()
-            if self._owners(self._home(offer.hash)) != owners:
-                return
+        while attempt.under_way and not copies.is_enough_elsewhere:
+            await attempt.changed.wait()
+        if copies.is_enough_elsewhere and self._owners(self._home(offer.hash)) == owners:
             with suppress(BlobsFull):  # some file systems need space to delete a file; then the file stays
                 await trio.to_thread.run_sync(self._blobs.unlink, offer.hash, offer.index + 1)
 
@@ -149,6 +151,7 @@ class Placement:
             attempt.copies.failed(node, f"{OFFERS_QUEUED_MAX} blobs are already queued for it", final=True)
             return
         assert self._nursery is not None
+        attempt.under_way += 1
         self._nursery.start_soon(self._offer, attempt, node, limiter)
 
     async def _offer(self, attempt: _Attempt, node: bytes, limiter: trio.CapacityLimiter) -> None:
@@ -156,15 +159,27 @@ class Placement:
         copies = attempt.copies
         self._under_way += 1
         try:
-            with trio.move_on_at(attempt.deadline):
+            async with trio.open_nursery() as nursery:
+                nursery.start_soon(self._cancel_without_progress, attempt, node, nursery.cancel_scope)
                 async with limiter:
                     while True:
                         await self._offer_once(attempt, node)
-                        if copies.is_settled(node) or copies.is_enough:
+                        is_late = trio.current_time() >= attempt.began + attempt.timeout_s
+                        if copies.is_settled(node) or copies.is_enough or is_late:
                             break
                         await trio.sleep(RETRY_DELAY_S)
+                nursery.cancel_scope.cancel()
         finally:
             self._under_way -= 1
+            attempt.under_way -= 1
+            attempt.notify()
+
+    async def _cancel_without_progress(self, attempt: _Attempt, node: bytes, scope: trio.CancelScope) -> None:
+        scope.deadline, due = attempt.deadline, attempt.began + attempt.timeout_s
+        while due > trio.current_time():
+            await trio.sleep_until(due)
+            due = self._fetching.last_sent_at(node) + attempt.timeout_s
+        scope.cancel()
 
     async def _offer_once(self, attempt: _Attempt, node: bytes) -> None:
         assert self._links is not None

@@ -5,8 +5,10 @@ spools and installs it.
     engine.install_with(snapshots.pieces)           # how the apply thread installs a received state
 
 A stream is read from one read transaction, in worker threads, one piece at a time as the peer accepts them.
-While it is open, LMDB cannot reuse freed pages of the shard, so a stream is cancelled after
-`STREAM_TIMEOUT_S`. The number of concurrent streams is small, because requests of users have priority.
+While it is open, LMDB cannot reuse freed pages of the shard, so a stream that takes longer than
+`STREAM_TIMEOUT_S` is cancelled once the shard has grown by `GROWTH_BYTES_MAX`. The next attempt gets further,
+because these pages are free then. The number of concurrent streams is small, because requests of users have
+priority.
 """
 
 import time
@@ -40,8 +42,9 @@ STREAMS_MAX: Final = 4  # streams read at the same time
 INSTALLS_MAX: Final = 4  # states that are received and installed at the same time
 OFFERS_MAX: Final = 512  # offers of other nodes that wait on this node
 STREAM_TIMEOUT_S: Final = 120.0  # for a read transaction; enough for 2 GB at 20 MB/s
+GROWTH_BYTES_MAX: Final = 256 << 20  # of the shard, for a stream that takes longer
 SNAPSHOT_IDLE_TIMEOUT_S: Final = 20.0  # without data from a stream
-OFFER_TIMEOUT_S: Final = 600.0  # until an offered state is installed, including the time in the queue
+OFFER_TIMEOUT_S: Final = 3600.0  # until an offered state is installed: four of 200 MB at 2 Mbit/s
 RETRY_DELAY_S: Final = 1.0  # after a failure, before Raft can request the next attempt
 FULL_RETRY_DELAY_S: Final = 0.1  # before the next attempt to install a piece on a full disk
 PORTION_BYTES: Final = 1 << 20  # written to the spool at once
@@ -159,7 +162,8 @@ class Snapshots:
         async with self._streams:
             self._streaming += 1
             deadline = trio.current_time() + STREAM_TIMEOUT_S
-            read = self._shards[partition & (len(self._shards) - 1)].read()
+            shard = self._shards[partition & (len(self._shards) - 1)]
+            read, bytes_max = shard.read(), shard.statistics().used_bytes + GROWTH_BYTES_MAX
             pieces = state_pieces(read, partition, self._founder)
             try:
                 if partition in unfinished_installs(read):  # then another node leads the partition
@@ -167,7 +171,7 @@ class Snapshots:
                 if partition in dropped_replicas(read):
                     raise PeerRefused(NOT_FOUND, f"partition {partition} is on other nodes")
                 while (piece := await trio.to_thread.run_sync(next, pieces, None)) is not None:
-                    if trio.current_time() > deadline:
+                    if trio.current_time() > deadline and shard.statistics().used_bytes >= bytes_max:
                         detail = (
                             f"partition {partition}: its state was not received within {STREAM_TIMEOUT_S:g} s"
                         )

@@ -203,8 +203,16 @@ async def test_a_half_installed_state_is_not_sent(tmp_path):
         assert await a.snapshots.send(B, PARTITION, 1) == 20
 
 
-async def test_a_slow_stream_is_ended(tmp_path, monkeypatch):
+async def test_a_slow_stream_goes_on_while_it_costs_the_sender_no_space(tmp_path, monkeypatch):
     monkeypatch.setattr(snapshots, "STREAM_TIMEOUT_S", 0.0)
+    async with nodes(tmp_path) as (a, _):
+        a.fill(PARTITION, some_notes(100, 1))
+        assert await a.snapshots.send(B, PARTITION, 1) > 0
+
+
+async def test_a_slow_stream_is_ended_if_the_shard_grows(tmp_path, monkeypatch):
+    monkeypatch.setattr(snapshots, "STREAM_TIMEOUT_S", 0.0)
+    monkeypatch.setattr(snapshots, "GROWTH_BYTES_MAX", 0)
     async with nodes(tmp_path) as (a, b):
         a.fill(PARTITION, some_notes(100, 1))
         with pytest.raises(PeerRefused, match="not received within"):

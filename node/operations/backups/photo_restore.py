@@ -22,7 +22,7 @@ import msgspec
 import trio
 
 from cluster.blob_replication.copies import BlobReference, rotated
-from cluster.blob_replication.fetching import Fetching
+from cluster.blob_replication.fetching import TRANSFER_TIMEOUT_S, Fetching
 from cluster.blob_replication.throttle import Throttle
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.messages import OfferBlob
@@ -48,8 +48,6 @@ from storage.space import mib
 
 PAGE: Final = 200  # rows read, and blobs asked for, at the same time; this takes about 1 ms
 REQUEST_TIMEOUT_S: Final = 10.0
-OFFER_TIMEOUT_S: Final = 30.0  # for a small blob: the backup's disk may have to wake up …
-SLOW_BYTES_PER_S: Final = 1 << 20  # … and the additional time for larger ones
 EARLIER_TIMEOUT_S: Final = 10.0  # an interrupted restore ends when the node notices that its client is gone
 MISSING_LISTED_MAX: Final = 1000
 PEER_ERRORS: Final = (PeerUnreachable, PeerSilent, PeerRefused)
@@ -291,9 +289,8 @@ class _PhotoRestore:
     async def _offer(self, node: bytes, reference: BlobReference) -> bool:
         assert self._links is not None
         offer = OfferBlob(reference.digest, reference.size, reference.index)
-        timeout_s = OFFER_TIMEOUT_S + reference.size / SLOW_BYTES_PER_S
         try:
-            await self._links.call(node, offer, deadline_s=timeout_s)
+            await self._links.call(node, offer, deadline_s=TRANSFER_TIMEOUT_S)
         except PEER_ERRORS as error:
             self._errors[node.hex()] = str(error)
             return False

@@ -203,3 +203,20 @@ async def test_a_blob_is_placed_again_if_its_owners_change_meanwhile(tmp_path, m
         digest = a.put(DATA, index=7)
         await a.placement.place(digest, len(DATA), 7)
         assert len([owner for owner in new_owners if owner.has(digest)]) >= 2
+
+
+async def test_a_transfer_that_makes_progress_outlasts_the_timeout(tmp_path, mock_clock):
+    async def slowly(digest):
+        for start in range(0, len(DATA), 500):
+            yield DATA[start : start + 500]
+            await trio.testing.wait_all_tasks_blocked(0.005)
+            mock_clock.jump(1)
+
+    async with cluster(tmp_path, "ab") as (a, b):
+        a.fetching.send_from_backup, digest = slowly, blake3(DATA).digest()
+        await a.placement.place(digest, len(DATA), 1)
+        assert b.read(digest) == DATA
+        b.fetching.send_from_backup = slowly
+        b.blobs.unlink(digest, 2)
+        await a.fetching.fetch(a.rows.refer(DATA))
+        assert a.read(digest) == DATA
