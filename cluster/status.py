@@ -13,6 +13,15 @@ from typing import Final
 import msgspec
 
 from cluster.gossip.messages import Description
+from cluster.network_problems import (
+    CLOSED,
+    DialError,
+    Pair,
+    connection_problems,
+    mtu_problems,
+)
+from cluster.network_problems import NAME_LETTERS as NAME_LETTERS
+from cluster.network_problems import Problem as Problem
 from cluster.partition.keys import META_PARTITION
 from cluster.raft.ready import RaftStatistics
 from cluster.standby_status import SEAL, StandbyStatus
@@ -21,7 +30,10 @@ BEHIND_ENTRIES: Final = 256  # a replica is behind if it lacks more; fewer may j
 CLOCK_OFF_MS_MAX: Final = 500  # a node whose clock is further from the median of its peers leads nothing
 STARVED_PERCENT: Final = 50  # a node that was paused for more of the last seconds lacks processor time
 NAMED_MAX: Final = 8  # partitions named in one sentence
-NAME_LETTERS: Final = 8
+CHECKS_ROUTES_LEVEL: Final = 13  # the feature level from which a node reports `dial_errors`
+NO_MAJORITY: Final = "no_majority"  # a kind of problem
+# The kinds of problems that follow from others, or end by themselves.
+CONSEQUENCES: Final = ("few_copies", "fetching")
 
 
 class CacheReport(msgspec.Struct, frozen=True):
@@ -112,6 +124,9 @@ class NodeReport(msgspec.Struct, frozen=True):
     row_bytes: int = 0
     is_copied: bool = False  # its data directory is, and it has yet to decide whether the whole site is
     holds_mark: bool = False  # it has replaced its mark in the bucket since its start
+    dial_errors: dict[str, DialError] = {}  # by node
+    mtus: dict[str, int] = {}  # node → size above which packets to or from it are lost
+    callers: tuple[str, ...] = ()  # the nodes that have a working link to it
 
 
 class Seen(msgspec.Struct, frozen=True):
@@ -175,6 +190,7 @@ class Picture(msgspec.Struct, frozen=True):
     notes: tuple[str, ...] = ()  # what an admin may want to do about the layout, one sentence each
     copies: CopiesStatus = CopiesStatus()
     standbys: tuple[StandbyStatus, ...] = ()
+    problems: tuple[Problem, ...] = ()  # those of `words`, with their kinds
 
 
 class Overview(msgspec.Struct, frozen=True):
@@ -242,29 +258,35 @@ def picture(
     stored = copies_status(owners, reports, copies)
     changing = sum(report.changing for report in reports.values())
     behind = {node: count for node, count in behind.items() if node not in optional}
-    problems = {seen.node_id: _problems(seen, reports[seen.node_id]) for seen in members if seen.heard}
-    site_links = _link_problems({node: report for node, report in reports.items() if node not in optional})
+    of_nodes = {seen.node_id: _problems(seen, reports[seen.node_id]) for seen in members if seen.heard}
+    network = _network_problems(reports, addresses, without=optional | switched_off)
+    closed = {found.nodes[0] for found in network if found.kind == CLOSED}
     unreadable = _row_problems(reports.values())
-    words = (
-        *_group_problems(leaderless, len(groups), len(reports), len(addresses), can_read=not unreadable),
+    majority = _group_problems(leaderless, len(groups), len(reports), len(addresses), can_read=not unreadable)
+    problems = (
+        *(Problem(NO_MAJORITY, (), word) for word in majority),
         *(
             _absence(member, reports, is_removed=member.node_id in removed, has_leaders=not leaderless)
             for member in members
-            if not member.heard and not member.switched_off
+            if not member.heard and not member.switched_off and member.node_id not in closed
         ),
-        *(word for node in problems if node not in optional for word in problems[node]),
-        *site_links,
-        *unreadable,
+        *(found for node in of_nodes if node not in optional for found in of_nodes[node]),
+        *network,
+        *(Problem("no_rows", (), word) for word in unreadable),
         *_copy_problems(stored),
-        *sorted({difference for report in reports.values() for difference in report.differences}),
+        *(
+            Problem("replicas_differ", (), difference)
+            for difference in sorted({what for report in reports.values() for what in report.differences})
+        ),
     )
+    words = tuple(found.text for found in problems)
     healthy = not words and not changing and not any(behind.values())
     return Picture(
         cluster_id=cluster_id,
         node_id=me,
         alone=not cluster_id,
         healthy=healthy,
-        writes=_writes(len(leaderless), len(groups)),
+        writes=_writes(len(set(groups) - _writable(me, reports)), len(groups)),
         nodes=len(addresses),
         heard=len(reports),
         groups=len(groups),
@@ -276,8 +298,8 @@ def picture(
         warnings=(
             *(warning for node in sorted(reports) for warning in _warnings(reports[node])),
             *(_absent_edge(member) for member in members if member.switched_off and member.edge),
-            *(word for node in problems if node in optional for word in problems[node]),
-            *(word for word in _link_problems(reports) if word not in site_links),
+            *(found.text for node in of_nodes if node in optional for found in of_nodes[node]),
+            *(found.text for found in _network_problems(reports, addresses) if found not in network),
             *(standby.describe() for standby in standbys if standby.is_behind),
             *(f"{one.describe_secret()}: run `{SEAL}`" for one in standbys if not one.has_passphrase),
         ),
@@ -294,6 +316,7 @@ def picture(
         ),
         copies=stored,
         standbys=tuple(standbys),
+        problems=problems,
     )
 
 
@@ -357,17 +380,16 @@ def _row_problems(reports: Iterable[NodeReport]) -> list[str]:
     ]
 
 
-def _copy_problems(copies: CopiesStatus) -> list[str]:
+def _copy_problems(copies: CopiesStatus) -> list[Problem]:
     if not copies.partitions_lacking:
         return []
     if count := copies.partitions_unavailable:
         partitions = _count(count, "partition")
-        return [
-            f"photographs of {partitions} are unavailable, because no node that stores them is reachable. "
-            "Start these nodes again"
-        ]
+        words = f"photographs of {partitions} are unavailable, because no node that stores them is reachable"
+        return [Problem("no_copies", (), f"{words}. Start these nodes again")]
     partitions = _count(copies.partitions_lacking, "partition")
-    return [f"photographs of {partitions} have too few reachable copies: {copies.least} of {copies.wanted}"]
+    words = f"photographs of {partitions} have too few reachable copies: {copies.least} of {copies.wanted}"
+    return [Problem("few_copies", (), words)]
 
 
 def _version_notes(members: Sequence[Seen], levels: Mapping[str, int]) -> list[str]:
@@ -415,10 +437,19 @@ def _seen(node: str, address: str, report: NodeReport | None, why: str, behind: 
     )
 
 
-def _writes(leaderless: int, groups: int) -> str:
-    if not leaderless:
+def _writable(me: str, reports: Mapping[str, NodeReport]) -> set[int]:
+    """Return the groups whose leaders can send their logs to this node, without which its writes fail. A node
+    that gets nothing from the others does not learn that they have replaced it as a leader."""
+    beyond = (
+        it for node, it in reports.items() if node != me and it.reaches is not None and me not in it.reaches
+    )
+    return leaders(reports).keys() - {number for report in beyond for number in report.leads}
+
+
+def _writes(stopped: int, groups: int) -> str:
+    if not stopped:
         return "taken"
-    return "stopped" if leaderless == groups else f"stopped in {leaderless} of {groups} groups"
+    return "stopped" if stopped == groups else f"stopped in {stopped} of {groups} groups"
 
 
 def _group_problems(
@@ -451,16 +482,24 @@ def _name_nodes(nodes: Sequence[str]) -> str:
     return f"node{'s' * (len(nodes) > 1)} {', '.join(named)}"
 
 
-def _absence(member: Seen, reports: Mapping[str, NodeReport], *, is_removed: bool, has_leaders: bool) -> str:
+def _absence(
+    member: Seen, reports: Mapping[str, NodeReport], *, is_removed: bool, has_leaders: bool
+) -> Problem:
     """Describe an unreachable node, and say what to do."""
     words = f"{_name(member)} is unreachable: {member.why}"
     revoke = f"`heliograph cluster revoke {member.node_id[:NAME_LETTERS]}`"
-    reaching = sorted(node for node, report in reports.items() if member.node_id in (report.reaches or ()))
+    reaching = sorted(
+        node for node, it in reports.items() if member.node_id in (*(it.reaches or ()), *it.callers)
+    )
     if reaching:
-        return f"{words}. It still has contact with {_name_nodes(reaching)}: check its network and its load"
-    if is_removed:
-        return f"{words}. It is removed once the others have all its data; {revoke} does not wait for that"
-    return f"{words}. Start it, or run {revoke} if it is lost forever" if has_leaders else words
+        words += f". It still has contact with {_name_nodes(reaching)}: check its network and its load"
+    elif is_removed:
+        words += f". It is removed once the others have all its data; {revoke} does not wait for that"
+    elif has_leaders:
+        words += f". Start it, or run {revoke} if it is lost forever"
+    else:
+        words += ". Start it, or set cluster.peers if its address has changed"
+    return Problem("unreachable", (member.node_id,), words)
 
 
 def _absent_edge(member: Seen) -> str:
@@ -485,47 +524,53 @@ def broken_links(reports: Mapping[str, NodeReport]) -> dict[tuple[str, str], str
     return dict(sorted(broken.items()))
 
 
-def _link_problems(reports: Mapping[str, NodeReport]) -> list[str]:
-    return [
-        f"the link between nodes {first[:NAME_LETTERS]} and {second[:NAME_LETTERS]} is cut, so "
-        + (
-            f"they communicate through node {through[:NAME_LETTERS]}"
-            if through
-            else "writes at one of them fail where the other leads"
-        )
-        + ". Check the network between them"
-        for (first, second), through in broken_links(reports).items()
-    ]
+def _network_problems(
+    reports: Mapping[str, NodeReport], addresses: Mapping[str, str], without: Collection[str] = ()
+) -> list[Problem]:
+    """A node runs if it reports, or has a link to one that does."""
+    reports = {node: report for node, report in reports.items() if node not in without}
+    callers = {node for report in reports.values() for node in report.callers}
+    running = callers.union(reports).difference(without)
+    errors: dict[Pair, DialError] = {}
+    mtus: dict[Pair, int] = {}
+    for node, report in reports.items():
+        errors |= {(node, other): error for other, error in report.dial_errors.items() if other in running}
+        mtus |= {(node, other): mtu for other, mtu in report.mtus.items() if other in running}
+        if report.level < CHECKS_ROUTES_LEVEL and report.reaches is not None:
+            errors |= {
+                (node, other): DialError(addresses.get(other, ""), "there is no link")
+                for other in reports.keys() - {node, *report.reaches}
+                if node in (reports[other].reaches or ()) and reports[other].level >= CHECKS_ROUTES_LEVEL
+            }
+    return [*connection_problems(reports, errors, broken_links(reports)), *mtu_problems(mtus)]
 
 
-def _problems(member: Seen, report: NodeReport) -> list[str]:
-    name = _name(member)
-    words = []
+def _problems(member: Seen, report: NodeReport) -> list[Problem]:
+    words = {}  # by kind
     if report.rebuilding:
-        words.append(f"{name} serves nothing until a damaged shard is rebuilt: {report.rebuilding}")
+        words["rebuilding"] = f"serves nothing until a damaged shard is rebuilt: {report.rebuilding}"
     if report.shard_damage:
-        words.append(f"{name} has damaged data: {report.shard_damage}. Restore a backup, and check its disk")
+        words["damage"] = f"has damaged data: {report.shard_damage}. Restore a backup, and check its disk"
     if member.full:
-        words.append(f"{name} rejects writes: {member.full}")
+        words["full"] = f"rejects writes: {member.full}"
     if abs(member.clock_off_ms) > CLOCK_OFF_MS_MAX:
-        words.append(
-            f"{name} has a wrong clock, {member.clock_off_ms:+d} ms from the median of its peers, "
+        words["clock"] = (
+            f"has a wrong clock, {member.clock_off_ms:+d} ms from the median of its peers, "
             "and leads nothing. Correct its time"
         )
     if report.blobs_absent:
-        words.append(
-            f"{name} lacks {_count(report.blobs_absent, 'blob')} that no reachable node has. Start the "
+        words["lacks_photos"] = (
+            f"lacks {_count(report.blobs_absent, 'blob')} that no reachable node has. Start the "
             "missing nodes, or restore them with `heliograph backup restore-photos`"
         )
     if report.blobs_wanted > report.blobs_absent:
-        fetched = report.blobs_wanted - report.blobs_absent
-        words.append(f"{name} is fetching {_count(fetched, 'missing blob')}")
+        words["fetching"] = f"is fetching {_count(report.blobs_wanted - report.blobs_absent, 'missing blob')}"
     elif report.blobs_unchecked:
-        words.append(f"{name} is still checking which blobs it lacks, and fetching them")
+        words["fetching"] = "is still checking which blobs it lacks, and fetching them"
     if report.blobs_damaged:
         blobs = _count(report.blobs_damaged, "damaged blob")
-        words.append(f"{name} found {blobs} since its start. Check its disk")
-    return words
+        words["damaged_photos"] = f"found {blobs} since its start. Check its disk"
+    return [Problem(kind, (member.node_id,), f"{_name(member)} {word}") for kind, word in words.items()]
 
 
 def _warnings(report: NodeReport) -> list[str]:

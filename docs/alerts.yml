@@ -216,6 +216,14 @@ groups:
           summary: "a program ({{ $labels.kind }}) is {{ $value }} records of a topic behind, and more each hour"
           what: "`heliograph topic lag` names it and its owner"
 
+      - alert: HeliographClusterProblem
+        expr: heliograph_cluster_problem{kind!~"fetching|few_copies"} > 0
+        for: 2m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }}: the cluster has a problem ({{ $labels.kind }})"
+          what: "`heliograph cluster status` names it, and the remedy"
+
       - alert: HeliographSiteIsCopy
         expr: heliograph_site_is_copy == 1
         for: 10m

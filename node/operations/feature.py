@@ -36,6 +36,7 @@ from node.operations.admin.bucket_status import BucketCollector
 from node.operations.admin.cluster_admin import REPAIR, SCRUB, ClusterAdmin
 from node.operations.admin.cluster_gauges import ClusterCollector
 from node.operations.admin.cluster_standby import StandbyCollector, seal_for_first_standby
+from node.operations.admin.cluster_watch import ClusterWatch
 from node.operations.admin.gauges import NodeCollector
 from node.operations.admin.group_gauges import GroupCollector
 from node.operations.admin.layout_admin import LayoutAdmin
@@ -100,7 +101,10 @@ def install(app: App, listening: PeerListener | None, start_check: StartCheck) -
         directory, node.settings, engine, database, node.limits, node.metrics.observe, blob_cache.note_reads
     )
     peers: list[Attached] = [router, storing, snapshot_sender, cluster_admin, post_tracer, comparison]
-    peers += [keeper, layout_admin]
+    cluster_watch = ClusterWatch(node)
+    app.run(cluster_watch.run)
+    node.metrics.registry.register(cluster_watch)
+    peers += [keeper, layout_admin, cluster_watch]
     peers += [reachability, copy_restorer, rebalancer, majority_recovery, standbys, *app.peers, readers]
     member = ClusterMember(
         directory, node.settings.cluster, engine, router, app.secret, [service.attach for service in peers],

@@ -64,6 +64,7 @@ StoredKind = Literal[
     LaterKind,
     NewsKind,  # only from Level.VERSION_1_2 on
     Version12Kind,
+    "cluster_failed",  # only from Level.VERSION_1_3 on
 ]  # fmt: skip
 # Nobody is named as having acted: `by` is stored as 0, after blocks and mutes were checked.
 IMPERSONAL: Final = (
@@ -74,6 +75,7 @@ IMPERSONAL: Final = (
     *("original_ready", "site_is_copy", "album_guest_photos", "seats_booked", "seats_returned", "draw_lost"),
     *get_args(NewsKind),
     *get_args(Version12Kind),
+    "cluster_failed",
 )
 # A new one replaces that of the same kind, person and subject.
 REPLACING: Final = frozenset(

@@ -26,7 +26,8 @@ from storage.ids import partition_of
 
 log = get_logger("admin")
 
-Topic = Literal["backup", "certificate", "bucket", "cdn"]  # each has a notification `TOPIC_failed` and a mail
+# Each has a notification `TOPIC_failed` and a mail.
+Topic = Literal["backup", "certificate", "bucket", "cdn", "cluster"]
 Notice = Literal["site_is_copy"]  # a notification alone: its mail would only be sent when it is outdated
 DETAIL_MAX: Final = 2000  # characters in the mail; the notification shows the first 200
 RECHECK_S: Final = 3600.0  # finding the admins reads all accounts, so a repeated cause waits this long

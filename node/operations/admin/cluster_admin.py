@@ -17,6 +17,7 @@ from cluster.members import layout_rows, meta, meta_rows
 from cluster.members.layout_plan import describe_pending
 from cluster.members.move_settings import MOVE_SETTINGS, check_setting
 from cluster.members.next_layout import COPIES_MIN, LayoutState
+from cluster.network_problems import DialError
 from cluster.partition.commands import FEATURE_LEVEL, Refused
 from cluster.partition.keys import META_PARTITION
 from cluster.peers.client import PeerStatistics
@@ -27,7 +28,7 @@ from cluster.raft.ready import ChangeRefused, NotLeader, RaftStatistics
 from cluster.replication.engine import Engine
 from cluster.routing.router import Router
 from cluster.standby_status import StandbyStatus
-from cluster.status import NodeReport, Overview, Picture, is_behind
+from cluster.status import NodeReport, Overview, Picture, Problem, is_behind
 from node.membership import join_state
 from node.membership.rebalancer import LEAVE, Rebalancer
 from node.operations.admin.replica_digests import (
@@ -133,6 +134,7 @@ class ClusterAdmin:
         are the tasks that `order` can start in the background, by name. `describe` returns what a member says
         about itself by gossip."""
         self.me = directory.node_id
+        self.last_problems: tuple[Problem, ...] = ()  # of the latest status
         self._directory = directory
         self._engine = engine
         self._router = router
@@ -202,6 +204,7 @@ class ClusterAdmin:
             for node in _lagging(group):
                 behind.setdefault(node.hex(), []).append(number)
         peers = self._peers()
+        callers = self._links.statistics().callers if self._links is not None else ()
         return self._complete_report(
             NodeReport(
                 up_s=trio.current_time() - self._started_at,
@@ -223,6 +226,13 @@ class ClusterAdmin:
                 reaches=tuple(node.hex() for node in sorted(engine.peers) if self._may_respond(node, peers)),
                 tunnels={node.hex(): peer.through.hex() for node, peer in peers.items() if peer.through},
                 paused_percent=self._rebalancer.paused_percent if peers else 0,
+                dial_errors={
+                    node.hex(): DialError(peer.address, peer.trouble)
+                    for node, peer in peers.items()
+                    if peer.trouble
+                },
+                mtus={node.hex(): peer.mtu for node, peer in peers.items() if peer.mtu},
+                callers=tuple(node.hex() for node in callers),
             )
         )
 
@@ -257,9 +267,10 @@ class ClusterAdmin:
             row, members = meta_rows.cluster(rows), meta_rows.members(rows)
             state, staged = meta_rows.layout_state(rows), layout_rows.staged(rows)
             removed = layout_rows.leaving(rows, layout_rows.REMOVE)
-        addresses = {node.hex(): member.address for node, member in members.items()}
-        addresses.setdefault(self.me.hex(), "")
-        reports, unreachable = await self._collect_reports([node for node in members if node != self.me])
+        # A node that has just joined has no rows yet, and gets none if the others cannot connect to it.
+        known = {node: other.address for node, other in (members if row else self._peers()).items()}
+        addresses = {self.me.hex(): ""} | {node.hex(): address for node, address in known.items()}
+        reports, unreachable = await self._collect_reports([node for node in known if node != self.me])
         urls = self._urls | {node: report.serves for node, report in reports.items() if report.serves}
         self._urls = {node: url for node, url in urls.items() if node in addresses}
         public = self._public_urls | {node: report.public_url for node, report in reports.items()}
@@ -268,9 +279,9 @@ class ClusterAdmin:
         engine = self._engine
         voters = {number: engine.configuration(number).voters for number in engine.partitions}
         joined = sorted(members.items(), key=lambda entry: (entry[1].joined_ms, entry[0]))
-        zones = {node.hex(): member.zone for node, member in joined} or {self.me.hex(): ""}
+        zones = {node.hex(): member.zone for node, member in joined} or dict.fromkeys(addresses, "")
         owners, copies = _blob_owners(state, engine.partitions)
-        return Overview(
+        overview = Overview(
             picture=cluster_status.picture(
                 self.me.hex(),
                 cluster_id,
@@ -280,7 +291,7 @@ class ClusterAdmin:
                 engine.partitions,
                 describe_pending(state, staged),
                 zones=zones,
-                gossip={node.hex(): known for node in members if (known := self._describe(node)) is not None},
+                gossip={node.hex(): said for node in members if (said := self._describe(node)) is not None},
                 owners=owners,
                 copies=copies,
                 edges=frozenset(node.hex() for node, member in state.members.items() if member.is_edge),
@@ -296,6 +307,8 @@ class ClusterAdmin:
             voters={number: tuple(node.hex() for node in nodes) for number, nodes in voters.items()},
             layout_version=state.version,
         )
+        self.last_problems = overview.picture.problems
+        return overview
 
     def _joined_cluster(self) -> str:
         """Return the cluster of a node that has just joined and has no rows yet; empty for a single node."""

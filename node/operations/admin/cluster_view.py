@@ -11,6 +11,7 @@ from typing import Final
 import msgspec
 
 from cluster.members.move_progress import MoveProgress
+from cluster.network_problems import NETWORK_KINDS
 from cluster.partition.keys import META_PARTITION
 from cluster.status import (
     CLOCK_OFF_MS_MAX,
@@ -169,6 +170,8 @@ def verdict(picture: Picture, away: Sequence[str], since: str) -> tuple[str, Lin
     if picture.groups_without_leader:
         values: Values = {"count": picture.groups_without_leader, "groups": picture.groups}
         return STOPPED, Line("cluster_partly", values)
+    if picture.writes != "taken":
+        return STOPPED, Line("cluster_not_reached")
     if full and len(full) == picture.heard:
         return STOPPED, Line("cluster_full", {"why": full[0]})
     if picture.alone:
@@ -194,6 +197,8 @@ def _notes(overview: Overview, letter_of: Mapping[str, str]) -> tuple[Line, ...]
     elif copies.partitions_lacking:
         lacking: Values = {"count": copies.partitions_lacking, "least": copies.least, "wanted": copies.wanted}
         lines.append(Line("cluster_few_copies", lacking))
+    network = [found for found in picture.problems if found.kind in NETWORK_KINDS]
+    lines += [Line("cluster_note_network", {"what": found.text}) for found in network]
     for pair, through in broken_links(overview.reports).items():
         ends: Values = {"nodes": _listed(sorted(letter_of.get(node, "?") for node in pair))}
         key = "cluster_note_tunnel" if through else "cluster_note_cut"

@@ -7,6 +7,7 @@ from node.http.request_checks import OPERATIONS
 from node.http.routes import Routes
 from node.operations.admin.bucket_status import bucket_findings
 from node.operations.admin.cluster_admin import ClusterAdmin
+from node.operations.admin.cluster_watch import cluster_findings
 from node.operations.admin.findings import find_problems
 from node.operations.admin.overview import SiteOverview, read_overview
 from node.operations.maintenance.diagnosis import Connection, Diagnosis, Forwarded
@@ -34,10 +35,10 @@ def connection(node: Node, request: Request) -> Response:
     answers={200: Diagnosis},
 )  # fmt: skip
 async def diagnose(node: Node) -> Response:
-    settings, reports = node.settings, (await node.get(ClusterAdmin).overview()).reports
-    of_buckets = await bucket_findings(node, reports)
+    settings, status = node.settings, await node.get(ClusterAdmin).overview()
+    of_buckets = await bucket_findings(node, status.reports)
     with node.database.read() as rows:
-        findings = (*find_problems(node, rows), *of_buckets)
+        findings = (*cluster_findings(status.picture), *find_problems(node, rows), *of_buckets)
     return render(Diagnosis(findings, settings.http.public_url, settings.media.photo_bytes_max))
 
 

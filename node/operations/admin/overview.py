@@ -11,6 +11,8 @@ from node.features.discovery.site_index import SiteIndex
 from node.features.discovery.site_search import count_people_and_posts
 from node.features.moderation.case_commands import count_open
 from node.operations.admin.actions import last_backup_ms
+from node.operations.admin.cluster_admin import ClusterAdmin
+from node.operations.admin.cluster_watch import cluster_findings
 from node.operations.admin.findings import find_problems
 from node.operations.maintenance.diagnosis import Finding
 from node.runtime.node import Node
@@ -37,11 +39,11 @@ async def read_overview(node: Node, viewer: int) -> SiteOverview:
     except (NotReady, NoHolder):
         people = posts = None
     applications = await node.database.with_rows(lambda rows: count_undecided(rows, node.partitions))
-    space = node.disk_space
+    space, of_cluster = node.disk_space, cluster_findings(await node.get(ClusterAdmin).picture())
     with node.database.read() as rows:
         backup_ms = last_backup_ms(rows)
         return SiteOverview(
             people, posts, space.used_bytes, space.disk.free_bytes, count_open(rows, viewer),
             applications, rfc3339(backup_ms) if backup_ms else None,
-            find_problems(node, rows),
+            (*of_cluster, *find_problems(node, rows)),
         )  # fmt: skip

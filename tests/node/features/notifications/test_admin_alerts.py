@@ -37,7 +37,7 @@ async def test_admins_are_told_once_per_cause_also_after_a_restart(tmp_path, mon
                     ).get_content()
                 )
             assert await news(cem) == []
-            assert (await news(bob))[:4] == [f"{topic}_failed" for topic in reversed(get_args(Topic))]
+            assert (await news(bob))[:5] == [f"{topic}_failed" for topic in reversed(get_args(Topic))]
             async with Visitor(node) as visitor:
                 await visitor.sign_in("bob")
                 assert "&lt;b&gt;{closed}" in (await visitor.get("/notifications")).text
