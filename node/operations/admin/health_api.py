@@ -1,14 +1,19 @@
 """Routes for load balancers and other services: health, readiness and the public keys of access tokens."""
 
-from typing import Final
+from collections.abc import Collection, Sequence
+from typing import Annotated, Final
 
 import msgspec
 
 from cluster.members import meta_rows
+from cluster.raft.messages import Configuration
+from cluster.routing.read_index import is_majority
+from cluster.routing.router import StorageFull
 from node.http.request import Response, render
 from node.http.request_checks import OPERATIONS, joining
 from node.http.routes import Routes
 from node.membership.clock_check import clock_problem
+from node.membership.member import ClusterMember
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.tokens import jwk_set
@@ -28,6 +33,12 @@ class Health(msgspec.Struct, frozen=True):
     status: str
 
 
+class ReadyQuery(msgspec.Struct, frozen=True):
+    """Other arguments are ignored, because some monitors add their own."""
+
+    writes: Annotated[bool, msgspec.Meta(description="Also require that the node can accept writes.")] = False
+
+
 @routes.add(
     "GET", "/healthz", "Whether the process is running", answers={200: Health}, sign_in="ignored",
     limit="none",
@@ -38,16 +49,54 @@ def healthz() -> Response:
 
 @routes.add(
     "GET", "/readyz", "Whether the node can serve requests", answers={200: Health}, sign_in="ignored",
-    limit="none", problems=("unavailable",),
+    limit="none", query=ReadyQuery, problems=("unavailable", "invalid_field"),
 )  # fmt: skip
-def readyz(node: Node) -> Response:
+def readyz(node: Node, query: ReadyQuery) -> Response:
     if node.stopping.is_set():
         raise Problem("unavailable", "this node is stopping", {"Retry-After": STOPPING_RETRY_AFTER_S})
     if not node.database.ready:
         raise joining()
-    if trouble := clock_problem(node):
+    if trouble := clock_problem(node) or (query.writes and _write_problem(node)):
         raise Problem("unavailable", trouble)
     return render(Health("full" if node.disk_space.full() else "ok"))
+
+
+def _write_problem(node: Node) -> str | None:
+    """Describe why this node cannot accept writes; None if it can. Sends no request to other nodes."""
+    engine, links = node.engine, node.get(ClusterMember).links
+    try:
+        node.database.router.require_space()
+    except StorageFull as error:
+        return str(error)
+    if engine.lack:
+        return f"writes are waiting for disk space: {engine.lack}"
+    if links is None:
+        return None
+    return majority_problem(
+        [engine.configuration(partition) for partition in engine.partitions],
+        engine.me,
+        reachable={peer for peer in engine.peers if links.reachable(peer)},
+        has_callers=bool(links.statistics().callers),
+    )
+
+
+def majority_problem(
+    groups: Sequence[Configuration], me: bytes, *, reachable: Collection[bytes], has_callers: bool
+) -> str | None:
+    """Describe why the node `me` lacks a majority in most groups; None if it does not.
+
+    Voters count and leaders do not, so an election changes nothing. A few groups without a majority are no
+    reason to avoid this node, because they usually lack it everywhere. `has_callers`: whether any peer has a
+    link to this node. Raft's messages arrive only on such links.
+    """
+    others = {voter for group in groups for voter in group.voters} - {me}
+    unreachable = others.difference(reachable) if has_callers else others
+    lost = sum(not is_majority(group, unreachable) for group in groups)
+    if 2 * lost <= len(groups):
+        return None
+    if reachable and not has_callers:
+        return "no other node can connect to this one, so it accepts no writes: open its cluster port to them"
+    return f"this node reaches no majority in {lost} of {len(groups)} groups, so it accepts no writes there"
 
 
 @routes.add(
