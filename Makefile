@@ -17,9 +17,9 @@ PYTHON_NEWEST := 3.14
 # Programs for the proofs, from Debian (program:package) and conda-forge, and the folder of the latter. package.json lists those from npm.
 TEST_PACKAGES := kcat:kcat pebble:pebble mkfs.btrfs:btrfs-progs exiftool:libimage-exiftool-perl curl:curl npm:npm \
 	systemd-sysusers:systemd redis-server:redis-server nginx:nginx-light pg_ctlcluster:postgresql nghttp:nghttp2-client
-# Only the release set needs these, for its hosts in network namespaces and its Debian with systemd.
+# Only the release set needs these, for its hosts in network namespaces, its Debian with systemd, and the image.
 RELEASE_PACKAGES := ip:iproute2 nft:nftables dnsmasq:dnsmasq-base haproxy:haproxy debootstrap:debootstrap \
-	systemd-nspawn:systemd-container
+	systemd-nspawn:systemd-container buildah:buildah
 WEBKIT_PACKAGES := webkit2gtk-driver xvfb xauth dbus-x11 gstreamer1.0-libav gstreamer1.0-plugins-good gstreamer1.0-plugins-bad
 CONDA_PROGRAMS := docker-compose garage rclone
 PROGRAMS := .programs
@@ -99,14 +99,15 @@ test-slow: $(STAMP)  ## the tests that take half a second or more each, most of 
 	$(KEEP_MEMORY) $(call PYTEST,2 * $$(nproc)) $(call MARKED,(slow or release) and not proof)
 
 # Each part takes at most half an hour on two slow cores.
-RELEASE_PARTS := slow simulated proofs benchmarks web python
+RELEASE_PARTS := slow simulated proofs shipped benchmarks web python
 PART_slow       := test-slow
 PART_simulated  := proofs-simulated PROOFS=small
-PART_proofs     := proofs-real PROOFS=small WITHIN=--ignore=tests/bench
+PART_proofs     := proofs-real PROOFS=small WITHIN="--ignore=tests/bench --ignore=tests/shipped"
+PART_shipped    := proofs-real WITHIN=tests/shipped
 PART_benchmarks := proofs-real PROOFS=small WITHIN=tests/bench
 PART_web        := test-web
 PART_python     := test-newest
-test-release: $(STAMP)  ## the tests that .ci/run leaves out; PART=slow, simulated, proofs, benchmarks, web or python for one part
+test-release: $(STAMP)  ## the tests that .ci/run leaves out; PART=slow, simulated, proofs, shipped, benchmarks, web or python for one part
 	$(if $(value ONLY),$(error ONLY=… needs the target of its test: test-slow, proofs-real, proofs-simulated or test-web))
 	$(BIN)/python -m tests.landing.stages $(foreach part,$(or $(PART),$(RELEASE_PARTS)),\
 		'make $(or $(PART_$(part)),$(error PART is one of $(RELEASE_PARTS), not $(part))) SET=release')

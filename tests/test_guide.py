@@ -68,13 +68,13 @@ def source_of(kind, folder):
     return f"git+{repository.as_uri()}"
 
 
-def on_terminal(script, folder, variables):
-    """Run a script, answer its questions, and return all that it printed."""
+def on_terminal(script, folder, variables, prefix=()):
+    """Run a script behind the words of `prefix`, answer its questions, and return all that it printed."""
     ours, theirs = pty.openpty()
     seen, answers = b"", list(ANSWERS)
     streams = dict.fromkeys(("stdin", "stdout", "stderr"), theirs)
     with subprocess.Popen(
-        ["bash", "-exc", script], cwd=folder, env=variables, start_new_session=True, **streams
+        [*prefix, "bash", "-exc", script], cwd=folder, env=variables, start_new_session=True, **streams
     ) as shell:
         os.close(theirs)
         with suppress(OSError):  # The terminal reports its end as an error.

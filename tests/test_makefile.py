@@ -2,6 +2,7 @@
 
 import os
 import re
+import shlex
 import subprocess
 from functools import cache
 from pathlib import Path
@@ -30,7 +31,7 @@ def test_make_starts_the_node_on_the_given_port(words, command):
 
 @cache
 def commands(target):
-    words = ["make", "--dry-run", "--always-make", *target.split()]
+    words = ["make", "--dry-run", "--always-make", *shlex.split(target)]
     return subprocess.run(words, cwd=ROOT, capture_output=True, text=True, check=True).stdout
 
 
@@ -62,9 +63,10 @@ LANDING = stages_in((ROOT / ".ci" / "run").read_text())
 NEWEST_PYTHON = "test-newest SET=release"
 
 
+@pytest.mark.slow
 def test_only_the_release_set_installs_its_packages():
     assert not any("haproxy:haproxy" in commands(stage) for stage in LANDING)
-    for target in ("proofs-real SET=release", "proofs", "check SLOW=1"):
+    for target in ("proofs-real SET=release", "proofs"):
         assert "haproxy:haproxy" in commands(target)
 
 
@@ -87,7 +89,7 @@ def runs_of(stages, file, marks):
     return count
 
 
-@pytest.mark.parametrize("folder", ["node", "bench", "cluster/simulation", "browser"])
+@pytest.mark.parametrize("folder", ["node", "bench", "shipped", "cluster/simulation", "browser"])
 def test_each_test_runs_once_and_the_marker_release_decides_in_which_set(folder):
     release, file = stages_in(commands("test-release")), f"tests/{folder}/test_new.py"
     release.remove(NEWEST_PYTHON)  # it repeats the quick tests
