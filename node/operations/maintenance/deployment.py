@@ -58,7 +58,10 @@ SERVICE: Final = Deployment(
     domain="run `sudo heliograph setup --domain NAME`",
     backups="run `sudo heliograph setup --backups FOLDER` with a folder on another disk",
     access="see that the file exists, and run `sudo heliograph setup`",
-    open_files="run `sudo heliograph setup`, which sets LimitNOFILE={needed} or more",
+    open_files=(
+        "run `sudo heliograph setup`, which sets LimitNOFILE={needed} or more (if systemd runs in a "
+        "container, raise that container's limit too)"
+    ),
 )
 IMAGE: Final = Deployment(
     restart="create the container again (`docker compose up -d`)",
