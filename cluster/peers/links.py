@@ -353,6 +353,5 @@ async def _run_within(scope: trio.CancelScope, peer: Peer, checks: RouteChecks |
     with scope:
         async with trio.open_nursery() as nursery:
             if checks is not None:
-                peer.route.target = checks.last_good.get(peer.address, peer.address)
                 nursery.start_soon(checks.watch, peer)
             await peer.run()

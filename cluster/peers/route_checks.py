@@ -36,8 +36,9 @@ HEADER_BYTES: Final = {False: 40, True: 60}  # of IP and TCP, by whether it is I
 
 
 class RouteChecks:
-    """The checks of one node. `last_good` maps the address of a member to the numeric one at which it
-    answered last, if they differ. `further` are addresses at which any member may be found."""
+    """The checks of one node. `last_good` maps the name and port of a member to the numeric address at which
+    it answered last. After a start, it only replaces a lookup that fails: a copy of a cluster, with names
+    that lead to the copies, must not call the originals. `further` may lead to any member."""
 
     def __init__(
         self,
@@ -79,19 +80,27 @@ class RouteChecks:
             await trio.sleep(RECHECK_INTERVAL_S)
             if any(map(_is_missed, self._peers.values())):
                 with self._errors.contained():
-                    await self._find(address, _is_missed)
+                    await self._find(await self._look_up(address), _is_missed)
 
     async def _locate(self, peer: Peer) -> None:
         """Return to the peer's own address, if that works. Its name may also have got another one."""
-        if addresses.is_name(peer.address) or peer.route.target != peer.address:
-            await self._find(peer.address, lambda answering: answering is peer)
+        route = peer.route
+        if not addresses.is_name(peer.address) and route.target == peer.address:
+            return
+        if candidates := await self._look_up(peer.address):
+            await self._find(candidates, lambda answering: answering is peer)
+        elif route.target == peer.address:
+            route.target = self._last_good.get(peer.address, peer.address)
 
-    async def _find(self, address: str, is_wanted: Callable[[Peer], bool]) -> None:
-        """Use the address for the peer that answers there, if it is wanted."""
+    async def _look_up(self, address: str) -> list[str]:
         try:
-            candidates = await sockets.look_up(address)
+            return await sockets.look_up(address)
         except OSError as error:
-            return self._context.rejections.note("lookup_failed", "lookup", str(error), address)
+            self._context.rejections.note("lookup_failed", "lookup", str(error), address)
+            return []
+
+    async def _find(self, candidates: Sequence[str], is_wanted: Callable[[Peer], bool]) -> None:
+        """Use the first address at which a wanted peer answers."""
         for numeric in candidates:
             with suppress(OSError, LinkBroken, LinkRefused):  # the checks name the reason
                 wire = await self._handshake(await self._connect(numeric, SMALL_SEGMENT_BYTES), None)
@@ -103,9 +112,9 @@ class RouteChecks:
     def _use(self, peer: Peer, numeric: str) -> None:
         if numeric != peer.route.target:
             log.info("address_found", peer=peer.node.hex(), address=numeric)
-        peer.route.target = self._last_good[peer.address] = numeric
-        if numeric == peer.address:
-            del self._last_good[numeric]
+        peer.route.target = numeric
+        if addresses.is_name(peer.address):
+            self._last_good[peer.address] = numeric
         peer.route.connected()
         peer.dialled_us()
 

@@ -93,11 +93,11 @@ async def test_a_name_is_looked_up_again_when_its_address_fails(tmp_path, autoju
         await until(lambda: a.last_good == {NAMED[B]: MOVED})
 
 
-async def test_a_wrong_answer_does_not_replace_the_last_good_address(tmp_path, autojump_clock, names):
-    names.hosts["b.test"] = ["127.0.0.13"]
-    async with checking(tmp_path, NAMED, last_good={NAMED[B]: ADDRESSES[B]}) as (_, a):
+async def test_a_copy_whose_names_lead_elsewhere_does_not_call_the_originals(tmp_path, autojump_clock, names):
+    names.hosts["b.test"], names.delay_s = ["127.0.0.112"], 5.0
+    async with checking(tmp_path, NAMED, last_good={NAMED[B]: ADDRESSES[B]}) as (network, _):
         await trio.sleep(60)
-        assert a.connected(B) and a.last_good == {NAMED[B]: ADDRESSES[B]}
+        assert {address for _, address in network.dialled} == {MOVED}
 
 
 async def test_failed_lookups_are_explained(autojump_clock, names):
@@ -112,7 +112,6 @@ async def test_further_addresses_lead_to_the_members_that_answer_there(tmp_path,
     old = {B: "127.0.0.2:8002", C: "127.0.0.3:8002"}
     async with checking(tmp_path, old, further=[MOVED, *ADDRESSES.values()]) as (network, a):
         await until(lambda: a.connected(B) and a.connected(C))
-        assert a.last_good == {old[B]: ADDRESSES[B], old[C]: ADDRESSES[C]}
         await trio.sleep(10)
         network.dialled.clear()
         await trio.sleep(60)
