@@ -30,6 +30,7 @@ from cli.client.output import (
 from cli.operator.doctor import described, examine
 from cli.operator.setup import systemd
 from cli.operator.setup.changes import Change, File, Folder, Handover
+from cli.operator.setup.membership import Admission, admission_for, ask_address, is_member
 from cli.operator.setup.questions import Interview, absolute
 from cli.operator.setup.recipients import require_named_secrets
 from cli.operator.setup.settings_file import SettingsFile
@@ -42,6 +43,7 @@ from node.runtime.text_input import NotText, decode
 from storage.missing_disks import listed_but_unmounted, probably_unmounted
 
 SITE: Final = "/v1/admin/site"
+CLUSTER_INIT: Final = "/v1/admin/cluster/init"
 DATA_SETTING: Final = "storage.data"
 POLL_S: Final = 0.5
 LOG: Final = f"`journalctl -u {NAME} -n 20` shows its log"
@@ -105,6 +107,16 @@ class Result(msgspec.Struct):
     type=click.File("rb"),
     help="A file with their passphrase. Default: one is generated and shown once.",
 )
+@click.option("--found", is_flag=True, help="Make this site, new or not, the first node of a cluster.")
+@click.option("--join", is_flag=True, help="Join a cluster. Asks for the token of `cluster invite`.")
+@click.option(
+    "--join-file", type=click.File("rb"), help="Like --join, with the token in a file (- for standard input)."
+)
+@click.option(
+    "--cluster",
+    metavar="HOST[:PORT]",
+    help="The address at which other nodes reach this machine. Default port: 8002.",
+)
 @click.option(
     "--set", "flags", metavar="KEY=VALUE", multiple=True, help="Any other setting. Repeat for more."
 )
@@ -145,6 +157,10 @@ def setup(
     backup_key_file: str | None,
     backup_region: str | None,
     backup_passphrase_file: BinaryIO | None,
+    found: bool,
+    join: bool,
+    join_file: BinaryIO | None,
+    cluster: str | None,
     flags: tuple[str, ...],
     yes: bool,
     no_trials: bool,
@@ -159,10 +175,15 @@ def setup(
     service, checks it, and prints the first admin's link. Run it again to change an answer. Without root or
     systemd, it writes the settings and prints the command that runs the node.
 
+    For a cluster, run it with --found on the first machine, and with --join on the others.
+
     Exits with 1 if the site cannot be reached afterwards.
     """
     if not (yes or dry_run or sys.stdin.isatty()):
         raise click.UsageError("there is no terminal for the questions; give options and --yes")
+    join = join or join_file is not None
+    if found and join:
+        raise click.UsageError("give --found on the first machine, and --join only on the others")
     root = absolute(root)
     places = Places.of(root)
     if obstacle := systemd.obstacle():
@@ -174,8 +195,14 @@ def setup(
         interview.domain(domain)
         old_folder = places.service_data or absolute(str(file.earlier(DATA_SETTING) or places.usual_data))
         old_name = _site_name(old_folder)
+        if name is None and join:  # The cluster has a name already.
+            name = old_name
         name = interview.answer("Name of the site", name, old_name)
         folder = _data_folder(interview, data, places)
+        if found or join or cluster is not None:
+            ask_address(interview, cluster)
+        admission = admission_for(folder, join_file, file) if join else None
+        found = found and not is_member(folder)
         interview.mail(mail_server, mail_user, mail_sender, mail_password_file)
         interview.backups(backups, backup_passphrase_file, backup_key_file, backup_region)
         file.set_default("accounts.admin_first", True)
@@ -189,6 +216,8 @@ def setup(
         command = [*systemd.program(), "node", "run", "--data", str(folder), "--config", str(file.path)]
         user = None if obstacle else systemd.find_user(root)
         pending = _pending(interview, folder, command, root, user, has_service=not obstacle)
+        if admission:
+            pending[admission] = f"join the cluster of {admission.inviter}"
         changes = list(pending.values())
         if not obstacle and not user:
             changes.insert(0, f"create the user {NAME}")
@@ -197,12 +226,14 @@ def setup(
             changes.append(f"{'restart' if systemd.is_active() else 'enable and start'} the service {NAME}")
         if not obstacle and name != old_name:
             changes.append(f'name the site "{name}"')
+        if not obstacle and found:
+            changes.append("found a cluster, with this node as its first member")
         result = Result(str(file.path), str(folder), command, changes, service=not obstacle)
         for line in "\n".join(changes or ["Nothing to change."]).split("\n"):
             note(line)
         if folder != old_folder and (old_folder / "node.json").exists():
             note(f"The site's data stays in {old_folder}. To keep the site, move it to {folder} first.")
-        if not (folder / "node.json").exists():
+        if not (join or (folder / "node.json").exists()):
             note(f"{folder} has no data, so a new, empty site starts there.")
             is_chosen = data or DATA_SETTING in file.named
             if not is_chosen and _had_site(file, folder, places, has_service=not obstacle):
@@ -220,9 +251,9 @@ def setup(
         fail(f"{error.filename or 'a file cannot be written'}: {error.strerror}")
     try:
         if result.applied and obstacle:
-            _print_commands(result, name if name != old_name else "", as_json)
+            _print_commands(result, name if name != old_name else "", as_json, found=found)
         elif result.applied:
-            _start(result, name if name != old_name else None, wait, as_json)
+            _start(result, name if name != old_name else None, wait, as_json, found=found)
     finally:
         if as_json:  # Also after a failure, because it may have the new passphrase.
             print_json(result)
@@ -280,7 +311,7 @@ def _site_name(data: Path) -> str:
 
 def _pending(
     interview: Interview, data: Path, command: list[str], root: Path, user: User | None, *, has_service: bool
-) -> dict[Change, str]:
+) -> dict[Change | Admission, str]:
     """Return what must be made, and a description of each change."""
     file, settings = interview.file, interview.file.checked()
     backup = settings.backup
@@ -360,7 +391,7 @@ def _text_of(path: Path) -> str:
 
 
 def _apply(
-    items: list[Change],
+    items: list[Change | Admission],
     root: Path | None,
     user: User | None,
     passphrase: str,
@@ -382,17 +413,19 @@ def _apply(
             note("Keep the backups' passphrase elsewhere too: nothing can be restored without it.")
 
 
-def _print_commands(result: Result, name: str, as_json: bool) -> None:
+def _print_commands(result: Result, name: str, as_json: bool, *, found: bool) -> None:
     note("This runs the node, which prints the first admin's link:")
     if not as_json:
         click.echo(printable(shlex.join(result.command)))
     if name:
         words = [called(), "site", "set", "--name", name, "--data", result.data]
         note(f"Then name the site: {shlex.join(words)}")
+    if found:
+        note(f"Then found the cluster: {shlex.join([called(), 'cluster', 'init', '--data', result.data])}")
 
 
-def _start(result: Result, name: str | None, wait_s: float, as_json: bool) -> None:
-    """Start the service unless it runs, name the site, and report its state."""
+def _start(result: Result, name: str | None, wait_s: float, as_json: bool, *, found: bool) -> None:
+    """Start the service unless it runs, name the site, found its cluster, and report its state."""
     target = Target(Path(result.data), None, None)
     if not systemd.is_active():
         systemd.systemctl("daemon-reload")
@@ -402,6 +435,10 @@ def _start(result: Result, name: str | None, wait_s: float, as_json: bool) -> No
     if name is not None:
         with admin(target) as client:
             client.post(SITE, dict, {"name": name})
+    if found:
+        with admin(target) as client:
+            client.post(CLUSTER_INIT, dict)
+        note(f"`{called()} cluster invite` prints a token for `{called()} setup --join` on another machine.")
     settings = SettingsFile(Path(result.config)).checked()
     deadline = time.monotonic() + (wait_s if settings.acme.domain else 0)
     findings = examine(target)
