@@ -38,6 +38,7 @@ from node.operations import feature as operations
 from node.operations.admin.cluster_admin import ClusterAdmin
 from node.operations.maintenance import startup
 from node.operations.maintenance.crash_log import crashes_logged
+from node.operations.maintenance.deployment import IMAGE_MARKER
 from node.operations.maintenance.shard_repair import StartCheck
 from node.operations.maintenance.shard_watch import ShardWatch
 from node.operations.readers.supervisor import Readers
@@ -159,7 +160,8 @@ async def _serve(
                 from node.features.certificates.plain_listener import run_plain_listener
 
                 await listeners.start(run_plain_listener, node, stop)
-            url = msgspec.structs.replace(http_address, host=reachable_host(http_address.host, settings)).url
+            host = reachable_host(http_address.host, settings, is_container=IMAGE_MARKER.exists())
+            url = msgspec.structs.replace(http_address, host=host).url
             node.get(ClusterAdmin).serve(url, node.urls.own)
             node.urls.own = node.urls.own or url
             addresses = Addresses(

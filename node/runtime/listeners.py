@@ -44,11 +44,14 @@ async def check_free(host: str, port: int) -> None:
         listener.socket.close()
 
 
-def reachable_host(host: str, settings: Settings) -> str:
+def reachable_host(host: str, settings: Settings, *, is_container: bool) -> str:
     """Return the host for links to a listener. In place of a wildcard, that is the host at which other nodes
-    reach this one, or else the address of the first network interface."""
+    reach this one, or else the address of the first network interface. Those of a container mean nothing
+    outside of it."""
     if host not in WILDCARD_HOSTS:
         return host
+    if is_container:
+        return "localhost"
     cluster = settings.cluster
     for_peers = cluster.advertise or addresses.join(cluster.host or "::", cluster.port)
     if not addresses.is_local(for_peers):
