@@ -19,7 +19,7 @@ NETWORK_KINDS: Final = (CLOSED, "confined", "direction", "mtu")  # all except CU
 Pair = tuple[str, str]
 
 
-class Problem(msgspec.Struct, frozen=True):
+class ClusterProblem(msgspec.Struct, frozen=True):
     """Something that is wrong with the cluster. `kind` and `nodes` stay the same while it lasts."""
 
     kind: str
@@ -36,7 +36,7 @@ class DialError(NamedTuple):
 
 def connection_problems(
     reporting: Collection[str], errors: Mapping[Pair, DialError], cut: Mapping[Pair, str]
-) -> list[Problem]:
+) -> list[ClusterProblem]:
     """`errors`: by (from, to), between running nodes. `cut`: the pairs without a direct link, each with the
     node through which they communicate, if any."""
     problems = [*_closed(reporting, errors), *_confined(reporting, errors)]
@@ -45,32 +45,32 @@ def connection_problems(
     explained = {pair for pair in errors if pair[1] in closed or pair[0] in confined}
     for pair, through in cut.items():
         if explained.isdisjoint((pair, pair[::-1])):
-            problems.append(Problem(CUT, pair, _cut(pair, through)))
+            problems.append(ClusterProblem(CUT, pair, _cut(pair, through)))
     for pair, (address, reason) in sorted(errors.items()):
         is_mutual_cut = pair[::-1] in errors and (pair in cut or pair[::-1] in cut)
         if pair not in explained and not is_mutual_cut:
             words = f"{_name(pair[0])} cannot connect to {_name(pair[1])} ({address}): {reason}"
-            problems.append(Problem("direction", pair, f"{words}. {remedy(address)}"))
+            problems.append(ClusterProblem("direction", pair, f"{words}. {remedy(address)}"))
     return problems
 
 
-def _closed(reporting: Collection[str], errors: Mapping[Pair, DialError]) -> Iterator[Problem]:
+def _closed(reporting: Collection[str], errors: Mapping[Pair, DialError]) -> Iterator[ClusterProblem]:
     for node in sorted({target for _, target in errors}):
         others = sorted(other for other in reporting if other != node)
         if all((other, node) in errors for other in others):
             address, reason = errors[others[0], node]
             words = f"{_name(node)} runs, but no other node can connect to it at {address}: {reason}"
-            yield Problem(CLOSED, (node,), f"{words}. Uploads to it fail. {remedy(address)}")
+            yield ClusterProblem(CLOSED, (node,), f"{words}. Uploads to it fail. {remedy(address)}")
 
 
-def _confined(reporting: Collection[str], errors: Mapping[Pair, DialError]) -> Iterator[Problem]:
+def _confined(reporting: Collection[str], errors: Mapping[Pair, DialError]) -> Iterator[ClusterProblem]:
     for node in sorted(reporting):
         others = sorted(other for other in reporting if other != node)
         if len(others) > 1 and all((node, other) in errors for other in others):
             address, reason = errors[node, others[0]]
             words = f"{_name(node)} cannot connect to any other node ({address}: {reason})"
             advice = "Allow its outgoing connections to their cluster ports, and check its name server"
-            yield Problem("confined", (node,), f"{words}. {advice}")
+            yield ClusterProblem("confined", (node,), f"{words}. {advice}")
 
 
 def _cut(pair: Pair, through: str) -> str:
@@ -81,7 +81,7 @@ def _cut(pair: Pair, through: str) -> str:
     return f"the link between nodes {first} and {second} is cut, so {effect}. Check the network between them"
 
 
-def mtu_problems(mtus: Mapping[Pair, int]) -> list[Problem]:
+def mtu_problems(mtus: Mapping[Pair, int]) -> list[ClusterProblem]:
     """`mtus`: the size above which packets are lost, by (from, to)."""
     left: dict[tuple[str, ...], int] = {}
     for pair, mtu in sorted(mtus.items(), key=lambda entry: -entry[1]):
@@ -100,7 +100,7 @@ def mtu_problems(mtus: Mapping[Pair, int]) -> list[Problem]:
             f"packets above {mtu} bytes are lost between {where}, so the nodes send small ones; browsers may "
             f"hang. Set the MTU of the network interface to {mtu}, or repair the tunnel or switch on the way"
         )
-        problems.append(Problem("mtu", nodes, words))
+        problems.append(ClusterProblem("mtu", nodes, words))
     return problems
 
 

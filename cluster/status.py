@@ -21,7 +21,7 @@ from cluster.network_problems import (
     mtu_problems,
 )
 from cluster.network_problems import NAME_LETTERS as NAME_LETTERS
-from cluster.network_problems import Problem as Problem
+from cluster.network_problems import ClusterProblem as ClusterProblem
 from cluster.partition.keys import META_PARTITION
 from cluster.raft.ready import RaftStatistics
 from cluster.standby_status import SEAL, StandbyStatus
@@ -190,7 +190,7 @@ class Picture(msgspec.Struct, frozen=True):
     notes: tuple[str, ...] = ()  # what an admin may want to do about the layout, one sentence each
     copies: CopiesStatus = CopiesStatus()
     standbys: tuple[StandbyStatus, ...] = ()
-    problems: tuple[Problem, ...] = ()  # those of `words`, with their kinds
+    problems: tuple[ClusterProblem, ...] = ()  # those of `words`, with their kinds
 
 
 class Overview(msgspec.Struct, frozen=True):
@@ -264,7 +264,7 @@ def picture(
     unreadable = _row_problems(reports.values())
     majority = _group_problems(leaderless, len(groups), len(reports), len(addresses), can_read=not unreadable)
     problems = (
-        *(Problem(NO_MAJORITY, (), word) for word in majority),
+        *(ClusterProblem(NO_MAJORITY, (), word) for word in majority),
         *(
             _absence(member, reports, is_removed=member.node_id in removed, has_leaders=not leaderless)
             for member in members
@@ -272,10 +272,10 @@ def picture(
         ),
         *(found for node in of_nodes if node not in optional for found in of_nodes[node]),
         *network,
-        *(Problem("no_rows", (), word) for word in unreadable),
+        *(ClusterProblem("no_rows", (), word) for word in unreadable),
         *_copy_problems(stored),
         *(
-            Problem("replicas_differ", (), difference)
+            ClusterProblem("replicas_differ", (), difference)
             for difference in sorted({what for report in reports.values() for what in report.differences})
         ),
     )
@@ -380,16 +380,16 @@ def _row_problems(reports: Iterable[NodeReport]) -> list[str]:
     ]
 
 
-def _copy_problems(copies: CopiesStatus) -> list[Problem]:
+def _copy_problems(copies: CopiesStatus) -> list[ClusterProblem]:
     if not copies.partitions_lacking:
         return []
     if count := copies.partitions_unavailable:
         partitions = _count(count, "partition")
         words = f"photographs of {partitions} are unavailable, because no node that stores them is reachable"
-        return [Problem("no_copies", (), f"{words}. Start these nodes again")]
+        return [ClusterProblem("no_copies", (), f"{words}. Start these nodes again")]
     partitions = _count(copies.partitions_lacking, "partition")
     words = f"photographs of {partitions} have too few reachable copies: {copies.least} of {copies.wanted}"
-    return [Problem("few_copies", (), words)]
+    return [ClusterProblem("few_copies", (), words)]
 
 
 def _version_notes(members: Sequence[Seen], levels: Mapping[str, int]) -> list[str]:
@@ -484,7 +484,7 @@ def _name_nodes(nodes: Sequence[str]) -> str:
 
 def _absence(
     member: Seen, reports: Mapping[str, NodeReport], *, is_removed: bool, has_leaders: bool
-) -> Problem:
+) -> ClusterProblem:
     """Describe an unreachable node, and say what to do."""
     words = f"{_name(member)} is unreachable: {member.why}"
     revoke = f"`heliograph cluster revoke {member.node_id[:NAME_LETTERS]}`"
@@ -499,7 +499,7 @@ def _absence(
         words += f". Start it, or run {revoke} if it is lost forever"
     else:
         words += ". Start it, or set cluster.peers if its address has changed"
-    return Problem("unreachable", (member.node_id,), words)
+    return ClusterProblem("unreachable", (member.node_id,), words)
 
 
 def _absent_edge(member: Seen) -> str:
@@ -526,7 +526,7 @@ def broken_links(reports: Mapping[str, NodeReport]) -> dict[tuple[str, str], str
 
 def _network_problems(
     reports: Mapping[str, NodeReport], addresses: Mapping[str, str], without: Collection[str] = ()
-) -> list[Problem]:
+) -> list[ClusterProblem]:
     """A node runs if it reports, or has a link to one that does."""
     reports = {node: report for node, report in reports.items() if node not in without}
     callers = {node for report in reports.values() for node in report.callers}
@@ -545,7 +545,7 @@ def _network_problems(
     return [*connection_problems(reports, errors, broken_links(reports)), *mtu_problems(mtus)]
 
 
-def _problems(member: Seen, report: NodeReport) -> list[Problem]:
+def _problems(member: Seen, report: NodeReport) -> list[ClusterProblem]:
     words = {}  # by kind
     if report.rebuilding:
         words["rebuilding"] = f"serves nothing until a damaged shard is rebuilt: {report.rebuilding}"
@@ -570,7 +570,9 @@ def _problems(member: Seen, report: NodeReport) -> list[Problem]:
     if report.blobs_damaged:
         blobs = _count(report.blobs_damaged, "damaged blob")
         words["damaged_photos"] = f"found {blobs} since its start. Check its disk"
-    return [Problem(kind, (member.node_id,), f"{_name(member)} {word}") for kind, word in words.items()]
+    return [
+        ClusterProblem(kind, (member.node_id,), f"{_name(member)} {word}") for kind, word in words.items()
+    ]
 
 
 def _warnings(report: NodeReport) -> list[str]:

@@ -295,6 +295,7 @@ def invite(hours: float, standby: bool, passphrase_file: Any, target: Target, as
     note(
         f"valid for one node until {invitation['expires_at']}. On the other machine:\n"
         f"  {called()} node run --cluster HOST:PORT {'--standby ' * standby}--join TOKEN"
+        + ("" if standby else "\nor, to run it as a service:\n  sudo heliograph setup --join --cluster HOST")
     )
     note(f"{_nodes(invitation['free_places'])} can still join")
 

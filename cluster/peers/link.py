@@ -2,9 +2,9 @@
 pings.
 
 Everything in the queue is sent together, in pieces of up to `SEND_BYTES`. The link ends if the peer does not
-accept more of it in time, or sends nothing during several ping intervals. On a slow network, pings wait behind
-other frames; meanwhile the accepting side repeats its last pong. The link does not interpret received frames,
-but passes them to its owner.
+accept more of it in time, or sends nothing during several ping intervals. On a slow network, pings wait
+behind other frames; meanwhile the accepting side repeats its last pong. The link does not interpret received
+frames, but passes them to its owner.
 """
 
 from collections.abc import Callable

@@ -27,7 +27,8 @@ def wait_for_problem(host, *parts):
 
     def named():
         words = host.status()["words"]
-        assert (found := [word for word in words if all(part in word for part in parts)]), words
+        found = [word for word in words if all(part in word for part in parts)]
+        assert found, words
         return found[0]
 
     return wait_until(named, f"{parts} at {host.name}")

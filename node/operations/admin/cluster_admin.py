@@ -28,7 +28,7 @@ from cluster.raft.ready import ChangeRefused, NotLeader, RaftStatistics
 from cluster.replication.engine import Engine
 from cluster.routing.router import Router
 from cluster.standby_status import StandbyStatus
-from cluster.status import NodeReport, Overview, Picture, Problem, is_behind
+from cluster.status import ClusterProblem, NodeReport, Overview, Picture, is_behind
 from node.membership import join_state
 from node.membership.rebalancer import LEAVE, Rebalancer
 from node.operations.admin.replica_digests import (
@@ -134,7 +134,7 @@ class ClusterAdmin:
         are the tasks that `order` can start in the background, by name. `describe` returns what a member says
         about itself by gossip."""
         self.me = directory.node_id
-        self.last_problems: tuple[Problem, ...] = ()  # of the latest status
+        self.last_problems: tuple[ClusterProblem, ...] = ()  # of the latest status
         self._directory = directory
         self._engine = engine
         self._router = router

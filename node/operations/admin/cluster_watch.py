@@ -9,7 +9,7 @@ import trio
 from prometheus_client.core import GaugeMetricFamily, Metric
 
 from cluster.partition.keys import META_PARTITION
-from cluster.status import CONSEQUENCES, NAME_LETTERS, NO_MAJORITY, Picture, Problem
+from cluster.status import CONSEQUENCES, NAME_LETTERS, NO_MAJORITY, ClusterProblem, Picture
 from node.features.notifications.admin_alerts import AdminAlerts
 from node.operations.admin.cluster_admin import ClusterAdmin
 from node.operations.maintenance.diagnosis import Finding, fine, problem
@@ -57,7 +57,7 @@ class ClusterWatch:
                 looked_at = trio.current_time()
                 await self._alert(self._note(await self._node.get(ClusterAdmin).picture()))
 
-    def _note(self, picture: Picture) -> list[Problem]:
+    def _note(self, picture: Picture) -> list[ClusterProblem]:
         """Log the changes, and return the problems that have lasted."""
         now, present = trio.current_time(), {(found.kind, found.nodes): found for found in picture.problems}
         for kind, nodes in self._since.keys() - present.keys():
@@ -67,7 +67,7 @@ class ClusterWatch:
         self._since = {key: self._since.get(key, now) for key in present}
         return [found for key, found in present.items() if now - self._since[key] >= ALERT_AFTER_S]
 
-    async def _alert(self, problems: list[Problem]) -> None:
+    async def _alert(self, problems: list[ClusterProblem]) -> None:
         """Without a majority, an alert waits until writes work again. This node may be the one that is cut
         off, so it does not blame the others."""
         node = self._node
