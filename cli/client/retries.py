@@ -37,7 +37,9 @@ def steady(api: ApiClient, method: str, path: str, *, advice: str = "", **reques
         at = api.at
         try:
             answer = api.answer(method, path, **request)
-            if answer.status_code not in BUSY:
+            # An earlier try may still be running, such as an upload that is copied over a slow link.
+            is_running = answer.status_code == 409 and b'"request_in_progress"' in answer.content
+            if answer.status_code not in BUSY and not is_running:
                 return answer
             trouble = failure(answer.status_code, answer.content)
             wait_s = float(answer.headers.get("Retry-After", "0"))

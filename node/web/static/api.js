@@ -10,6 +10,7 @@ const MARKS = "heliograph-marks"; // a cookie, so that the next page shows the l
 const MARKS_S = 30;
 const WAIT_MS = 20000;
 const STALL_MS = 60000; // a phone may lose its connection for this long
+const COPY_MS = 300000; // after the last byte, because nodes may copy the file over a slow link
 const AGAIN_MS = 1000; // between retries while the first request with the same key is running
 const AGAIN_MAX = 10;
 /** Wait before a retry. */
@@ -157,12 +158,12 @@ function transfer(method, url, body, { headers = {}, onprogress, signal } = {}) 
     const request = new XMLHttpRequest();
     let stalled = false;
     let timer = 0;
-    const moved = () => {
+    const moved = (waitMs = STALL_MS) => {
       clearTimeout(timer);
       timer = setTimeout(() => {
         stalled = true;
         request.abort();
-      }, STALL_MS);
+      }, waitMs);
     };
     const stop = () => request.abort();
     request.open(method, address.pathname + address.search);
@@ -171,6 +172,7 @@ function transfer(method, url, body, { headers = {}, onprogress, signal } = {}) 
       moved();
       if (event.lengthComputable) onprogress?.(event.loaded);
     };
+    request.upload.onload = () => moved(COPY_MS);
     request.onerror = () => reject(new Unreachable("the upload was cut"));
     request.onabort = () => reject(stalled ? new Unreachable("the upload stood still") : stopped());
     request.onloadend = () => {
