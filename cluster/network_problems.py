@@ -35,13 +35,19 @@ class DialError(NamedTuple):
 
 
 def connection_problems(
-    reporting: Collection[str], errors: Mapping[Pair, DialError], cut: Mapping[Pair, str]
+    reporting: Collection[str],
+    running: Collection[str],
+    errors: Mapping[Pair, DialError],
+    cut: Mapping[Pair, str],
 ) -> list[ClusterProblem]:
     """`errors`: by (from, to), between running nodes. `cut`: the pairs without a direct link, each with the
     node through which they communicate, if any."""
-    problems = [*_closed(reporting, errors), *_confined(reporting, errors)]
+    problems = list(_confined(running, errors))
+    confined = {problem.nodes[0] for problem in problems}
+    if len(confined) == len(running):  # the same firewall everywhere, which probably guards the ports
+        problems, confined = [], set()
+    problems += _closed([node for node in reporting if node not in confined], errors)
     closed = {problem.nodes[0] for problem in problems if problem.kind == CLOSED}
-    confined = {problem.nodes[0] for problem in problems if problem.kind != CLOSED}
     explained = {pair for pair in errors if pair[1] in closed or pair[0] in confined}
     for pair, through in cut.items():
         if explained.isdisjoint((pair, pair[::-1])):
@@ -57,15 +63,15 @@ def connection_problems(
 def _closed(reporting: Collection[str], errors: Mapping[Pair, DialError]) -> Iterator[ClusterProblem]:
     for node in sorted({target for _, target in errors}):
         others = sorted(other for other in reporting if other != node)
-        if all((other, node) in errors for other in others):
+        if others and all((other, node) in errors for other in others):
             address, reason = errors[others[0], node]
             words = f"{_name(node)} runs, but no other node can connect to it at {address}: {reason}"
             yield ClusterProblem(CLOSED, (node,), f"{words}. Uploads to it fail. {remedy(address)}")
 
 
-def _confined(reporting: Collection[str], errors: Mapping[Pair, DialError]) -> Iterator[ClusterProblem]:
-    for node in sorted(reporting):
-        others = sorted(other for other in reporting if other != node)
+def _confined(running: Collection[str], errors: Mapping[Pair, DialError]) -> Iterator[ClusterProblem]:
+    for node in sorted(running):
+        others = sorted(other for other in running if other != node)
         if len(others) > 1 and all((node, other) in errors for other in others):
             address, reason = errors[node, others[0]]
             words = f"{_name(node)} cannot connect to any other node ({address}: {reason})"

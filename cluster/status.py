@@ -31,9 +31,8 @@ CLOCK_OFF_MS_MAX: Final = 500  # a node whose clock is further from the median o
 STARVED_PERCENT: Final = 50  # a node that was paused for more of the last seconds lacks processor time
 NAMED_MAX: Final = 8  # partitions named in one sentence
 CHECKS_ROUTES_LEVEL: Final = 13  # the feature level from which a node reports `dial_errors`
-NO_MAJORITY: Final = "no_majority"  # a kind of problem
-# The kinds of problems that follow from others, or end by themselves.
-CONSEQUENCES: Final = ("few_copies", "fetching")
+# Kinds of problems: the second one follows from others, and the third one ends by itself.
+NO_MAJORITY, FEW_COPIES, FETCHING = "no_majority", "few_copies", "fetching"
 
 
 class CacheReport(msgspec.Struct, frozen=True):
@@ -262,7 +261,15 @@ def picture(
     network = _network_problems(reports, addresses, without=optional | switched_off)
     closed = {found.nodes[0] for found in network if found.kind == CLOSED}
     unreadable = _row_problems(reports.values())
-    majority = _group_problems(leaderless, len(groups), len(reports), len(addresses), can_read=not unreadable)
+    in_contact = {node for it in reports.values() for node in (it.node_id, *(it.reaches or ()), *it.callers)}
+    majority = _group_problems(
+        leaderless,
+        len(groups),
+        len(reports),
+        len(addresses),
+        can_read=not unreadable,
+        may_be_lost=not in_contact.issuperset(addresses),
+    )
     problems = (
         *(ClusterProblem(NO_MAJORITY, (), word) for word in majority),
         *(
@@ -389,7 +396,7 @@ def _copy_problems(copies: CopiesStatus) -> list[ClusterProblem]:
         return [ClusterProblem("no_copies", (), f"{words}. Start these nodes again")]
     partitions = _count(copies.partitions_lacking, "partition")
     words = f"photographs of {partitions} have too few reachable copies: {copies.least} of {copies.wanted}"
-    return [ClusterProblem("few_copies", (), words)]
+    return [ClusterProblem(FEW_COPIES, (), words)]
 
 
 def _version_notes(members: Sequence[Seen], levels: Mapping[str, int]) -> list[str]:
@@ -453,7 +460,7 @@ def _writes(stopped: int, groups: int) -> str:
 
 
 def _group_problems(
-    leaderless: list[int], groups: int, heard: int, nodes: int, *, can_read: bool
+    leaderless: list[int], groups: int, heard: int, nodes: int, *, can_read: bool, may_be_lost: bool
 ) -> list[str]:
     if not leaderless:
         return []
@@ -468,6 +475,7 @@ def _group_problems(
     )
     if heard < nodes:
         words += f". {nodes - heard} of {nodes} nodes are unreachable"
+    if may_be_lost:
         words += ". If they are lost forever, `heliograph cluster recover` shows what the others can save"
     return [words]
 
@@ -542,7 +550,7 @@ def _network_problems(
                 for other in reports.keys() - {node, *report.reaches}
                 if node in (reports[other].reaches or ()) and reports[other].level >= CHECKS_ROUTES_LEVEL
             }
-    return [*connection_problems(reports, errors, broken_links(reports)), *mtu_problems(mtus)]
+    return [*connection_problems(reports, running, errors, broken_links(reports)), *mtu_problems(mtus)]
 
 
 def _problems(member: Seen, report: NodeReport) -> list[ClusterProblem]:
@@ -564,9 +572,9 @@ def _problems(member: Seen, report: NodeReport) -> list[ClusterProblem]:
             "missing nodes, or restore them with `heliograph backup restore-photos`"
         )
     if report.blobs_wanted > report.blobs_absent:
-        words["fetching"] = f"is fetching {_count(report.blobs_wanted - report.blobs_absent, 'missing blob')}"
+        words[FETCHING] = f"is fetching {_count(report.blobs_wanted - report.blobs_absent, 'missing blob')}"
     elif report.blobs_unchecked:
-        words["fetching"] = "is still checking which blobs it lacks, and fetching them"
+        words[FETCHING] = "is still checking which blobs it lacks, and fetching them"
     if report.blobs_damaged:
         blobs = _count(report.blobs_damaged, "damaged blob")
         words["damaged_photos"] = f"found {blobs} since its start. Check its disk"

@@ -190,7 +190,7 @@ class Links:
         """Why this node should not lead: its own network loses large packets. Empty if it does not. A single
         such route does not show at which end the fault is."""
         mtus = [peer.route.mtu for peer in self._peers.values() if peer.route.mtu]
-        is_here = len(mtus) > 1 and 2 * len(mtus) > len(self._peers)
+        is_here = len(mtus) > 1 and 2 * len(mtus) > sum(not peer.is_lost for peer in self._peers.values())
         return f"its network loses packets above an MTU of {min(mtus)} bytes" if is_here else ""
 
     # --- requests to others ---------------------------------------------------------------------------

@@ -67,6 +67,8 @@ async def connect(
             return await transport(last, **options)
     except trio.TooSlowError:
         reason = f"no connection within {timeout_s:g} s"
+    except (socket.gaierror, ValueError):  # such as the unknown zone of an IPv6 address
+        reason = "that is not a valid address"
     except OSError as error:
         reason = os.strerror(error.errno) if error.errno else str(error)
     raise OSError(reason if last == address else f"{reason} at {last}")

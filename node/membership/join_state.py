@@ -25,6 +25,7 @@ from cluster.partition.commands import FEATURE_LEVEL, LEVEL_MIN
 from cluster.peers import addresses, certificates, dial_back, invitations, join
 from cluster.peers.certificates import BadCertificate, Credentials
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
+from cluster.peers.handshake import HANDSHAKE_SLOW
 from cluster.peers.hello import Name
 from cluster.peers.invitations import BadInvitation, Invitation
 from cluster.peers.join import NotInvited
@@ -306,7 +307,9 @@ async def _describe_cluster(invitation: Invitation) -> tuple[str, Described]:
         return await join.described(invitation)
     except (NotInvited, PeerUnreachable, PeerSilent, PeerRefused) as error:
         words = f"no node in the invitation can be reached: {error}"
-        if isinstance(error, PeerUnreachable):
+        if HANDSHAKE_SLOW in words:
+            words += ". A connection opens, so large packets may be lost: try a lower MTU, such as 1280"
+        elif isinstance(error, PeerUnreachable):
             words += f". If that node runs: {addresses.remedy(invitation.addresses[-1])}"
         raise CannotJoin(words) from error
 

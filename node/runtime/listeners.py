@@ -54,7 +54,7 @@ def reachable_host(host: str, settings: Settings, *, is_container: bool) -> str:
         return "localhost"
     cluster = settings.cluster
     for_peers = cluster.advertise or addresses.join(cluster.host or "::", cluster.port)
-    if not addresses.is_local(for_peers):
+    if not addresses.is_local(for_peers) and not (host == "0.0.0.0" and for_peers.startswith("[")):
         return addresses.split(for_peers)[0]
     with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         for _, name in sorted(socket.if_nameindex()):

@@ -55,3 +55,9 @@ def test_lost_packets_are_blamed_on_the_node_that_all_routes_share():
     assert kinds(status) == [("mtu", C)]
     assert "Set the MTU of the network interface to 1420" in status.words[0]
     assert kinds(seen(report(A, leads=GROUPS, mtus={C: 1420}), report(B), report(C))) == [("mtu", A, C)]
+
+
+def test_a_node_that_cannot_dial_out_does_not_blame_the_others():
+    status = seen(report(A, lost=[B, C], callers=(B, C)))
+    assert ("confined", A) in kinds(status) and "closed" not in dict(kind[:2] for kind in kinds(status)[1:])
+    assert "cluster recover" not in status.words[0], "the others run"

@@ -8,8 +8,11 @@ import pytest
 from blake3 import blake3
 from PIL import Image
 
+from tests.chaos.load_clients import PASSWORD
+from tests.crash.node_process import NodeEnded
 from tests.hosts.ledger import Ledger
 from tests.hosts.network import (
+    HELIOGRAPH,
     NAME_SERVER,
     PEER_PORT,
     SILENT_NAME_SERVER,
@@ -33,7 +36,7 @@ def large_photo(seed=1):
     Image.frombytes("RGB", (3200, 2200), Random(seed).randbytes(3200 * 2200 * 3)).save(
         file, "JPEG", quality=95
     )
-    assert 8 * MB < file.tell() < 9 * MB
+    assert 8 * MB < file.tell() < 8 << 20, "the command line sends larger files in parts"
     return file.getvalue()
 
 
@@ -202,3 +205,27 @@ def test_a_node_that_loses_large_packets_leads_nothing_and_its_mtu_is_named(netw
     wait_until_healthy(*hosts)
     wait_until(lambda: leads(c, seen_from=b))
     ledger.check(*hosts)
+
+
+def test_a_node_that_joins_across_a_wrong_mtu_names_it(network):
+    a, b = network.add_hosts(2)
+    form_cluster(a)
+    b.drop_packets_above(1280)
+    with pytest.raises(NodeEnded, match="try a lower MTU"):
+        b.start("--join", invitation(a))
+
+
+def test_the_command_line_posts_a_large_photo_once_at_a_slow_node(network):
+    a, _, c = hosts = network.add_hosts(3)
+    form_cluster(*hosts)
+    ledger, home = Ledger(a), {"HOME": str(c.folder), "XDG_CONFIG_HOME": str(c.folder)}
+    login = c.heliograph("login", "ann", "--url", "http://127.0.0.1:8000", env=home, stdin=f"{PASSWORD}\n")
+    assert login.returncode == 0, login.stderr
+    (c.folder / "large.jpg").write_bytes(large_photo())
+    c.limit_bandwidth(2)
+    command = c.spawn(
+        *HELIOGRAPH, "post", c.folder / "large.jpg", log=c.folder / "post.log", cwd=c.root, env=home
+    )
+    assert command.wait(SLOW_TIMEOUT_S) == 0, (c.folder / "post.log").read_text()
+    photos = f"/v1/users/{ledger.user_id}/photos"
+    assert len(a.request("GET", photos, headers=ledger.headers).json()["photos"]) == 1

@@ -85,7 +85,9 @@ def test_a_member_with_a_closed_port_knows_that_it_accepts_no_writes(network, tm
         wait_for_problem(b, CLOSED)
         assert not any("Start it" in word for word in b.status()["words"])
     c.firewall(outgoing=[f"tcp dport {PEER_PORT} drop"])
-    wait_for_problem(b, "cannot connect to any other node", "Allow its outgoing connections")
+    for host in (b, c):
+        wait_for_problem(host, "cannot connect to any other node", "Allow its outgoing connections")
+    assert not any(CLOSED in word for word in c.status()["words"])
     c.heal()
     wait_until_healthy(*hosts)
     ledger.check(*hosts)
@@ -192,3 +194,20 @@ def test_links_name_addresses_that_others_can_open(network):
     alone.start(settings={"cluster.host": None, "cluster.advertise": None})
     (line,) = wait_until(lambda: alone.events("no_admin_yet"))
     assert re.fullmatch(rf"http://{alone.address}:{HTTP_PORT}/setup/\S+", line["setup"])
+
+
+def test_nodes_that_were_cut_off_do_not_report_a_lost_cluster(network):
+    a, b, c, edge = hosts = network.add_hosts(4)
+    form_cluster(a, b, c)
+    edge.start("--join", invitation(a), "--edge")
+    wait_until_healthy(*hosts)
+    ledger = admin_of(a)
+    edge.cut_off()
+    c.cut_off()
+    assert "c.test:8002) is unreachable" in wait_until(lambda: alerts(a, ledger))[0]
+    wait_until(lambda: c.events("cluster_alert"))
+    edge.heal()
+    c.heal()
+    wait_until(lambda: any("failed for lack of a majority" in alert for alert in alerts(a, ledger)))
+    wait_until_healthy(*hosts)
+    assert len(alerts(a, ledger)) == 2 and not edge.events("cluster_alert")

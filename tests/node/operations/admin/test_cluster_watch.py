@@ -19,12 +19,6 @@ from tests.node.node_fixture import running
 pytestmark = pytest.mark.slow
 
 
-@pytest.fixture
-def impatient(monkeypatch):
-    for name in ("WATCH_INTERVAL_S", "PAIR_INTERVAL_S", "ALERT_AFTER_S"):
-        monkeypatch.setattr(cluster_watch, name, 0.02)
-
-
 async def until(condition):
     with trio.fail_after(READY_S):
         while not await condition():
@@ -37,7 +31,9 @@ async def findings(node):
 
 
 @pytest.mark.parametrize("level", [12, 13])
-async def test_an_unreachable_node_is_reported_everywhere(tmp_path, monkeypatch, impatient, level):
+async def test_an_unreachable_node_is_reported_everywhere(tmp_path, monkeypatch, level):
+    monkeypatch.setattr(cluster_watch, "WATCH_INTERVAL_S", 0.1)
+    monkeypatch.setattr(cluster_watch, "ALERT_AFTER_S", 1e6)
     monkeypatch.setattr(meta_rows, "supported_level", lambda _: level)
     async with running_cluster(tmp_path, "a") as (a,):
         ada = await sign_up_admin(a.node, "ada")
@@ -45,7 +41,7 @@ async def test_an_unreachable_node_is_reported_everywhere(tmp_path, monkeypatch,
             await ready(b)
 
             async def is_fine():
-                return [finding["ok"] for finding in await findings(a.node)] == [True]
+                return [one["found"] for one in await findings(a.node)] == ["2 of 2 nodes are reachable"]
 
             await until(is_fine)
 
@@ -54,6 +50,8 @@ async def test_an_unreachable_node_is_reported_everywhere(tmp_path, monkeypatch,
             return 'heliograph_cluster_problem{kind="unreachable"} 1.0' in metrics
 
         await until(is_counted)
+        assert "cluster_failed" not in await news(ada), "the problem has not lasted yet"
+        monkeypatch.setattr(cluster_watch, "ALERT_AFTER_S", 0.0)
         first, *_ = await findings(a.node)
         assert not first["ok"] and "is unreachable" in first["found"] and first["advice"]
         async with Visitor(a.node) as visitor:
