@@ -219,7 +219,9 @@ def test_the_command_line_posts_a_large_photo_once_at_a_slow_node(network):
     a, _, c = hosts = network.add_hosts(3)
     form_cluster(*hosts)
     ledger, home = Ledger(a), {"HOME": str(c.folder), "XDG_CONFIG_HOME": str(c.folder)}
-    login = c.heliograph("login", "ann", "--url", "http://127.0.0.1:8000", env=home, stdin=f"{PASSWORD}\n")
+    login = c.heliograph(
+        "login", "ann", "--password-stdin", "--url", "http://127.0.0.1:8000", env=home, stdin=f"{PASSWORD}\n"
+    )
     assert login.returncode == 0, login.stderr
     (c.folder / "large.jpg").write_bytes(large_photo())
     c.limit_bandwidth(2)
