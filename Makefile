@@ -99,15 +99,16 @@ test-slow: $(STAMP)  ## the tests that take half a second or more each, most of 
 	$(KEEP_MEMORY) $(call PYTEST,2 * $$(nproc)) $(call MARKED,(slow or release) and not proof)
 
 # Each part takes at most half an hour on two slow cores.
-RELEASE_PARTS := slow simulated proofs shipped benchmarks web python
+RELEASE_PARTS := slow simulated proofs hosts shipped benchmarks web python
 PART_slow       := test-slow
 PART_simulated  := proofs-simulated PROOFS=small
-PART_proofs     := proofs-real PROOFS=small WITHIN="--ignore=tests/bench --ignore=tests/shipped"
+PART_proofs     := proofs-real PROOFS=small WITHIN="--ignore=tests/bench --ignore=tests/hosts --ignore=tests/shipped"
+PART_hosts      := proofs-real PROOFS=small WITHIN=tests/hosts
 PART_shipped    := proofs-real WITHIN=tests/shipped
 PART_benchmarks := proofs-real PROOFS=small WITHIN=tests/bench
 PART_web        := test-web
 PART_python     := test-newest
-test-release: $(STAMP)  ## the tests that .ci/run leaves out; PART=slow, simulated, proofs, shipped, benchmarks, web or python for one part
+test-release: $(STAMP)  ## the tests that .ci/run leaves out; PART=slow, simulated, proofs, hosts, shipped, benchmarks, web or python for one part
 	$(if $(value ONLY),$(error ONLY=… needs the target of its test: test-slow, proofs-real, proofs-simulated or test-web))
 	$(BIN)/python -m tests.landing.stages $(foreach part,$(or $(PART),$(RELEASE_PARTS)),\
 		'make $(or $(PART_$(part)),$(error PART is one of $(RELEASE_PARTS), not $(part))) SET=release')

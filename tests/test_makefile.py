@@ -89,7 +89,7 @@ def runs_of(stages, file, marks):
     return count
 
 
-@pytest.mark.parametrize("folder", ["node", "bench", "shipped", "cluster/simulation", "browser"])
+@pytest.mark.parametrize("folder", ["node", "bench", "hosts", "shipped", "cluster/simulation", "browser"])
 def test_each_test_runs_once_and_the_marker_release_decides_in_which_set(folder):
     release, file = stages_in(commands("test-release")), f"tests/{folder}/test_new.py"
     release.remove(NEWEST_PYTHON)  # it repeats the quick tests
