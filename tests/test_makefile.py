@@ -13,6 +13,12 @@ ROOT = Path(__file__).parent.parent
 MARKERS = ("slow", "proof", "release")
 
 
+def dry_run(*words, folder=ROOT):
+    """Return make's commands, without the variables of a make that runs the tests, such as SET."""
+    env = {"PATH": os.environ["PATH"]}
+    return subprocess.check_output(["make", "--dry-run", *words], cwd=folder, env=env, text=True)
+
+
 @pytest.mark.parametrize(
     ("words", "command"),
     [
@@ -25,14 +31,12 @@ MARKERS = ("slow", "proof", "release")
     ],
 )
 def test_make_starts_the_node_on_the_given_port(words, command):
-    done = subprocess.run(["make", "--dry-run", *words], cwd=ROOT, capture_output=True, text=True, check=True)
-    assert command in done.stdout
+    assert command in dry_run(*words)
 
 
 @cache
 def commands(target):
-    words = ["make", "--dry-run", "--always-make", *shlex.split(target)]
-    return subprocess.run(words, cwd=ROOT, capture_output=True, text=True, check=True).stdout
+    return dry_run("--always-make", *shlex.split(target))
 
 
 def test_make_run_installs_no_tools_for_development():
@@ -49,10 +53,9 @@ def test_a_changed_list_of_npm_packages_is_installed(tmp_path):
     for name in ("package.json", "package-lock.json", "node_modules/.installed"):
         (tmp_path / name).touch()
         os.utime(tmp_path / name, (1000, 1000))
-    words = ["make", "--dry-run", "npm-programs"]
-    assert b"npm install" not in subprocess.check_output(words, cwd=tmp_path)
+    assert "npm install" not in dry_run("npm-programs", folder=tmp_path)
     (tmp_path / "package.json").touch()
-    assert b"npm install" in subprocess.check_output(words, cwd=tmp_path)
+    assert "npm install" in dry_run("npm-programs", folder=tmp_path)
 
 
 def stages_in(text):
