@@ -13,13 +13,7 @@ from typing import Final
 import msgspec
 
 from cluster.gossip.messages import Description
-from cluster.network_problems import (
-    CLOSED,
-    DialError,
-    Pair,
-    connection_problems,
-    mtu_problems,
-)
+from cluster.network_problems import CLOSED, DialError, Pair, connection_problems, mtu_problems
 from cluster.network_problems import NAME_LETTERS as NAME_LETTERS
 from cluster.network_problems import ClusterProblem as ClusterProblem
 from cluster.partition.keys import META_PARTITION
@@ -261,17 +255,8 @@ def picture(
     network = _network_problems(reports, addresses, without=optional | switched_off)
     closed = {found.nodes[0] for found in network if found.kind == CLOSED}
     unreadable = _row_problems(reports.values())
-    in_contact = {node for it in reports.values() for node in (it.node_id, *(it.reaches or ()), *it.callers)}
-    majority = _group_problems(
-        leaderless,
-        len(groups),
-        len(reports),
-        len(addresses),
-        can_read=not unreadable,
-        may_be_lost=not in_contact.issuperset(addresses),
-    )
     problems = (
-        *(ClusterProblem(NO_MAJORITY, (), word) for word in majority),
+        *_group_problems(leaderless, len(groups), reports, addresses, can_read=not unreadable),
         *(
             _absence(member, reports, is_removed=member.node_id in removed, has_leaders=not leaderless)
             for member in members
@@ -279,12 +264,9 @@ def picture(
         ),
         *(found for node in of_nodes if node not in optional for found in of_nodes[node]),
         *network,
-        *(ClusterProblem("no_rows", (), word) for word in unreadable),
+        *unreadable,
         *_copy_problems(stored),
-        *(
-            ClusterProblem("replicas_differ", (), difference)
-            for difference in sorted({what for report in reports.values() for what in report.differences})
-        ),
+        *_replica_problems(reports.values()),
     )
     words = tuple(found.text for found in problems)
     healthy = not words and not changing and not any(behind.values())
@@ -313,12 +295,7 @@ def picture(
         notes=(
             *notes,
             *(standby.describe() for standby in standbys if not standby.is_behind),
-            *(_drained(node) for node in sorted(reports) if reports[node].is_drained),
-            *(
-                f"{_name(member)} is drained and switched off"
-                for member in members
-                if member.switched_off and not member.edge
-            ),
+            *_drain_notes(members, reports),
             *_version_notes(members, levels),
         ),
         copies=stored,
@@ -377,14 +354,20 @@ def copies_status(owners: Iterable[Collection[str]], reachable: Collection[str],
     return CopiesStatus(copies, len(lacking), min(lacking, default=0), lacking.count(0))
 
 
-def _row_problems(reports: Iterable[NodeReport]) -> list[str]:
+def _row_problems(reports: Iterable[NodeReport]) -> list[ClusterProblem]:
     absent = [set(report.absent) for report in reports if not report.rebuilding]
     if not (lost := sorted(set.intersection(*absent) if absent else ())):
         return []
-    return [
+    words = (
         f"no reachable node has the rows of {_count(len(lost), 'partition')} ({name_partitions(lost)}), so "
         "requests that read them fail. Start the missing nodes"
-    ]
+    )
+    return [ClusterProblem("no_rows", (), words)]
+
+
+def _replica_problems(reports: Iterable[NodeReport]) -> list[ClusterProblem]:
+    differences = sorted({words for report in reports for words in report.differences})
+    return [ClusterProblem("replicas_differ", (), words) for words in differences]
 
 
 def _copy_problems(copies: CopiesStatus) -> list[ClusterProblem]:
@@ -460,8 +443,13 @@ def _writes(stopped: int, groups: int) -> str:
 
 
 def _group_problems(
-    leaderless: list[int], groups: int, heard: int, nodes: int, *, can_read: bool, may_be_lost: bool
-) -> list[str]:
+    leaderless: list[int],
+    groups: int,
+    reports: Mapping[str, NodeReport],
+    nodes: Collection[str],
+    *,
+    can_read: bool,
+) -> list[ClusterProblem]:
     if not leaderless:
         return []
     count = len(leaderless)
@@ -473,11 +461,12 @@ def _group_problems(
     words += (
         ". Writes to them are paused until a majority of voters is back" + "; reads still work" * can_read
     )
-    if heard < nodes:
-        words += f". {nodes - heard} of {nodes} nodes are unreachable"
-    if may_be_lost:
+    if len(reports) < len(nodes):
+        words += f". {len(nodes) - len(reports)} of {len(nodes)} nodes are unreachable"
+    in_contact = {node for it in reports.values() for node in (it.node_id, *(it.reaches or ()), *it.callers)}
+    if not in_contact.issuperset(nodes):
         words += ". If they are lost forever, `heliograph cluster recover` shows what the others can save"
-    return [words]
+    return [ClusterProblem(NO_MAJORITY, (), words)]
 
 
 def _name(member: Seen) -> str:
@@ -604,10 +593,13 @@ def _warnings(report: NodeReport) -> list[str]:
     return warnings
 
 
-def _drained(node: str) -> str:
-    return (
-        f"node {node[:NAME_LETTERS]} is drained: it stores nothing that others lack, and can be switched off"
-    )
+def _drain_notes(members: Sequence[Seen], reports: Mapping[str, NodeReport]) -> list[str]:
+    words = "is drained: it stores nothing that others lack, and can be switched off"
+    off = [member for member in members if member.switched_off and not member.edge]
+    return [
+        *(f"node {node[:NAME_LETTERS]} {words}" for node in sorted(reports) if reports[node].is_drained),
+        *(f"{_name(member)} is drained and switched off" for member in off),
+    ]
 
 
 def _count(number: int, noun: str) -> str:

@@ -222,12 +222,9 @@ def setup(
         if not obstacle and not user:
             changes.insert(0, f"create the user {NAME}")
         needs_restart = bool(changes)
-        if not obstacle and needs_restart:
-            changes.append(f"{'restart' if systemd.is_active() else 'enable and start'} the service {NAME}")
-        if not obstacle and name != old_name:
-            changes.append(f'name the site "{name}"')
-        if not obstacle and found:
-            changes.append("found a cluster, with this node as its first member")
+        new_name = name if name != old_name else None
+        if not obstacle:
+            changes += _service_changes(new_name, needs_restart=needs_restart, found=found)
         result = Result(str(file.path), str(folder), command, changes, service=not obstacle)
         for line in "\n".join(changes or ["Nothing to change."]).split("\n"):
             note(line)
@@ -251,14 +248,26 @@ def setup(
         fail(f"{error.filename or 'a file cannot be written'}: {error.strerror}")
     try:
         if result.applied and obstacle:
-            _print_commands(result, name if name != old_name else "", as_json, found=found)
+            _print_commands(result, new_name or "", as_json, found=found)
         elif result.applied:
-            _start(result, name if name != old_name else None, wait, as_json, found=found)
+            _start(result, new_name, wait, as_json, found=found)
     finally:
         if as_json:  # Also after a failure, because it may have the new passphrase.
             print_json(result)
     if _is_unreachable(result.findings):
         raise SystemExit(FAILED)
+
+
+def _service_changes(new_name: str | None, *, needs_restart: bool, found: bool) -> list[str]:
+    """Describe the steps that follow the writing of the files."""
+    changes = []
+    if needs_restart:
+        changes.append(f"{'restart' if systemd.is_active() else 'enable and start'} the service {NAME}")
+    if new_name is not None:
+        changes.append(f'name the site "{new_name}"')
+    if found:
+        changes.append("found a cluster, with this node as its first member")
+    return changes
 
 
 def _data_folder(interview: Interview, given: str | None, places: Places) -> Path:
