@@ -2,6 +2,8 @@
 
 from functools import partial
 
+import trio
+
 from cluster.blob_replication.transfers import Transfers
 from node.blobs.blob_index import blobs_of
 from node.blobs.services import BlobServices
@@ -112,7 +114,7 @@ def install(app: App, listening: PeerListener | None, start_check: StartCheck) -
     )  # fmt: skip
     app.add(member, rebalancer, copy_restorer, snapshot_sender, cluster_admin, majority_recovery, post_tracer)
     app.add(departure, shard_watch, comparison, readers, MoveAdmin(router, cluster_admin, storing.throttle))
-    app.add(layout_admin)
+    app.add(layout_admin, health_api.Reconnection(trio.current_time()))
     app.add(keeper)
     app.tasks.append(keeper.run)
     node.urls.others = cluster_admin.other_urls

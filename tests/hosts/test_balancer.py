@@ -12,7 +12,7 @@ from PIL import Image
 
 from tests.hosts.balancer import Balancer, Load
 from tests.hosts.ledger import Ledger
-from tests.hosts.network import CLIENTS, PEER_PORT, form_cluster, wait_until_healthy
+from tests.hosts.network import CLIENTS, PEER_PORT, form_cluster, wait_until, wait_until_healthy
 
 pytestmark = [
     pytest.mark.proof,
@@ -60,6 +60,7 @@ def test_the_site_stays_available_while_each_node_fails_in_turn(site, fault, tel
             before, began = balancer.servers(), time.monotonic()
             FAULTS[fault](host, others)
             balancer.wait_until_using(*others)
+            avoided_at = time.monotonic()
             if fault in ("cut_off_from_nodes", "closed_port"):
                 assert host.request("GET", "/readyz").status_code == 200
                 assert host.request("GET", WRITES).json()["code"] == "unavailable"
@@ -70,6 +71,8 @@ def test_the_site_stays_available_while_each_node_fails_in_turn(site, fault, tel
             balancer.wait_until_using(*nodes)
             wait_until_healthy(*nodes)
             tell(f"{host.name}: {figures(load.since(began), began)}")
+            later = [attempt for attempt in load.attempts if attempt.began > avoided_at]
+            assert [attempt for attempt in later if attempt.failure] == []
             after = balancer.servers()
             assert [
                 node.name for node in others if after[node.name]["chkdown"] != before[node.name]["chkdown"]
@@ -83,11 +86,31 @@ def figures(attempts, fault_at):
     failed = [attempt for attempt in attempts if attempt.failure]
     slowest_s = max(attempt.ended - attempt.began for attempt in attempts)
     text = f"{len(failed)} of {len(attempts)} requests failed; the slowest took {slowest_s:.1f} s"
-    if failed:
-        last = max(failed, key=lambda attempt: attempt.ended)
-        text += f"; the last failure began after {last.began - fault_at:.1f} s"
-        text += f" and ended after {last.ended - fault_at:.1f} s: {last.kind} {last.failure!r}"
+    for kind, began, ended, failure in failed:
+        text += f"\n  from {began - fault_at:.1f} to {ended - fault_at:.1f} s: {kind} {failure!r}"
     return text
+
+
+@pytest.mark.parametrize("fault", ["cut_off_from_nodes", "closed_port"])
+def test_a_returning_node_accepts_writes_as_soon_as_it_is_ready(network, fault):
+    nodes = network.add_hosts(3)
+    form_cluster(*nodes)
+    ledgers = [Ledger(nodes[0], f"user{number}") for number in range(6)]  # in groups with different leaders
+    post_ids = [ledger.complete_post(nodes[0]) for ledger in ledgers]
+    for host in nodes:
+        losses = {node: len(node.events("link_lost")) for node in nodes if node is not host}
+        FAULTS[fault](host, list(losses))
+        for node, before in losses.items():
+            wait_until(lambda node=node, before=before: len(node.events("link_lost")) > before)
+        assert host.request("GET", WRITES).status_code == 503
+        host.heal()
+        wait_until(lambda host=host: host.request("GET", WRITES).is_success)
+        for ledger, post_id in zip(ledgers, post_ids, strict=True):
+            response = ledger.comment(host, post_id)
+            assert response.is_success, response.text
+        wait_until_healthy(*nodes)
+    for ledger in ledgers:
+        ledger.check(*nodes)
 
 
 def test_addresses_events_and_large_uploads_pass_and_reads_outlast_the_majority(site):

@@ -1,9 +1,11 @@
 """Routes for load balancers and other services: health, readiness and the public keys of access tokens."""
 
 from collections.abc import Collection, Sequence
+from math import inf
 from typing import Annotated, Final
 
 import msgspec
+import trio
 
 from cluster.members import meta_rows
 from cluster.raft.messages import Configuration
@@ -20,6 +22,7 @@ from node.runtime.tokens import jwk_set
 from storage.rows import Reader
 
 STOPPING_RETRY_AFTER_S: Final = "5"  # by then another node serves, or this one has restarted
+RECONNECT_TIMEOUT_S: Final = 10.0  # every peer dials twice in this time
 
 routes = Routes(OPERATIONS)
 routes.is_for_operator = True
@@ -72,12 +75,35 @@ def _write_problem(node: Node) -> str | None:
         return f"writes are waiting for disk space: {engine.lack}"
     if links is None:
         return None
-    return majority_problem(
+    problem = majority_problem(
         [engine.configuration(partition) for partition in engine.partitions],
         engine.me,
         reachable={peer for peer in engine.peers if links.reachable(peer)},
         has_callers=bool(links.statistics().callers),
     )
+    is_reconnecting = node.get(Reconnection).observe(
+        trio.current_time(), has_majority=not problem, has_leaders=node.database.router.is_current()
+    )
+    return problem or ("this node is still connecting to the leaders" if is_reconnecting else None)
+
+
+class Reconnection:
+    """Keeps a node unready after its start or a lost majority, until it reaches all leaders.
+
+    Its links return one by one. The first may give it a majority, while writes still fail in the groups that
+    other nodes lead. The wait is limited, because a group may have no leader at all.
+    """
+
+    def __init__(self, now: float) -> None:
+        self._deadline = now + RECONNECT_TIMEOUT_S
+
+    def observe(self, now: float, *, has_majority: bool, has_leaders: bool) -> bool:
+        """Record the state of the node, and return whether it is still reconnecting."""
+        if not has_majority:
+            self._deadline = inf
+        else:
+            self._deadline = min(self._deadline, now if has_leaders else now + RECONNECT_TIMEOUT_S)
+        return now < self._deadline
 
 
 def majority_problem(

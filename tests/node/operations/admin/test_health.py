@@ -4,7 +4,7 @@ import pytest
 import trio
 
 from cluster.raft.messages import Configuration
-from node.operations.admin.health_api import majority_problem
+from node.operations.admin.health_api import RECONNECT_TIMEOUT_S, Reconnection, majority_problem
 from tests.node.cluster_fixture import READY_S, running_cluster
 from tests.node.node_fixture import running
 
@@ -36,6 +36,23 @@ def test_a_node_needs_a_majority_in_half_of_the_groups(voters, reachable, has_ca
     groups = [Configuration(nodes(letters)) for letters in voters.split()]
     problem = majority_problem(groups, b"a", reachable=nodes(reachable), has_callers=has_callers)
     assert problem is None if reason is None else reason in problem
+
+
+def test_a_returning_node_waits_for_all_leaders_but_an_election_changes_nothing():
+    reconnection = Reconnection(0)
+    assert reconnection.observe(1, has_majority=True, has_leaders=False), "it has just started"
+    assert not reconnection.observe(2, has_majority=True, has_leaders=True)
+    assert not reconnection.observe(3, has_majority=True, has_leaders=False), "an election"
+    assert reconnection.observe(4, has_majority=False, has_leaders=True)
+    assert reconnection.observe(500, has_majority=True, has_leaders=False)
+    assert not reconnection.observe(501, has_majority=True, has_leaders=True)
+
+
+def test_a_group_without_any_leader_does_not_keep_a_returning_node_unready():
+    reconnection = Reconnection(0)
+    assert reconnection.observe(50, has_majority=False, has_leaders=False)
+    assert reconnection.observe(60, has_majority=True, has_leaders=False)
+    assert not reconnection.observe(60 + RECONNECT_TIMEOUT_S, has_majority=True, has_leaders=False)
 
 
 @pytest.mark.slow
