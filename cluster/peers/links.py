@@ -189,8 +189,9 @@ class Links:
     def hindrance(self) -> str:
         """Why this node should not lead: its own network loses large packets. Empty if it does not. A single
         such route does not show at which end the fault is."""
-        mtus = [peer.route.mtu for peer in self._peers.values() if peer.route.mtu]
-        is_here = len(mtus) > 1 and 2 * len(mtus) > sum(not peer.is_lost for peer in self._peers.values())
+        routes = [peer.route for peer in self._peers.values() if not peer.is_lost]
+        mtus = [route.mtu for route in routes if route.mtu]
+        is_here = len(mtus) > 1 and 2 * len(mtus) > len(routes)
         return f"its network loses packets above an MTU of {min(mtus)} bytes" if is_here else ""
 
     # --- requests to others ---------------------------------------------------------------------------

@@ -146,6 +146,17 @@ async def test_lost_packets_are_avoided_and_their_size_is_measured(tmp_path, aut
         await until(lambda: not route(a).mtu and not a.hindrance)
 
 
+async def test_the_mtu_of_a_lost_peer_does_not_keep_a_node_from_leading(tmp_path, autojump_clock):
+    async with checking(tmp_path, ADDRESSES) as (network, a):
+        network.mtus.update({ADDRESSES[B]: 1420, ADDRESSES[C]: 1420})
+        await until(lambda: a.hindrance)
+        network.down.add(ADDRESSES[C])
+        for cable in list(network.cables):
+            await cable.cut()
+        await until(lambda: route(a, C).trouble and a.connected(B))
+        assert not a.hindrance
+
+
 async def test_a_node_that_does_not_know_the_echo_passes_the_check(tmp_path, autojump_clock):
     async with checking(tmp_path, ADDRESSES) as (network, a):
         del network.nodes[ADDRESSES[B]].links._acceptor.stream_handlers[messages.Echo]
