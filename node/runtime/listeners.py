@@ -46,16 +46,18 @@ async def check_free(host: str, port: int) -> None:
 
 def reachable_host(host: str, settings: Settings, *, is_container: bool) -> str:
     """Return the host for links to a listener. In place of a wildcard, that is the host at which other nodes
-    reach this one, or else the address of the first network interface. Those of a container mean nothing
-    outside of it."""
+    reach this one, or else the address of the first network interface. A container's interfaces and short
+    name mean nothing outside of it."""
     if host not in WILDCARD_HOSTS:
         return host
-    if is_container:
-        return "localhost"
     cluster = settings.cluster
     for_peers = cluster.advertise or addresses.join(cluster.host or "::", cluster.port)
     if not addresses.is_local(for_peers) and not (host == "0.0.0.0" and for_peers.startswith("[")):
-        return addresses.split(for_peers)[0]
+        peer_host = addresses.split(for_peers)[0]
+        if not is_container or "." in peer_host or ":" in peer_host:
+            return peer_host
+    if is_container:
+        return "localhost"
     with suppress(OSError), socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as sock:
         for _, name in sorted(socket.if_nameindex()):
             with suppress(OSError):  # it has no address
