@@ -204,6 +204,13 @@ def encode_peers(members: Sequence[tuple[bytes, str]]) -> dict[str, str]:
 
 
 # --- steps of a join -----------------------------------------------------------------------------------
+async def check_inviter(token: str, settings: Settings) -> Described:
+    """Return the cluster of a token, without joining. Raises CannotJoin if it is unreachable or too old."""
+    _, described = await _describe_cluster(_read_token(token))
+    _check_level(described.level, is_standby=settings.cluster.standby)
+    return described
+
+
 async def begin(path: Path, token: str, settings: Settings, now: float) -> DataDirectory | None:
     """Create the data directory of a joining node, if `path` has none yet. Returns None if the node has been
     admitted before; then the directory is opened like any other. Raises CannotJoin, and the errors of
@@ -218,8 +225,7 @@ async def begin(path: Path, token: str, settings: Settings, now: float) -> DataD
     if state is not None and not state.token:
         _check_same_cluster(path, state, await _cluster_of(invitation, path))
         return None
-    _, described = await _describe_cluster(invitation)
-    _check_level(described.level, is_standby=settings.cluster.standby)
+    described = await check_inviter(token, settings)
     if state is not None:
         _check_same_cluster(path, state, described.cluster)
     state = JoinState(described.cluster.hex(), token)

@@ -30,14 +30,16 @@ from cli.client.output import (
 from cli.operator.doctor import described, examine
 from cli.operator.setup import systemd
 from cli.operator.setup.changes import Change, File, Folder, Handover
-from cli.operator.setup.membership import Admission, admission_for, ask_address, is_member
+from cli.operator.setup.membership import Admission, admission_for, ask_address, needs_founding
 from cli.operator.setup.questions import Interview, absolute
 from cli.operator.setup.recipients import require_named_secrets
 from cli.operator.setup.settings_file import SettingsFile
 from cli.operator.setup.systemd import NAME, User
 from cli.operator.setup.trials import keep_earlier_passphrase, try_secrets
+from cluster.peers import addresses
 from node.operations.maintenance.diagnosis import ORDERING, Finding
-from node.runtime.listeners import files_needed
+from node.runtime.listeners import files_needed, reachable_host
+from node.runtime.settings import Settings
 from node.runtime.settings_sources import named_files
 from node.runtime.text_input import NotText, decode
 from storage.missing_disks import listed_but_unmounted, probably_unmounted
@@ -202,7 +204,7 @@ def setup(
         if found or join or cluster is not None:
             ask_address(interview, cluster)
         admission = admission_for(folder, join_file, file) if join else None
-        found = found and not is_member(folder)
+        found = found and needs_founding(folder)
         interview.mail(mail_server, mail_user, mail_sender, mail_password_file)
         interview.backups(backups, backup_passphrase_file, backup_key_file, backup_region)
         file.set_default("accounts.admin_first", True)
@@ -460,7 +462,7 @@ def _start(result: Result, name: str | None, wait_s: float, as_json: bool, *, fo
         if any(finding.advice == ORDERING for finding in findings):
             hopeful_until = time.monotonic() + FAILURE_GRACE_S
     result.findings = [finding for finding in findings if finding.check != "admin"]
-    result.url = settings.http.public_url or f"http://{settings.http.host}:{settings.http.port}"
+    result.url = _site_url(settings)
     result.setup_url = site.get("setup_url", "")
     problems = [finding for finding in result.findings if not finding.ok]
     for problem in problems:
@@ -471,6 +473,12 @@ def _start(result: Result, name: str | None, wait_s: float, as_json: bool, *, fo
         click.echo(printable(f"The site {state} at {result.url}"))
         if result.setup_url:
             click.echo(printable(f"Create the first admin at {result.setup_url}"))
+
+
+def _site_url(settings: Settings) -> str:
+    http = settings.http
+    address = addresses.join(reachable_host(http.host, settings, is_container=False), http.port)
+    return http.public_url or f"{'https' if http.tls_cert else 'http'}://{address}"
 
 
 def _wait_for_site(target: Target, wait_s: float) -> dict[str, Any]:

@@ -44,17 +44,38 @@ def ask_address(interview: Interview, given: str | None) -> None:
         return
     port = int(parts[2] or file["cluster.port"])
     file["cluster.advertise"] = addresses.join(host, port)
-    # The address may be a router's, or a name that this machine resolves to 127.0.1.1. So the node listens
-    # on all addresses, unless only this machine is meant.
-    listening = {"cluster.host": host if addresses.is_local(file["cluster.advertise"]) else ""}
-    for key, value in {**listening, "cluster.port": port}.items():
+    old_host = current.rpartition(":")[0].strip("[]")
+    listening = _listening_host(file["cluster.host"], old_host, host)
+    for key, value in {"cluster.host": listening, "cluster.port": port}.items():
         if key not in file.named:
             file[key] = value
 
 
-def is_member(data: Path) -> bool:
-    """Return whether the node belongs to a cluster, or is joining one."""
-    return bool(cluster_file(data))
+def _listening_host(listening: str, old_host: str, new_host: str) -> str:
+    """Return `cluster.host` for a node that others now reach at `new_host`.
+
+    That may be a router's address, or a name that this machine resolves to 127.0.1.1. So the node listens on
+    all addresses, unless only this machine is meant or the operator has chosen one.
+    """
+    new_address = addresses.join(new_host, 0)
+    if addresses.is_local(new_address):
+        return new_host
+    if not listening or addresses.is_local(addresses.join(listening, 0)):
+        return ""
+    return new_host if listening == old_host and not addresses.is_name(new_address) else listening
+
+
+def needs_founding(data: Path) -> bool:
+    """Return whether the node has no cluster yet. Exits if it is still joining one."""
+    with stopped_node(join_state.CannotJoin):
+        state = join_state.decode_state(cluster_file(data))
+    if state is not None and state.token:
+        fail(
+            f"the node in {data} has begun to join a cluster. Complete that with --join, or name another "
+            "folder with --data",
+            USAGE,
+        )
+    return state is None
 
 
 @dataclass(frozen=True)
@@ -76,8 +97,8 @@ class Admission:
 
 def admission_for(data: Path, token_file: BinaryIO | None, file: SettingsFile) -> Admission | None:
     """Ask for the token. Returns None if the node is a member of that cluster already. Exits if the token is
-    malformed, or if `data` has another site."""
-    if has_identity(data) and not is_member(data):
+    malformed, if its cluster is unreachable, or if `data` has another site."""
+    if has_identity(data) and not cluster_file(data):
         fail(
             f"{data} has the data of a site, and a joining node needs an empty folder. Name one with --data; "
             "or, to make this site the first node of a cluster, use --found",
@@ -88,6 +109,8 @@ def admission_for(data: Path, token_file: BinaryIO | None, file: SettingsFile) -
         inviter = invitations.read(token).addresses[0]
         state = join_state.decode_state(cluster_file(data))
         if state is None or state.token:
+            # A later failure would leave a service without an invitation, which starts a site of its own.
+            trio.run(join_state.check_inviter, token, file.checked())
             return Admission(data, file, inviter, token)
         # For a member, this only compares the clusters.
         trio.run(join_state.begin, data, token, file.checked(), now_s())
