@@ -34,6 +34,7 @@ class Balancer:
         *nodes, self.host = hosts
         for node in nodes:
             node.settings.update(re.findall(r"--set (\S+)=(\S+)", "".join(blocks_of_page("sh", hosts))))
+            node.settings["http.host"] = node.address
         (configuration,) = blocks_of_page("haproxy", hosts)
         for usual, own in (("/etc/haproxy/", "./"), ("/run/haproxy/", "unix@"), ("/dev/log", "stderr")):
             configuration = configuration.replace(usual, own)

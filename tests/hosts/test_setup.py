@@ -83,9 +83,12 @@ def test_a_service_becomes_a_cluster_of_three(network, servers):
     a, b, c = servers
     blocks = blocks_of_page("sh", [*servers, network.clients])
     found, invite, join, prepare = (shlex.split(block.replace("\\\n", ""))[2:] for block in blocks)
-    typed(
+    for command in (join, prepare):
+        command.append("--set=http.public_url=")  # Nothing serves the page's domain here.
+    first = typed(
         a, ["setup", "--yes", "--name", "Club", "--set=http.host=0.0.0.0", "--set=accounts.admin_first=false"]
     )
+    assert f"The site runs at http://{a.address}:8000" in first.stdout
     ledger = Ledger(a)
     ledger.complete_post(a)
     assert "found a cluster" in typed(a, found).stderr
@@ -117,8 +120,9 @@ def test_a_service_becomes_a_cluster_of_three(network, servers):
         )
 
     for host in (b, c, a):
-        typed(host, prepare, "--set=http.public_url=")  # which no balancer serves here
+        typed(host, [word.replace(b.address, host.address) for word in prepare])
     wait_until_healthy(*servers)
+    assert "3 of 3 reachable" in typed(a, ["cluster", "status"]).stdout
     assert c.request("GET", "/v1/site").json()["name"] == "Club"
     ledger.complete_post(c)
     ledger.check(*servers)

@@ -9,11 +9,13 @@ import re
 import resource
 import shutil
 import time
+from types import SimpleNamespace
 
 import pytest
 
 from bench.content.pictures import photograph
 from cli.operator.setup.systemd import OPEN_FILES_MIN
+from tests.hosts.balancer import blocks_of_page
 from tests.shipped.debian import PACKAGES, VARIABLES, booted, needs_debian
 from tests.test_docs import FENCE
 from tests.test_guide import GUIDE, on_terminal, source_of
@@ -150,6 +152,25 @@ def check_restarts(server):
     wait_until_ready(server)
 
 
+def check_cluster(server):
+    """Follow the page for three machines. The service is a, and then b, while a runs as a plain process."""
+    hosts = [SimpleNamespace(address=f"127.0.0.{number}") for number in range(1, 5)]
+    found, invite, join, prepare = map(str.strip, blocks_of_page("sh", hosts))
+    server.run(found, USER)
+    wait_until_ready(server)
+    server.run(f"{invite} > token", USER)
+    server.run("systemctl stop heliograph; cp -a /etc/heliograph.toml /srv/a.toml")
+    server.run("mv /var/lib/heliograph /srv/a")
+    first = "node run --data /srv/a --config /srv/a.toml --admin 127.0.0.1:0"
+    server.run(f"systemd-run --uid heliograph -p AmbientCapabilities=CAP_NET_BIND_SERVICE heliograph {first}")
+    wait_until_ready(server)
+    server.run(f"{join} --join-file token --yes --domain none", USER)
+    server.run(prepare, USER)
+    assert "2 of 2 reachable" in server.wait_for("heliograph cluster status")
+    server.wait_for("curl --silent --fail 'http://127.0.0.2:8000/readyz?writes=true'")
+    assert "Our club" in server.run("curl --silent --fail http://127.0.0.2:8000/v1/site")
+
+
 @needs_debian
 @pytest.mark.proof
 @pytest.mark.release
@@ -171,6 +192,7 @@ def test_the_guide_leads_to_a_service_under_systemd(tmp_path, tell):
             server.wait_for("""heliograph backup status --json | grep '"last_trial_restore_at": "'""")
             check_doctor(server)
             check_restarts(server)
+            check_cluster(server)
             feed = client(server, "heliograph feed")
             assert all(f"This is {name}" in feed for name in ("first.jpg", "second.jpg", "clip.mp4"))
         finally:
