@@ -1,6 +1,7 @@
 """A cluster keeps working in a troubled network, and loses no acknowledged write."""
 
 import io
+import re
 import time
 from random import Random
 
@@ -8,6 +9,7 @@ import pytest
 from blake3 import blake3
 from PIL import Image
 
+from cluster.snapshots.exchange import STREAM_TIMEOUT_S
 from tests.chaos.load_clients import PASSWORD
 from tests.crash.node_process import NodeEnded
 from tests.hosts.ledger import Ledger
@@ -157,24 +159,32 @@ def test_a_video_crosses_a_slow_link(network, tmp_path):
         assert post["upload_status"] == "complete" and post["media"][0]["video"]["progress"] is None, post
         return post["media"][0]["video"]
 
-    assert wait_until(encoded, within_s=SLOW_TIMEOUT_S)["failure"] is None
+    result = wait_until(encoded, within_s=SLOW_TIMEOUT_S)
+    assert result["failure"] is None
+    for host in hosts:
+        file = host.request("GET", result["mp4"], headers=ledger.headers)
+        assert blake3(file.content).hexdigest() in result["mp4"], host.name
 
 
-def test_a_node_behind_a_slow_link_gets_its_snapshots_and_serves_a_large_photo(network):
+def test_a_node_behind_a_slow_link_gets_its_snapshots_and_serves_a_large_photo(network, tell):
     a, b, edge = network.add_hosts(3)
     for host in (a, b):  # so that the journal soon lacks the first entries
         host.settings["storage.segment_bytes"] = str(1 << 20)
     form_cluster(a, b)
     ledger = Ledger(a)
     post_id = ledger.complete_post(a, large_photo())
-    for number in range(3000):  # 6 MB of rows in one partition
-        comment = {"text": Random(number).randbytes(1000).hex()}
+    ideographs = [chr(code) for code in range(0x20000, 0x21000)]  # of four bytes each
+    for number in range(5000):  # 40 MB of rows in one partition
+        comment = {"text": "".join(Random(number).choices(ideographs, k=2000))}
         response = a.request("POST", f"/v1/posts/{post_id}/comments", headers=ledger.headers, json=comment)
         assert response.status_code == 201, response.text
     edge.limit_bandwidth(2)
+    began = time.monotonic()
     edge.start("--join", invitation(a), "--edge")
     wait_until(lambda: edge.request("GET", "/readyz").status_code == 200, within_s=SLOW_TIMEOUT_S)
-    assert 'heliograph_snapshot_bytes_total{way="taken"} 0.0' not in edge.admin("GET", "/metrics").text
+    received = re.search(r'snapshot_bytes_total{way="taken"} (\S+)', edge.admin("GET", "/metrics").text)
+    assert float(received[1]) > 1.25 * STREAM_TIMEOUT_S * 2 * MB / 8, "more than fits into the usual timeout"
+    tell(f"{float(received[1]) / MB:.0f} MB of snapshots arrive in {time.monotonic() - began:.0f} s")
     url = edge.request("GET", f"/v1/posts/{post_id}", headers=ledger.headers).json()["media"][0]["urls"][
         "original"
     ]

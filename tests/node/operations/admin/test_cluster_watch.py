@@ -66,6 +66,19 @@ async def test_an_unreachable_node_is_reported_everywhere(tmp_path, monkeypatch,
         assert (await news(ada)).count("cluster_failed") == (level == 13), "older nodes cannot show it"
 
 
+async def test_a_lost_majority_is_in_the_metrics_and_findings(tmp_path, monkeypatch):
+    monkeypatch.setattr(cluster_watch, "WATCH_INTERVAL_S", 0.1)
+    async with running_cluster(tmp_path, "ab") as (a, b):
+        a.node.stop.set()
+
+        async def is_counted():
+            metrics = (await b.node.admin.get("/metrics")).text
+            return 'heliograph_cluster_problem{kind="no_majority"} 1.0' in metrics
+
+        await until(is_counted)
+        assert any("reachable leader" in one["found"] and not one["ok"] for one in await findings(b.node))
+
+
 async def test_a_node_that_cannot_be_reached_is_not_admitted(tmp_path, monkeypatch):
     monkeypatch.setattr(join_state, "ADMISSION_RETRY_DELAYS_S", (0.01, 0.01))
     async with running_cluster(tmp_path, "a") as (a,):
