@@ -393,6 +393,8 @@ class Peer:
                 context.on_refusal(refused.refusal)  # only if the refusing node is really this peer
         if not through:  # operators need to know why there is no direct connection
             self._last_error = f"{code}: {detail}"
+            if not self.route.trouble:
+                self.route.doubted.set()
         context.rejections.note("link_failed", code, detail, self.node.hex())
         return None
 

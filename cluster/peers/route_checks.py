@@ -24,7 +24,8 @@ from cluster.peers.errors import PeerRefused, PeerSilent
 from cluster.peers.handshake import HANDSHAKE_TIMEOUT_S, LinkBroken, LinkRefused, Wire, open_wire
 from cluster.peers.rejections import log
 
-CHECK_INTERVAL_S: Final = 2.5  # between two checks of a node, whatever the number of its peers
+CHECK_INTERVAL_S: Final = 5.0  # for each route in a cluster of up to three nodes
+FURTHER_NODE_S: Final = 10.0  # added for each further node, because handshakes are dear for idle nodes
 RECHECK_INTERVAL_S: Final = 2.0  # for a route without connections
 EXCHANGE_TIMEOUT_S: Final = 1.0  # for the handshake and the packets, on a short route
 PATIENCE: Final = 4  # full packets get this many times the time that small ones have needed
@@ -64,7 +65,8 @@ class RouteChecks:
         with self._errors.contained():
             await self._locate(peer)
         while True:
-            usual_s = CHECK_INTERVAL_S * len(self._peers) * self._context.chance.uniform(0.75, 1.25)
+            usual_s = CHECK_INTERVAL_S + FURTHER_NODE_S * max(0, len(self._peers) - 2)
+            usual_s *= self._context.chance.uniform(0.75, 1.25)
             with trio.move_on_after(RECHECK_INTERVAL_S if route.trouble else usual_s):
                 await route.doubted.wait()
             route.doubted = trio.Event()

@@ -6,8 +6,8 @@ from contextlib import asynccontextmanager
 import pytest
 import trio
 
-from cluster.peers import messages, sockets
-from cluster.peers.errors import PeerSilent
+from cluster.peers import messages, route_checks, sockets
+from cluster.peers.errors import PeerSilent, PeerUnreachable
 from cluster.peers.messages import FetchBlob, Index, ReadIndex
 from tests.cluster.peers.faulty_links import Network
 from tests.cluster.peers.linked_nodes import A, B, C, make_node
@@ -126,6 +126,17 @@ async def test_a_firewall_for_new_connections_is_noticed(tmp_path, autojump_cloc
         assert a.connected(B) and not route(a, C).trouble
         network.down.clear()
         await until(lambda: not route(a).trouble)
+
+
+async def test_a_failed_transfer_starts_a_check_before_it_is_due(tmp_path, autojump_clock, monkeypatch):
+    monkeypatch.setattr(route_checks, "CHECK_INTERVAL_S", 1e6)
+    async with checking(tmp_path, ADDRESSES) as (network, a):
+        await until(lambda: a.connected(B))
+        network.down.add(ADDRESSES[B])
+        with pytest.raises(PeerUnreachable):
+            async with a.stream(B, FetchBlob(b""), idle_s=5):
+                pass
+        await until(lambda: route(a).trouble == "connection refused")
 
 
 @pytest.mark.parametrize("mtu", [576, 1420, 1499])
