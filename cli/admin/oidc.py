@@ -108,9 +108,10 @@ def _check_here(settings: Settings) -> Any:
     import trio
 
     from node.features.oidc.admin_actions import check_settings
+    from node.operations.maintenance.deployment import IMAGE_MARKER
+    from node.runtime.listeners import expected_url
 
-    http = settings.http
-    site_url = http.public_url or f"{'https' if http.tls_cert else 'http'}://{http.host}:{http.port}"
+    site_url = expected_url(settings, is_container=IMAGE_MARKER.exists())
     return msgspec.to_builtins(trio.run(check_settings, settings, site_url.rstrip("/")))
 
 

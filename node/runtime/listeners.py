@@ -68,6 +68,13 @@ def reachable_host(host: str, settings: Settings, *, is_container: bool) -> str:
     return "localhost"
 
 
+def expected_url(settings: Settings, *, is_container: bool) -> str:
+    """Return the URL that a node with these settings has in its links."""
+    http = settings.http
+    address = addresses.join(reachable_host(http.host, settings, is_container=is_container), http.port)
+    return http.public_url or f"{'https' if http.tls_cert else 'http'}://{address}"
+
+
 def files_needed(settings: Settings) -> int:
     """Return the open files of a node whose listeners are all at their limits."""
     http, kafka = settings.http, settings.kafka

@@ -36,10 +36,8 @@ from cli.operator.setup.recipients import require_named_secrets
 from cli.operator.setup.settings_file import SettingsFile
 from cli.operator.setup.systemd import NAME, User
 from cli.operator.setup.trials import keep_earlier_passphrase, try_secrets
-from cluster.peers import addresses
 from node.operations.maintenance.diagnosis import ORDERING, Finding
-from node.runtime.listeners import files_needed, reachable_host
-from node.runtime.settings import Settings
+from node.runtime.listeners import expected_url, files_needed
 from node.runtime.settings_sources import named_files
 from node.runtime.text_input import NotText, decode
 from storage.missing_disks import listed_but_unmounted, probably_unmounted
@@ -218,8 +216,9 @@ def setup(
         command = [*systemd.program(), "node", "run", "--data", str(folder), "--config", str(file.path)]
         user = None if obstacle else systemd.find_user(root)
         pending = _pending(interview, folder, command, root, user, has_service=not obstacle)
-        if admission:
-            pending[admission] = f"join the cluster of {admission.inviter}"
+        if admission:  # It precedes the unit, which would start a site of its own without it.
+            folders = {item: change for item, change in pending.items() if isinstance(item, Folder)}
+            pending = folders | {admission: f"join the cluster of {admission.inviter}"} | pending
         changes = list(pending.values())
         if not obstacle and not user:
             changes.insert(0, f"create the user {NAME}")
@@ -462,7 +461,7 @@ def _start(result: Result, name: str | None, wait_s: float, as_json: bool, *, fo
         if any(finding.advice == ORDERING for finding in findings):
             hopeful_until = time.monotonic() + FAILURE_GRACE_S
     result.findings = [finding for finding in findings if finding.check != "admin"]
-    result.url = _site_url(settings)
+    result.url = expected_url(settings, is_container=False)
     result.setup_url = site.get("setup_url", "")
     problems = [finding for finding in result.findings if not finding.ok]
     for problem in problems:
@@ -473,12 +472,6 @@ def _start(result: Result, name: str | None, wait_s: float, as_json: bool, *, fo
         click.echo(printable(f"The site {state} at {result.url}"))
         if result.setup_url:
             click.echo(printable(f"Create the first admin at {result.setup_url}"))
-
-
-def _site_url(settings: Settings) -> str:
-    http = settings.http
-    address = addresses.join(reachable_host(http.host, settings, is_container=False), http.port)
-    return http.public_url or f"{'https' if http.tls_cert else 'http'}://{address}"
 
 
 def _wait_for_site(target: Target, wait_s: float) -> dict[str, Any]:

@@ -44,25 +44,19 @@ def ask_address(interview: Interview, given: str | None) -> None:
         return
     port = int(parts[2] or file["cluster.port"])
     file["cluster.advertise"] = addresses.join(host, port)
-    old_host = current.rpartition(":")[0].strip("[]")
-    listening = _listening_host(file["cluster.host"], old_host, host)
-    for key, value in {"cluster.host": listening, "cluster.port": port}.items():
-        if key not in file.named:
-            file[key] = value
-
-
-def _listening_host(listening: str, old_host: str, new_host: str) -> str:
-    """Return `cluster.host` for a node that others now reach at `new_host`.
-
-    That may be a router's address, or a name that this machine resolves to 127.0.1.1. So the node listens on
-    all addresses, unless only this machine is meant or the operator has chosen one.
-    """
-    new_address = addresses.join(new_host, 0)
-    if addresses.is_local(new_address):
-        return new_host
-    if not listening or addresses.is_local(addresses.join(listening, 0)):
-        return ""
-    return new_host if listening == old_host and not addresses.is_name(new_address) else listening
+    if "cluster.port" not in file.named:
+        file["cluster.port"] = port
+    if "cluster.host" in file.named:
+        return
+    listening = file["cluster.host"]
+    if addresses.is_local(file["cluster.advertise"]):
+        file["cluster.host"] = host
+    elif not listening or addresses.is_local(addresses.join(listening, port)):
+        # The address may be a router's, or a name that this machine resolves to 127.0.1.1. So the node
+        # listens on all addresses.
+        file["cluster.host"] = ""
+    elif listening != host:
+        note(f"The node still listens for other nodes only on {listening}; --set cluster.host= changes that.")
 
 
 def needs_founding(data: Path) -> bool:
@@ -109,7 +103,6 @@ def admission_for(data: Path, token_file: BinaryIO | None, file: SettingsFile) -
         inviter = invitations.read(token).addresses[0]
         state = join_state.decode_state(cluster_file(data))
         if state is None or state.token:
-            # A later failure would leave a service without an invitation, which starts a site of its own.
             trio.run(join_state.check_inviter, token, file.checked())
             return Admission(data, file, inviter, token)
         # For a member, this only compares the clusters.

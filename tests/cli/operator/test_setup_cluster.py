@@ -60,20 +60,15 @@ def test_a_node_with_a_site_of_its_own_does_not_join(tmp_path, no_systemd):
 
 
 @pytest.mark.parametrize(
-    ("listening", "address", "expected"),
-    [
-        ("10.0.0.1", "10.0.0.1", "10.0.0.1"),
-        ("10.0.0.1", "a.test", "10.0.0.1"),
-        ("10.0.0.1", "[fd00::1]", "fd00::1"),  # The machine has moved.
-        ("192.168.0.1", "10.1.0.1", "192.168.0.1"),  # Its router has moved.
-        ("", "10.1.0.1", ""),
-    ],
+    ("listening", "address", "is_noted"),
+    [("10.0.0.1", "10.0.0.1", False), ("10.0.0.1", "10.1.0.1", True), ("", "10.1.0.1", False)],
 )
-def test_another_run_opens_the_port_on_no_more_addresses(tmp_path, no_systemd, listening, address, expected):
+def test_another_run_opens_the_port_on_no_more_addresses(tmp_path, no_systemd, listening, address, is_noted):
     typed(no_systemd, "setup", "--yes", "--cluster", "10.0.0.1", f"--set=cluster.host={listening}")
-    typed(no_systemd, "setup", "--yes", "--cluster", address)
+    result = typed(no_systemd, "setup", "--yes", "--cluster", address)
+    assert ("still listens" in result.stderr) == is_noted
     cluster = tomllib.loads((tmp_path / CONFIG).read_text())["cluster"]
-    assert (cluster["advertise"], cluster["host"]) == (f"{address}:8002", expected)
+    assert (cluster["advertise"], cluster["host"]) == (f"{address}:8002", listening)
 
 
 async def set_up(variables, *words, **options):

@@ -76,7 +76,8 @@ async def test_a_lost_majority_is_in_the_metrics_and_findings(tmp_path, monkeypa
             return 'heliograph_cluster_problem{kind="no_majority"} 1.0' in metrics
 
         await until(is_counted)
-        assert any("reachable leader" in one["found"] and not one["ok"] for one in await findings(b.node))
+        problems = [finding["found"] for finding in await findings(b.node) if not finding["ok"]]
+        assert any("reachable leader" in problem for problem in problems)
 
 
 async def test_a_node_that_cannot_be_reached_is_not_admitted(tmp_path, monkeypatch):
