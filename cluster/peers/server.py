@@ -76,6 +76,7 @@ class PeerServer:
         self._on_refusal = on_refusal  # a peer refused this node
         self._links: dict[bytes, Link] = {}  # the latest link of each node
         self._bulk: dict[Wire, trio.CancelScope] = {}
+        self._idle: dict[Wire, None] = {}  # the bulk connections that await a request, the latest last
         self._connect = connect
         self._defer = defer
         self._tunnels: set[Wire] = set()  # the bulk connections that have become tunnels
@@ -258,7 +259,7 @@ class PeerServer:
     # --- the bulk lane --------------------------------------------------------------------------------
     async def _serve_bulk(self, wire: Wire) -> None:
         node = wire.peer.node
-        if sum(other.peer.node == node for other in self._bulk.keys() - self._tunnels) >= BULK_OF_NODE_MAX:
+        if not self._make_room(node):
             refusal = Refusal(
                 hello.BUSY, f"{BULK_OF_NODE_MAX} bulk connections of this node are open already"
             )
@@ -268,15 +269,33 @@ class PeerServer:
         try:
             with trio.CancelScope() as scope:
                 self._bulk[wire] = scope
-                while (frame := await _next(wire, bulk.REQUEST_TIMEOUT_S)) is not None:
+                while (frame := await self._next_request(wire)) is not None:
                     await self._serve_stream(wire, frame)
                     if wire in self._tunnels:
                         break
         except LinkBroken as broken:
             self._rejections.counts[broken.code] += 1
         finally:
-            del self._bulk[wire]
+            self._bulk.pop(wire, None)
             self._tunnels.discard(wire)
+
+    def _make_room(self, node: bytes) -> bool:
+        """Return whether the node may open another bulk connection. At the limit, its longest idle one ends,
+        because connections that it closed during an outage still seem open here."""
+        if sum(wire.peer.node == node for wire in self._bulk.keys() - self._tunnels) < BULK_OF_NODE_MAX:
+            return True
+        for wire in self._idle:
+            if wire.peer.node == node and wire in self._bulk:
+                self._bulk.pop(wire).cancel()
+                return True
+        return False
+
+    async def _next_request(self, wire: Wire) -> Frame | None:
+        self._idle[wire] = None
+        try:
+            return await _next(wire, bulk.REQUEST_TIMEOUT_S)
+        finally:
+            del self._idle[wire]
 
     async def _serve_stream(self, wire: Wire, frame: Frame) -> None:
         node = wire.peer.node

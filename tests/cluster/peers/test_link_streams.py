@@ -106,14 +106,30 @@ async def test_a_receiver_that_accepts_nothing_ends_the_stream(tmp_path, autojum
 
 async def test_bulk_connections_of_a_node_are_limited(tmp_path, autojump_clock, monkeypatch):
     monkeypatch.setattr("cluster.peers.server.BULK_OF_NODE_MAX", 1)
+
+    async def endless(sender, request):
+        yield b"all"
+        await trio.sleep_forever()
+
     async with wired(tmp_path) as (_, a, b):
-        b.links.serve_stream(FetchBlob, one_chunk)
+        b.links.serve_stream(FetchBlob, endless)
         async with a.links.stream(B, FetchBlob(b""), idle_s=3) as first:
             assert await anext(first) == b"all"
             with pytest.raises(PeerRefused, match=hello.BUSY):
                 async with a.links.stream(B, FetchBlob(b""), idle_s=3) as second:
                     await anext(second)
         assert b.links.rejections.counts[hello.BUSY] == 1
+
+
+async def test_connections_that_an_outage_left_open_make_room(tmp_path, autojump_clock, monkeypatch):
+    monkeypatch.setattr("cluster.peers.server.BULK_OF_NODE_MAX", 1)
+    async with wired(tmp_path) as (network, a, b):
+        b.links.serve_stream(FetchBlob, one_chunk)
+        for _ in range(3):
+            async with a.links.stream(B, FetchBlob(b""), idle_s=3) as chunks:
+                assert [chunk async for chunk in chunks] == [b"all"]
+            network.cables[-1].stall()  # So b does not notice when a closes it.
+            await trio.sleep(bulk.IDLE_TIMEOUT_S + 1)
 
 
 async def test_streams_of_a_revoked_node_end(tmp_path, autojump_clock):
