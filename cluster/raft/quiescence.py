@@ -113,7 +113,10 @@ class QuietGroups:
             if (term := peer.followed.pop(group, None)) is not None:
                 peer.followed_digest = (peer.followed_digest - _mix(group, term)) & _MASK
 
-    def heartbeat(self, to: bytes) -> NodeHeartbeat:
+    def heartbeat(self, to: bytes, *, confirms: bool = True) -> NodeHeartbeat:
+        """Without `confirms`, the heartbeat names no group, so the receiver wakes those that it follows."""
+        if not confirms:
+            return NodeHeartbeat(self._boot, 0, 0)
         peer = self._peer(to)
         return NodeHeartbeat(self._boot, len(peer.led), peer.led_digest)
 

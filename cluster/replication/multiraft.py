@@ -550,10 +550,16 @@ class MultiRaft:
             self._announce_commits(batch)
         if self._is_heartbeat_due:
             self._is_heartbeat_due = False
-            batch.heartbeats = {node: self._quiet.heartbeat(node) for node in self._last_contact}
+            batch.heartbeats = self._heartbeats()
         if batch == _NOTHING:
             return None
         return batch
+
+    def _heartbeats(self) -> dict[bytes, NodeHeartbeat]:
+        """A node that receives nothing, as behind a closed port, can commit nothing. So it confirms no quiet
+        group, and the followers elect other leaders."""
+        confirms = self._punctual_ticks - max(self._last_contact.values(), default=0) < SILENT_TICKS
+        return {node: self._quiet.heartbeat(node, confirms=confirms) for node in self._last_contact}
 
     def _collect_results(self, batch: Batch) -> None:
         touched, self._touched = self._touched, {}

@@ -54,9 +54,9 @@ def test_the_site_stays_available_while_each_node_fails_in_turn(site, fault, tel
     }
     load = Load(balancer, operations)
     with load.running():
+        load.wait_for_successes(SUCCESSES)
         for host in nodes:
             others = [node for node in nodes if node is not host]
-            load.wait_for_successes(SUCCESSES)
             before, began = balancer.servers(), time.monotonic()
             FAULTS[fault](host, others)
             balancer.wait_until_using(*others)
@@ -70,6 +70,7 @@ def test_the_site_stays_available_while_each_node_fails_in_turn(site, fault, tel
                 host.start()
             balancer.wait_until_using(*nodes)
             wait_until_healthy(*nodes)
+            load.wait_for_successes(SUCCESSES)
             tell(f"{host.name}: {figures(load.since(began), began)}")
             later = [attempt for attempt in load.attempts if attempt.began > avoided_at]
             assert [attempt for attempt in later if attempt.failure] == []

@@ -30,6 +30,7 @@ class Three:
         self.start = Start(configuration=Configuration((A, B, C), learners))
         self.members = (A, B, C, *learners)
         self.entries = {}  # committed ones, which a quiet leader has only in its journal
+        self.closed = set()  # nodes that send, but receive nothing
         self.nodes = {me: self.begin(me) for me in self.members}
 
     def begin(self, me):
@@ -57,10 +58,10 @@ class Three:
                     GROUP, need, [self.entries[index] for index in range(need.first, need.last + 1)]
                 )
             for to, message in batch.messages:
-                if to in self.nodes:
+                if to in self.nodes.keys() - self.closed:
                     self.nodes[to].step(me, [message])
             for to, heartbeat in batch.heartbeats.items():
-                if to in self.nodes:
+                if to in self.nodes.keys() - self.closed:
                     self.nodes[to].heartbeat(me, heartbeat)
         return moved
 
@@ -120,6 +121,23 @@ def test_an_idle_group_elects_a_new_leader_when_its_leader_leaves_the_cluster():
         groups.peers(other for other in three.nodes if other != me)
     three.tick(SILENT_TICKS + NODE_HEARTBEAT_TICKS + 4 * ELECTION_TICKS)
     assert three.leader() is not None
+
+
+@pytest.mark.parametrize("is_leader", [True, False])
+def test_an_idle_group_replaces_only_a_leader_that_receives_nothing(is_leader):
+    """The heartbeats of a node with a closed port must not keep its followers from an election."""
+    three = Three()
+    for groups in three.nodes.values():
+        groups.use_relays()
+    three.tick(QUIET_BY)
+    first = three.leader()
+    three.closed = {first if is_leader else min({A, B, C} - {first})}
+    three.tick(2 * SILENT_TICKS)
+    (leader,) = {three.nodes[me].raft(GROUP).leader for me in {A, B, C} - three.closed}
+    assert leader is not None and (leader != first) == is_leader
+    three.closed = set()
+    three.tick(QUIET_BY)
+    assert {groups.raft(GROUP).leader for groups in three.nodes.values()} == {leader}
 
 
 SEEDS = {
