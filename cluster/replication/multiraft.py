@@ -216,6 +216,7 @@ class MultiRaft:
         self._peers: frozenset[bytes] = frozenset()  # the other members of the cluster
         # Peers that lead groups of this node or follow those led here: `_punctual_ticks` of the last frame.
         self._last_contact: dict[bytes, int] = {}
+        self._last_received = 0  # `_punctual_ticks` of the last frame of any node
         self._compared: set[bytes] = set()  # senders of heartbeats since the last `ready`
         self._uses_relays = False
         self._are_partners_current = False  # no core has had an input since they were determined
@@ -446,6 +447,7 @@ class MultiRaft:
             self._touch(number).node_heartbeat(sender, 0)
 
     def _note_contact(self, sender: bytes) -> None:
+        self._last_received = self._punctual_ticks
         if sender in self._last_contact:
             self._last_contact[sender] = self._punctual_ticks
 
@@ -558,7 +560,7 @@ class MultiRaft:
     def _heartbeats(self) -> dict[bytes, NodeHeartbeat]:
         """A node that receives nothing, as behind a closed port, can commit nothing. So it confirms no quiet
         group, and the followers elect other leaders."""
-        confirms = self._punctual_ticks - max(self._last_contact.values(), default=0) < SILENT_TICKS
+        confirms = self._punctual_ticks - self._last_received < SILENT_TICKS
         return {node: self._quiet.heartbeat(node, confirms=confirms) for node in self._last_contact}
 
     def _collect_results(self, batch: Batch) -> None:
