@@ -192,6 +192,7 @@ def pair():
     a, b = Node(A, A, B), Node(B, A, B)
     for _ in range(3 * ELECTION_TICKS):
         a.turn(is_tick=True)
+        b.turn(is_tick=a.groups.raft(GROUP).is_leader)  # Earlier ticks could let it win the election.
         exchange_frames({A: a, B: b})
     assert a.groups.raft(GROUP).is_leader and b.groups.raft(GROUP).quiet
     return a, b
