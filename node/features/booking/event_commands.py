@@ -81,7 +81,8 @@ from node.social.visibility import hidden_between
 from storage.ids import partition_of
 from storage.rows import PRESENT, Table
 
-EVENTS_MAX: Final = 200  # of an organiser, with those that are over
+EVENTS_MAX: Final = 200  # coming ones of an organiser; below level 13, with those that are over
+KEPT_EVENTS_MAX: Final = 10_000  # of an organiser, with those that are over; a new one reads their keys
 CANCELLED_MAX: Final = 50  # of an organiser; the oldest are forgotten
 DURATION_MS_MIN: Final = 1000  # calendar files have whole seconds
 TITLE_MAX: Final = 120  # characters
@@ -109,7 +110,7 @@ class Seats(msgspec.Struct, array_like=True, frozen=True):
 
 
 class CreateEvent(msgspec.Struct, array_like=True, frozen=True, tag=963):
-    """Returns the event's id. Refused `invalid_field`, `conflict` for an organiser with EVENTS_MAX events."""
+    """Returns the event's id. Refused `invalid_field`, `conflict` for an organiser with too many events."""
 
     organiser: int
     terms: Terms
@@ -183,8 +184,7 @@ def create_event(apply: Apply, command: CreateEvent) -> int:
     if not COUNTS.has(apply, CountsKey(organiser)):
         raise Refused("unauthenticated", "the account was deleted")
     _check(terms, apply.level)
-    if sum(1 for _ in islice(OWN_EVENTS.scan(apply, organiser), EVENTS_MAX)) == EVENTS_MAX:
-        raise Refused("conflict", f"you have {EVENTS_MAX} events; delete old ones first")
+    _require_room(apply, organiser)
     event_id = apply.mint()
     event = Event(organiser, terms, apply.now, command.nonce, command.secret_hash)
     if apply.level >= Level.VERSION_1_1:
@@ -202,6 +202,24 @@ def create_event(apply: Apply, command: CreateEvent) -> int:
     if command.in_feeds:
         _schedule(apply, event_id, event.over_ms)
     return event_id
+
+
+def _require_room(apply: Apply, organiser: int) -> None:
+    own = {key.event for key, _ in OWN_EVENTS.scan(apply, organiser)}
+    if len(own) < EVENTS_MAX:
+        return
+    kept_max = KEPT_EVENTS_MAX if apply.level >= Level.VERSION_1_3 else EVENTS_MAX
+    if len(own) >= kept_max:
+        raise Refused("conflict", f"you have {kept_max} events; delete old ones first")
+    home, now = apply.partition, apply.now
+    coming = {
+        key.event for key, _ in UPCOMING_EVENTS.scan(apply, home, beyond=UpcomingEventKey(home, now, 0))
+    }
+    coming |= {key.event for key, _ in LONG_EVENTS.scan(apply, home, beyond=LongEventKey(home, now, 0, 0))}
+    if len(own & coming) >= EVENTS_MAX:
+        raise Refused(
+            "conflict", f"you have {EVENTS_MAX} coming events; wait until one is over, or cancel one"
+        )
 
 
 def change_event(apply: Apply, command: ChangeEvent) -> None:

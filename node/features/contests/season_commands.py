@@ -37,6 +37,7 @@ from node.features.contests.rows import (
 )
 from node.features.member_groups.sharing_commands import note_audience
 from node.social.audiences import ME, group_of
+from node.social.feature_levels import Level
 from node.social.keys import CountsKey
 from node.social.media import check_text
 from node.social.published_texts import Published
@@ -46,7 +47,8 @@ from node.social.visibility import require_active_user
 from storage.ids import partition_of
 from storage.rows import PRESENT
 
-SEASONS_MAX: Final = 500  # that a user organises in their partition, with those of single contests
+SEASONS_MAX: Final = 500  # in place of ORGANISED_MAX below level 13
+ORGANISED_MAX: Final = 3000  # seasons that a user organises in their partition, with those of single contests
 INSIDERS_MAX: Final = 50  # of a contest
 
 
@@ -103,8 +105,9 @@ def create_season(apply: Apply, command: CreateSeason) -> int:
     seasons = SEASONS.get_many(
         apply, [SeasonKey(key) for key in local if partition_of(key) == apply.partition]
     )
-    if sum(organiser in season.organisers for season in seasons.values()) >= SEASONS_MAX:
-        raise Refused("conflict", f"you organise {SEASONS_MAX} seasons and single contests; delete old ones")
+    limit = ORGANISED_MAX if apply.level >= Level.VERSION_1_3 else SEASONS_MAX
+    if sum(organiser in season.organisers for season in seasons.values()) >= limit:
+        raise Refused("conflict", f"you organise {limit} seasons and single contests; delete old ones")
     season_id = apply.mint()
     note_audience(apply, "season", season_id, organiser, ME, command.audience)
     season = Season(command.terms, command.audience, (organiser,), _renamed((), command.classes))

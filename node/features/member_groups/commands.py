@@ -47,6 +47,7 @@ from node.features.member_groups.rows import (
 )
 from node.features.member_groups.sharing_commands import RollChanged, require_not_archived, update_rolls
 from node.social import newcomers
+from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION, CountsKey
 from node.social.media import check_text
 from node.social.published_texts import PublishedProse
@@ -60,7 +61,8 @@ ADMIN: Final = 0  # in place of an actor: an admin or the operator
 GROUPS_MAX: Final = 10_000  # of a site; every node stores them
 MEMBERS_MAX: Final = 5000  # of a group; the same for its requests
 LEADERS_MAX: Final = 50  # each is notified of requests
-JOINED_MAX: Final = 200  # groups of a user, with requests; their row stays below 2 KB
+JOINED_MAX: Final = 200  # in place of OWN_GROUPS_MAX below level 13
+OWN_GROUPS_MAX: Final = 2000  # of a user, with requests and archived groups; their row has up to 18 KB
 ADDED_MAX: Final = 100  # members of one command; seven changes each, and two for each roll
 DELETED_AT_ONCE: Final = 500  # members of a deleted group; two changes each
 DESCRIPTION_MAX: Final = 2000  # characters
@@ -312,10 +314,14 @@ def _add(apply: Apply, group_id: int, group: MemberGroup, users: Sequence[int]) 
     MEMBER_GROUPS.put(apply, MemberGroupKey(group_id), replace(group, members=group.members + len(users)))
 
 
+def own_groups_max(level: int) -> int:
+    return OWN_GROUPS_MAX if level >= Level.VERSION_1_3 else JOINED_MAX
+
+
 def _note_group(apply: Apply, group_id: int, user: int) -> None:
     joined = joined_or_requested(apply, user)
-    if len(joined) >= JOINED_MAX:
-        raise Refused("conflict", f"user {user} is in {JOINED_MAX} groups, and must leave one first")
+    if len(joined) >= (limit := own_groups_max(apply.level)):
+        raise Refused("conflict", f"user {user} is in {limit} groups, and must leave one first")
     if not joined:
         apply.send(partition_of(user), encode(EnteredGroups(user)))
     USER_GROUPS.put(apply, UserGroupsKey(SITE, user), (*joined, group_id))

@@ -242,13 +242,13 @@ def open_conversation(apply: Apply, command: OpenConversation) -> int:
 
 
 def require_room(apply: Apply, user: int) -> None:
-    if is_full(apply, user):
+    if apply.level < Level.VERSION_1_3 and is_full(apply, user):
         raise Refused("conflict", f"you are in {TOO_MANY}: leave some groups first")
 
 
 def is_full(apply: Apply, user: int) -> bool:
     """Return whether the user is in as many conversations as somebody can be. Which of them are in the list
-    is known only in their partitions, so callers check that with `conversation_lists.check_room`."""
+    is known only in their partitions, so callers check that with `reads.check_room`."""
     limit = MEMBERSHIPS_MAX if apply.level >= Level.STRICT else CONVERSATIONS_MAX
     return sum(not membership.left for _, membership in MEMBERSHIPS.scan(apply, user)) >= limit
 

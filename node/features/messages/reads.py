@@ -17,13 +17,12 @@ from node.social.conversation_rows import (
     ACCEPTED,
     ADDED_MAX,
     CONVERSATIONS,
-    CONVERSATIONS_MAX,
     DECLINED,
     FORMER_MEMBERS,
     GROUP_NAMES_CHOSEN,
     HIDDEN_MESSAGES,
+    LISTED_MAX,
     MEMBERSHIPS,
-    MEMBERSHIPS_MAX,
     MESSAGES_SENT,
     REQUESTED,
     TOO_MANY,
@@ -156,18 +155,18 @@ def check_room(rows: Reader, user: int, by: int, *, is_group: bool) -> None:
         raise Refused(
             "conflict", f"{TOO_MANY}: you have added user {user} to {ADDED_MAX} groups; use one of them"
         )
-    if len(added_by) < CONVERSATIONS_MAX:
+    if len(added_by) < LISTED_MAX:
         return
-    if len(added_by) < MEMBERSHIPS_MAX:
-        blocked = {key.other for key, _ in BLOCKS.scan(rows, user)}
-        counted = sum(
-            listed.me.request_state != DECLINED
-            and added_by[listed.id] not in blocked
-            and not {member.user for member in listed.conversation.members} - {user} <= blocked
-            for listed in conversations_of(rows, user)
-        )
-        if counted < CONVERSATIONS_MAX:
-            return
+    blocked = {key.other for key, _ in BLOCKS.scan(rows, user)}
+    counted = sum(
+        listed.me.request_state != DECLINED
+        and added_by[listed.id] not in blocked
+        and not {member.user for member in listed.conversation.members} - {user} <= blocked
+        and is_visible(rows, user, listed.conversation)
+        for listed in conversations_of(rows, user)
+    )
+    if counted < LISTED_MAX:
+        return
     if user == by:
         raise Refused("conflict", f"you are in {TOO_MANY}: delete some, or leave some groups")
     raise Refused("conflict", f"user {user} is in {TOO_MANY} to get another one")

@@ -163,7 +163,7 @@ async def test_a_guest_link_ends_with_the_key_that_made_it(node):
 
 @pytest.mark.slow
 async def test_a_full_list_is_noticed_before_a_message_is_acknowledged(node, monkeypatch):
-    monkeypatch.setattr("node.features.messages.reads.CONVERSATIONS_MAX", 1)
+    monkeypatch.setattr("node.features.messages.reads.LISTED_MAX", 1)
     ada, bob, cem = [await node.sign_up(name) for name in ("ada", "bob", "cem")]
     path, body = f"/v1/users/{ada.id}/messages", {"text": "Hello"}
     for other in (bob, cem):
