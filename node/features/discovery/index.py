@@ -38,11 +38,11 @@ from cluster.partition.keys import HEADS, HEADS_PARTITION, Head, HeadKey
 from cluster.replication.holdings import HeldSnapshot, Holdings, NotHeld
 from cluster.routing.footprint import note_read_of_all
 from node.features.booking.rows import EventKey
-from node.features.discovery.index_file import RECORDS_MAX, IndexFile, IndexStatistics, Unusable
+from node.features.discovery.index_file import RECORDS_MAX, WRITTEN_MAX, IndexFile, IndexStatistics, Unusable
 from node.features.discovery.index_part import Feature
 from node.features.discovery.read_connection import ReadConnection
 from node.runtime.logs import get_logger
-from node.social.album_uses import AlbumKey
+from node.social.album_uses import AlbumKey, AlbumUseKey
 from node.social.changes import Liked, Unliked, decode
 from storage.shard import Shard, Snapshot
 from storage.space import disable_copy_on_write
@@ -142,7 +142,8 @@ class DiscoveryIndex:
         self._changed: dict[int, float] = {}  # partitions, and since when they have new changes
         self._following_since: float | None = None  # that time, for the partition in progress
         self._installed: set[int] = set()  # partitions whose rows a snapshot has replaced
-        self._outdated: set[int] = set()  # partitions in which an album or an event has changed
+        self._outdated: set[int] = set()  # partitions in which any album or event may have changed
+        self._written: set[bytes] = set()  # keys of rows that no stream names
         self._absent: frozenset[int] = frozenset()
         self._lost: set[int] = set()  # partitions that have left since the last step, even if they are back
         self._is_distributed = False
@@ -178,11 +179,14 @@ class DiscoveryIndex:
             self._woken.set()
 
     def rows_changed(self, keys: Iterable[bytes]) -> None:
-        """Receive the written keys of ALBUM_ROWS and BOOKING_ROWS."""
+        """Receive the written keys of ALBUM_ROWS, BOOKING_ROWS and ALBUM_USES."""
         for key in keys:
-            if key[2:3] + key[11:] in _COMPARED:
+            if key[2:3] + key[11:] in _COMPARED or key[2] == AlbumUseKey.KIND:
                 home = int.from_bytes(key[:2], "big")
-                self._outdated.add(home)
+                if len(self._written) < WRITTEN_MAX:
+                    self._written.add(key)
+                else:
+                    self._outdated.add(home)
                 self._changed.setdefault(home, time.monotonic())
                 self._hurry()
 
@@ -431,6 +435,10 @@ class DiscoveryIndex:
             home = self._outdated.pop()
             for index in self._files:
                 index.outdate(home)
+        while self._written:
+            key = self._written.pop()
+            for index in self._files:
+                index.outdate_row(key)
         for index in list(self._files):
             with self._source.read() as rows, self._replaced_if_unusable(index):
                 index.compare_outdated(rows, pauses())

@@ -42,6 +42,7 @@ RECORDS_MAX: Final = 200  # in one transaction: about 10 ms of work
 # Built in one transaction. Each one writes a segment of words and most pages of the vocabulary, so many
 # objects must share it.
 OBJECTS_MAX: Final = 4000
+WRITTEN_MAX: Final = 10_000  # keys that wait; for further ones, their whole partitions are compared
 CACHE_KIB: Final = 16 << 10  # for the connection that writes
 CHECKPOINT_PAGES: Final = 2000  # 8 MB of changes are copied into the file at once
 BUILD_CHECKPOINT_PAGES: Final = 16_000  # 64 MB while it is built, as each step changes the same pages again
@@ -119,6 +120,7 @@ class IndexFile:
         self._unbuilt: set[int] = set()
         self._leaving: set[int] = set()  # partitions whose objects are being removed
         self._compared: set[int] = set()  # partitions whose albums and events are up to date
+        self._written: set[bytes] = set()  # … apart from these keys
         self._is_shared = False
         for partition, following, stage in followed:
             if not following:
@@ -283,12 +285,22 @@ class IndexFile:
     def outdate(self, partition: int) -> None:
         self._compared.discard(partition)
 
+    def outdate_row(self, key: bytes) -> None:
+        if len(self._written) < WRITTEN_MAX:
+            self._written.add(key)
+        else:
+            self.outdate(_PREFIX.unpack_from(key)[0])
+
     def compare_outdated(self, rows: Reader, pause: Callable[[], None] = lambda: None) -> None:
-        """Compare the albums and events of new or outdated partitions; after the file was opened, of all."""
-        if partitions := sorted(self._next.keys() - self._compared):
+        """Update outdated rows. Compare the albums and events of new or outdated partitions; after the file
+        was opened, of all."""
+        partitions = sorted(self._next.keys() - self._compared)
+        written = [key for key in self._written if _PREFIX.unpack_from(key)[0] in self._next]
+        if partitions or written:
             with _Transaction(self.tables):
-                self._update(rows, Batch(compared=partitions, pause=pause))
+                self._update(rows, Batch(compared=partitions, written=written, pause=pause))
             self._compared.update(partitions)
+        self._written.clear()
 
     def _own(self, batch: Batch) -> Batch:
         """Leave out the objects of other partitions, which changes may name too."""

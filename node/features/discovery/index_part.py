@@ -30,6 +30,7 @@ class Batch(msgspec.Struct, frozen=True):
     records: Mapping[int, Post] | None = None  # of the posts that exist, if they were read already
     pause: Callable[[], None] = lambda: None  # for parts to call often: it lets requests have their turn
     compared: Sequence[int] = ()  # partitions whose albums or events may differ, which no stream names
+    written: Sequence[bytes] = ()  # keys of single albums, events, and uses of photos in albums
 
     def read_posts(self, rows: Reader) -> Mapping[int, Post]:
         """Return the records of the posts that exist."""

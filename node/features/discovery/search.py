@@ -4,15 +4,17 @@ What people whom the reader follows made comes first, then what is popular. Name
 of the search come before longer words. If little is found, words with one typing error are searched, too, and
 come last.
 
-A search looks at the newest CANDIDATES_MAX matches, and among the most popular objects. So its time is
-limited, however common a word is. For the beginning of a word, SQLite would first merge the matches of all
-words that begin so. Therefore common words among them are searched as whole words, which it reads only as far
-as needed.
+A search ranks the newest CANDIDATES_MAX matches, and those among the most popular objects. So its time is
+limited, however common a word is. Later pages get the other matches from `in_order`.
+
+For the beginning of a word, SQLite would first merge the matches of all words that begin so. Therefore common
+words among them are searched as whole words, which it reads only as far as needed.
 """
 
 import sqlite3
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
+from heapq import nlargest
 from itertools import groupby
 from operator import itemgetter
 from typing import Any, Final, Literal, NamedTuple
@@ -22,7 +24,8 @@ from blake3 import blake3
 from msgspec.structs import astuple, replace
 
 from node.features.discovery.read_connection import ReadConnection
-from node.features.discovery.scope import ALL, Scope, public
+from node.features.discovery.scope import ALL, Scope, partition_in, public
+from node.features.discovery.search_tables import ONLY_AUTHOR
 from node.features.discovery.text import (
     Term,
     correctable,
@@ -34,23 +37,27 @@ from node.features.discovery.text import (
     together,
     whole,
 )
+from storage.ids import EPOCH_MS, PARTITION_BITS, SEQUENCE_BITS
 
 CANDIDATES_MAX: Final = 1000  # a few milliseconds
 POPULAR_MAX: Final = 500  # whose words are compared one by one if there are more candidates
 ENOUGH: Final = 5  # posts or comments; with fewer, and without any name, typing errors are considered
 CORRECTIONS_MAX: Final = 6  # of a word, among those that public posts have
 COMPARED_FORMS_MAX: Final = 32  # of a word, with the words of each popular object
-PLACES_MAX: Final = 200
+PLACES_MAX: Final = 200  # that are ranked
 EXAMPLES_MAX: Final = 5  # posts of a place: the reader may not see the newest one
 _COUNTED_MAX: Final = 20  # words with the same beginning, to estimate how common it is
 _INDEXED_LETTERS: Final = 3  # beginnings up to this length have an index of their own
 MERGED_MAX: Final = 10_000  # matches of a beginning that SQLite merges: two milliseconds
 COMPLETIONS_MAX: Final = 10_000  # words of the vocabulary that are read to split a beginning
 FORMS_MAX: Final = 200  # into which a beginning is split
+UNRANKED: Final = 2  # `Rank.is_strange` of the matches from `in_order`; `popularity` then has their key
+TOP: Final = (1 << 63) - 1  # above every key and id
 
 ResultKind = Literal["people", "posts", "tags", "places", "comments", "albums", "events"]
 Kind = Literal[ResultKind, "uploads"]  # the results have uploads among the posts
 NAMED: Final = ("tags", "places")  # kinds that belong to no partition, and whose ids differ between indexes
+DATED: Final = ("posts", "comments", "albums", "events")
 Searches = list[tuple[Term, ...]]  # alternatives
 Candidate = tuple[int, int, int, str, str]  # id, popularity, owner, name, and the words of a name
 
@@ -76,6 +83,34 @@ class Match(msgspec.Struct, frozen=True, gc=False):
         return -self.rank.id
 
 
+class Reach(NamedTuple):
+    """What the index needs besides `follows` to leave out hidden matches. Part of the peer protocol."""
+
+    viewer: int
+    albums: list[int] | None = None  # that the viewer probably sees; None: the index has all albums
+
+
+class Order(NamedTuple):
+    """Lists matches by a key and then by id, the highest first. Part of the peer protocol."""
+
+    key: Literal["none", "date", "status"] = "none"  # status: the id that a post has in apps
+    before: tuple[int, int] = (TOP, TOP)  # a key and an id
+    author: int | None = None
+
+    @classmethod
+    def dated_before(cls, end_ms: int) -> "Order":
+        return cls("date", (end_ms, 0))
+
+
+class Listed(NamedTuple):
+    """A match in an `Order`. Part of the peer protocol."""
+
+    key: int
+    id: int
+    name: str = ""  # these two as in `Match`
+    posts: int = 0
+
+
 class _Table(NamedTuple):
     """How to search one kind of object. `o` is its row, and `w` that with its words."""
 
@@ -85,37 +120,49 @@ class _Table(NamedTuple):
     more: str = "''"  # the name of a match
     is_name: bool = False  # its words are a name, so whole words come first
     join: str = ""
-    # For kinds with many matches, `shown` as a value: whom the reader must follow, or 0. Their matches are
-    # read once for all readers.
+    # For kinds with many matches, `shown` as a value: whom the reader must follow, or 0; negative: who the
+    # reader must be. Their matches are read once for all readers.
     guard: str = ""
+    date: str = "o.dated"  # in Unix milliseconds
 
 
 _FOLLOWED: Final = "IN (SELECT value FROM json_each(:follows))"
+_OWN: Final = "IN (SELECT value FROM json_each(:own))"
 _OF_OWNER: Final = f"""
     NOT o.closed AND EXISTS (SELECT 1 FROM search_people AS p WHERE p.id = o.owner AND NOT p.closed)
-    OR o.owner {_FOLLOWED} OR o.closed {_FOLLOWED}
+    OR o.closed < {ONLY_AUTHOR} AND o.owner {_FOLLOWED} OR o.owner {_OWN} OR o.closed {_FOLLOWED}
 """
+_OPEN_ALBUM: Final = f"""(
+    {_OF_OWNER}
+    OR o.contributors != '[]' AND EXISTS (SELECT 1 FROM json_each(o.contributors) AS c WHERE c.value {_OWN})
+)"""
+_OPEN_ALBUMS: Final = f"SELECT o.id AS found FROM search_albums AS o WHERE {_OPEN_ALBUM}"
+_IN_ALBUMS: Final = f"""EXISTS (
+    SELECT 1 FROM search_album_uses WHERE home = {partition_in("o.id")} AND post = o.id AND +album IN ({{}})
+)"""
+_OPEN_POST: Final = (
+    f"({{0}}.public OR {{0}}.author {_OWN} OR {{0}}.closed < {ONLY_AUTHOR} AND {{0}}.author {_FOLLOWED})"
+)
+_GUARD: Final = f"iif({{0}}.public, 0, iif({{0}}.closed = {ONLY_AUTHOR}, -{{0}}.author, {{0}}.author))"
 _TABLES: Final[dict[Kind, _Table]] = {
     "people": _Table("o.followers", "o.id", f"(o.closed % 2 = 0 OR o.id {_FOLLOWED})", is_name=True),
-    "posts": _Table(
-        "o.likes", "o.author", f"(o.public OR o.author {_FOLLOWED})", guard="iif(o.public, 0, o.author)"
-    ),
+    "posts": _Table("o.likes", "o.author", _OPEN_POST.format("o"), guard=_GUARD.format("o")),
     "tags": _Table("o.posts", "0", "o.posts > 0", "o.name", is_name=True),
     "places": _Table("o.posts", "0", "o.posts > 0", "o.name", is_name=True),
     "comments": _Table(
-        "0", "o.author", f"(p.public OR p.author {_FOLLOWED})", guard="iif(p.public, 0, p.author)",
+        "0", "o.author", _OPEN_POST.format("p"), guard=_GUARD.format("p"),
         join="JOIN search_posts AS p ON p.id = o.post",
+        date=f"(o.id >> {PARTITION_BITS + SEQUENCE_BITS}) + {EPOCH_MS}",
     ),
-    "albums": _Table(
-        "o.photos", "o.owner",
-        f"({_OF_OWNER} OR EXISTS (SELECT 1 FROM json_each(o.contributors) AS c WHERE c.value {_FOLLOWED}))",
-    ),
-    "events": _Table("o.starts", "o.owner", f"({_OF_OWNER})"),
-    "uploads": _Table("o.likes", "o.author", "true", guard="0"),
+    "albums": _Table("o.photos", "o.owner", _OPEN_ALBUM),
+    "events": _Table("o.starts", "o.owner", f"({_OF_OWNER})", date="o.starts"),
+    "uploads": _Table("o.likes", "o.author", "true"),  # `IndexSearch` adds the albums of a `Reach`
 }  # fmt: skip
 _ON_WEB: Final = public("o", for_visitors=True)
 _FOR_VISITORS: Final[dict[Kind, _Table]] = {
     **_TABLES,
+    "people": _TABLES["people"]._replace(shown="NOT o.closed AND o.id NOT IN search_members_only"),
+    "comments": _TABLES["comments"]._replace(shown=public("p", for_visitors=True), guard=""),
     "posts": _TABLES["posts"]._replace(shown=_ON_WEB, guard=f"iif({_ON_WEB}, 0, o.author)"),
     **{
         kind: _TABLES[kind]._replace(shown=f"{ALL.posts(kind, 'o', for_visitors=True)} > 0") for kind in NAMED
@@ -124,14 +171,18 @@ _FOR_VISITORS: Final[dict[Kind, _Table]] = {
 
 
 def search(
-    tables: sqlite3.Connection, kinds: Sequence[Kind], text: str, follows: Collection[int]
+    tables: sqlite3.Connection,
+    kinds: Sequence[Kind],
+    text: str,
+    follows: Collection[int],
+    reach: Reach | None = None,
 ) -> dict[Kind, list[Match]]:
     """Return the matches of each kind, the best first. `follows`: whose posts the reader may see, even if
     others may not; with the reader and their groups, so it is empty only for visitors."""
     searches = searches_of(text)
     if not searches:
         return {kind: [] for kind in kinds}
-    run = IndexSearch(tables, follows)
+    run = IndexSearch(tables, follows, reach=reach)
     matches = {kind: run.find(kind, searches, 0) for kind in kinds}
     if (few := with_few(matches)) and (corrected := [*map(run.corrected, searches)]) != searches:
         for kind in few:
@@ -156,6 +207,15 @@ def with_few(matches: Mapping[Kind, Sequence[Match]]) -> list[Kind]:
 
 def enough(kind: Kind) -> int:
     return 1 if _TABLES[kind].is_name else ENOUGH
+
+
+def is_cut(kind: Kind, matches: Sequence[Match]) -> bool:
+    """Return whether the index may have more matches than these ranked ones."""
+    return len(matches) >= (min(PLACES_MAX, CANDIDATES_MAX) if kind == "places" else CANDIDATES_MAX)
+
+
+def _id_of_name(name: str) -> int:
+    return int.from_bytes(blake3(name.encode()).digest(length=7), "big")
 
 
 def add_new(matches: list[Match], further: Iterable[Match]) -> None:
@@ -183,7 +243,7 @@ def ranked(
     complete = [tuple(map(whole, alternative)) for alternative in searches]
     matches = {}
     for own_id, popularity, owner, name, own_words in candidates:
-        number = int.from_bytes(blake3(name.encode()).digest(length=7), "big") if name else own_id
+        number = _id_of_name(name) if name else own_id
         is_longer = not any(has_all(own_words, alternative) for alternative in complete)
         rank = Rank(is_corrected, int(owner not in follows), int(is_longer), -popularity, -number)
         matches[number] = Match(rank, name, popularity if name else 0)
@@ -213,14 +273,30 @@ def split_beginning(start: str, completions: Sequence[tuple[str, int]]) -> Itera
 class IndexSearch:
     """The steps of a search in one index."""
 
-    def __init__(self, tables: sqlite3.Connection, follows: Collection[int], scope: Scope = ALL) -> None:
+    def __init__(
+        self,
+        tables: sqlite3.Connection,
+        follows: Collection[int],
+        scope: Scope = ALL,
+        reach: Reach | None = None,
+    ) -> None:
+        """Older nodes send no `reach`. The reader may then be any of `follows`."""
         self._scope = scope
         self._tables = tables
         self._run = tables.execute
         self._follows = follows
         self._kinds = _TABLES if follows else _FOR_VISITORS
         self._splits: dict[str, list[str]] = {}  # by form
-        self._values = {"follows": msgspec.json.encode(sorted(follows)).decode()}
+        self._own = {reach.viewer} if reach else follows
+        lists = {"follows": follows, "own": self._own, "albums": (reach and reach.albums) or ()}
+        self._values = {name: msgspec.json.encode(sorted(ids)).decode() for name, ids in lists.items()}
+        if reach:
+            albums = _OPEN_ALBUMS if reach.albums is None else "SELECT value FROM json_each(:albums)"
+            uploads = _TABLES["uploads"]._replace(shown=_IN_ALBUMS.format(albums))
+            self._kinds = {**self._kinds, "uploads": uploads}
+
+    def open_albums(self) -> list[int]:
+        return self._all(f"{_OPEN_ALBUMS} AND {self._scope.has('o.id')}", self._values, int)
 
     def find(self, kind: Kind, searches: Searches, is_corrected: int) -> list[Match]:
         """Return the matches of one of the searches."""
@@ -235,16 +311,42 @@ class IndexSearch:
             ]
         return matches
 
-    def newest(self, kind: Kind, searches: Searches) -> list[Candidate]:
+    def _matching(self, kind: Kind, searches: Searches) -> tuple[str, dict[str, Any]]:
+        """Return the clauses that select all matches, and their values."""
         table = self._kinds[kind]
         source = f"""
             FROM search_{kind}_words AS w CROSS JOIN search_{kind} AS o ON o.id = w.rowid {table.join}
             WHERE w.words MATCH :match AND {self._within(kind, "w.rowid")}
         """
-        order = "ORDER BY w.rowid DESC LIMIT :limit"
         # Names are few, so their matches are merged quickly.
         asked = searches if table.is_name else [tuple(map(self._split, searches[0]))]
-        values: dict[str, Any] = {"match": " OR ".join(map(match, asked)), "limit": CANDIDATES_MAX}
+        return source, {"match": " OR ".join(map(match, asked)), "limit": CANDIDATES_MAX}
+
+    def in_order(self, kind: Kind, searches: Searches, order: Order) -> list[Listed]:
+        """Return the next CANDIDATES_MAX matches, unsorted. For names or with a key, it reads all matches."""
+        table = self._kinds[kind]
+        source, values = self._matching(kind, searches)
+        values.update(self._values, key=order.before[0], id=order.before[1], author=order.author)
+        if kind in NAMED:
+            names = self._all(f"SELECT {self._columns(kind)} AS found {source}", values)
+            listed = (Listed(0, _id_of_name(name), name, posts) for _, posts, _, name, _ in names if posts)
+            return nlargest(CANDIDATES_MAX, (entry for entry in listed if entry[:2] < order.before))
+        key, beyond, sorting = "0", "w.rowid < :id", "w.rowid DESC"
+        if order.key != "none":
+            key = table.date if order.key == "date" else "max(o.id, o.published)"
+            beyond, sorting = f"({key}, o.id) < (:key, :id)", f"{key} DESC, o.id DESC"
+        query = f"""
+            SELECT json_array(key, id) AS found FROM (
+                SELECT {key} AS key, o.id {source} AND {beyond} AND {table.shown}
+                AND (:author IS NULL OR {table.owner} = :author) ORDER BY {sorting} LIMIT :limit
+            )
+        """
+        return self._all(query, values, Listed)
+
+    def newest(self, kind: Kind, searches: Searches) -> list[Candidate]:
+        table = self._kinds[kind]
+        source, values = self._matching(kind, searches)
+        order = "ORDER BY w.rowid DESC LIMIT :limit"
         candidates: list[Candidate] = []
         if table.guard:
             guarded = self._shared(f"SELECT {self._guarded(kind)} {source} {order}", values)
@@ -254,6 +356,8 @@ class IndexSearch:
             # Older matches take the places of those that the reader does not see.
             source += " AND w.rowid < :oldest"
             values.update(oldest=min(hit[0] for _, hit in guarded), limit=CANDIDATES_MAX - len(candidates))
+        if kind in NAMED and self._scope != ALL:  # Names of other partitions must not take any places.
+            source += f" AND {self._scope.posts(kind, 'o', for_visitors=not self._follows)} > 0"
         own = f"SELECT {self._columns(kind)} AS found {source} AND {table.shown} {order}"
         return candidates + self._all(own, {**self._values, **values})
 
@@ -273,7 +377,7 @@ class IndexSearch:
         return f"json_array({self._kinds[kind].guard}, {self._columns(kind)}) AS found"
 
     def _shown(self, guarded: Iterable[tuple[int, Candidate]]) -> list[Candidate]:
-        return [candidate for guard, candidate in guarded if not guard or guard in self._follows]
+        return [hit for guard, hit in guarded if not guard or guard in self._follows or -guard in self._own]
 
     def _within(self, kind: Kind, column: str) -> str:
         return "true" if kind in NAMED else self._scope.has(column)

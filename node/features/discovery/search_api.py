@@ -9,16 +9,25 @@ from msgspec import Meta
 from node.features.albums.views import AlbumView
 from node.features.booking.coming import ComingEvent
 from node.features.discovery.picture_results import PictureFilter, PictureFinder, PictureOutcome, PictureView
-from node.features.discovery.search import Kind, Rank, ResultKind
-from node.features.discovery.search_views import MIXED, PAGE, PlaceView, TagView, find, list_name, resolve
+from node.features.discovery.search import Kind, Order, Rank, ResultKind
+from node.features.discovery.search_views import (
+    MIXED,
+    PAGE,
+    PlaceView,
+    TagView,
+    find,
+    list_name,
+    resolve,
+)
 from node.features.discovery.text import QUERY_MAX
 from node.features.posts.reads import CommentView
 from node.features.posts.views import PostView
 from node.http.app_scopes import allows
-from node.http.pagination import ListCursors, PageQuery
+from node.http.pagination import ListCursors
 from node.http.problems import Body, optional_id
 from node.http.request import Request, Response, render
 from node.http.routes import Routes
+from node.http.years import YearQuery, year_end_ms
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -31,7 +40,9 @@ routes = Routes("search")
 SearchText = Annotated[str, Meta(max_length=QUERY_MAX)]
 
 
-class SearchQuery(PageQuery, frozen=True):
+class SearchQuery(YearQuery, frozen=True):
+    """With a `year`, posts, comments, albums and events are ordered by their dates."""
+
     q: SearchText = ""
     kind: Literal[ResultKind, "pictures"] | None = None  # None: the first results of each kind but pictures
     album_id: str | None = None  # these three only with the kind "pictures"
@@ -74,6 +85,8 @@ async def search_all(
 ) -> Response:
     within = PictureFilter(optional_id("album_id", query.album_id), optional_id("user_id", query.user_id))
     if query.kind == "pictures":
+        if query.year:
+            raise Problem("invalid_field", "year cannot be combined with kind=pictures")
         request.end_turn()
         pictures = await node.get(PictureFinder).described(
             caller, query.q, within, is_loose=query.loose, cursor=query.cursor, limit=query.limit or PAGE
@@ -81,12 +94,14 @@ async def search_all(
         return render({**dict.fromkeys(MIXED, ()), **msgspec.structs.asdict(pictures)})
     if query.loose or within != PictureFilter():
         raise Problem("invalid_field", "album_id, user_id and loose need kind=pictures")
-    cursors = ListCursors(node.cursors, list_name(query.kind, query.q), viewer)
+    cursors = ListCursors(node.cursors, list_name(query.kind, query.q, query.year), viewer)
     after = cursors.position(query.cursor, Rank) if query.kind else None
     limits: Mapping[Kind, int] = {query.kind: query.limit or PAGE} if query.kind else MIXED
     if request.signed is not None and not allows(request.signed, "read"):  # as for the routes of events
         limits = {kind: limit for kind, limit in limits.items() if kind != "events"}
-    results = await find(node, viewer, query.q, limits, after, resolved=await resolve(caller, query.q))
+    resolved = await resolve(caller, query.q)
+    order = Order.dated_before(year_end_ms(query.year)) if query.year else None
+    results = await find(node, viewer, query.q, limits, after, resolved=resolved, order=order)
     shown: dict[str, Any] = {name: getattr(results, name) for name in MIXED}
     shown["posts"] = [msgspec.Raw(post) for post in results.posts]
     return render(

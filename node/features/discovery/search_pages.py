@@ -12,7 +12,7 @@ from node.features.discovery import actions, search_views, tag_posts, tag_views
 from node.features.discovery.cards import Cards
 from node.features.discovery.explore_views import EXPLORE_LIMIT, PostPages, suggested_people, suggested_posts
 from node.features.discovery.explorer import Explorer
-from node.features.discovery.search import Rank, ResultKind
+from node.features.discovery.search import DATED, Order, Rank, ResultKind
 from node.features.discovery.search_views import MIXED, authors_shown, from_index
 from node.features.discovery.site_index import SiteIndex
 from node.features.discovery.tag_posts import Order, Place
@@ -22,6 +22,7 @@ from node.features.posts.html import PostHtml
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.http.years import year_end_ms, year_of
 from node.runtime.caller import Caller, is_moderator
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -49,14 +50,24 @@ async def explore(
     if not text:
         return await start_page(node, web, html, request)
     kind = next((name for name in get_args(ResultKind) if name == request.query.get("kind")), None)
-    cursors, after = list_of(node, request, search_views.list_name(kind, text), Rank)
+    year = year_of(request)
+    order = Order.dated_before(year_end_ms(year)) if year else None
+    cursors, after = list_of(node, request, search_views.list_name(kind, text, year), Rank)
     limits = {kind: search_views.PAGE} if kind else MIXED
     resolved = await search_views.resolve(caller, text)
-    results = await search_views.find(node, viewer, text, limits, after if kind else None, resolved=resolved)
+    results = await search_views.find(
+        node,
+        viewer,
+        text,
+        limits,
+        after if kind else None,
+        resolved=resolved,
+        order=order,
+    )
     page = partial(
         web.page, request, "explore.html", pieces={"tiles": [html.tiles(results.posts, web.words(request))]},
         text=text, kind=kind, found=results, popular=(), followed=(), cursor=cursors.next(results.after),
-        text_max=QUERY_MAX,
+        text_max=QUERY_MAX, year=year, has_dates=any(getattr(results, dated) for dated in DATED),
     )  # fmt: skip
     return await node.database.whole(page)
 

@@ -10,36 +10,41 @@ Words have tables of their own, so that the others stay small: a search compares
 
 import sqlite3
 from collections import Counter
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable
 from itertools import chain
 from typing import Final, NamedTuple
 
 import msgspec
 from blake3 import blake3
 
-from node.features.album_access.rows import ALBUMS, SITE_ALBUMS
+from node.features.album_access.rows import ALBUMS, SITE_ALBUMS, album_date
 from node.features.booking.rows import BOOKING_EVENTS, UPCOMING_EVENTS, Event, EventKey
 from node.features.discovery.index_part import Batch, note_deleted_words
 from node.features.discovery.scope import Scope, partition_in
 from node.features.discovery.text import TYPO_LETTERS_MIN, WORD_MAX, folded, words
-from node.social.album_uses import AlbumKey, is_upload
+from node.features.follows.reads import plain_names
+from node.social.album_uses import AlbumKey, AlbumUseKey, is_upload
 from node.social.audiences import ME, audience_of, group_of
-from node.social.grids import is_album_only
+from node.social.grids import grid_key, is_album_only
 from node.social.keys import CommentKey, CommentPostKey, CountsKey, PostKey, RemoteObjectKey, UserKey
 from node.social.publication import is_imported
 from node.social.records import COMMENT_POSTS, COMMENTS, COUNTS, POSTS, USERS, Post, PostMore, User
+from node.social.validation import UNIX_EPOCH_MS, date_ms
 from node.social.visibility import is_closed, is_gone, is_members_only, is_remote
 from storage.ids import EPOCH_MS, SEQUENCE_MAX, compose, partition_of
+from storage.keys import after
 from storage.rows import Reader
 
-_ALTS_MAX: Final = 20
+_KIND: Final = 2  # the place in a key, after its partition
+_FIRST_ID: Final = slice(3, 11)
 
 REMOTE: Final = 2  # added to `closed` of an account of another server
 ONLY_AUTHOR: Final = 2  # `closed` of a post with the audience "me", such as an upload to an album
-_SCHEMA: Final = """
+_SCHEMA: Final = f"""
 CREATE TABLE search_people(
-    id INTEGER PRIMARY KEY, followers INTEGER NOT NULL, closed INTEGER NOT NULL
+    id INTEGER PRIMARY KEY, followers INTEGER NOT NULL, closed INTEGER NOT NULL, names TEXT NOT NULL
 );
+CREATE INDEX search_people_names ON search_people(id, names, closed) WHERE NOT closed;
 CREATE INDEX search_people_followers ON search_people(followers);
 CREATE TABLE search_posts(
     id INTEGER PRIMARY KEY,
@@ -49,8 +54,11 @@ CREATE TABLE search_posts(
     public INTEGER NOT NULL,
     place INTEGER,
     published INTEGER NOT NULL,  -- `publication_order`
-    album_only INTEGER NOT NULL  -- an upload that does not count as a post
+    album_only INTEGER NOT NULL,  -- an upload that does not count as a post
+    dated INTEGER NOT NULL  -- its date in the profile, in Unix milliseconds
 );
+CREATE INDEX search_posts_listed ON search_posts(published, id, author, public, closed)
+    WHERE closed != {ONLY_AUTHOR};
 CREATE INDEX search_posts_published ON search_posts(published);
 CREATE INDEX search_posts_author ON search_posts(author);
 CREATE INDEX search_posts_likes ON search_posts(likes);
@@ -84,8 +92,9 @@ CREATE TABLE search_albums(
     home INTEGER NOT NULL,  -- its partition
     owner INTEGER NOT NULL,
     photos INTEGER NOT NULL,
-    closed INTEGER NOT NULL,  -- not for everybody, whatever its owner's account is; 1, or its group
+    closed INTEGER NOT NULL,  -- not for everybody, whatever its owner's account is: `_restriction`
     contributors TEXT NOT NULL,  -- JSON
+    dated INTEGER NOT NULL,
     digest BLOB NOT NULL  -- of its row
 );
 CREATE INDEX search_albums_home ON search_albums(home);
@@ -102,8 +111,11 @@ CREATE INDEX search_events_home ON search_events(home);
 CREATE INDEX search_events_starts ON search_events(starts);
 -- Uploads again. Only their albums know who sees them, so they must not take the places of other posts.
 CREATE TABLE search_uploads(
-    id INTEGER PRIMARY KEY, author INTEGER NOT NULL, likes INTEGER NOT NULL
+    id INTEGER PRIMARY KEY, author INTEGER NOT NULL, likes INTEGER NOT NULL, dated INTEGER NOT NULL
 );
+CREATE TABLE search_album_uses(
+    home INTEGER, post INTEGER, album INTEGER, PRIMARY KEY(home, post, album)
+) WITHOUT ROWID;
 CREATE INDEX search_uploads_likes ON search_uploads(likes);
 CREATE TABLE search_vocabulary(
     word TEXT PRIMARY KEY,
@@ -141,7 +153,7 @@ class _Added(NamedTuple):
 
 class SearchTables:
     name: Final = "search"
-    format: Final = 11
+    format: Final = 12
     schema: Final = _SCHEMA + "".join(map(_WORDS.format, KINDS))
 
     def objects(self, tables: sqlite3.Connection, scope: Scope, limit: int) -> Batch:
@@ -150,6 +162,7 @@ class SearchTables:
             if ids := [number for (number,) in tables.execute(find, (limit,))]:
                 return msgspec.structs.replace(Batch(), **{field: ids})
         of_kind = [f"SELECT home FROM search_{kind} WHERE {scope.has('id')}" for kind in ("albums", "events")]
+        of_kind.append(f"SELECT home FROM search_album_uses WHERE {scope.has('post')}")
         homes = tables.execute(" UNION ".join(of_kind))
         return Batch(compared=[home for (home,) in homes])
 
@@ -163,8 +176,10 @@ class SearchTables:
         if batch.comments:
             update.comments(batch)
         for partition in batch.compared:
-            update.albums(partition, batch)
-            update.events(partition, batch)
+            update.compare(partition, batch)
+        for key in batch.written:
+            update.written(key)
+            batch.pause()
         update.vocabulary()
 
 
@@ -242,8 +257,8 @@ class _Update:
             followers = counts.followers if counts else 0
             new = names_of(account)
             self._replace_words("people", user, old[1] if old else None, new)
-            change = "INSERT OR REPLACE INTO search_people VALUES (?, ?, ?)"
-            self._run(change, (user, followers, closed + REMOTE * is_remote(account)))
+            change = "INSERT OR REPLACE INTO search_people VALUES (?, ?, ?, ?)"
+            self._run(change, (user, followers, closed + REMOTE * is_remote(account), plain_names(account)))
             closed = closed or is_remote(account)
         elif old is not None:
             self._replace_words("people", user, old[1], None)
@@ -355,7 +370,7 @@ class _Update:
         """Index only the texts that everybody gets who sees the upload in an album."""
         alt = post.media[0].alt if len(post.media) == 1 else ""  # of several, an album may show only one
         if (text := f"{post.caption}\n{alt}").strip():
-            self._put("uploads", number, text, (post.author, post.likes))
+            self._put("uploads", number, text, (post.author, post.likes, _dated_ms(number, post)))
         else:
             self._remove("uploads", number)
 
@@ -367,7 +382,8 @@ class _Update:
         if old is not None:
             is_same = (old.public, old.words, old.closed, old.place_name) == (public, new, closed, place)
             if is_same and self._has_tags(number, post):
-                self._run("UPDATE search_posts SET likes = ? WHERE id = ?", (post.likes, number))
+                change = "UPDATE search_posts SET likes = ?, dated = ? WHERE id = ?"
+                self._run(change, (post.likes, _dated_ms(number, post), number))
                 return
             self._untag(number, old)
             self._replace_words("posts", number, old.words, new)
@@ -395,10 +411,11 @@ class _Update:
                 places.get(place),
                 publication_order(number, post),
                 is_album_only(post),
+                _dated_ms(number, post),
             )
             for number, post, _, public, place in added
         ]
-        self._run_many("INSERT OR REPLACE INTO search_posts VALUES (?, ?, ?, ?, ?, ?, ?, ?)", posts)
+        self._run_many("INSERT OR REPLACE INTO search_posts VALUES (?, ?, ?, ?, ?, ?, ?, ?, ?)", posts)
         self._count_for_members("id", [new.number for new in added], 1)
         texts = [(new.number, new.words) for new in added if new.words is not None]
         self._run_many("INSERT INTO search_posts_words(rowid, words) VALUES (?, ?)", texts)
@@ -488,35 +505,67 @@ class _Update:
             self._remove_comment(number, self._words_of("comments", number))
 
     # --- albums and events -----------------------------------------------------------------------------
-    def albums(self, partition: int, batch: Batch) -> None:
-        ids = {AlbumKey(key.album).encode(): key.album for key, _ in SITE_ALBUMS.scan(self._rows, partition)}
-        for key, value, digest in self._changed("albums", partition, ids, batch):
+    def written(self, key: bytes) -> None:
+        """Update the album, event or use of a photo that has this key."""
+        number = int.from_bytes(key[_FIRST_ID], "big")
+        if key[_KIND] == AlbumUseKey.KIND:
+            self._album_uses(key[: _FIRST_ID.stop], f"home = {partition_of(number)} AND post = {number}")
+            return
+        kind = "albums" if key == AlbumKey(number).encode() else "events"
+        if (value := self._rows.get(key)) is None:
+            self._remove(kind, number)
+        else:
+            self._put_row(kind, number, key, value)
+
+    def compare(self, partition: int, batch: Batch) -> None:
+        """Update all of those in a partition."""
+        rows = self._rows
+        albums = {AlbumKey(key.album).encode(): key.album for key, _ in SITE_ALBUMS.scan(rows, partition)}
+        listed = UPCOMING_EVENTS.scan(rows, partition)  # it keeps past ones, too
+        events = {EventKey(key.event).encode(): key.event for key, _ in listed}
+        for kind, ids in (("albums", albums), ("events", events)):
+            known = dict(self._run(f"SELECT id, digest FROM search_{kind} WHERE home = ?", (partition,)))
+            for key, value in rows.get_many(ids).items():
+                if known.pop(ids[key], None) != _digest(value):
+                    self._put_row(kind, ids[key], key, value)
+                batch.pause()
+            for number in known:
+                self._remove(kind, number)
+        prefix = AlbumUseKey(compose(0, partition, 0), 0, 0).encode()[: _FIRST_ID.start]
+        self._album_uses(prefix, f"home = {partition}", batch.pause)
+
+    def _put_row(self, kind: str, number: int, key: bytes, value: bytes) -> None:
+        columns: tuple[object, ...]
+        if kind == "albums":
             album = ALBUMS.codec.decode(key, value)
             invited = msgspec.json.encode(album.contributors).decode()
-            columns = partition, album.owner, album.photos, _restriction(album.audience), invited, digest
-            self._put("albums", ids[key], f"{album.title}\n{album.text}", columns)
-
-    def events(self, partition: int, batch: Batch) -> None:
-        listed = UPCOMING_EVENTS.scan(self._rows, partition)  # it keeps past ones, too
-        ids = {EventKey(key.event).encode(): key.event for key, _ in listed}
-        for key, value, digest in self._changed("events", partition, ids, batch):
+            dated_ms = date_ms(album_date(number, album)) - UNIX_EPOCH_MS
+            text = f"{album.title}\n{album.text}"
+            columns = album.owner, album.photos, _restriction(album.audience), invited, dated_ms
+        else:
             event = BOOKING_EVENTS.codec.decode(key, value)
-            terms = event.terms
-            columns = partition, event.organiser, terms.starts_ms, _restriction(terms.audience), digest
-            self._put("events", ids[key], event_text(event), columns)
+            text = event_text(event)
+            columns = event.organiser, event.terms.starts_ms, _restriction(event.terms.audience)
+        self._put(kind, number, text, (partition_of(number), *columns, _digest(value)))
 
-    def _changed(
-        self, kind: str, partition: int, ids: dict[bytes, int], batch: Batch
-    ) -> Iterator[tuple[bytes, bytes, bytes]]:
-        """Yield the key, value and digest of each row that differs from the index, and then remove the
-        partition's objects that have no row. `ids` has all of the present ones, by their keys."""
-        known = dict(self._run(f"SELECT id, digest FROM search_{kind} WHERE home = ?", (partition,)))
-        for key, value in self._rows.get_many(ids).items():
-            if known.pop(ids[key], None) != (digest := blake3(value).digest(length=16)):
-                yield key, value, digest
-            batch.pause()
-        for number in known:
-            self._remove(kind, number)
+    def _album_uses(self, prefix: bytes, condition: str, pause: Callable[[], None] = lambda: None) -> None:
+        """Make the uses that meet the condition equal to the rows with the prefix."""
+        known = set(self._run(f"SELECT * FROM search_album_uses WHERE {condition}"))
+        present = set()
+        for key, _ in self._rows.scan(prefix, after(prefix)):
+            use = AlbumUseKey.decode(key)
+            present.add((partition_of(use.post), use.post, use.album))
+            pause()
+        self._run_many("INSERT INTO search_album_uses VALUES (?, ?, ?)", present - known)
+        self._run_many("DELETE FROM search_album_uses WHERE (home, post, album) = (?, ?, ?)", known - present)
+
+
+def _digest(value: bytes) -> bytes:
+    return blake3(value).digest(length=16)
+
+
+def _dated_ms(number: int, post: Post) -> int:
+    return grid_key(number, post).at_ms - UNIX_EPOCH_MS
 
 
 def _unlisted(post: Post) -> Post:
@@ -531,11 +580,12 @@ def _exists(post: Post, author: User | None) -> bool:
 
 def publication_order(number: int, post: Post) -> int:
     """Return when the post was published, as a minted id; of an imported post, when it was first,
-    elsewhere."""
+    elsewhere. Ids begin in 2024 and feeds need positive places, so an earlier post has its Unix milliseconds,
+    which are less than the ids after the first minutes of that year."""
     if not is_imported(post):
         return post.published
     at_ms = max(0, post.created_ms - EPOCH_MS)
-    return compose(at_ms, partition_of(number), number & SEQUENCE_MAX)
+    return max(post.created_ms, compose(at_ms, partition_of(number), number & SEQUENCE_MAX))
 
 
 def place_named(location: str) -> str:
@@ -561,9 +611,9 @@ def event_text(event: Event) -> str:
 
 def text_of(post: Post) -> str:
     """Return all texts with which a post is found."""
-    return "\n".join((post.caption, post.location, *(medium.alt for medium in post.media[:_ALTS_MAX])))
+    return "\n".join((post.caption, post.location, *(medium.alt for medium in post.media)))
 
 
 def _restriction(audience: str) -> int:
-    """Return the column `closed` of an album or event: 0, 1, or the id of its group."""
-    return group_of(audience) or bool(audience)
+    """Return the column `closed` of an album or event: 0, 1, ONLY_AUTHOR, or the id of its group."""
+    return ONLY_AUTHOR if audience == ME else group_of(audience) or bool(audience)

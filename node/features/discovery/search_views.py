@@ -8,10 +8,9 @@ from functools import partial
 from typing import Any, Final, TypeVar
 
 import msgspec
-from msgspec.structs import astuple
+import trio
 
 from cluster.clock import now_ms
-from cluster.row_cache.exactness import exactness
 from node.features.album_access.reads import listed_uploads
 from node.features.album_access.rows import ALBUMS, may_see
 from node.features.albums.views import AlbumView, view_albums
@@ -19,7 +18,8 @@ from node.features.booking.coming import ComingEvent, short_event
 from node.features.booking.reads import is_listed
 from node.features.booking.rows import BOOKING_EVENTS, EventKey
 from node.features.discovery.index import NotReady
-from node.features.discovery.search import EXAMPLES_MAX, Kind, Match, Rank, add_new, enough
+from node.features.discovery.result_walk import ResultWalk
+from node.features.discovery.search import DATED, EXAMPLES_MAX, Kind, Match, Order, Rank, enough
 from node.features.discovery.search_tables import event_text
 from node.features.discovery.site_index import SiteIndex
 from node.features.discovery.site_search import SiteSearch
@@ -51,13 +51,8 @@ MIXED: Final[dict[Kind, int]] = {
     "people": 6, "tags": 8, "places": 4, "albums": 6, "events": 4, "posts": 24, "comments": 4,
 }  # fmt: skip
 PAGE: Final = 24  # results of one kind
-# The index also counts hidden ones of these, so a missing correction would reveal their words.
-_OVERCOUNTED: Final[tuple[Kind, ...]] = (
-    "people", "tags", "places", "posts", "comments", "albums", "events", "uploads",
-)  # fmt: skip
 # Nodes below these levels reject a query for these kinds.
 _LEVELS: Final = {"albums": Level.VERSION_1_1, "events": Level.VERSION_1_2, "uploads": Level.VERSION_1_2}
-BATCH_MAX: Final = 200  # matches that are checked at once, after many hidden ones
 UNRESOLVED: Final = Resolved()
 T = TypeVar("T")
 View = Callable[[Sequence[Match]], Mapping[int, Any]]  # returns the visible matches by their ids
@@ -85,24 +80,22 @@ class Found(msgspec.Struct):
     posts: list[bytes] = []
     comments: list[CommentView] = []
     after: Rank | None = None  # of the last result, if there are more of a single kind
+    unfinished: list[Kind] = []  # kinds that may have more results
 
 
 class _Visible:
     """Selects what the viewer may see, and renders it."""
 
     def __init__(
-        self, node: Node, rows: Reader, viewer: int, text: str, suggests: bool, resolved: Resolved,
+        self, node: Node, rows: Reader, viewer: int, text: str, suggests: bool, named: int,
         examples: Examples,
     ) -> None:  # fmt: skip
-        self.needed_tags: set[str] = set()  # those without `examples` pass unchecked
-        self._examples = examples
+        self._examples = examples  # Hashtags without any pass unchecked, because older nodes name none.
         self._node = node
         self._rows = rows
         self._viewer = viewer
         self._viewed: dict[tuple[Kind, Rank], Any] = {}  # None: hidden
-        # Anybody who knows a username can look it up, even that of a private account.
-        self._linked = resolved.post
-        self._named = resolved.user or node.find_user(rows, text.strip().removeprefix("@")) or 0
+        self._named = named
         self._rules = tag_rule_commands.all_rules(rows)
         self._unsuggested = self._rules.keys() - {tag_rule_commands.tag_named(text)} if suggests else set()
         query_terms = terms(text)
@@ -113,46 +106,7 @@ class _Visible:
             if any(has_all(" ".join(words(tag)), (term,)) for term in query_terms)
         }
 
-    def results(
-        self, matches: Mapping[Kind, list[Match]], limits: Mapping[Kind, int], after: Rank | None
-    ) -> Found:
-        results = Found()
-        for kind, limit in limits.items():
-            candidates = matches.get(kind, [])
-            view: View = partial(self._view, kind)
-            if kind == "posts" and (uploads := matches.get("uploads")):
-                candidates, view = self._with_uploads(candidates, uploads)
-            exact = {"people": self._named, "posts": self._linked}.get(kind)
-            if exact:  # on the first page, and on no other one
-                first = [Match(Rank(-1, 0, 0, 0, -exact))] if after is None else []
-                candidates = [*first, *(match for match in candidates if match.id != exact)]
-            shown, last = take(candidates, after, limit, view)
-            setattr(results, kind, shown)
-            if len(limits) == 1:
-                results.after = last
-        return results
-
-    def _with_uploads(self, posts: list[Match], uploads: list[Match]) -> tuple[list[Match], View]:
-        """Return both kinds as one list, and its view. A match is checked as the kind that found it."""
-        post_ids, in_albums = {self._linked, *(match.id for match in posts)}, {hit.id: hit for hit in uploads}
-
-        def view(matches: Sequence[Match]) -> Mapping[int, bytes]:
-            return {
-                **self._view("uploads", [match for match in matches if match.id in in_albums]),
-                **self._view("posts", [match for match in matches if match.id in post_ids]),
-            }
-
-        both = {match.id: match for match in posts} | in_albums
-        return sorted(both.values(), key=lambda match: astuple(match.rank)), view
-
-    def has_few(self, kind: Kind, matches: Sequence[Match]) -> bool:
-        """Return whether too few of the matches without corrections are visible, although the index has
-        enough."""
-        exact = [match for match in matches if not match.rank.is_corrected]
-        least = enough(kind)
-        return len(exact) >= least and len(take(exact, None, least, partial(self._view, kind))[0]) < least
-
-    def _view(self, kind: Kind, matches: Sequence[Match]) -> Mapping[int, Any]:
+    def view(self, kind: Kind, matches: Sequence[Match]) -> Mapping[int, Any]:
         """Return the visible matches by their ids. Each is checked and rendered once."""
         views: dict[Kind, View] = {
             "people": self._people,
@@ -189,7 +143,6 @@ class _Visible:
     def _tags(self, matches: Sequence[Match]) -> Mapping[int, TagView]:
         rules, unwanted = self._rules, self._all_banned | self._unsuggested
         allowed = [match for match in matches if match.name not in unwanted]
-        self.needed_tags.update(match.name for match in allowed)
         examples = {
             match.name: self._examples[match.name] for match in allowed if match.name in self._examples
         }
@@ -314,9 +267,9 @@ def authors_shown(posts: Iterable[bytes]) -> Iterator[ShortUser]:
     return (summary_of(raw).user for raw in posts)
 
 
-def list_name(kind: Kind | None, text: str) -> str:
+def list_name(kind: Kind | None, text: str, year: int | None) -> str:
     """Return the name of the list for cursors: each search is a list of its own."""
-    return f"search/{kind}/{text}"
+    return f"search{year or ''}/{kind}/{text}"
 
 
 async def find(
@@ -329,42 +282,111 @@ async def find(
     suggests: bool = False,
     resolved: Resolved = UNRESOLVED,
     with_uploads: bool = True,
+    order: Order | None = None,
 ) -> Found:
     """Return the results that the viewer may see, up to the limit of each kind. `suggests`: hashtags with a
-    rule are only there if the text is exactly their name. Raises Problem unavailable."""
+    rule are only there if the text is exactly their name. `order` replaces the ranking of the kinds that have
+    dates. Raises Problem unavailable."""
     with node.database.read() as rows:
         groups = joined_or_requested(rows, viewer)  # The rows decide later, so requests do no harm.
     index = node.get(SiteIndex)
-    search = SiteSearch(index, {*await followed_by(node, viewer), *groups})
+    if order and not index.answers_from(Level.VERSION_1_3):
+        raise Problem("unavailable", "a search can jump to a year once all nodes are upgraded")
+    follows, named = await node.database.with_rows(
+        lambda rows: (
+            () if viewer == NOBODY else (viewer, *following_index.read(rows, viewer)),
+            # Anybody who knows a username can look it up, even that of a private account.
+            resolved.user or node.find_user(rows, text.strip().removeprefix("@")) or 0,
+        )
+    )
+    search = SiteSearch(index, text, viewer, {*follows, *groups})
     kinds: list[Kind] = [*limits, "uploads"] if with_uploads and "posts" in limits else [*limits]
     kinds = [kind for kind in kinds if index.answers_from(_LEVELS.get(kind, 0))]
-    matches = await from_index(search.run(kinds, text))
-    examples: dict[str, tuple[int, ...]] = {}
-    asked: set[str] = set()  # hashtags; older nodes name no examples
+    matches = await from_index(search.run(kinds))
+    lists = [
+        _ResultList(
+            kind, matches, limit, after, order, {"people": named, "posts": resolved.post}.get(kind, 0)
+        )
+        for kind, limit in limits.items()
+        if kind in matches
+    ]
 
-    def read(rows: Reader) -> tuple[Found, list[Kind], set[str]]:
-        visible = _Visible(node, rows, viewer, text, suggests, resolved, examples)
-        results = visible.results(matches, limits, after)
-        few = [kind for kind in _OVERCOUNTED if visible.has_few(kind, matches.get(kind, ()))]
-        return results, few, visible.needed_tags
+    def check(walks: list[ResultWalk], examples: Examples, rows: Reader) -> list[dict[int, Any]]:
+        view = _Visible(node, rows, viewer, text, suggests, named, examples).view
+        return [walk.check(view) for walk in walks]
 
-    async def read_checked() -> tuple[Found, list[Kind]]:
-        """Read until all hashtags that matter are checked. Each turn doubles their number."""
-        tags = matches.get("tags", [])
-        ahead = [match.name for match in tags if after is None or match.rank > after]
-        needed = {match.name for match in tags[:2]}  # for `has_few`
-        while True:
-            names = sorted({*needed, *ahead[: limits.get("tags", 0) + 1 + 2 * len(asked)]} - asked)
-            examples.update(await from_index(find_examples(index, names, for_visitors=viewer == NOBODY)))
-            asked.update(names)
-            results, few, needed = await node.database.with_rows(read)
-            if needed <= asked:
-                return results, few
+    async def finish(walks: list[ResultWalk]) -> None:
+        """The walks share their steps, and thus their rounds of fetches."""
+        while walks := [walk for walk in walks if not walk.is_done]:
+            for walk in walks:
+                await walk.choose_batch(search)
+            tags = sorted({match.name for walk in walks if "tags" in walk.kinds for match in walk.batch})
+            examples = await find_examples(index, tags, for_visitors=viewer == NOBODY)
+            checked = await node.database.with_rows(partial(check, walks, examples))
+            for walk, visible in zip(walks, checked, strict=True):
+                walk.advance(visible)
+            await trio.lowlevel.checkpoint()
 
-    results, few = await read_checked()
-    for kind in few:
-        add_new(matches[kind], await from_index(search.corrected_matches(kind, text)))
-    return (await read_checked())[0] if few else results
+    await from_index(finish([walk for listed in lists for walk in listed.first_walks]))
+    await from_index(finish([walk for listed in lists if (walk := await listed.correct(search))]))
+    results = Found()
+    for listed in lists:
+        shown, last = listed.page()
+        setattr(results, listed.kind, shown)
+        results.unfinished += [listed.kind] if last else []
+        results.after = last if len(limits) == 1 else None
+    return results
+
+
+class _ResultList:
+    """One kind on a page. It has corrected matches only if few exact ones are visible; if hidden ones
+    counted, a missing correction would reveal their words. `first`: an id before all matches, or 0."""
+
+    def __init__(
+        self, kind: Kind, matches: Mapping[Kind, list[Match]], limit: int, after: Rank | None,
+        order: Order | None, first: int,
+    ) -> None:  # fmt: skip
+        self.kind = kind
+        self._limit = limit
+        self._order = order = order if kind in DATED else None
+        self._new_walk = partial(ResultWalk, limit=limit, after=after, order=order)
+        self._first = first
+        self._shown: list[tuple[Rank, Any]] = []  # before those of `_walk`
+        ranked = {kind: matches[kind]}
+        if kind == "posts" and "uploads" in matches:
+            ranked["uploads"] = matches["uploads"]
+        exact = {own: [hit for hit in hits if not hit.rank.is_corrected] for own, hits in ranked.items()}
+        # With so few, the index has added the corrected matches already.
+        has_few = sum(map(len, exact.values())) < enough(kind)
+        is_corrected = has_few and ranked != exact
+        ranked = ranked if has_few else dict(exact)
+        if first:
+            others = [match for match in ranked[kind] if match.id != first]
+            ranked[kind] = [Match(Rank(-1, 0, 0, 0, -first)), *others]
+        self._walk = self._new_walk(ranked, is_corrected=is_corrected)
+        self._count = None if has_few else ResultWalk(exact, enough(kind) - 1)
+        self.first_walks = [self._walk, self._count] if self._count else [self._walk]
+
+    async def correct(self, search: SiteSearch) -> ResultWalk | None:
+        """After the first walks, return that through the corrected matches, if the page needs one."""
+        count, walk = self._count, self._walk
+        if count is None or len(count.shown) >= enough(self.kind):
+            return None
+        if count.stopped_at or (walk.stopped_at and not self._order):  # Exact matches are left.
+            return None
+        if not (ranked := await from_index(search.corrected_matches(walk.kinds))):
+            return None
+        skipped: set[int] = set()
+        if not self._order:  # An order has the exact matches among the corrected ones.
+            self._shown, skipped = walk.shown, {self._first, *(-rank.id for rank, _ in count.shown)}
+        self._walk = self._new_walk(ranked, is_corrected=True, skipped=skipped)
+        return self._walk
+
+    def page(self) -> tuple[list[Any], Rank | None]:
+        """Return the results, and the cursor for the next page."""
+        shown, limit = self._shown + self._walk.shown, self._limit
+        last = shown[limit - 1][0] if len(shown) > limit else self._walk.stopped_at
+        return [result for _, result in shown[:limit]], last
 
 
 async def resolve(caller: Caller, text: str) -> Resolved:
@@ -395,34 +417,6 @@ def covered_by_id(rules: Mapping[str, str], posts: Iterable[bytes]) -> dict[int,
             covered(raw) if sensitive and sensitive.intersection(post.written_hashtags()) else raw
         )
     return visible
-
-
-def take(
-    matches: Sequence[Match],
-    after: Rank | None,
-    limit: int,
-    view: Callable[[Sequence[Match]], Mapping[int, T]],
-) -> tuple[list[T], Rank | None]:
-    """Return up to `limit` visible results after a cursor, and the cursor for the next page. Hidden ones are
-    replaced by the next, so nobody can see how many there are."""
-    left = matches if after is None else [match for match in matches if match.rank > after]
-    results: list[T] = []
-    last: Rank | None = None
-    start, size = 0, limit + 1
-    while batch := left[start : start + size]:
-        visible = view(batch)
-        # A hidden album may have hundreds of matches, and each batch may take rounds of fetches.
-        start, size = start + size, size if visible else max(size, min(2 * size, BATCH_MAX))
-        for candidate in batch:
-            if candidate.id not in visible:
-                continue
-            if len(results) == limit:
-                return results, last
-            results.append(visible[candidate.id])
-            last = candidate.rank
-        if exactness.is_guess:  # missing rows pass for hidden results, and all further ones would be fetched
-            break
-    return results, None
 
 
 async def from_index(query: Awaitable[T]) -> T:

@@ -16,8 +16,10 @@ from typing import Final, Literal, NamedTuple
 import msgspec
 
 from node.features.discovery.scope import ALL, Scope, public
+from node.features.discovery.search_tables import ONLY_AUTHOR
 from node.features.discovery.site_index import SiteIndex, index_query
 from node.features.discovery.tag_examples import RELATED_POSTS, Examples, find_examples
+from node.social.feature_levels import Level
 
 RELATED_MAX: Final = 12
 MOST_LIKED_OF: Final = 5000  # newest posts, so that a common hashtag costs a few milliseconds
@@ -79,13 +81,15 @@ def _counts(
 
 
 async def tag_posts(
-    index: SiteIndex, tag: str, order: Order, after: Place | None, follows: set[int], limit: int
+    index: SiteIndex, tag: str, order: Order, after: Place | None, follows: set[int], limit: int, viewer: int
 ) -> list[Place]:
     since = 0
     if order == "most_liked" and not index.is_local:
         times = await index.gather(partial(_newest_times, tag=tag))
         since = min(nlargest(MOST_LIKED_OF, chain(*times)), default=0)
     query = partial(_tag_posts, tag=tag, order=order, since=since, after=after, follows=follows, limit=limit)
+    if index.answers_from(Level.VERSION_1_3):
+        query = partial(query, viewer=viewer)
     return nlargest(limit, chain(*await index.gather(query)))
 
 
@@ -110,6 +114,7 @@ def _tag_posts(
     follows: set[int],
     limit: int,
     scope: Scope = ALL,
+    viewer: int | None = None,
 ) -> list[Place]:
     """`since`: when the oldest post was published that may be among the most liked."""
     key, source = "t.published", "search_tagged"
@@ -124,6 +129,7 @@ def _tag_posts(
         SELECT {key}, t.post FROM {source} AS t CROSS JOIN search_posts AS p ON p.id = t.post
         WHERE t.tag = :tag {beyond} AND {scope.has("t.post")}
         AND ({public("p", for_visitors=not follows)} OR p.author IN (SELECT value FROM json_each(:follows)))
+        AND (p.closed != {ONLY_AUTHOR} OR :viewer IS NULL OR p.author = :viewer)
         ORDER BY {key} DESC, t.post DESC LIMIT :limit
     """
     known = tables.execute("SELECT id FROM search_tags WHERE name = ?", (tag,)).fetchone()
@@ -131,7 +137,8 @@ def _tag_posts(
         return []
     place = after or Place(0, 0)
     values = {"tag": known[0], "follows": msgspec.json.encode(sorted(follows)).decode(), "limit": limit}
-    return [Place(*row) for row in tables.execute(query, {**values, "since": since, **place._asdict()})]
+    values |= {"since": since, "viewer": viewer, **place._asdict()}
+    return [Place(*row) for row in tables.execute(query, values)]
 
 
 async def related_tags(index: SiteIndex, tag: str, *, for_visitors: bool) -> TagList:

@@ -80,7 +80,8 @@ async def posts_page(
     node: Node, viewer: int, tag: str, order: Order, after: Place | None, limit: int
 ) -> tuple[list[bytes], Place | None]:
     """Return up to `limit` posts that the viewer may see, as JSON, and the cursor for the next page."""
-    return await indexed_page(node, viewer, partial(tag_posts.tag_posts, tag=tag, order=order), after, limit)
+    find = partial(tag_posts.tag_posts, tag=tag, order=order, viewer=viewer)
+    return await indexed_page(node, viewer, find, after, limit)
 
 
 async def indexed_page(

@@ -6,7 +6,7 @@ appears exactly once, while newer entries are added above. Users who are hidden 
 """
 
 import heapq
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import chain, islice
 from typing import Any, Final, NamedTuple
 from unicodedata import combining, normalize
@@ -35,8 +35,9 @@ from node.social.records import (
     TIMELINE_HEADS,
     USERS,
     EdgeEnd,
+    User,
 )
-from node.social.visibility import ANY_MEMBER, listed, members_only_among, require_access
+from node.social.visibility import ANY_MEMBER, is_closed, listed, members_only_among, require_access
 from storage.keys import Key
 from storage.rows import Reader, Table
 
@@ -54,6 +55,13 @@ class _Entry(NamedTuple):
     user: int
 
 
+class Candidates(NamedTuple):
+    """Accounts whose names probably match a search. This is part of the peer protocol."""
+
+    users: list[int]
+    end: int  # Accounts with lower ids are left for the next page; 0: there are none.
+
+
 class Search(msgspec.Struct, frozen=True):
     """A search of the directory: accounts whose names contain `words`, ignoring case and accents."""
 
@@ -61,19 +69,25 @@ class Search(msgspec.Struct, frozen=True):
     # The account with exactly this username comes first, even if private, since anybody who knows a name can
     # look it up.
     exact: int = 0
+    candidates: Candidates | None = None  # None: all accounts are compared, over many pages
 
     def finds(self, rows: Reader, users: list[int]) -> set[int]:
         """Return the users whose names match, without those that are listed first anyway."""
-        words = _plain(self.words)
+        words = plain_name(self.words)
         accounts = USERS.get_many(rows, [UserKey(user) for user in users])
         return {
             key.user
             for key, account in accounts.items()
-            if key.user != self.exact and words in _plain(f"{account.username}\n{account.display_name}")
+            if key.user != self.exact and words in plain_names(account)
+            if not is_closed(account)  # A candidate may just have left the directory.
         }
 
 
-def _plain(name: str) -> str:
+def plain_names(account: User) -> str:
+    return plain_name(f"{account.username}\n{account.display_name}")
+
+
+def plain_name(name: str) -> str:
     """Return the name without case and accents, as people type it in a search."""
     return "".join(letter for letter in normalize("NFKD", name.casefold()) if not combining(letter))
 
@@ -159,14 +173,18 @@ def directory(
     known = [user for user in head if after is None or user < after]
     further = _directory(rows, partitions, known[-1] if known else after)
     is_whole = 0 < len(head) < HEAD_MAX
-    entries = chain((_Entry(user, user) for user in known), () if is_whole else further)
+    entries: Iterator[_Entry] = chain((_Entry(user, user) for user in known), () if is_whole else further)
     if search is None:
         return _page(rows, entries, viewer, limit, avatar_url, with_muted=False)
     first = user_views(rows, [search.exact], viewer, avatar_url) if search.exact and after is None else []
     if len(first) >= limit:
         return PeoplePage(tuple(first), NEWEST)
+    end = 0
+    if search.candidates is not None:  # They may lack the newest accounts.
+        users, end = search.candidates
+        entries = (_Entry(user, user) for user in sorted({*known, *users}, reverse=True) if user >= end)
     page = _page(rows, entries, viewer, limit - len(first), avatar_url, search.finds, with_muted=False)
-    return PeoplePage((*first, *page.users), page.after)
+    return PeoplePage((*first, *page.users), page.after or end or None)
 
 
 def directory_head(rows: Reader, partitions: int) -> list[int]:
@@ -174,10 +192,18 @@ def directory_head(rows: Reader, partitions: int) -> list[int]:
     return [entry.user for entry in islice(_directory(rows, partitions, None), HEAD_MAX)]
 
 
-def latest_authors(rows: Reader, partitions: int, count: int, *, for_visitors: bool = False) -> list[int]:
-    """Return the owners of the newest public accounts, ordered by their latest post."""
-    newcomers = [entry.user for entry in islice(_directory(rows, partitions, None), ENTRIES_READ_MAX)]
-    heads = TIMELINE_HEADS.get_many(rows, [TimelineHeadKey(user) for user in newcomers])
+def latest_authors(
+    rows: Reader,
+    partitions: int,
+    count: int,
+    *,
+    for_visitors: bool = False,
+    among: Iterable[int] | None = None,
+) -> list[int]:
+    """Return accounts in the order of their latest posts; without `among`, of the newest public accounts."""
+    if among is None:
+        among = [entry.user for entry in islice(_directory(rows, partitions, None), ENTRIES_READ_MAX)]
+    heads = TIMELINE_HEADS.get_many(rows, [TimelineHeadKey(user) for user in among])
     latest = [
         author
         for _, author in sorted(((head.published, key.author) for key, head in heads.items()), reverse=True)

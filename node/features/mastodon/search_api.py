@@ -7,18 +7,20 @@ from urllib.parse import quote, unquote
 
 import msgspec
 
+from node.features.accounts.directory import latest_authors
 from node.features.discovery import actions, followed_tag_commands
 from node.features.discovery.explore_views import view_hashtags, view_posts
 from node.features.discovery.explorer import Explorer
-from node.features.discovery.search import Kind
+from node.features.discovery.search import Kind, Order
 from node.features.discovery.search_views import UNRESOLVED, find, resolve, visible_posts
+from node.features.discovery.site_index import SiteIndex
 from node.features.discovery.tag_views import require_tag
 from node.features.discovery.text import QUERY_MAX
 from node.features.feeds.tag_rule_commands import not_banned, tag_named
-from node.features.follows.reads import directory, latest_authors
+from node.features.follows.reads import directory
 from node.features.mastodon.account_reads import user_at
 from node.features.mastodon.entities import Account
-from node.features.mastodon.paging import Paging, add_link
+from node.features.mastodon.paging import TOP, Paging, add_link
 from node.features.mastodon.people_views import suggested_statuses
 from node.features.mastodon.rendering import Rendering, base_of, rendering_for
 from node.features.mastodon.routes import MastodonRoutes
@@ -29,12 +31,13 @@ from node.http.request import Request, Response, render
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.remote_lookup import Resolved
+from node.social.feature_levels import Level
 from node.social.people import NOBODY, user_views
 from storage.rows import Reader
 
 routes = MastodonRoutes()
 
-RESULTS_MAX: Final = 200  # of all pages of a search
+RESULTS_MAX: Final = 200  # of all pages that `offset` reaches, because each reads the earlier ones too
 KIND_OF: Final[dict[str, Kind]] = {"accounts": "people", "hashtags": "tags", "statuses": "posts"}
 PERIOD: Final = "week"  # of trends
 _POST_PATH: Final = re.compile(r"/p/([0-9]{1,18}[0-9]?)/?(?:\?[^#]*)?(?:#comment-([0-9]{1,19})|#.*)?")
@@ -109,26 +112,25 @@ async def _matches(
 ) -> dict[str, list[Any]]:
     """Return the best matches. Statuses are newest first, because apps page them by the last id."""
     text, base = _AUTHOR.sub("", query.q).strip(), base_of(node, request)
+    bounds = Paging(max_id=query.max_id, min_id=query.min_id)
+    author = await node.database.with_rows(lambda rows: _author(node, rows, request, query))
+    is_ordered = node.get(SiteIndex).answers_from(Level.VERSION_1_3)
     limits = {
-        kind: RESULTS_MAX if query.following or kind == "posts" else query.part().stop
+        kind: RESULTS_MAX if query.following or (kind == "posts" and not is_ordered) else query.part().stop
         for name, kind in KIND_OF.items()
         if only in ("", name)
     }
     words = f"@{user_at(text, base)}" if user_at(text, base) != text else text
     matches = await find(
         node, request.viewer, words[:QUERY_MAX], limits, suggests=query.exclude_unreviewed, resolved=resolved,
-        with_uploads=False,
+        with_uploads=False, order=Order("status", (bounds.before, 0), author) if is_ordered else None,
     )  # fmt: skip
     posts = [msgspec.json.decode(post, type=_Post) for post in matches.posts]
-    bounds = Paging(max_id=query.max_id, min_id=query.min_id)
     within = range(bounds.after + 1, bounds.before)
 
     def results(rows: Reader) -> dict[str, list[Any]]:
-        rendering, author = rendering_for(node, rows, request), query.account_id
-        if not author and (named := _AUTHOR.search(query.q)):
-            name = user_at(named[1], base)
-            author = str(request.viewer if name == "me" else node.find_user(rows, name) or NOBODY)
-        post_ids = [int(post.id) for post in posts if author in ("", post.user.id)]
+        rendering = rendering_for(node, rows, request)
+        post_ids = [int(post.id) for post in posts if author in (None, int(post.user.id))]
         visible = list(visible_posts(node, rows, request.viewer, post_ids))
         statuses = {post.id: status for post, status in rendering.admitted(visible)}
         people = [user for user in matches.people if user.followed_by_me or not query.following]
@@ -139,6 +141,16 @@ async def _matches(
         }
 
     return await node.database.with_rows(results)
+
+
+def _author(node: Node, rows: Reader, request: Request, query: Search) -> int | None:
+    """Return whose posts are searched: NOBODY for an unknown account, and None for everybody's."""
+    if query.account_id:
+        return min(int(query.account_id), TOP) if re.fullmatch("[0-9]{1,19}", query.account_id) else NOBODY
+    if (named := _AUTHOR.search(query.q)) is None:
+        return None
+    name = user_at(named[1], base_of(node, request))
+    return request.viewer if name == "me" else node.find_user(rows, name) or NOBODY
 
 
 def _resolve(rendering: Rendering, path: str) -> dict[str, list[Any]]:
@@ -264,9 +276,12 @@ async def _suggested(node: Node, request: Request, window: Window) -> list[Accou
 @routes.add("GET", "/api/v1/directory", "Public accounts", sign_in="optional", scope="read:accounts")
 def public_accounts(node: Node, rows: Reader, request: Request, parameters: Directory) -> Response:
     part, rendering, viewer = parameters.part(40), rendering_for(node, rows, request), request.viewer
-    users = list(directory(rows, node.partitions, viewer, None, part.stop, node.avatar_url).users)
+    page = directory(rows, node.partitions, viewer, None, part.stop, node.avatar_url)
+    users = list(page.users)
+    if page.after is not None and (missing := part.stop - len(users)):  # A page has half of RESULTS_MAX.
+        users += directory(rows, node.partitions, viewer, page.after, missing, node.avatar_url).users
     if parameters.order == "active":  # accounts without posts come last
-        authors = latest_authors(rows, node.partitions, RESULTS_MAX, for_visitors=request.viewer == NOBODY)
+        authors = latest_authors(node, rows, RESULTS_MAX, for_visitors=request.viewer == NOBODY)
         active = [user for user in user_views(rows, authors, viewer, node.avatar_url) if not user.muted_by_me]
         users = active + [user for user in users if int(user.id) not in authors]
     return render([rendering.account(user) for user in users[part]])

@@ -8,7 +8,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from cluster.partition.commands import Refused
-from node.features.accounts.directory import SEARCH_MAX, find_people
+from node.features.accounts.directory import SEARCH_MAX, find_followed, find_people
 from node.features.checks.texts import MESSAGE
 from node.features.follows import reads as listings
 from node.features.messages import actions
@@ -42,7 +42,6 @@ from storage.ids import IdError, parse_id, partition_of
 from storage.rows import Reader
 
 FORM_BYTES_MAX: Final = 64 << 10  # a message of the longest characters, as forms encode them
-FOLLOWED_MAX: Final = 100  # people among whom a search for a recipient looks first
 HOME: Final = "/messages"
 REQUESTS: Final = "/messages/requests"
 # Errors that the page explains next to what was typed.
@@ -185,9 +184,7 @@ def explain(web: Web, request: Request, refusal: Refused | Problem) -> str:
 def find_recipient(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
     """People whom the user follows come first, because the directory has no private accounts."""
     search = request.query.get("name", "").strip()[:SEARCH_MAX]
-    part = search.removeprefix("@").casefold()
-    followed = listings.following(rows, viewer, viewer, None, FOLLOWED_MAX, node.avatar_url).users
-    known = [user for user in followed if part in f"{user.username}\n{user.display_name}".casefold()]
+    known = find_followed(node, rows, viewer, search, PAGE_LIMIT)
     others = find_people(node, rows, viewer, search, None, PAGE_LIMIT).users
     people = {user.id: user for user in (*known, *others) if int(user.id) != viewer}
     return web.page(

@@ -63,7 +63,7 @@ class AccountsQuery(Body, frozen=True):
 
 
 class AccountList(msgspec.Struct, frozen=True):
-    accounts: tuple[Account, ...]  # may be fewer than `limit`, even none, although there is a next page
+    accounts: tuple[Account, ...]
     next: str | None  # the `after` of the next page
 
 
@@ -82,12 +82,12 @@ async def make_account(node: Node, caller: Caller, body: NewAccount) -> Response
     "GET", "/v1/admin/accounts", "Accounts in any state, by name", query=AccountsQuery,
     answers={200: AccountList},
 )  # fmt: skip
-def list_accounts(node: Node, rows: Reader, query: AccountsQuery) -> Response:
+async def list_accounts(node: Node, query: AccountsQuery) -> Response:
     after = validation.folded(query.after)
-    page = roster.accounts(
-        rows, node.partitions, after, query.limit, roster.matching(query.name, query.role, query.state)
+    page = await roster.find_accounts(
+        node, after, query.limit, name=query.name, role=query.role, state=query.state
     )
-    return render(AccountList(tuple(read_account(rows, user) for user in page.users), page.after))
+    return render(AccountList(await node.database.with_rows(page.read), page.after))
 
 
 @routes.add(

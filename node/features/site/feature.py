@@ -15,7 +15,7 @@ from node.features.site.welcome import NewestAuthors
 
 
 def install_reads(app: ReadApp) -> None:
-    app.add(NewestAuthors(app.node.partitions))
+    app.add(NewestAuthors(app.node))
 
 
 def install(app: App) -> None:

@@ -34,16 +34,20 @@ routes = Routes(WEB)
 
 
 @routes.add("GET", PATH, "The members, with a search", admins_only=True)
-def members_page(node: Node, web: Web, request: Request, rows: Reader) -> Response:
+async def members_page(node: Node, web: Web, request: Request) -> Response:
     query = request.query
     name = query.get("name", "").strip().removeprefix("@")[:NAME_MAX]
     role, state = query.get("role", ""), query.get("state", "")
     after = validation.folded(query.get("after", "")[:NAME_MAX])
-    page = roster.accounts(rows, node.partitions, after, PAGE, roster.matching(name, role, state))
-    return admin_page(
-        web, request, "admin_members.html", rows=rows, name=name, role=role, state=state, after=page.after,
-        members=[read_account(rows, user) for user in page.users], roles=get_args(roster.Role),
-    )  # fmt: skip
+    page = await roster.find_accounts(node, after, PAGE, name=name, role=role, state=state)
+
+    def render(rows: Reader) -> Response:
+        return admin_page(
+            web, request, "admin_members.html", rows=rows, name=name, role=role, state=state,
+            after=page.after, members=page.read(rows), roles=get_args(roster.Role),
+        )  # fmt: skip
+
+    return await node.database.with_rows(render)
 
 
 @routes.add("GET", f"{PATH}/<id:user_id>", "A member", admins_only=True)

@@ -5,9 +5,9 @@ from typing import Any, Final
 
 from cluster.clock import now_ms
 from cluster.row_cache.exactness import exactness
+from node.features.accounts.directory import latest_authors
 from node.features.accounts.mention_reads import in_site_text, in_welcome
 from node.features.feeds.reader import Feeds
-from node.features.follows import reads as listings
 from node.features.posts import reads as post_pages
 from node.features.posts.views import PostView, decode_post
 from node.features.sign_up.invitations import SiteInvitations
@@ -23,23 +23,24 @@ from storage.rows import Reader
 
 NEWEST_EACH: Final = 3  # photos per author
 NEWEST_SHOWN: Final = 9
+AUTHORS_MAX: Final = 50  # who are tried for the front page, because some show nothing there
 KEPT_TIMES: Final = 50  # the newest authors are cached for this many times the duration of reading them
 GOODBYE: Final = "goodbye"  # in the query of the home page after an account was deleted
 
 
 class NewestAuthors:
-    """The authors of the newest posts. Finding them reads one row of each account's timeline, so the result
-    is cached for a while."""
+    """The authors of the newest posts. Finding them reads many rows, so they are cached for a while."""
 
-    def __init__(self, partitions: int) -> None:
-        self._partitions = partitions
+    def __init__(self, node: ReadNode) -> None:
+        self._node = node
         self._cached: dict[bool, tuple[list[int], float]] = {}  # by `for_visitors`, with their expiry
 
     def read(self, rows: Reader, *, for_visitors: bool = False) -> list[int]:
         began = monotonic()
         authors, until = self._cached.get(for_visitors, ([], 0.0))
         if began >= until:
-            authors = listings.latest_authors(rows, self._partitions, NEWEST_SHOWN, for_visitors=for_visitors)
+            count = AUTHORS_MAX if for_visitors else NEWEST_SHOWN
+            authors = latest_authors(self._node, rows, count, for_visitors=for_visitors)
             if exactness.is_guess:
                 return authors
             ended = monotonic()
@@ -85,6 +86,8 @@ def newest_posts(node: ReadNode, web: Web, rows: Reader, newest_authors: NewestA
     posts: list[PostView] = []
     is_indexed = node.site.view().is_indexed
     for author in newest_authors.read(rows, for_visitors=True):
+        if len({post.user.id for post in posts}) == NEWEST_SHOWN:
+            break
         if is_indexed and not visibility.allows_indexing(rows, author):
             continue  # otherwise, one author's choice would take the front page out of search engines
         if visibility.account_access(rows, author, NOBODY).posts:

@@ -34,7 +34,7 @@ def content(index):
     run = index.tables.execute
     found = {
         "people": "SELECT p.*, words FROM search_people p JOIN search_people_words w ON w.rowid = id",
-        "posts": "SELECT p.id, author, likes, closed, public, l.name, words FROM search_posts p JOIN "
+        "posts": "SELECT p.id, author, likes, closed, public, dated, l.name, words FROM search_posts p JOIN "
         "search_posts_words w ON w.rowid = p.id LEFT JOIN search_places l ON l.id = place",
         "comments": "SELECT c.*, words FROM search_comments c JOIN search_comments_words w ON w.rowid = id",
         "tags": "SELECT name, posts, words FROM search_tags JOIN search_tags_words w ON w.rowid = id",

@@ -10,12 +10,13 @@ from node.features.discovery import index_file, search
 from node.features.discovery.index_file import IndexFile, Unusable
 from node.features.discovery.index_parts import index_parts
 from node.features.discovery.scope import Scope
+from node.features.discovery.search_tables import publication_order
 from node.features.imports.commands import ImportedComment
 from node.features.posts import comment_commands as comments
 from node.features.posts import like_commands as likes
 from node.features.posts.commands import EditPost
 from node.runtime.derived_values import Recorder
-from storage.ids import partition_of
+from storage.ids import EPOCH_MS, partition_of
 from tests.node.features.discovery.index_fixture import (
     MediaNetwork,
     build,
@@ -213,3 +214,11 @@ def test_a_partition_leaves_and_comes_back(network, tmp_path):
     assert home in index.complete() and counts(eve) == {"dusk": 1, "rare": 1}
     assert content(index) == rebuilt(network, tmp_path)
     index.close()
+
+
+def test_imported_posts_keep_their_order_before_the_first_ids(network):
+    ada = network.sign_up("ada")
+    times = [EPOCH_MS + 10**6, EPOCH_MS + 1, EPOCH_MS - 1, 10**12 + 1, 10**12, 1]
+    posts = [network.import_post(ada, str(at_ms), at_ms).post for at_ms in times]
+    places = [publication_order(post, network.row(post)) for post in posts]
+    assert places == sorted(set(places), reverse=True) and places[-1] > 0

@@ -238,7 +238,7 @@ async def test_readers_share_the_matches_of_a_common_word(node, monkeypatch):
         await post(number)
     await post(13, audience="followers")
     for _ in range(2):
-        assert await captions(bob, "harbour") == ["harbour 13", "harbour 12"]
-        assert await captions(ada, "harbour") == ["harbour 12", "harbour 11"]
+        assert await captions(bob, "harbour") == [f"harbour {number}" for number in (13, 12, 11, 10)]
+        assert await captions(ada, "harbour") == [f"harbour {number}" for number in (12, 11, 10)]
     await post(14)
-    assert await captions(ada, "harbour") == ["harbour 14", "harbour 12"]
+    assert await captions(ada, "harbour") == [f"harbour {number}" for number in (14, 12, 11, 10)]

@@ -37,7 +37,7 @@ async def test_a_caption_is_found_by_those_who_see_the_photo(node):
     await ada.call("PATCH", album, json={"audience": "everyone"})
     assert not await texts(cem, "heron")
     await ben.call("PUT", f"{album}/consent", json={})
-    assert await texts(cem, "heron") == ["A heron"]
+    await finds(cem, "heron", "A heron")
     assert f"/p/{photo['post_id']}" in (await node.http.get("/explore?q=heron&kind=posts")).text
     assert not (await cem.call("GET", "/api/v2/search?q=heron"))["statuses"]
     await ben.call("PATCH", f"/v1/posts/{photo['post_id']}", json={"caption": "A stork"})
