@@ -19,10 +19,12 @@ from typing import Final, NamedTuple
 import trio
 
 from cluster.partition.change_stream import StreamRecord
+from cluster.row_cache.exactness import exactness
+from node.features.album_access.rows import ALBUMS, Album
 from node.runtime.byte_cache import ByteCache
 from node.runtime.database import Database
 from node.social import changes
-from node.social.album_uses import ALBUM_USES, AlbumUseKey, is_upload
+from node.social.album_uses import ALBUM_ROWS, ALBUM_USES, AlbumKey, AlbumUseKey, is_upload
 from node.social.audiences import audience_of
 from node.social.keys import PostKey
 from node.social.picture_vectors import (
@@ -41,6 +43,7 @@ SPAN_POSTS: Final = 100  # Requests wait while a span is counted.
 STEP_S: Final = 0.002  # of counting, before a rest that is as long
 SHARED_GATES_MAX: Final = 50_000  # Beyond that, equal gates may be stored several times.
 CONSENTS_BYTES_MAX: Final = 8 << 20
+SHARINGS_MAX: Final = 100_000  # albums, about 25 MB; further ones are read for each search
 IN_ALBUM: Final = "album"  # in place of an audience
 
 
@@ -89,6 +92,7 @@ class Census:
         self.public_owners = defaultdict[int, dict[int, dict[int, bool]]](dict)
         # For `masks.py`, by an album's version: the authors of the media whose consent may exclude a viewer.
         self.narrow_consents = ByteCache[dict[int, int]](CONSENTS_BYTES_MAX)
+        self.sharings: dict[int, Album] = {}  # For `masks.py`: results of `read_sharing`, by album.
         self._gate = lru_cache(SHARED_GATES_MAX)(Gate)
         self._database = database
         self._on_change = on_change
@@ -118,6 +122,19 @@ class Census:
         with self._database.read() as rows:
             post = POSTS.get(rows, PostKey(photo.post))
             return post is not None and photo in self._examine(rows, {photo.post: post})[1]
+
+    def read_sharing(self, rows: Reader, album_id: int) -> Album | None:
+        """Return an album with only the fields that decide who sees it, and keep that until it changes."""
+        if (album := ALBUMS.get(rows, AlbumKey(album_id))) is None:
+            return None
+        sharing = Album(album.owner, "", audience=album.audience, contributors=album.contributors)
+        if exactness.is_exact and len(self.sharings) < SHARINGS_MAX:
+            self.sharings[album_id] = sharing
+        return sharing
+
+    def _sharings_changed(self, keys: Iterable[bytes]) -> None:
+        for key in keys:
+            self.sharings.pop(int.from_bytes(key[3:11], "big"), None)  # The id follows partition and family.
 
     def _recount(self, *post_ids: int) -> None:
         for post_id in post_ids:
@@ -192,6 +209,9 @@ class Census:
             engine.on_changes(self._posts_changed)
             engine.on_rows(self._choices_changed, PictureOptOutKey.KIND)
             engine.on_rows(self._albums_changed, AlbumUseKey.KIND)
+            engine.on_rows(self._sharings_changed, ALBUM_ROWS)
+            self._database.holdings.row_listeners.add(self._sharings_changed, (ALBUM_ROWS,))
+            self._database.holdings.reset_listeners.append(lambda _: self.sharings.clear())
             engine.on_installed(self._forget)
             engine.holdings.on_change(lambda moved: self._forget(*moved))
 
@@ -213,6 +233,7 @@ class Census:
             self._forget(partition_of(PictureOptOutKey.decode(key).user))
 
     def _forget(self, *partitions: int) -> None:
+        self.sharings.clear()
         for partition in partitions:
             self._spans.pop(partition, None)
             self.public_owners.pop(partition, None)

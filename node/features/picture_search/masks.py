@@ -28,10 +28,11 @@ from node.features.album_access.rows import (
 )
 from node.features.albums.consent_reads import was_widened, with_narrower_consent
 from node.features.discovery.picture_results import PictureFilter
+from node.features.member_groups.rows import joined_or_requested
 from node.features.picture_search.census import IN_ALBUM, Census, Gate
 from node.runtime.database import Database
 from node.social.album_uses import AlbumKey
-from node.social.audiences import EVERYONE, ME
+from node.social.audiences import EVERYONE, ME, group_of
 from node.social.keys import UserKey
 from node.social.records import BLOCKS, USERS
 from node.social.visibility import (
@@ -68,6 +69,8 @@ class Mask:
         self._census = census
         self._viewer = viewer
         self._albums: dict[int, _OpenAlbum | None] = {}  # None: it is hidden
+        self._groups: set[int] = set()
+        self._is_shared: dict[Album, bool] = {}  # by `Census.read_sharing`
 
     async def select(self, partitions: set[int], within: PictureFilter) -> dict[int, bytes]:
         """Return the ids of media by partition, as `array("Q")` stores them. Raises Postponed."""
@@ -79,6 +82,7 @@ class Mask:
             in_album = set(await self._database.with_rows(partial(stored_order, album=album_id)))
             partitions = partitions & set(map(partition_of, in_album))
         blocked = await self._database.with_rows(partial(_blocked, user=self._viewer))
+        self._groups = set(await self._database.with_rows(partial(joined_or_requested, user=self._viewer)))
         for partition in partitions:
             tallies = await self._census.tallies(partition)
             gates = list(chain.from_iterable(tally.gates for tally in tallies))
@@ -119,8 +123,10 @@ class Mask:
 
     async def _open_in_albums(self, gates: list[Gate]) -> dict[Gate, Container[int]]:
         album_ids = {gate.album for gate in gates}.difference(self._albums)
-        await self._read(self._albums, album_ids, partial(_open_album, self._viewer))
-        for album_id in album_ids:
+        shared = await self._shared_among(album_ids)
+        self._albums |= dict.fromkeys(album_ids - shared)
+        await self._read(self._albums, shared, partial(_open_album, self._viewer))
+        for album_id in shared:
             if (album := self._albums[album_id]) and album.version:
                 album.withheld.update(await self._without_consent((album_id, album.row), album.version))
         albums = {gate: album for gate in gates if (album := self._albums[gate.album])}
@@ -128,6 +134,21 @@ class Mask:
         is_blocked: dict[tuple[int, int], bool] = {}
         await self._read(is_blocked, pairs.values(), lambda rows, pair: hidden_between(rows, *pair))
         return {gate: album.withheld for gate, album in albums.items() if not is_blocked[pairs[gate]]}
+
+    async def _shared_among(self, album_ids: set[int]) -> set[int]:
+        """Return the albums that the viewer sees. Those of other groups need no rows, and all that an owner
+        shares with the same people need one check."""
+        viewer, kept = self._viewer, self._census.sharings
+        sharings: dict[int, Album | None] = {id_: kept[id_] for id_ in album_ids if id_ in kept}
+        await self._read(sharings, album_ids, self._census.read_sharing)
+        possible = [
+            album
+            for album in set(filter(None, sharings.values()))
+            if viewer in (album.owner, *album.contributors)
+            or (group in self._groups if (group := group_of(album.audience)) else album.audience != ME)
+        ]
+        await self._read(self._is_shared, possible, partial(may_see, viewer=viewer))
+        return {album_id for album_id, album in sharings.items() if album and self._is_shared.get(album)}
 
     async def _without_consent(self, listed: Listed, version: bytes) -> list[int]:
         cache, consents = self._census.narrow_consents, dict[int, bool]()

@@ -10,7 +10,7 @@ import pytest
 import trio
 
 from cluster.members import meta_rows
-from node.features.picture_search import indexer, matches, search_actions, vector_files
+from node.features.picture_search import indexer, masks, matches, search_actions, vector_files
 from node.features.picture_search.access import find_visible
 from node.features.picture_search.commands import StoreVector
 from node.features.picture_search.jobs import Hit, Scan, Scanned, ScanVectors
@@ -405,3 +405,19 @@ def test_a_scan_is_exact_and_fits_into_frames(tmp_path):
     assert scan_vectors(ScanVectors(tmp_path, tmp_path, [1], 2, scan, HITS_MAX)).hits == others
     largest = ScanVectors(tmp_path, tmp_path, [2**32 - 1] * FILES_PER_JOB, 2, scan, HITS_MAX)
     assert max(len(frame(largest)), len(frame(Done(Scanned(others), 0.1)))) < FRAME_BYTES_MAX
+
+
+@pytest.mark.slow
+async def test_albums_for_other_people_are_not_checked(node, started_nodes, install_in, monkeypatch):
+    install_in(node.data)
+    ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
+    album = await new_album(ada, audience="me")
+    photo = await send(ada, album, 1, caption="a")
+    await status_with(node, state="complete")
+    await set_score(started_nodes[0], ada, photo["id"], 0.5)
+    assert await captions(ada) == "a"
+    with monkeypatch.context() as unchecked:
+        unchecked.setattr(masks, "may_see", lambda *_, **__: pytest.fail("an album was checked"))
+        assert await captions(bob) == ""
+    await ada.call("PUT", f"{album}/contributors/{bob.id}")
+    assert await captions(bob) == "a"
