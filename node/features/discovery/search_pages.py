@@ -15,7 +15,7 @@ from node.features.discovery.explorer import Explorer
 from node.features.discovery.search import DATED, Order, Rank, ResultKind
 from node.features.discovery.search_views import MIXED, authors_shown, from_index
 from node.features.discovery.site_index import SiteIndex
-from node.features.discovery.tag_posts import Order, Place
+from node.features.discovery.tag_posts import Place
 from node.features.discovery.text import QUERY_MAX
 from node.features.feeds import tag_rule_commands
 from node.features.posts.html import PostHtml
@@ -125,7 +125,7 @@ async def tag_page(
     node: Node, web: Web, html: PostHtml, request: Request, viewer: int, name: str
 ) -> Response:
     tag = tag_views.require_tag(node, name)
-    order: Order = "most_liked" if request.query.get("sort") == "most_liked" else "newest"
+    order: tag_posts.Order = "most_liked" if request.query.get("sort") == "most_liked" else "newest"
     cursors, after = list_of(node, request, f"tags/{order}/{tag}", Place)
     details = await tag_views.tag_details(node, viewer, tag)
     posts, last = await tag_views.posts_page(node, viewer, tag, order, after, tag_views.PAGE)
