@@ -64,7 +64,8 @@ def _of_reader(user: int) -> list[Range]:
         _kinds(user, keys.MuteKey),
         _last(user, keys.LikeGivenKey, LIKES_SCANNED_MAX + 1),
         _kinds(user, FollowedTagKey, ReadingKey),
-        _kinds(user, talks.MembershipKey, talks.MessagingKey, talks.MEMBERSHIPS_MAX),  # the header reads all
+        _kinds(user, talks.MembershipKey, talks.MessagingKey, talks.MEMBERSHIPS_MAX),  # for a computed list
+        _kinds(user, talks.LongListKey, talks.ListEntryKey),
         _last(user, SavedKey),
         (CommentLikeGivenKey.prefix(user), after(RepostsKey.prefix(user)), True, ROWS_MAX),  # with the pins
     ]

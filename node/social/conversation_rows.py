@@ -3,7 +3,7 @@
 A conversation has a partition of its own, with everything about it: who belongs to it, what each member has
 read, and the messages. So sending a message is one command that changes two rows, however many people read
 it. The partition of a member only knows in which conversations they are. Lists, their order and unread counts
-are computed when they are read (`messages/reads.py`).
+are computed when they are read (`messages/reads.py`). Only long lists are stored.
 """
 
 from typing import Final
@@ -27,7 +27,7 @@ NAME_MAX: Final = 100  # characters of a group's name
 LISTED_MAX: Final = 10_000  # conversations that a person sees in the list and among the requests
 MEMBERSHIPS_MAX: Final = 4000  # with deleted, declined and blocked ones; only below level 13
 CONVERSATIONS_MAX: Final = 1000  # the same below `Level.STRICT`
-ADDED_MAX: Final = 100  # groups to which one person has added another, so that nobody fills somebody's list
+ADDED_MAX: Final = 100  # active groups to which one person has added another, so that nobody fills a list
 WAITING_MAX: Final = 10  # messages that somebody gets before accepting the conversation
 TOO_MANY: Final = "too many conversations"  # in every refusal for these limits
 FOREVER_MS: Final = (1 << 53) - 1  # muted until then; the largest number that JavaScript can hold
@@ -36,6 +36,13 @@ FOREVER_MS: Final = (1 << 53) - 1  # muted until then; the largest number that J
 ACCEPTED: Final = "accepted"
 REQUESTED: Final = "requested"  # it waits among the requests
 DECLINED: Final = "declined"  # nothing more of it is shown, until the member writes
+
+# The sections of a list. The place of an UNSORTED conversation has yet to arrive from its partition.
+UNSORTED: Final = 0
+READ: Final = 1
+UNREAD: Final = 2
+READ_REQUESTS: Final = 3
+UNREAD_REQUESTS: Final = 4
 
 DELETED: Final = "deleted"  # by its sender, with its content
 REMOVED: Final = "removed"  # by moderators; the content is kept until the decision cannot be undone any more
@@ -92,6 +99,31 @@ class CoveredMessageKey(Key, kind=0x07, family=CONVERSATION_ROWS):
 
     conversation: Id
     message: U64
+
+
+class WatchersKey(Key, kind=0x08, family=CONVERSATION_ROWS):
+    """The members who have long lists."""
+
+    conversation: Id
+
+
+class LongListKey(Key, kind=0x36, family=USER_ROWS):
+    """The order of this user's conversations is stored. Only from level 13 on."""
+
+    user: Id
+
+
+class ListEntryKey(Key, kind=0x37, family=USER_ROWS):
+    """The ids of the conversations in a long list, by their places."""
+
+    user: Id
+    section: U16
+    newest: Descending
+
+
+class ListPlaceKey(Key, kind=0x39, family=USER_ROWS):
+    user: Id
+    conversation: U64
 
 
 class MembershipKey(Key, kind=0x68, family=USER_ROWS):
@@ -161,6 +193,15 @@ class Membership(msgspec.Struct, array_like=True, frozen=True):
     by: int = 0  # who added the user to the group; 0: nobody else, or unknown
 
 
+class LongList(msgspec.Struct, frozen=True, omit_defaults=True):
+    is_complete: bool = False  # it has the conversations from before it became long
+
+
+class ListPlace(msgspec.Struct, array_like=True, frozen=True):
+    section: int
+    newest: int  # as in `Conversation`; the conversation's id while it is UNSORTED
+
+
 class FormerMember(msgspec.Struct, array_like=True, frozen=True):
     hidden: int  # as in `Member`, when they left
 
@@ -194,6 +235,10 @@ COVERED_MESSAGES: Final = Table(CoveredMessageKey, Codec(Present))
 MESSAGE_MARKS: Final = Table(MessageMarksKey, GrownCodec(MessageMarks))
 HIDDEN_MESSAGES: Final = Table(HiddenMessageKey, Codec(Present))
 MEMBERSHIPS: Final = Table(MembershipKey, GrownCodec(Membership))
+WATCHERS: Final = Table(WatchersKey, Codec(tuple[int, ...]))
+LONG_LISTS: Final = Table(LongListKey, Codec(LongList))
+LIST_ENTRIES: Final = Table(ListEntryKey, Codec(int))
+LIST_PLACES: Final = Table(ListPlaceKey, Codec(ListPlace))
 FORMER_MEMBERS: Final = Table(FormerMemberKey, Codec(FormerMember))
 GROUP_NAMES_CHOSEN: Final = Table(GroupNamesKey, Codec(GroupNames))
 MESSAGING: Final = Table(MessagingKey, Codec(Messaging))
@@ -251,6 +296,22 @@ def last_shown(conversation: Conversation, member: Member) -> int:
 
 def unread(conversation: Conversation, member: Member) -> int:
     return max(0, last_shown(conversation, member) - max(member.read, member.hidden))
+
+
+def section_of(conversation: Conversation, member: Member) -> int | None:
+    """Return the section of the member's list that has the conversation, if any."""
+    if member.request_state == DECLINED or conversation.number <= member.hidden or conversation.blocked_by:
+        return None
+    if member.request_state == REQUESTED:
+        return UNREAD_REQUESTS if unread(conversation, member) else READ_REQUESTS
+    return UNREAD if unread(conversation, member) else READ
+
+
+def place_in_list(conversation: Conversation | None, user: int) -> ListPlace | None:
+    member = find_member(conversation, user)
+    if conversation is None or member is None or (section := section_of(conversation, member)) is None:
+        return None
+    return ListPlace(section, conversation.newest)
 
 
 def require_message(rows: Reader, conversation_id: int, member: Member, message_id: int) -> Message:

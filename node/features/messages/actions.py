@@ -5,6 +5,7 @@ from typing import NamedTuple
 
 import trio
 
+from cluster.clock import now_ms
 from node.features.media.actions import wait_for_media
 from node.features.messages.commands import (
     ArrangeConversation,
@@ -103,9 +104,7 @@ async def send_message(caller: Caller, conversation_id: int, content: Content) -
     await caller.check(command)
     await resolve_mentions(caller, content.text)
     home = partition_of(conversation_id)
-    sent = await caller.do(
-        home, command, Sent, checked=command, delivered_to=caller.home if content.photos else None
-    )
+    sent = await caller.do(home, command, Sent, checked=command, delivered_to=caller.home)
     await caller.node.database.require_visible(home)
     if sent.number <= 2:  # the first message; a group begins with a line about it
         await _wait_for_members(caller, conversation_id)
@@ -216,7 +215,8 @@ async def mark_message(
 
 async def mark_read(caller: Caller, conversation_id: int, up_to: int = 0) -> None:
     """Mark the messages up to this one as read; all of them without one."""
-    await caller.do(partition_of(conversation_id), MarkRead(caller.user, conversation_id, up_to), grows=False)
+    command = MarkRead(caller.user, conversation_id, up_to)
+    await caller.do(partition_of(conversation_id), command, grows=False, delivered_to=caller.home)
 
 
 async def set_read_receipts(caller: Caller, *, are_shown: bool) -> None:
@@ -245,7 +245,7 @@ async def arrange(
     """Accept or decline a request, and mute or unmute a conversation. None changes nothing."""
     until_ms = None if muted is None else FOREVER_MS * muted
     command = ArrangeConversation(caller.user, conversation_id, accepted, until_ms)
-    await caller.do(partition_of(conversation_id), command)
+    await caller.do(partition_of(conversation_id), command, delivered_to=caller.home)
 
 
 async def clear_conversation(caller: Caller, conversation_id: int) -> None:
@@ -317,7 +317,7 @@ async def _require_room(caller: Caller, users: Iterable[int], *, is_group: bool)
     """Raises Refused `conflict` if one of the users cannot have another conversation."""
     for user in users:
         with caller.node.database.read() as rows:
-            check_room(rows, user, caller.user, is_group=is_group)
+            check_room(rows, user, caller.user, now_ms(), is_group=is_group)
         await trio.lowlevel.checkpoint()  # each user may have thousands of rows
 
 

@@ -21,6 +21,7 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.mail import throttle
 from node.features.messages import mark_commands, photo_commands
+from node.features.messages.list_commands import delete_list_piece, note_membership, put_conversation
 from node.social import changes, legal_copies, newcomers
 from node.social.conversation_rows import (
     ACCEPTED,
@@ -305,6 +306,7 @@ def joined(apply: Apply, _: int, message: Joined) -> None:
     was_added = is_strict and message.is_group and message.by != user
     membership = Membership(False, message.by) if was_added else HERE
     MEMBERSHIPS.put(apply, MembershipKey(user, conversation), membership)
+    note_membership(apply, user, conversation)
     if is_blocked:
         apply.send(partition_of(conversation), encode(PairBlocked(conversation, user, True)))
 
@@ -380,7 +382,7 @@ def add_message(apply: Apply, conversation_id: int, conversation: Conversation, 
     message_id = apply.mint()
     MESSAGES_SENT.put(apply, MessageKey(conversation_id, message_id), message)
     after = replace(conversation, number=message.number, newest=message_id)
-    CONVERSATIONS.put(apply, ConversationKey(conversation_id), after)
+    put_conversation(apply, conversation_id, after)
     changes.announce(apply, changes.MessageSent(conversation_id, message_id, message.sender))
     return message_id
 
@@ -482,7 +484,7 @@ def mark_read(apply: Apply, command: MarkRead) -> None:
         number = require_message(apply, command.conversation, me, command.message).number
     if number > me.read:
         after = with_member(conversation, replace(me, read=number))
-        CONVERSATIONS.put(apply, ConversationKey(command.conversation), after)
+        put_conversation(apply, command.conversation, after)
         changes.announce(apply, changes.MessagesRead(command.conversation, command.user, number))
 
 
@@ -500,7 +502,7 @@ def arrange_conversation(apply: Apply, command: ArrangeConversation) -> None:
     if after == me:
         return
     conversation = with_member(conversation, after)
-    CONVERSATIONS.put(apply, ConversationKey(command.conversation), conversation)
+    put_conversation(apply, command.conversation, conversation)
     if after.request_state == ACCEPTED and me.request_state != ACCEPTED:
         changes.announce(apply, changes.ConversationChanged(command.conversation))
     else:
@@ -535,7 +537,7 @@ def pair_blocked(apply: Apply, _: int, message: PairBlocked) -> None:
     if conversation is not None:
         others = tuple(blocker for blocker in conversation.blocked_by if blocker != message.user)
         blocked_by = (*others, message.user) if message.blocks else others
-        CONVERSATIONS.put(apply, key, replace(conversation, blocked_by=blocked_by))
+        put_conversation(apply, message.conversation, replace(conversation, blocked_by=blocked_by))
         changes.announce(apply, changes.ConversationChanged(message.conversation))
 
 
@@ -552,7 +554,7 @@ def member_gone(apply: Apply, _: int, message: MemberGone) -> None:
         end_conversation(apply, conversation_id, conversation, rest)
         return
     if len(rest) < len(conversation.members):
-        CONVERSATIONS.put(apply, ConversationKey(conversation_id), replace(conversation, members=rest))
+        put_conversation(apply, conversation_id, replace(conversation, members=rest))
         changes.announce(apply, changes.ConversationChanged(conversation_id))
     apply.add_work(encode(ForgetMessages(conversation_id, user, conversation.newest + 1)))
     if apply.level >= Level.STRICT:
@@ -569,14 +571,14 @@ def _forget_member(apply: Apply, conversation_id: int, group: Conversation, user
         later = tuple(choice for choice in names.later if choice[0] != user)
         GROUP_NAMES_CHOSEN.put(apply, key, replace(names, later=later))
         name = later[0][1] if later else names.first
-        CONVERSATIONS.put(apply, ConversationKey(conversation_id), replace(group, name=name))
+        put_conversation(apply, conversation_id, replace(group, name=name))
 
 
 def end_conversation(
     apply: Apply, conversation_id: int, conversation: Conversation, members: tuple[Member, ...]
 ) -> None:
     """Delete a conversation. `members`: those who are still in it."""
-    CONVERSATIONS.delete(apply, ConversationKey(conversation_id))
+    put_conversation(apply, conversation_id, None)
     if apply.level >= Level.STRICT:
         GROUP_NAMES_CHOSEN.delete(apply, GroupNamesKey(conversation_id))
     for member in members:
@@ -627,6 +629,8 @@ def forget_messages(apply: Apply, work: ForgetMessages) -> ForgetMessages | None
 
 def leave_conversations_piece(apply: Apply, user: int, limit: int) -> bool:
     """Leave up to `limit` conversations of a deleted account; True when none is left."""
+    if not delete_list_piece(apply, user):
+        return False
     membership_keys = [key for key, _ in islice(MEMBERSHIPS.scan(apply, user), limit)]
     for key in membership_keys:
         MEMBERSHIPS.delete(apply, key)

@@ -1,17 +1,20 @@
 """Lists of conversations with their unread counts, and pages of messages. Pure reads.
 
-A list is computed from the rows of all conversations of a user, of which there are at most MEMBERSHIPS_MAX.
-So sending a message changes no list, and a list can never disagree with the conversations.
+A short list is computed from the rows of all its conversations. The order of a long one is stored, and
+follows a moment later; the rows of the conversations still decide what is shown.
 
 A conversation between two people is hidden while the other one is hidden from the reader: blocked, suspended
 or deleted. In groups, only what they wrote is hidden, and makes no conversation unread.
 """
 
 from collections.abc import Iterable, Iterator
+from heapq import merge
 from itertools import islice
+from operator import itemgetter
 from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
+from cluster.row_cache.exactness import exactness
 from node.social.checked_media import listed_category
 from node.social.conversation_rows import (
     ACCEPTED,
@@ -21,16 +24,25 @@ from node.social.conversation_rows import (
     FORMER_MEMBERS,
     GROUP_NAMES_CHOSEN,
     HIDDEN_MESSAGES,
+    LIST_ENTRIES,
     LISTED_MAX,
+    LONG_LISTS,
     MEMBERSHIPS,
     MESSAGES_SENT,
+    READ,
+    READ_REQUESTS,
     REQUESTED,
     TOO_MANY,
+    UNREAD,
+    UNREAD_REQUESTS,
+    UNSORTED,
     Conversation,
     ConversationKey,
     FormerMemberKey,
     GroupNamesKey,
     HiddenMessageKey,
+    ListEntryKey,
+    LongListKey,
     Member,
     Message,
     MessageKey,
@@ -40,18 +52,23 @@ from node.social.conversation_rows import (
     marks_of,
     not_found,
     require_member,
-    unread,
+    section_of,
 )
 from node.social.keys import BlockKey, MediaKey, UserKey
 from node.social.media import message_of
-from node.social.records import BLOCKS, MEDIA, USERS, Media
+from node.social.records import BLOCKS, MEDIA, MUTES, USERS, Media
 from node.social.visibility import muted, remote_among
-from storage.ids import partition_of
+from storage.ids import partition_of, time_of
+from storage.keys import after as after_prefix
 from storage.rows import Reader
 
 LIMIT_MAX: Final = 100  # of a page
 SCANNED_MAX: Final = 1000  # messages read for one page; then it ends short, with a cursor
 NEWEST_READ: Final = 50  # messages among which a list looks for one that somebody has to read
+BATCH_GROWTH: Final = 4  # of the batches of a long list, so that hidden conversations cost few rounds
+ACTIVE_MS: Final = 365 * 24 * 3600 * 1000  # for so long after its last message, a group counts for ADDED_MAX
+ACCEPTED_SECTIONS: Final = (READ, UNREAD)
+REQUEST_SECTIONS: Final = (READ_REQUESTS, UNREAD_REQUESTS)
 
 
 class Listed(NamedTuple):
@@ -82,14 +99,27 @@ class MessagePage(NamedTuple):
     after: int | None  # the last message passed; None at the end
 
 
+class UnreadConversations(NamedTuple):
+    """The time until which each unread conversation is muted. It does not depend on the clock."""
+
+    accepted: list[int]
+    requests: list[int]
+
+    def count_at(self, now: int, at_most: int, *, requests: bool = False) -> int:
+        times = self.accepted + self.requests if requests else self.accepted
+        return min(at_most, sum(map(now.__ge__, times)))
+
+
 def conversations_of(rows: Reader, user: int) -> list[Listed]:
     """Return all conversations that have something to show, whatever the user decided about them, the newest
-    first."""
-    keys = [
-        ConversationKey(key.conversation) for key, member in MEMBERSHIPS.scan(rows, user) if not member.left
-    ]
+    first. They may be thousands, so pages use a `ConversationList`."""
+    ids = [key.conversation for key, member in MEMBERSHIPS.scan(rows, user) if not member.left]
+    return _with_ids(rows, user, ids) if ids else []
+
+
+def _with_ids(rows: Reader, user: int, conversation_ids: Iterable[int]) -> list[Listed]:
     conversations = []
-    for key, conversation in CONVERSATIONS.get_many(rows, keys).items():
+    for key, conversation in CONVERSATIONS.get_many(rows, map(ConversationKey, conversation_ids)).items():
         me = find_member(conversation, user)
         if me is not None and conversation.number > me.hidden and not conversation.blocked_by:
             conversations.append(Listed(key.conversation, conversation, me))
@@ -97,26 +127,83 @@ def conversations_of(rows: Reader, user: int) -> list[Listed]:
     return conversations
 
 
+class ConversationList:
+    """A user's conversations and requests, for one snapshot. It includes those with hidden people."""
+
+    def __init__(self, rows: Reader, user: int) -> None:
+        self._rows, self._user = rows, user
+        stored = LONG_LISTS.get(rows, LongListKey(user))
+        self._is_stored = stored is not None and stored.is_complete
+        if self._is_stored:
+            self._unsorted = _with_ids(rows, user, [id for _, id in LIST_ENTRIES.scan(rows, user, UNSORTED)])
+        else:
+            self._unsorted = conversations_of(rows, user)
+        self.may_have_entries = self._is_stored or bool(self._unsorted)
+
+    def entries(
+        self, sections: tuple[int, ...], expected: int, after: int | None = None
+    ) -> Iterator[tuple[int, Listed]]:
+        """Yield the conversations of these sections with their positions, the newest first. `expected` is the
+        number that the caller probably takes."""
+        unsorted = (
+            (listed.conversation.newest, listed)
+            for listed in self._unsorted
+            if after is None or listed.conversation.newest < after
+        )
+        stored = self._stored(sections, expected, after) if self._is_stored else ()
+        for position, listed in merge(unsorted, stored, key=itemgetter(0), reverse=True):
+            if section_of(listed.conversation, listed.me) in sections:
+                yield position, listed
+
+    def _stored(
+        self, sections: tuple[int, ...], size: int, after: int | None
+    ) -> Iterator[tuple[int, Listed]]:
+        rows, user, guesses = self._rows, self._user, exactness.guesses
+        scans = [
+            LIST_ENTRIES.scan(
+                rows, user, section, beyond=None if after is None else ListEntryKey(user, section, after)
+            )
+            for section in sections
+        ]
+        entries = merge(*scans, key=lambda entry: -entry[0].newest)
+        while exactness.guesses == guesses and (
+            batch := {id: key.newest for key, id in islice(entries, size)}
+        ):
+            by_id = {listed.id: listed for listed in _with_ids(rows, user, batch)}
+            yield from ((position, by_id[id]) for id, position in batch.items() if id in by_id)
+            size *= BATCH_GROWTH
+
+
+def newest_conversations(
+    rows: Reader, user: int, expected: int, before: int | None = None
+) -> Iterator[Listed]:
+    """Yield conversations and requests together, as in `ConversationList.entries`."""
+    entries = ConversationList(rows, user).entries(ACCEPTED_SECTIONS + REQUEST_SECTIONS, expected, before)
+    return (listed for _, listed in entries)
+
+
 def conversation_page(
     rows: Reader, user: int, after: int | None, limit: int, *, requests: bool = False
 ) -> ConversationPage:
     """Return a page of the list, or of the requests."""
     limit = max(1, min(limit, LIMIT_MAX))
-    candidates = [
-        listed
-        for listed in conversations_of(rows, user)
-        if (listed.me.request_state == REQUESTED) == requests
-        and listed.me.request_state != DECLINED
-        and (after is None or listed.conversation.newest < after)
-    ]
-    page = _visible(rows, user, candidates, limit + 1)
-    return ConversationPage(page[:limit], page[limit - 1].conversation.newest if len(page) > limit else None)
+    page = _visible(rows, user, REQUEST_SECTIONS if requests else ACCEPTED_SECTIONS, limit + 1, after)
+    return ConversationPage(
+        [listed for _, listed in page[:limit]], page[limit - 1][0] if page[limit:] else None
+    )
 
 
-def _visible(rows: Reader, user: int, listed: Iterable[Listed], limit: int) -> list[Listed]:
-    """Return the first conversations that are not with somebody who is hidden from the user."""
-    visible = (entry for entry in listed if is_visible(rows, user, entry.conversation))
-    return list(islice(visible, limit))
+def _visible(
+    rows: Reader, user: int, sections: tuple[int, ...], limit: int, after: int | None = None
+) -> list[tuple[int, Listed]]:
+    """Return the first entries that are not with somebody who is hidden from the user."""
+    entries = ConversationList(rows, user).entries(sections, _with_reserve(limit), after)
+    return list(islice((entry for entry in entries if is_visible(rows, user, entry[1].conversation)), limit))
+
+
+def _with_reserve(count: int) -> int:
+    """Return how many conversations to read at once, so that a few hidden ones cost no further rounds."""
+    return 2 * count if exactness.attempt else count
 
 
 def is_visible(rows: Reader, user: int, conversation: Conversation) -> bool:
@@ -141,21 +228,25 @@ def name_of(rows: Reader, listed: Listed) -> str:
     return next(allowed, names.first)
 
 
-def check_room(rows: Reader, user: int, by: int, *, is_group: bool) -> None:
+def check_room(rows: Reader, user: int, by: int, now: int, *, is_group: bool) -> None:
     """Raise Refused `conflict` if `by` cannot begin another conversation with the user, who may be `by`.
 
     It reads many partitions, so it runs before the command. Requests at the same time can exceed the limits;
     their conversations are kept."""
+    if not is_group and _stored_list_has_room(rows, user):
+        return
     added_by = {
         key.conversation: membership.by
         for key, membership in MEMBERSHIPS.scan(rows, user)
         if not membership.left
     }
-    if is_group and sum(other == by for other in added_by.values()) >= ADDED_MAX:
+    added = [ConversationKey(id) for id, other in added_by.items() if is_group and other == by]
+    groups = CONVERSATIONS.get_many(rows, added) if len(added) >= ADDED_MAX else {}
+    if sum(now < time_of(group.newest) + ACTIVE_MS for group in groups.values()) >= ADDED_MAX:
         raise Refused(
             "conflict", f"{TOO_MANY}: you have added user {user} to {ADDED_MAX} groups; use one of them"
         )
-    if len(added_by) < LISTED_MAX:
+    if len(added_by) < LISTED_MAX or _stored_list_has_room(rows, user):
         return
     blocked = {key.other for key, _ in BLOCKS.scan(rows, user)}
     counted = sum(
@@ -172,37 +263,61 @@ def check_room(rows: Reader, user: int, by: int, *, is_group: bool) -> None:
     raise Refused("conflict", f"user {user} is in {TOO_MANY} to get another one")
 
 
-def with_new_messages(user: int, rows: Reader) -> list[Listed]:
-    """Return the conversations that have messages after the last one that the user has read."""
-    return [entry for entry in conversations_of(rows, user) if unread(entry.conversation, entry.me)]
+def _stored_list_has_room(rows: Reader, user: int) -> bool:
+    stored, prefix = LONG_LISTS.get(rows, LongListKey(user)), ListEntryKey.prefix(user)
+    if stored is None or not stored.is_complete:
+        return False
+    return not any(islice(rows.scan(prefix, after_prefix(prefix)), LISTED_MAX - 1, None))
 
 
-def count_unread(
-    rows: Reader,
-    user: int,
-    now: int,
-    at_most: int,
-    *,
-    requests: bool = False,
-    among: list[Listed] | None = None,
-) -> int:
-    """Return the number of conversations with unread messages, without muted conversations and people, and
-    unless `requests`, without requests; counting stops at `at_most`. `among` is the result of
-    `with_new_messages`, if the caller has it."""
-    left_out = (DECLINED,) if requests else (REQUESTED, DECLINED)
-    listed = (
-        entry
-        for entry in (with_new_messages(user, rows) if among is None else among)
-        if entry.me.request_state not in left_out
-        and entry.me.muted_until_ms <= now
-        and next(unread_messages(rows, user, entry), None)
+def with_new_messages(rows: Reader, user: int) -> Iterator[Listed]:
+    """Yield the conversations and requests that have messages after the last one that the user has read."""
+    return (
+        listed for _, listed in ConversationList(rows, user).entries((UNREAD, UNREAD_REQUESTS), LIMIT_MAX)
     )
-    return len(_visible(rows, user, listed, at_most))
+
+
+def unread_conversations(user: int, at_most: int, rows: Reader) -> UnreadConversations:
+    """Return enough conversations to count up to `at_most`. Messages of muted people make none unread."""
+    conversations, result, counted = ConversationList(rows, user), UnreadConversations([], []), 0
+    if not conversations.may_have_entries:
+        return result
+    avoided = _avoided_people(rows, user)
+    for section, times in ((UNREAD, result.accepted), (UNREAD_REQUESTS, result.requests)):
+        if counted == at_most:
+            break
+        for _, listed in conversations.entries((section,), _with_reserve(at_most)):
+            if _ends_unread(rows, listed, avoided) or any(unread_messages(rows, user, listed)):
+                times.append(listed.me.muted_until_ms)
+                counted += not listed.me.muted_until_ms
+                if counted == at_most:
+                    break
+    return result
+
+
+def _avoided_people(rows: Reader, user: int) -> set[int] | None:
+    """Return the muted and blocked people, or None if looking up each sender is cheaper."""
+    if exactness.attempt:
+        return None
+    people = [key.other for key, _ in islice(MUTES.scan(rows, user), LIMIT_MAX)]
+    people += [key.other for key, _ in islice(BLOCKS.scan(rows, user), LIMIT_MAX)]
+    return {user, *people} if len(people) < LIMIT_MAX else None
+
+
+def _ends_unread(rows: Reader, listed: Listed, avoided: set[int] | None) -> bool:
+    """A shortcut for an unread conversation: True implies that `unread_messages` has its newest message."""
+    if avoided is None:
+        return False
+    newest = listed.conversation.newest
+    message = MESSAGES_SENT.get(rows, MessageKey(listed.id, newest))
+    if message is None or message.gone or message.sender in avoided:
+        return False
+    sender = USERS.get(rows, UserKey(message.sender))
+    return sender is not None and sender.state == "active" and _is_shown(rows, listed, newest, message)
 
 
 def count_requests(rows: Reader, user: int, at_most: int) -> int:
-    listed = (entry for entry in conversations_of(rows, user) if entry.me.request_state == REQUESTED)
-    return len(_visible(rows, user, listed, at_most))
+    return len(_visible(rows, user, REQUEST_SECTIONS, at_most))
 
 
 def find_conversation(rows: Reader, conversation_id: int, user: int) -> Listed:

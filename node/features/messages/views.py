@@ -1,6 +1,7 @@
 """Conversations and messages as the API and the web app show them to one of their members."""
 
 from collections.abc import Callable, Iterable, Sequence
+from functools import partial
 from typing import Final, Literal
 
 import msgspec
@@ -10,9 +11,9 @@ from node.features.accounts import mention_reads
 from node.features.messages.attachments import AttachedView, view_attachment
 from node.features.messages.reads import (
     Listed,
+    UnreadConversations,
     conversation_page,
     count_requests,
-    count_unread,
     find_conversation,
     find_message,
     is_hidden,
@@ -20,6 +21,7 @@ from node.features.messages.reads import (
     likers,
     name_of,
     photos_of,
+    unread_conversations,
     unread_messages,
 )
 from node.features.posts.reply_photos import MessagePhoto as MessagePhoto
@@ -100,13 +102,15 @@ def view_conversations(
 ) -> list[ConversationView]:
     """Return the views of conversations that are visible to the viewer."""
     users = {member.user for listed in conversations for member in listed.conversation.members}
-    shown = _shown(node, rows, viewer, users)
+    lasts = [last_message(rows, listed) for listed in conversations]
+    named = {user for _, message in filter(None, lasts) for user in (message.sender, *message.about)}
+    shown = _shown(node, rows, viewer, users | named)
     hide_receipts = _receipts_hidden(rows, viewer, users)
     now = now_ms()
     views = []
-    for entry in conversations:
+    for entry, last in zip(conversations, lasts, strict=True):
         conversation, me = entry.conversation, entry.me
-        last = last_message(rows, entry)
+        new = unread(conversation, me)
         members = tuple(
             ConversationMember(
                 shown[member.user],
@@ -121,13 +125,11 @@ def view_conversations(
                 is_group=conversation.is_group,
                 name=name_of(rows, entry),
                 members=members,
-                unread=unread(conversation, me)
-                if any(unread_messages(rows, viewer, entry, of_muted=True))
-                else 0,
+                unread=new if new and any(unread_messages(rows, viewer, entry, of_muted=True)) else 0,
                 request=me.request_state == REQUESTED,
                 muted=me.muted_until_ms > now,
                 may_remove=conversation.is_group and conversation.members[0].user == viewer,
-                last_message=view_messages(node, rows, viewer, entry.id, [last])[0] if last else None,
+                last_message=_view_message(node, rows, viewer, entry.id, *last, shown) if last else None,
                 updated_at=rfc3339(time_of(last[0] if last else conversation.newest)),
             )
         )
@@ -199,6 +201,11 @@ def view_photos(
     return photo_views(signed_urls(node), viewer, photos_of(rows, message_id, message), is_covered=covered)
 
 
+def read_unread(node: ReadNode, rows: Reader, viewer: int) -> UnreadConversations:
+    compute = partial(unread_conversations, viewer, COUNTED_MAX)
+    return node.hot.values_for(rows).get(rows, ("unread conversations", viewer), compute)
+
+
 def read_list(
     node: ReadNode,
     rows: Reader,
@@ -212,12 +219,14 @@ def read_list(
     cursors = ListCursors(node.cursors, f"conversations/{requests}", viewer)
     after = cursors.position(cursor, int)
     page = conversation_page(rows, viewer, after, limit or PAGE_LIMIT, requests=requests)
+    waiting, now = read_unread(node, rows, viewer), now_ms()
+    count = partial(count_requests, user=viewer, at_most=COUNTED_MAX)
     return Conversations(
         tuple(view_conversations(node, rows, viewer, page.conversations)),
         cursors.next(page.after),
-        count_unread(rows, viewer, now_ms(), COUNTED_MAX),
-        count_requests(rows, viewer, COUNTED_MAX),
-        count_unread(rows, viewer, now_ms(), COUNTED_MAX, requests=True),
+        waiting.count_at(now, COUNTED_MAX),
+        node.hot.values_for(rows).get(rows, ("message requests", viewer), count),
+        waiting.count_at(now, COUNTED_MAX, requests=True),
     )
 
 

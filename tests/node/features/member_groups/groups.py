@@ -3,6 +3,10 @@
 from datetime import UTC, datetime, timedelta
 from typing import NamedTuple
 
+from node.features.accounts.commands import UpdateProfile
+from node.features.deletion.commands import DeleteAccount
+from tests.node.social.social_fixture import rows_with
+
 
 class Group(NamedTuple):
     id: str
@@ -32,3 +36,15 @@ async def code_of(user, method, path, **body):
 async def page_of(user, path):
     cookie = {"Cookie": f"heliograph-session={user.access_token}~"}
     return await user.node.http.get(path, headers=cookie)
+
+
+def change_privacy_and_delete(network, user):
+    """Apply the commands whose work grows with an account. Too many changes in one apply raise an error."""
+    for command in (
+        UpdateProfile(user, private=True),
+        UpdateProfile(user, private=False),
+        DeleteAccount(user),
+    ):
+        network.run(user, command)
+        network.settle()
+    assert network.dead_letters() == 0 and not rows_with(network.rows, user)

@@ -7,12 +7,14 @@ from node.features.album_access.rows import may_see
 from node.features.albums.commands import AddAlbumPhotos, DeleteAlbum, SetContributor
 from node.features.deletion.commands import DeleteAccount
 from node.features.follows.commands import Follow
+from node.features.member_groups import export
 from node.features.member_groups.commands import (
     ADDED_MAX,
     ADMIN,
     JOINED_MAX,
     LEADERS_MAX,
     MEMBERS_MAX,
+    OWN_GROUPS_MAX,
     AddToMemberGroup,
     ChangeMemberGroup,
     CreateMemberGroup,
@@ -27,6 +29,7 @@ from node.features.member_groups.sharing_commands import SendRoll
 from node.social.audiences import group_audience
 from storage.ids import compose, partition_of
 from tests.node.features.albums.test_consent import Shared
+from tests.node.features.member_groups.groups import change_privacy_and_delete
 from tests.node.social.social_fixture import SocialNetwork, refused, rows_with
 
 
@@ -190,7 +193,13 @@ def test_a_full_group_with_a_roll_in_each_partition_fits_into_applies():
     assert not member_ids(network.rows, group)
 
 
-def test_a_user_is_in_a_limited_number_of_groups(network, ann):
-    for name in map(str, range(JOINED_MAX)):
+@pytest.mark.parametrize(
+    ("level", "limit"), [(12, JOINED_MAX), pytest.param(13, OWN_GROUPS_MAX, marks=pytest.mark.slow)]
+)
+def test_a_user_is_in_a_limited_number_of_groups(network, ann, level, limit):
+    network.level = level
+    for name in map(str, range(limit)):
         network.run(0, CreateMemberGroup(ann, "admins", GroupChoices(name, name)))
     refused("conflict", make, network, ann)
+    assert len(list(export.groups(network.rows, ann))) == len(groups_of(network.rows, ann)) == limit
+    change_privacy_and_delete(network, ann)

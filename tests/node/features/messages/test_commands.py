@@ -26,10 +26,10 @@ from node.features.messages.reads import (
     check_room,
     conversation_page,
     count_requests,
-    count_unread,
     find_conversation,
     last_message,
     message_page,
+    unread_conversations,
 )
 from node.features.moderation import legal_hold_commands as legal_holds
 from node.features.moderation.decision_commands import DeleteRemoved, UndoDecision
@@ -77,6 +77,10 @@ def send(network, sender, conversation, text="Hello", *more):
 def listed(network, user, **how):
     page = conversation_page(network.rows, user, None, 30, **how)
     return [(one.id, one.conversation.number - max(one.me.read, one.me.hidden)) for one in page.conversations]
+
+
+def count_unread(rows, user, now, at_most):
+    return unread_conversations(user, at_most, rows).count_at(now, at_most)
 
 
 def texts(network, user, conversation):
@@ -414,15 +418,15 @@ def test_one_person_cannot_fill_a_list_and_blocks_and_deletions_make_room(
     network, ann, bob, cat, monkeypatch
 ):
     monkeypatch.setattr(conversation_lists, "ADDED_MAX", 2)
-    monkeypatch.setattr(conversation_lists, "CONVERSATIONS_MAX", 2)
+    monkeypatch.setattr(conversation_lists, "LISTED_MAX", 2)
     groups = [group_of(network, bob, ann, cat), group_of(network, bob, ann)]
-    assert "2 groups" in refused("conflict", check_room, network.rows, ann, bob, is_group=True)
-    refused("conflict", check_room, network.rows, ann, cat, is_group=False)
+    assert "2 groups" in refused("conflict", check_room, network.rows, ann, bob, network.now, is_group=True)
+    refused("conflict", check_room, network.rows, ann, cat, network.now, is_group=False)
     network.run(ann, BlockUser(ann, bob))
-    check_room(network.rows, ann, cat, is_group=False)
+    check_room(network.rows, ann, cat, network.now, is_group=False)
     network.run(ann, UnblockUser(ann, bob))
     network.run(groups[0], ArrangeConversation(ann, groups[0], clears=True))
-    check_room(network.rows, ann, cat, is_group=False)
+    check_room(network.rows, ann, cat, network.now, is_group=False)
 
 
 def test_a_group_that_nobody_has_accepted_is_limited_like_a_request(network, ann, bob, cat):

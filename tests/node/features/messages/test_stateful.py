@@ -1,5 +1,6 @@
 """Random commands on conversations, with messages between partitions and work in random order."""
 
+import pytest
 from hypothesis import HealthCheck, settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, precondition, rule
@@ -8,6 +9,7 @@ from cluster.partition.commands import Refused
 from node.features.blocks import commands as blocks
 from node.features.deletion import commands as account_deletion
 from node.features.follows import commands as follows
+from node.features.messages import list_commands
 from node.features.messages.commands import (
     ArrangeConversation,
     DeleteMessage,
@@ -17,11 +19,18 @@ from node.features.messages.commands import (
     Sent,
 )
 from node.features.messages.group_commands import AddMembers, CreateGroup, RemoveMember
-from node.features.messages.reads import conversations_of
+from node.features.messages.reads import (
+    conversations_of,
+    newest_conversations,
+    unread_conversations,
+    unread_messages,
+    with_new_messages,
+)
 from node.features.moderation import decision_commands as decisions
 from node.features.moderation.message_report_commands import ReportMessage
 from node.social.conversation_rows import (
     CONVERSATIONS,
+    DECLINED,
     MEMBERSHIPS,
     MESSAGES_SENT,
     REPORTED_MESSAGES,
@@ -37,6 +46,12 @@ from tests.node.social.moderation_fixture import MODERATOR, decide
 USERS = 4
 NUMBERS = st.integers(min_value=0, max_value=1 << 16)
 REFUSALS = {"not_found", "forbidden", "conflict", "invalid_field", "unauthenticated", "rate_limited"}
+
+
+@pytest.fixture(autouse=True)
+def _early_long_lists(monkeypatch):
+    monkeypatch.setattr(list_commands, "LONG_LIST_MIN", 2)
+    monkeypatch.setattr(list_commands, "PLACES_AT_ONCE", 1)
 
 
 class Talks(RuleBasedStateMachine):
@@ -186,7 +201,10 @@ class Talks(RuleBasedStateMachine):
         for _, medium in all_rows(rows, MEDIA):
             assert not message_of(medium) or message_of(medium) in messages | self.reported()
         for user in self.users:
-            conversations_of(rows, user)
+            computed = [one for one in conversations_of(rows, user) if one.me.request_state != DECLINED]
+            assert list(newest_conversations(rows, user, 1)) == computed
+            waiting = [one for one in with_new_messages(rows, user) if any(unread_messages(rows, user, one))]
+            assert sum(map(len, unread_conversations(user, 99, rows))) == len(waiting)
 
     def blocks(self, one, other):
         row = BLOCKS.get(self.network.rows, BLOCKS.key(one, other))
