@@ -37,7 +37,7 @@ async def create_event(caller: Caller, terms: Terms, seats: Seats, ends_ms: int)
     nonce = urandom(NONCE_BYTES)
     secret_hash = sha256(draw_secret(caller.node.signer, nonce)).digest()
     command = CreateEvent(caller.user, terms, seats, nonce, secret_hash, in_feeds=True, ends_ms=ends_ms)
-    event_id = await caller.do(caller.home, command, int, delivered_to=ALL_DESTINATIONS if group_id else None)
+    event_id = await caller.do(caller.home, command, int, delivered_to=ALL_DESTINATIONS)
     await caller.node.database.require_visible(caller.home)
     return event_id
 
@@ -80,7 +80,7 @@ async def _change(
             terms = msgspec.structs.replace(terms, closes_ms=closes_ms)
     _check_post(caller, changes.get("post", 0))
     command = ChangeEvent(caller.user, event_id, terms, seats, in_feeds=True, notifies=True, ends_ms=ends_ms)
-    await caller.do(partition_of(event_id), command, checked=stored)
+    await caller.do(partition_of(event_id), command, checked=stored, delivered_to=ALL_DESTINATIONS)
     await caller.node.database.require_visible(partition_of(event_id))
 
 

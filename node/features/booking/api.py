@@ -39,6 +39,7 @@ from node.http.pagination import Page, PageQuery
 from node.http.problems import Body, checked_id
 from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
+from node.http.years import Year, year_end_ms
 from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
 from node.web.shell import Web
@@ -48,7 +49,8 @@ routes = Routes("booking")
 
 
 class EventQuery(PageQuery, frozen=True):
-    list: Literal["upcoming", "organised", "booked"] = "upcoming"
+    list: Literal["upcoming", "organised", "booked", "past"] = "upcoming"
+    year: Year | None = None  # only for the list `past`
     organiser: str | None = None  # in place of `list`: this user's events that you may see, newest first
 
 
@@ -69,7 +71,7 @@ class TicketCode(Body, frozen=True):
 # --- reading -------------------------------------------------------------------------------------------
 @routes.add(
     "GET", API_EVENTS,
-    "Events: those that you can book next, yours, or those at which you have seats or wait",
+    "Events: those that you can book next, past ones, yours, or those at which you have seats or wait",
     query=EventQuery, answers={200: EventPage}, sign_in="optional",
     problems=("invalid_cursor", "invalid_field"),
 )  # fmt: skip
@@ -83,7 +85,10 @@ def booking_events(node: ReadNode, rows: Reader, viewer: int, query: EventQuery,
         )
     elif query.list == "upcoming":
         after = page.open(name, tuple[int, int])
-        events, last = reads.upcoming(rows, range(node.partitions), viewer, after, page.limit, now)
+        events, last = reads.upcoming(rows, viewer, after, page.limit, now)
+    elif query.list == "past":
+        until_ms = min(now, year_end_ms(query.year)) if query.year else now
+        events, last = reads.past(rows, viewer, page.open(name, tuple[int, int]), page.limit, until_ms)
     else:
         read = reads.organised if query.list == "organised" else reads.booked
         events, last = read(rows, viewer, page.open(name, int), page.limit)

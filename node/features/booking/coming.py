@@ -1,27 +1,26 @@
 """The next and the running events, as feeds and profiles show them; pure."""
 
-from collections.abc import Iterable
-from itertools import islice
+from collections.abc import Collection, Iterable, Iterator
+from functools import partial
+from itertools import takewhile
 from typing import Final
 
 import msgspec
 
-from node.features.booking.reads import is_listed
+from node.features.booking.agenda_reads import AgendaEntry, IsShown, agenda_entries, agendas_of, first_shown
+from node.features.booking.reads import lists_events_of
 from node.features.booking.rows import (
-    BOOKING_EVENTS,
     COMING_EVENTS,
     OWN_EVENTS,
     SITE,
     ComingEventKey,
     Event,
-    EventKey,
-    may_book,
+    is_offered_to,
 )
 from node.social.people import rfc3339
 from storage.rows import Reader
 
 SHOWN_MAX: Final = 3
-READ_MAX: Final = 50  # events among which a feed looks for those that its reader may see
 SOON_MS: Final = 60 * 24 * 3600 * 1000  # later events are not in feeds yet
 
 
@@ -34,34 +33,33 @@ class ComingEvent(msgspec.Struct, frozen=True):
 
 def coming_in_feed(rows: Reader, viewer: int, now_ms: int) -> tuple[ComingEvent, ...]:
     """Return the site's next events that the viewer may book, without those of muted people."""
-    scan = COMING_EVENTS.scan(rows, SITE, beyond=ComingEventKey(SITE, now_ms, 0))
-    events = _events(rows, [key.event for key, _ in islice(scan, READ_MAX)], now_ms)
-    soon = [(id, event) for id, event in events if _next_ms(event, now_ms) < now_ms + SOON_MS]
-    return _first((id, event) for id, event in soon if is_listed(rows, event, viewer))
+    if not any(COMING_EVENTS.scan(rows, SITE, beyond=ComingEventKey(SITE, now_ms, 0))):
+        return ()
+    entries = _next_entries(rows, agendas_of(rows, viewer), now_ms)
+    soon = takewhile(lambda entry: entry[0][0] < now_ms + SOON_MS, entries)
+    return first_events(rows, soon, partial(lists_events_of, rows, viewer=viewer))
 
 
 def coming_of(rows: Reader, organiser: int, viewer: int, now_ms: int) -> tuple[ComingEvent, ...]:
     """Return the organiser's next events that the viewer may book."""
-    events = _events(rows, [key.event for key, _ in OWN_EVENTS.scan(rows, organiser)], now_ms)
-    return _first(
-        (id, event) for id, event in events if event.over_ms >= now_ms and may_book(rows, event, viewer)
+    if not any(OWN_EVENTS.scan(rows, organiser)):
+        return ()
+    return first_events(
+        rows, _next_entries(rows, [organiser], now_ms), partial(is_offered_to, rows, user=viewer)
     )
 
 
-def _events(rows: Reader, event_ids: Iterable[int], now_ms: int) -> list[tuple[int, Event]]:
-    events = BOOKING_EVENTS.get_many(rows, [EventKey(event_id) for event_id in event_ids])
-    return sorted(
-        ((key.event, event) for key, event in events.items()), key=lambda row: _next_ms(row[1], now_ms)
-    )
+def _next_entries(rows: Reader, agendas: Collection[int], now_ms: int) -> Iterator[AgendaEntry]:
+    """Yield events at their start, and running ones at their end, so that none stays first for months."""
+    for position, listing in agenda_entries(rows, agendas, (now_ms, 0)):
+        if position[0] == listing.starts_ms or listing.starts_ms < now_ms:
+            yield position, listing
 
 
-def _next_ms(event: Event, now_ms: int) -> int:
-    """Return the start, or the end of a running event, so that a long one does not stay first for months."""
-    return event.terms.starts_ms if event.terms.starts_ms >= now_ms else event.over_ms
-
-
-def _first(events: Iterable[tuple[int, Event]]) -> tuple[ComingEvent, ...]:
-    return tuple(short_event(id, event) for id, event in islice(events, SHOWN_MAX))
+def first_events(
+    rows: Reader, entries: Iterable[AgendaEntry], is_shown: IsShown, limit: int = SHOWN_MAX
+) -> tuple[ComingEvent, ...]:
+    return tuple(short_event(id, event) for (_, id), event in first_shown(rows, entries, is_shown, limit))
 
 
 def short_event(event_id: int, event: Event) -> ComingEvent:

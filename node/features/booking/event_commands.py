@@ -14,6 +14,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts.mention_rows import bind_mentions, forget_mentions
+from node.features.booking.agenda_commands import AGENDA_FILL, request_listing, update_listing
 from node.features.booking.box_office import PER_ACCOUNT_MAX, BoxOffice, open_office
 from node.features.booking.rows import (
     ATTENDEES,
@@ -38,6 +39,7 @@ from node.features.booking.rows import (
     SALES,
     SCHEDULED_EVENTS,
     SEAT_PLANS,
+    SENT_LISTINGS,
     SITE,
     UPCOMING_EVENTS,
     WAITING_LIST,
@@ -60,6 +62,7 @@ from node.features.booking.rows import (
     ScheduledEventKey,
     SeatPlan,
     SeatPlanKey,
+    SentListingKey,
     Terms,
     UpcomingEventKey,
     event_not_found,
@@ -82,7 +85,7 @@ from storage.ids import partition_of
 from storage.rows import PRESENT, Table
 
 EVENTS_MAX: Final = 200  # coming ones of an organiser; below level 13, with those that are over
-KEPT_EVENTS_MAX: Final = 10_000  # of an organiser, with those that are over; a new one reads their keys
+KEPT_EVENTS_MAX: Final = 3000  # of an organiser, with those that are over; a new one reads their keys
 CANCELLED_MAX: Final = 50  # of an organiser; the oldest are forgotten
 DURATION_MS_MIN: Final = 1000  # calendar files have whole seconds
 TITLE_MAX: Final = 120  # characters
@@ -353,6 +356,7 @@ def _list(
             if new is not None:
                 table.put(apply, new, PRESENT)
 
+    update_listing(apply, event_id, after)
     move(UPCOMING_EVENTS, _upcoming)
     move(LONG_EVENTS, _long)
     if not is_drawn:
@@ -377,6 +381,8 @@ def event_scheduled(apply: Apply, _: int, message: EventScheduled) -> None:
     if message.before_ms is not None:
         COMING_EVENTS.delete(apply, ComingEventKey(SITE, message.before_ms, message.event))
     if message.after_ms is not None:
+        if AGENDA_FILL.is_kept(apply):
+            request_listing(apply, message.event)
         COMING_EVENTS.put(apply, ComingEventKey(SITE, message.after_ms, message.event), PRESENT)
 
 
@@ -518,7 +524,10 @@ def leave_events_piece(apply: Apply, user: int, limit: int) -> bool:
     for event_id in own:
         event = BOOKING_EVENTS.get(apply, EventKey(event_id))
         assert event is not None
-        if SCHEDULED_EVENTS.has(apply, ScheduledEventKey(event_id)) and not apply.has_room(ENDED_ROWS):
+        is_scheduled = SCHEDULED_EVENTS.has(apply, ScheduledEventKey(event_id))
+        if (is_scheduled or SENT_LISTINGS.has(apply, SentListingKey(event_id))) and not apply.has_room(
+            ENDED_ROWS
+        ):
             return False
         end(apply, event_id, event)
     booked = [key for key, _ in islice(BOOKED_EVENTS.scan(apply, user), limit - len(own))]

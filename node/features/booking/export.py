@@ -84,4 +84,11 @@ exclude(
 )
 
 
+exclude(
+    "indexes of events",
+    booking.AGENDAS,
+    booking.EVENT_LISTINGS,
+    booking.AWAITED_LISTINGS,
+    booking.SENT_LISTINGS,
+)
 exclude("indexes of events", COMING_EVENTS, SCHEDULED_EVENTS, LONG_EVENTS)

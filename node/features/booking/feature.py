@@ -1,9 +1,11 @@
 """Installs the routes and pages of booking, and the service that serves requests for seats."""
 
 from node.features.booking import api, log_api, organiser_pages, pages, seats_api
+from node.features.booking.agenda_commands import FillAgendas, next_fill_ms
 from node.features.booking.rows import BOOKING_ROWS
 from node.features.booking.service import BookingService
 from node.features.installation import App
+from node.social.index_fills import CHECK_INTERVAL_S
 
 
 def install(app: App) -> None:
@@ -16,4 +18,5 @@ def install(app: App) -> None:
     holdings.reset_listeners.append(lambda _: booking.requests.installed())
     app.run(booking.requests.follow_others)
     app.run(booking.run)
+    app.when_due(next_fill_ms, FillAgendas(), every_s=CHECK_INTERVAL_S, event="agenda_fill_begun", grows=True)
     app.serve(api.routes, log_api.routes, organiser_pages.routes, pages.routes, seats_api.routes)

@@ -9,7 +9,14 @@ import msgspec
 
 from cluster.partition.commands import Refused
 from node.features.booking import actions
-from node.features.booking.event_commands import MESSAGE_MAX, TEXT_MAX, TITLE_MAX, VENUE_MAX
+from node.features.booking.event_commands import (
+    EVENTS_MAX,
+    KEPT_EVENTS_MAX,
+    MESSAGE_MAX,
+    TEXT_MAX,
+    TITLE_MAX,
+    VENUE_MAX,
+)
 from node.features.booking.guest_list import FORMS, usual_form, write_guest_list
 from node.features.booking.reads import count_checked_in, find_own, names_of, read_bookings
 from node.features.booking.requests import (
@@ -190,6 +197,8 @@ def explain(web: Web, request: Request, wrong: Exception) -> str:
             raise wrong
         return t("booking_not_allowed")
     if isinstance(wrong, Problem | Refused) and wrong.code == "conflict":
+        if " events; " in wrong.detail:
+            return t("booking_event_limit", coming=EVENTS_MAX, kept=KEPT_EVENTS_MAX)
         return t("booking_conflict")
     detail = wrong.detail if isinstance(wrong, Problem | Refused) else str(wrong)
     if "before closes_at" in detail:

@@ -22,6 +22,7 @@ from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response, render
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.http.years import year_end_ms, year_of
 from node.runtime.caller import Caller, is_moderator
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -30,7 +31,8 @@ from node.web.qr_code import qr_code
 from node.web.shell import Web
 from storage.rows import Reader
 
-List = Literal["upcoming", "booked", "organised"]
+List = Literal["upcoming", "booked", "organised", "past"]
+PUBLIC_LISTS: Final = ("upcoming", "past")
 CHOICES_MAX: Final = 8  # numbers of seats that are buttons; for more, there is a field
 # Texts for refusals. After those in `OTHER_SEATS`, other seats may still be free.
 REFUSALS: Final = {
@@ -63,14 +65,18 @@ class EventState(msgspec.Struct, frozen=True):
 # --- reading -------------------------------------------------------------------------------------------
 @routes.add("GET", EVENTS, "What is coming, and the events of the reader", sign_in="optional")
 def events_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
-    list_name = request.query.get("list")
-    shown: List = next((name for name in get_args(List) if viewer and name == list_name), "upcoming")
-    now = now_ms()
+    list_name, lists = request.query.get("list"), get_args(List) if viewer else PUBLIC_LISTS
+    shown: List = next((name for name in lists if name == list_name), "upcoming")
+    now, year = now_ms(), year_of(request)
     last: Any
     if shown == "upcoming":
         cursors, place = list_of(node, request, "events/upcoming", tuple[int, int])
-        partitions = range(node.partitions)
-        listed, last = reads.upcoming(rows, partitions, viewer, place, PAGE_LIMIT, now)
+        listed, last = reads.upcoming(rows, viewer, place, PAGE_LIMIT, now)
+    elif shown == "past":
+        cursors, place = list_of(node, request, "events/past", tuple[int, int])
+        listed, last = reads.past(
+            rows, viewer, place, PAGE_LIMIT, min(now, year_end_ms(year)) if year else now
+        )
     else:
         cursors, after = list_of(node, request, f"events/{shown}", int)
         read = reads.organised if shown == "organised" else reads.booked
@@ -78,7 +84,7 @@ def events_page(node: Node, web: Web, request: Request, rows: Reader, viewer: in
     events = view_events(node, rows, listed, viewer, now)
     posts = posts_of(node, web, rows, viewer, [int(event.post_id) for event in events if event.post_id])
     return web.page(
-        request, "booking_events.html", rows=rows, events=events, shown=shown, lists=get_args(List),
+        request, "booking_events.html", rows=rows, events=events, shown=shown, lists=lists, year=year,
         photos={post.id: post.media[0] for post in posts if post.media}, cursor=cursors.next(last),
         has_live=bool(topic_names(node, rows, viewer)),
         indexable=web.is_indexable(request, (event.organiser for event in events), rows),

@@ -1,22 +1,28 @@
 """Reads events, their bookings, waiting lists and logs; pure."""
 
-import heapq
-from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain, islice, takewhile
+from collections.abc import Iterable, Iterator
+from functools import cache, partial
+from itertools import islice, takewhile
 from typing import Final
 
+from node.features.booking.agenda_reads import (
+    AgendaEntry,
+    EventCursor,
+    agenda_entries,
+    agendas_of,
+    by_start,
+    first_shown,
+)
 from node.features.booking.rows import (
     ATTENDEES,
     BOOKED_EVENTS,
     BOOKING_EVENTS,
     BOOKINGS,
-    LONG_EVENTS,
     OWN_EVENTS,
     ROUNDS,
     RUNNING_MS,
     SALES,
     SEAT_PLANS,
-    UPCOMING_EVENTS,
     WAITING_LIST,
     AttendeeKey,
     BookedEventKey,
@@ -24,7 +30,6 @@ from node.features.booking.rows import (
     BookingKey,
     Event,
     EventKey,
-    LongEventKey,
     OwnEventKey,
     PlanRow,
     Round,
@@ -32,10 +37,10 @@ from node.features.booking.rows import (
     Sale,
     SaleKey,
     SeatPlanKey,
-    UpcomingEventKey,
     Waiting,
     WaitingListKey,
     event_not_found,
+    is_offered_to,
     may_book,
     takes_part,
 )
@@ -45,10 +50,7 @@ from node.social.records import USERS
 from node.social.visibility import listed, muted
 from storage.rows import Reader
 
-READ_MAX: Final = 1000  # events read for one page; then it ends short, with a cursor
-
 Found = tuple[int, Event, Sale]
-EventCursor = tuple[int, int]  # the beginning of an event, and its id
 # People counted before somebody; more are "more than 200". Thousands may ask for their place at once.
 AHEAD_MAX: Final = 200
 
@@ -60,63 +62,47 @@ def find_event(rows: Reader, event_id: int) -> tuple[Event, Sale] | None:
 
 
 def upcoming(
-    rows: Reader, partitions: Sequence[int], viewer: int, after: EventCursor | None, limit: int, now_ms: int
+    rows: Reader, viewer: int, after: EventCursor | None, limit: int, now_ms: int
 ) -> tuple[list[Found], EventCursor | None]:
     """Return the running and next events that the viewer may book, of everybody whom lists show, and where
     the next page begins."""
-    events: list[Found] = []
-    after, recent = after or (0, 0), (now_ms - RUNNING_MS, 0)
-    long_events = _long_events(rows, partitions, now_ms) if after < recent else ()
-    running = sorted(place for place in long_events if after < place < recent)
-    places = chain(running, _event_cursors(rows, partitions, max(after, recent)))
-    last: EventCursor | None = None
-    for place in islice(places, READ_MAX):
-        if len(events) == limit:
-            return events, last
-        last = place
-        event_and_sale = find_event(rows, place[1])
-        if event_and_sale is None or 0 < event_and_sale[0].calendar.ends_ms <= now_ms:
-            continue
-        if is_listed(rows, event_and_sale[0], viewer):
-            events.append((place[1], *event_and_sale))
-    return events, last if next(places, None) else None
+    entries = (
+        (position, listing)
+        for position, listing in by_start(rows, agendas_of(rows, viewer), now_ms - RUNNING_MS)
+        if (after is None or position > after) and not listing.starts_ms < listing.over_ms <= now_ms
+    )
+    return _listed_page(rows, entries, viewer, limit)
 
 
-def _long_events(rows: Reader, partitions: Iterable[int], now_ms: int) -> Iterator[EventCursor]:
-    """Yield the events that last longer than RUNNING_MS and are not over."""
-    for partition in partitions:
-        scan = LONG_EVENTS.scan(rows, partition, beyond=LongEventKey(partition, now_ms, 0, 0))
-        yield from [(key.starts_ms, key.event) for key, _ in islice(scan, READ_MAX)]
+def past(
+    rows: Reader, viewer: int, after: EventCursor | None, limit: int, until_ms: int
+) -> tuple[list[Found], EventCursor | None]:
+    """Return a page like `upcoming` of the events that were over before this time, the latest first."""
+    entries = agenda_entries(rows, agendas_of(rows, viewer), after or (max(0, until_ms), 0), reverse=True)
+    ends = ((position, listing) for position, listing in entries if position[0] == listing.over_ms)
+    return _listed_page(rows, ends, viewer, limit)
 
 
-def _event_cursors(rows: Reader, partitions: Iterable[int], after: EventCursor) -> Iterator[EventCursor]:
-    """Yield the events of all partitions, the next one first. Each partition is a short scan, so no cursor
-    stays open."""
-
-    def following(partition: int, after: EventCursor) -> tuple[EventCursor, int] | None:
-        beyond = UpcomingEventKey(partition, *after)
-        for key, _ in UPCOMING_EVENTS.scan(rows, partition, beyond=beyond):
-            return (key.starts_ms, key.event), partition
-        return None
-
-    heads = [head for partition in partitions if (head := following(partition, after))]
-    heapq.heapify(heads)
-    while heads:
-        place, partition = heads[0]
-        yield place
-        if head := following(partition, place):
-            heapq.heapreplace(heads, head)
-        else:
-            heapq.heappop(heads)
+def _listed_page(
+    rows: Reader, entries: Iterable[AgendaEntry], viewer: int, limit: int
+) -> tuple[list[Found], EventCursor | None]:
+    events = first_shown(rows, entries, partial(lists_events_of, rows, viewer=viewer), limit + 1)
+    page = [(id, event, sale) for (_, id), event in events[:limit] if (sale := SALES.get(rows, SaleKey(id)))]
+    return page, events[limit - 1][0] if events[limit:] else None
 
 
 def is_listed(rows: Reader, event: Event, viewer: int) -> bool:
-    organiser = event.organiser
+    return lists_events_of(rows, event.organiser, event.terms.audience, viewer)
+
+
+def lists_events_of(rows: Reader, organiser: int, audience: str, viewer: int) -> bool:
     if organiser == viewer:
         return True
     user = USERS.get(rows, UserKey(organiser))
     is_shown = user is not None and organiser in listed(rows, {organiser: user}, viewer)
-    return is_shown and not muted(rows, viewer, [organiser]) and may_book(rows, event, viewer)
+    return (
+        is_shown and not muted(rows, viewer, [organiser]) and is_offered_to(rows, organiser, audience, viewer)
+    )
 
 
 def organised(rows: Reader, organiser: int, after: int | None, limit: int) -> tuple[list[Found], int | None]:
@@ -129,9 +115,14 @@ def offered(
     rows: Reader, organiser: int, viewer: int, after: int | None, limit: int
 ) -> tuple[list[Found], int | None]:
     """Return the events of an organiser that the viewer may book, like `organised`."""
-    events, _ = organised(rows, organiser, after, READ_MAX)
-    visible = [listed for listed in events if may_book(rows, listed[1], viewer)]
-    return visible[:limit], visible[limit - 1][0] if len(visible) > limit else None
+    beyond = None if after is None else OwnEventKey(organiser, after)
+    is_offered = cache(partial(is_offered_to, rows, organiser, user=viewer))
+    event_ids = (
+        key.event
+        for key, _ in OWN_EVENTS.scan(rows, organiser, beyond=beyond)
+        if (event := BOOKING_EVENTS.get(rows, EventKey(key.event))) and is_offered(event.terms.audience)
+    )
+    return _page(rows, event_ids, limit)
 
 
 def booked(rows: Reader, user: int, after: int | None, limit: int) -> tuple[list[Found], int | None]:

@@ -26,6 +26,8 @@ from storage.rows import Present, Reader, Table
 BOOKING_ROWS: Final = 0xE5  # rows of an event: partition | 0xE5 | event | kind | …
 
 SITE: Final = 0  # in place of an id, for rows of the site's partition
+NO_GROUP: Final = 0  # the agenda of the events for everyone, followers or close friends
+ALL_EVENTS: Final = 1  # the agenda of the whole site; no id is that small
 RUNNING_MS: Final = 6 * 3600 * 1000  # how long an event without an end is listed after its beginning
 
 FIRST_COME: Final = "first_come"
@@ -104,6 +106,36 @@ class CancelledEventKey(Key, kind=0x0A, family=BOOKING_ROWS):
 
 class RemindedEventKey(Key, kind=0x0B, family=BOOKING_ROWS):
     """An event whose ticket holders were reminded. Only from `Level.VERSION_1_2` on."""
+
+    event: Id
+
+
+class AgendaKey(Key, kind=0x0C, family=BOOKING_ROWS):
+    """An event at its start and at its end, in the agendas of its audience, its organiser and the site. Only
+    from level 13 on."""
+
+    site: Id  # SITE
+    agenda: U64  # a group, an organiser, NO_GROUP or ALL_EVENTS
+    at_ms: U64
+    event: U64
+
+
+class EventListingKey(Key, kind=0x0D, family=BOOKING_ROWS):
+    """The listing from which an event's `AgendaKey`s follow."""
+
+    site: Id
+    event: U64
+
+
+class AwaitedListingKey(Key, kind=0x0E, family=BOOKING_ROWS):
+    """An event from below level 13, whose listing the site's partition has requested."""
+
+    site: Id
+    event: U64
+
+
+class SentListingKey(Key, kind=0x0F, family=BOOKING_ROWS):
+    """The listing that the event's partition has sent last."""
 
     event: Id
 
@@ -318,6 +350,15 @@ class Scheduled(msgspec.Struct, array_like=True, frozen=True):
     over_ms: int
 
 
+class EventListing(msgspec.Struct, array_like=True, frozen=True):
+    """All that decides where lists show an event, and to whom."""
+
+    organiser: int
+    audience: str
+    starts_ms: int
+    over_ms: int
+
+
 class Reminded(msgspec.Struct, array_like=True, frozen=True):
     day: int  # on which the event was to start, in days of UTC since 1970
 
@@ -343,6 +384,10 @@ BOOKINGS_DUE: Final = Table(BookingDueKey, Codec(Present))
 UPCOMING_EVENTS: Final = Table(UpcomingEventKey, Codec(Present))
 COMING_EVENTS: Final = Table(ComingEventKey, Codec(Present))
 SCHEDULED_EVENTS: Final = Table(ScheduledEventKey, Codec(Scheduled))
+AGENDAS: Final = Table(AgendaKey, Codec(EventListing))
+EVENT_LISTINGS: Final = Table(EventListingKey, Codec(EventListing))
+AWAITED_LISTINGS: Final = Table(AwaitedListingKey, Codec(Present))
+SENT_LISTINGS: Final = Table(SentListingKey, Codec(EventListing))
 DRAWS_DUE: Final = Table(DrawDueKey, Codec(Present))
 OWN_EVENTS: Final = Table(OwnEventKey, Codec(Present))
 BOOKED_EVENTS: Final = Table(BookedEventKey, Codec(Present))
@@ -351,10 +396,25 @@ BOOKED_EVENTS: Final = Table(BookedEventKey, Codec(Present))
 # --- what follows from them ----------------------------------------------------------------------------
 def may_book(rows: Reader, event: Event, user: int) -> bool:
     """Return whether the user may see the event and book seats. Apply functions may call this."""
-    if user == event.organiser:
+    return is_offered_to(rows, event.organiser, event.terms.audience, user)
+
+
+def is_offered_to(rows: Reader, organiser: int, audience: str, user: int) -> bool:
+    if user == organiser:
         return True
-    access = account_access(rows, event.organiser, user)
-    return is_shared_with(rows, event.terms.audience, event.organiser, user, access)
+    return is_shared_with(rows, audience, organiser, user, account_access(rows, organiser, user))
+
+
+def listing_of(event: Event) -> EventListing:
+    return EventListing(event.organiser, event.terms.audience, event.terms.starts_ms, event.over_ms)
+
+
+def agenda_keys(event_id: int, listing: EventListing) -> list[AgendaKey]:
+    return [
+        AgendaKey(SITE, agenda, at_ms, event_id)
+        for agenda in (group_of(listing.audience) or NO_GROUP, listing.organiser, ALL_EVENTS)
+        for at_ms in sorted({listing.starts_ms, listing.over_ms})
+    ]
 
 
 def takes_part(rows: Reader, event: Event, attendee: Attendee, user: int) -> bool:

@@ -18,6 +18,7 @@ from node.features.contests.requests import (
     ORGANISED,
     JudgeQuery,
     access_of,
+    year_position,
 )
 from node.features.contests.rows import NAME_MAX
 from node.features.contests.views import (
@@ -32,6 +33,7 @@ from node.http.pagination import Page, PageQuery
 from node.http.problems import Body
 from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
+from node.http.years import YearQuery
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -59,11 +61,12 @@ def _render_contest(caller: Caller, contest_id: int, status: int = 200) -> Respo
 
 
 @routes.add(
-    "GET", "/v1/contests", "The contests for all members and for your groups, newest first", query=PageQuery,
+    "GET", "/v1/contests", "The contests for all members and for your groups, newest first", query=YearQuery,
     answers={200: ContestList}, problems=("invalid_cursor",),
 )  # fmt: skip
-def list_contests(rows: Reader, viewer: int, page: Page) -> Response:
-    contests, last = contests_page(rows, viewer, page.open("contests", int), page.limit)
+def list_contests(rows: Reader, viewer: int, query: YearQuery, page: Page) -> Response:
+    after = page.open("contests", int) or year_position(query.year)
+    contests, last = contests_page(rows, viewer, after, page.limit)
     return render(ContestList(tuple(summarise_contest(rows, access) for access in contests), page.seal(last)))
 
 

@@ -11,12 +11,13 @@ from node.features.contests.fields import EntryDecision
 from node.features.contests.forms import LIMITS, body_of, organiser_form
 from node.features.contests.page_parts import explain_refusal
 from node.features.contests.reads import contests_page, own_seasons
-from node.features.contests.requests import CONTEST_PAGE, access_of
+from node.features.contests.requests import CONTEST_PAGE, access_of, year_position
 from node.features.contests.views import summarise_contest, view_contest
 from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.http.years import year_of
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -31,9 +32,11 @@ routes = Routes(WEB)
 @routes.add("GET", "/contests", "The site's contests")
 def contest_list_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
     cursors, after = list_of(node, request, "contests", int)
+    year = year_of(request)
+    after = after or year_position(year)
     contests, last = contests_page(rows, viewer, after, PAGE_LIMIT)
     return web.page(
-        request, "contests.html", rows=rows, cursor=cursors.next(last),
+        request, "contests.html", rows=rows, cursor=cursors.next(last), year=year,
         contests=[summarise_contest(rows, access) for access in contests],
         seasons={} if after else own_seasons(rows, viewer), is_ready=node.database.level >= Level.VERSION_1_2,
     )  # fmt: skip

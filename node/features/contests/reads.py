@@ -1,17 +1,19 @@
 """The lists of contests and seasons that a member sees; pure."""
 
 from collections.abc import Iterable
+from functools import cache, partial
 from itertools import chain, islice, zip_longest
 from typing import Final
 
 import msgspec
 
+from cluster.row_cache.exactness import exactness
 from node.features.contests.access import (
     ContestAccess,
     active_people,
-    find_contest,
     is_in_audience,
     sees_season,
+    unchecked_contest,
 )
 from node.features.contests.rows import (
     BALLOTS,
@@ -28,15 +30,13 @@ from node.features.contests.rows import (
     all_entries,
     published_placings,
 )
-from node.features.contests.season_commands import SEASONS_MAX
 from node.social.keys import PostKey
 from node.social.people import rfc3339
 from node.social.records import POSTS
 from node.social.visibility import muted
 from storage.rows import Reader
 
-SCANNED_MAX: Final = 1000  # listings per page, so that the contests of other groups cost little
-CURRENT_READ_MAX: Final = 12  # contests among which a feed looks for those that its reader may see
+BATCH_GROWTH: Final = 4  # so that the contests of hidden organisers cost few rounds
 CURRENT_SHOWN_MAX: Final = 3
 
 
@@ -52,39 +52,54 @@ def contests_page(
 ) -> tuple[list[ContestAccess], int | None]:
     """Return the site's contests, newest first, and where the next page begins."""
     scan = LISTED_CONTESTS.scan(rows, SITE, beyond=ListedContestKey(SITE, after) if after else None)
-    contest_ids: list[int] = []
-    for scanned, (key, listing) in enumerate(scan):
-        if len(contest_ids) == limit or scanned == SCANNED_MAX:
-            return _visible(rows, contest_ids, viewer), after
-        if is_in_audience(rows, listing.audience, viewer):
-            contest_ids.append(key.contest)
-        after = key.contest
-    return _visible(rows, contest_ids, viewer), None
+    is_for_viewer = cache(partial(is_in_audience, rows, viewer=viewer))
+    contest_ids = (key.contest for key, listing in scan if is_for_viewer(listing.audience))
+    page: list[ContestAccess] = []
+    guesses, size = exactness.guesses, 2 * limit
+    while len(page) <= limit and exactness.guesses == guesses and (batch := list(islice(contest_ids, size))):
+        page += _visible(rows, batch, viewer)
+        size *= BATCH_GROWTH
+    return page[:limit], page[limit - 1].id if page[limit:] else None
 
 
 def current_contests(rows: Reader, viewer: int, now_ms: int) -> tuple[ContestTeaser, ...]:
     """Return new results, running votes and the next deadlines, without the contests of muted people."""
-    scan = islice(CURRENT_CONTESTS.scan(rows, SITE, beyond=CurrentContestKey(SITE, now_ms, 0)), SCANNED_MAX)
-    contest_ids = (key.contest for key, audience in scan if is_in_audience(rows, audience, viewer))
-    by_state: dict[ContestState, list[ContestTeaser]] = {"open": [], "judging": [], "published": []}
-    for access in _visible(rows, islice(contest_ids, CURRENT_READ_MAX), viewer):
-        state, terms = access.contest.state, access.contest.terms
-        if state in by_state and not muted(rows, viewer, access.season.organisers[:1]):
-            by_state[state].append(
-                ContestTeaser(str(access.id), terms.theme, state, rfc3339(terms.deadline_ms))
-            )
+    current = list(CURRENT_CONTESTS.scan(rows, SITE, beyond=CurrentContestKey(SITE, now_ms, 0)))
+    if not current:
+        return ()
+    is_for_viewer = cache(partial(is_in_audience, rows, viewer=viewer))
+    contests = _visible(rows, [key.contest for key, audience in current if is_for_viewer(audience)], viewer)
+    silent = muted(rows, viewer, {access.season.organisers[0] for access in contests})
+    by_state: dict[ContestState, list[ContestAccess]] = {"open": [], "judging": [], "published": []}
+    for access in contests:
+        if access.contest.state in by_state and access.season.organisers[0] not in silent:
+            by_state[access.contest.state].append(access)
     by_state["published"].reverse()
     in_turns = chain.from_iterable(zip_longest(*by_state.values()))
-    return tuple(islice(filter(None, in_turns), CURRENT_SHOWN_MAX))
+    return tuple(map(_teaser, islice(filter(None, in_turns), CURRENT_SHOWN_MAX)))
+
+
+def _teaser(access: ContestAccess) -> ContestTeaser:
+    terms = access.contest.terms
+    return ContestTeaser(str(access.id), terms.theme, access.contest.state, rfc3339(terms.deadline_ms))
 
 
 def _visible(rows: Reader, contest_ids: Iterable[int], viewer: int) -> list[ContestAccess]:
-    return [access for contest_id in contest_ids if (access := find_contest(rows, contest_id, viewer))]
+    """Return what `find_contest` does for each, with one check per audience and organisers."""
+    contests = [
+        access
+        for contest_id in contest_ids
+        if (access := unchecked_contest(rows, contest_id, viewer))
+        and (viewer or access.contest.state == "published")
+    ]
+    samples = {(access.season.audience, access.season.organisers): access.season for access in contests}
+    seen = {key for key, season in samples.items() if sees_season(rows, season, viewer)}
+    return [access for access in contests if (access.season.audience, access.season.organisers) in seen]
 
 
 def own_seasons(rows: Reader, user: int) -> dict[int, Season]:
-    """Return the user's newest seasons, without those of single contests."""
-    keys = [SeasonKey(key.season) for key, _ in islice(USER_SEASONS.scan(rows, user), SEASONS_MAX)]
+    """Return the user's seasons, newest first, without those of single contests."""
+    keys = [SeasonKey(key.season) for key, _ in USER_SEASONS.scan(rows, user)]
     seasons = SEASONS.get_many(rows, keys)
     return {
         key.season: season

@@ -8,11 +8,12 @@ from node.features.contests.access import ContestAccess, find_contest, require_c
 from node.features.contests.judge_links import open_link
 from node.http.problems import Body
 from node.http.request import Request
+from node.http.years import year_end_ms
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.runtime.site_settings import MEMBERS
 from node.social.visibility import NOBODY
-from storage.ids import partition_of
+from storage.ids import EPOCH_MS, TIME_MAX, compose, partition_of
 from storage.rows import Reader
 
 CONTEST_API: Final = "/v1/contests/<id:contest_id>"
@@ -48,3 +49,8 @@ def access_of(node: ReadNode, rows: Reader, request: Request, contest_id: int) -
     if access is None:
         raise Problem("unauthenticated", "sign in to see this contest")
     return access
+
+
+def year_position(year: int | None) -> int | None:
+    """Return the position in a list after which the contests follow that were made in this year or before."""
+    return compose(min(max(1, year_end_ms(year) - EPOCH_MS), TIME_MAX), 0, 0) if year else None

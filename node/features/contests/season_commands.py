@@ -48,7 +48,7 @@ from storage.ids import partition_of
 from storage.rows import PRESENT
 
 SEASONS_MAX: Final = 500  # in place of ORGANISED_MAX below level 13
-ORGANISED_MAX: Final = 3000  # seasons that a user organises in their partition, with those of single contests
+ORGANISED_MAX: Final = 2000  # seasons that a user organises in their partition, with those of single contests
 INSIDERS_MAX: Final = 50  # of a contest
 
 

@@ -10,9 +10,9 @@ from node.features.member_groups import actions
 from node.features.member_groups.commands import (
     ADDED_MAX,
     DESCRIPTION_MAX,
-    JOINED_MAX,
     LEADERS_MAX,
     MEMBERS_MAX,
+    OWN_GROUPS_MAX,
     GroupChoices,
     may_make,
 )
@@ -54,7 +54,7 @@ def _explain(web: Web, request: Request, refusal: Refused | Problem, conflict: s
     key = {**REFUSALS, "conflict": conflict}.get(refusal.code)
     if key is None:
         raise refusal
-    return web.words(request)(key, members=MEMBERS_MAX, leaders=LEADERS_MAX, groups=JOINED_MAX)
+    return web.words(request)(key, members=MEMBERS_MAX, leaders=LEADERS_MAX, groups=OWN_GROUPS_MAX)
 
 
 def _choice(fields: dict[str, str], name: str, values: Any) -> Any:

@@ -6,6 +6,7 @@ from cluster.clock import now_ms
 from cluster.row_cache.exactness import exactness
 from node.features.albums.views import view_albums
 from node.features.booking.coming import short_event
+from node.features.contests.requests import year_position
 from node.features.discovery.tag_posts import Place
 from node.features.group_pages import reads
 from node.features.group_pages.contest_views import (
@@ -25,6 +26,7 @@ from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.http.years import year_of
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.web.lists import list_of
@@ -42,13 +44,15 @@ routes = Routes(WEB)
 def groups_page(caller: Caller, web: Web, request: Request, rows: Reader) -> Response:
     archived = "archived" in request.query
     cursors, after = list_of(caller.node, request, f"groups/{archived}", tuple[int, str])
-    groups, last = site_groups(rows, after, PAGE_GROUPS, archived=archived)
+    own_cursors, start = list_of(caller.node, request, "own groups", int)
+    groups, last = ([], None) if start else site_groups(rows, after, PAGE_GROUPS, archived=archived)
     views = [view_group(rows, caller, entry) for entry in groups]
-    own = [] if after or archived else own_groups(rows, caller.user)
+    own, end = [] if after or archived else own_groups(rows, caller.user), (start or 0) + PAGE_GROUPS
     return web.page(
-        request, "groups.html", rows=rows, own=[view_group(rows, caller, entry) for entry in own],
+        request, "groups.html", rows=rows, own=[view_group(rows, caller, entry) for entry in own[start:end]],
         groups=[view for view in views if archived or not view.role], archived=archived,
-        cursor=cursors.next(last), may_make=may_make(group_policy(rows), maker_of(caller)),
+        cursor=cursors.next(last), own_cursor=own_cursors.next(end if own[end:] else None),
+        may_make=may_make(group_policy(rows), maker_of(caller)),
     )  # fmt: skip
 
 
@@ -117,9 +121,11 @@ def group_events_page(caller: Caller, web: Web, request: Request, rows: Reader, 
 def group_contests_page(caller: Caller, web: Web, request: Request, rows: Reader, group_id: int) -> Response:
     group = view_group(rows, caller, (group_id, require_group(rows, group_id)))
     cursors, after = list_of(caller.node, request, f"group contests/{group_id}", int)
+    year = year_of(request)
+    after = after or year_position(year)
     seasons = group_seasons(rows, group_id, caller.user)
     contests, last = group_contests(rows, seasons, caller.user, after, PAGE_LIMIT)
     return web.page(
-        request, "group_shared.html", rows=rows, group=group, contests=contests,
+        request, "group_shared.html", rows=rows, group=group, contests=contests, year=year,
         seasons=[] if after else season_titles(seasons), cursor=cursors.next(last),
     )  # fmt: skip

@@ -1,15 +1,16 @@
 """Finds the albums and events of a group that a viewer may see; pure."""
 
+from functools import cache, partial
 from itertools import islice
-from typing import Final
 
 from cluster.row_cache.exactness import exactness
 from node.features.album_access.reads import Listed
 from node.features.album_access.rows import ALBUM_ORDERS, ALBUMS, AlbumOrderKey, may_see
 from node.features.albums.reads import find_cover
-from node.features.booking.coming import ComingEvent, short_event
+from node.features.booking.agenda_reads import by_start
+from node.features.booking.coming import ComingEvent, first_events
 from node.features.booking.reads import Found, find_event
-from node.features.booking.rows import BOOKING_EVENTS, Event, EventKey, may_book
+from node.features.booking.rows import BOOKING_EVENTS, Event, EventKey, is_offered_to
 from node.features.member_groups.rows import (
     GROUP_ALBUMS,
     GROUP_EVENTS,
@@ -20,8 +21,6 @@ from node.features.member_groups.rows import (
 from node.social.album_uses import AlbumKey
 from node.social.audiences import group_of
 from storage.rows import Reader
-
-EVENTS_READ_MAX: Final = 100  # the newest of a group, among which the next ones are looked for
 
 
 def group_albums(
@@ -50,19 +49,26 @@ def group_albums(
 def group_events(
     rows: Reader, group_id: int, viewer: int, after: int | None, limit: int
 ) -> tuple[list[tuple[int, Event]], int | None]:
-    """Return a page like that of `group_albums`, with past events."""
+    """Return a page for a member, with past events, newest first, and where the next one begins."""
     if not is_member(rows, group_id, viewer):
         return [], None
     scan = GROUP_EVENTS.scan(rows, group_id, beyond=GroupEventKey(group_id, after) if after else None)
-    keys = [EventKey(key.event) for key, _ in islice(scan, limit + 1)]
-    events = BOOKING_EVENTS.get_many(rows, keys[:limit])
-    page = [
-        (key.event, event)
-        for key in keys
-        if (event := events.get(key)) and group_of(event.terms.audience) == group_id
-        if may_book(rows, event, viewer)
-    ]
-    return page, keys[limit - 1].event if keys[limit:] else None
+    page: list[tuple[int, Event]] = []
+    guesses, size = exactness.guesses, 2 * limit
+    is_offered = cache(partial(is_offered_to, rows, user=viewer))
+    while len(page) <= limit and exactness.guesses == guesses:
+        keys = [EventKey(key.event) for key, _ in islice(scan, size)]
+        if not keys:
+            break
+        events = BOOKING_EVENTS.get_many(rows, keys)
+        page += [
+            (key.event, event)
+            for key in keys
+            if (event := events.get(key)) and group_of(event.terms.audience) == group_id
+            if is_offered(event.organiser, event.terms.audience)
+        ]
+        size *= 4  # so that many hidden events cost few rounds
+    return page[:limit], page[limit - 1][0] if page[limit:] else None
 
 
 def with_sales(rows: Reader, events: list[tuple[int, Event]]) -> list[Found]:
@@ -70,6 +76,5 @@ def with_sales(rows: Reader, events: list[tuple[int, Event]]) -> list[Found]:
 
 
 def next_events(rows: Reader, group_id: int, viewer: int, now_ms: int, limit: int) -> list[ComingEvent]:
-    events, _ = group_events(rows, group_id, viewer, None, EVENTS_READ_MAX)
-    events.sort(key=lambda entry: entry[1].terms.starts_ms)
-    return [short_event(event_id, event) for event_id, event in events if event.over_ms >= now_ms][:limit]
+    entries = by_start(rows, [group_id], now_ms) if is_member(rows, group_id, viewer) else ()
+    return list(first_events(rows, entries, partial(is_offered_to, rows, user=viewer), limit))

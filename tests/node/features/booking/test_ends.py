@@ -15,7 +15,6 @@ from tests.node.features.albums.test_pages import news
 from tests.node.features.answers import problem
 from tests.node.features.booking.booking_fixture import HOUR_MS, Box, terms
 from tests.node.features.booking.test_seats import told
-from tests.node.social.social_fixture import PARTITIONS
 from tests.node.web.visitors import Visitor
 
 EVENTS = "/v1/booking/events"
@@ -108,7 +107,7 @@ def test_an_event_is_past_only_after_its_end(network, ann, bob):
     network.now += 20 * HOUR_MS
     rows, after, current = network.rows, None, [boxes[number].id for number in (0, 1, 4)]
     for event in current:
-        page, after = upcoming(rows, range(PARTITIONS), bob, after, 1, network.now)
+        page, after = upcoming(rows, bob, after, 1, network.now)
         assert page[0][0] == event
     assert after is None
     for coming in (coming_in_feed(rows, bob, network.now), coming_of(rows, ann, bob, network.now)):
