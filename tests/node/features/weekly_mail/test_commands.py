@@ -50,6 +50,7 @@ def test_a_late_report_does_not_restore_a_subscription(network, ann, end):
 def test_far_events_are_listed_when_they_are_new_and_before_their_start(network, ann, bob):
     for _ in range(SHOWN_MAX + 1):
         Box(network, bob, starts_ms=network.now + 7 * WEEK_MS // 2)
+    network.settle()
     times = [network.now + 1 + week * WEEK_MS for week in range(5)]
     counts = [len(weekly_content(network.rows, range(256), ann, at_ms).events) for at_ms in times]
     assert counts == [SHOWN_MAX, 0, 0, SHOWN_MAX, 0]
