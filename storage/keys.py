@@ -14,8 +14,9 @@ The partition of a key is its first field if that is named `partition`; otherwis
 
 import struct
 from collections.abc import Callable
+from functools import cached_property
 from operator import itemgetter
-from typing import Annotated, Any, NamedTuple, Self, dataclass_transform, get_type_hints
+from typing import Annotated, Any, NamedTuple, Self, cast, dataclass_transform, get_type_hints
 
 from storage.ids import ID_MAX, partition_of
 
@@ -91,7 +92,8 @@ class Key(tuple[Any, ...]):
     @classmethod
     def decode(cls, data: bytes) -> Self:
         """Raises KeyDamaged if the bytes are not a key of this type."""
-        return cls(*cls._codec.decode(data))
+        key: Self = cls._codec.decode(data)
+        return key
 
     @classmethod
     def prefix(cls, *leading: int | bytes) -> bytes:
@@ -176,7 +178,31 @@ class _Codec:
             head += values
         return struct.pack(self._format(len(values)), *head)
 
-    def decode(self, data: bytes) -> list[Any]:
+    @cached_property
+    def decode(self) -> Callable[[bytes], Any]:
+        """The decoder. It is generated at its first use, because scans decode thousands of keys."""
+        if self._tail:
+            return self._decode_checked
+        constants = (1, 3) if self._family else (1,)
+        places = [at for at in range(2, 1 + len(constants) + len(self._fixed)) if at not in constants]
+        values = ["r[0]"] * self._explicit + [
+            f"{ID_MAX} - r[{at}]" if field.kind == "descending" else f"r[{at}]"
+            for at, field in zip(places, self._fixed, strict=True)
+        ]
+        is_kind = " and ".join(
+            f"r[{at}] == {kind}" for at, kind in zip(constants, self._constants, strict=True)
+        )
+        test = f"len(d) == {self._struct.size} and (r := unpack(d)) and {is_kind}"
+        scope = {
+            "unpack": self._struct.unpack,
+            "make": tuple.__new__,
+            "cls": self._cls,
+            "check": self._decode_checked,
+        }
+        exec(f"def decode(d):\n    return make(cls, ({', '.join(values)},)) if {test} else check(d)", scope)
+        return cast(Callable[[bytes], Any], scope["decode"])
+
+    def _decode_checked(self, data: bytes) -> Any:
         size = self._struct.size
         if len(data) < size or (len(data) > size and not self._tail):
             raise KeyDamaged(f"{len(data)} bytes are not a {self._cls.__name__}, which has {size}")
@@ -195,4 +221,4 @@ class _Codec:
                 values.append(data[size:].decode() if self._tail == "text" else data[size:])
             except UnicodeDecodeError as error:
                 raise KeyDamaged(f"the text of a {self._cls.__name__} is not UTF-8: {error}") from error
-        return [raw[0], *values] if self._explicit else values
+        return self._cls(raw[0], *values) if self._explicit else self._cls(*values)
