@@ -141,15 +141,22 @@ def revoke(api: ApiClient, link: str) -> None:
 @click.command("download")
 @click.argument("what")
 @click.option("--output", type=click.Path(path_type=Path), help="The file to write.")
+@click.option("--year", type=click.IntRange(1, 9999), help="Only this year of a profile.")
+@click.option("--part", type=click.IntRange(1), help="One file of a year that needs several.")
 @api_command
 @json_option
-def download_all(api: ApiClient, what: str, output: Path | None, as_json: bool) -> None:
+def download_all(
+    api: ApiClient, what: str, output: Path | None, year: int | None, part: int | None, as_json: bool
+) -> None:
     """Download all photos of a post or a profile as a ZIP file.
 
     WHAT is a post's link or id, or @NAME. If the download is interrupted, run the same command again.
     """
+    if (part and not year) or (year and not what.startswith("@")):
+        raise click.UsageError("--year needs a profile, and --part needs --year")
     if what.startswith("@"):
         path = f"/v1/users/{api.user_named(what).id}/download"
+        path += (f"?year={year}" if year else "") + (f"&part={part}" if part else "")
     else:
         path = f"/v1/posts/{post_id(what)}/download"
     with api.stream(path, {"Range": "bytes=0-0"}) as answer:

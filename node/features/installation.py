@@ -22,6 +22,7 @@ from node.runtime.leader_tasks import DueTimes, NextTime, propose_when_due
 from node.runtime.logs import get_logger
 from node.runtime.node import Node, ReadNode
 from node.runtime.supervision import Task, supervised
+from node.social.index_fills import CHECK_INTERVAL_S, IndexFill
 from node.web.assets import Assets
 from node.web.i18n import Catalogue
 from node.web.rendering import Pages
@@ -115,6 +116,10 @@ class App(ReadApp):
             await propose_when_due(database, times, command, interval_s=every_s, grows=grows, done=event)
 
         self.run(propose)
+
+    def fill(self, fill: IndexFill, command: msgspec.Struct) -> None:
+        """Let the leader of each partition with earlier rows begin to fill an index."""
+        self.when_due(fill.next_ms, command, every_s=CHECK_INTERVAL_S, event="index_fill_begun", grows=True)
 
     def expire(self, is_due: IsDue, command: msgspec.Struct) -> None:
         """Like `when_due`, for work that can wait for the garbage collector's next round."""

@@ -22,6 +22,7 @@ from node.social.album_uses import is_upload
 from node.social.audiences import ME, audience_of
 from node.social.feature_levels import Level
 from node.social.keys import USER_ROWS, CountsKey, GridKey, GridStartKey, TimelineKey, UnfinishedKey
+from node.social.reaction_spans import REACTIONS_FILL
 from node.social.records import (
     COUNTS,
     GRID_STARTS,
@@ -34,7 +35,8 @@ from node.social.records import (
     Post,
     TimelineEntry,
 )
-from node.social.validation import UNIX_EPOCH_MS, date_ms, id_ms
+from node.social.space_sums import outdate_sums
+from node.social.validation import DAY_MS, UNIX_EPOCH_MS, date_ms, id_ms
 from storage.ids import EPOCH_MS, ID_MAX, TIME_MAX, compose, partition_of
 from storage.keys import Descending, Id, Key
 from storage.records import Codec
@@ -119,10 +121,13 @@ def start(apply: Apply) -> None:
     if apply.level >= Level.VIDEOS and not GRID_STARTS.has(apply, GridStartKey(apply.partition)):
         started = GridStart(apply.mint(), apply.level >= Level.VERSION_1_1)
         GRID_STARTS.put(apply, GridStartKey(apply.partition), started)
+        REACTIONS_FILL.is_kept(apply)  # before the first post, so that a new partition needs no fill
 
 
 def move(apply: Apply, post_id: int, before: Post, after: Post) -> None:
     """Change the place of a post whose date or audience has changed."""
+    if is_album_only(before) != is_album_only(after):
+        outdate_sums(apply, after.author, [entry.media for entry in after.media])
     old, new = grid_key(post_id, before), grid_key(post_id, after)
     was_apart = _is_apart(apply, post_id, before)
     if old == new and was_apart == (is_album_only(after) and apply.level >= Level.VERSION_1_1):
@@ -159,6 +164,11 @@ def _count_upload(apply: Apply, author: int, change: int) -> None:
 
 
 # --- reading -------------------------------------------------------------------------------------------
+def year_end(year: int) -> Place:
+    """Return the place after which the posts of this year and of earlier ones follow."""
+    return Place(date_ms(f"{year:04}-12-31") + DAY_MS, 0)
+
+
 def places(rows: Reader, author: int, beyond: Place, *, own: bool) -> Iterator[tuple[Place, int]]:
     """Return the author's posts after a place, with their places; unfinished ones and uploads that only
     albums show only if `own`."""

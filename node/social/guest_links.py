@@ -7,7 +7,8 @@ secret (`node/features/guests/links.py`), so to revoke a link, its row is delete
 Guests can add photos to a post if its link allows it (`guest_photos.py`).
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from itertools import islice
 from typing import Any, Final
 
 import msgspec
@@ -16,7 +17,9 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social.album_uses import is_album
 from node.social.entry_photos import require_unlocked
+from node.social.feature_levels import Level
 from node.social.keys import USER_ROWS
+from node.social.state_machine import encode
 from node.social.visibility import (
     GUESTS,
     account_access,
@@ -26,11 +29,13 @@ from node.social.visibility import (
     require_own_post,
 )
 from storage.ids import partition_of
-from storage.keys import Descending, Id, Key
-from storage.records import GrownCodec
+from storage.keys import U64, Descending, Id, Key
+from storage.records import Codec, GrownCodec
 from storage.rows import Reader, Table
 
-LINKS_MAX: Final = 100  # of an account: its deletion removes them at once
+LINKS_MAX: Final = 100  # to one post, album or profile, whose deletion removes them at once
+ACCOUNT_LINKS_MAX: Final = 20_000  # two for each album; below level 13, an account has LINKS_MAX
+ENDED_AT_ONCE: Final = 50  # links of deleted keys or accounts; two changes each
 
 
 class GuestLinkKey(Key, kind=0x58, family=USER_ROWS):
@@ -38,6 +43,17 @@ class GuestLinkKey(Key, kind=0x58, family=USER_ROWS):
 
     user: Id
     link: Descending
+
+
+class LinksToKey(Key, kind=0x3A, family=USER_ROWS):
+    user: Id
+    shared: U64  # as `GuestLink.post`
+
+
+class LinkCountKey(Key, kind=0x3B, family=USER_ROWS):
+    """Exists, with the rows of `LinksToKey`, once the user has made a link at level 13."""
+
+    user: Id
 
 
 class GuestLink(msgspec.Struct, array_like=True, frozen=True):
@@ -52,6 +68,8 @@ class GuestLink(msgspec.Struct, array_like=True, frozen=True):
 
 
 GUEST_LINKS: Final = Table(GuestLinkKey, GrownCodec(GuestLink))
+LINKS_TO: Final = Table(LinksToKey, Codec(tuple[int, ...]))  # newest first
+LINK_COUNTS: Final = Table(LinkCountKey, Codec(int))
 
 
 class MakeGuestLink(msgspec.Struct, array_like=True, frozen=True, tag=420):
@@ -72,6 +90,14 @@ class RevokeGuestLink(msgspec.Struct, array_like=True, frozen=True, tag=421):
 
     user: int
     link: int
+
+
+class EndGuestLinks(msgspec.Struct, array_like=True, frozen=True, tag=3007):
+    """Work: delete the user's links that are older than `after`."""
+
+    user: int
+    api_keys: tuple[int, ...] | None  # that made them; None: all links
+    after: int | None = None
 
 
 def make_guest_link(apply: Apply, command: MakeGuestLink, api_key: int = 0) -> int:
@@ -99,49 +125,97 @@ def add_link(apply: Apply, user: int, new: GuestLink) -> int:
     """Write a link and return its id. Raises Refused `invalid_field`, `conflict`."""
     if new.expires_ms and new.expires_ms <= apply.now:
         raise Refused("invalid_field", "a link ends in the future")
-    kept = 0
-    for link, row in links_of(apply, user):
-        if row.expires_ms and row.expires_ms <= apply.now:
-            GUEST_LINKS.delete(apply, GuestLinkKey(user, link))
-        else:
-            kept += 1
-    if kept >= LINKS_MAX:
-        raise Refused("conflict", f"you have {LINKS_MAX} links: revoke some first")
+    _delete_expired(apply, user, new.post)
+    count = LINK_COUNTS.get(apply, LinkCountKey(user))
+    if count is None and apply.level < Level.VERSION_1_3:
+        if len(list(links_of(apply, user))) >= LINKS_MAX:
+            raise Refused("conflict", f"you have {LINKS_MAX} links: revoke some first")
+    elif len(links_to(apply, user, new.post)) >= LINKS_MAX:
+        raise Refused("conflict", f"you have {LINKS_MAX} links to this: revoke some first")
+    elif count is not None and count >= ACCOUNT_LINKS_MAX:
+        raise Refused("conflict", f"you have {ACCOUNT_LINKS_MAX} links: revoke some first")
     link = apply.mint()
     GUEST_LINKS.put(apply, GuestLinkKey(user, link), new)
+    if count is not None or apply.level >= Level.VERSION_1_3:
+        unlisted = list(links_of(apply, user)) if count is None else [(link, new)]
+        for unlisted_id, row in reversed(unlisted):
+            key = LinksToKey(user, row.post)
+            LINKS_TO.put(apply, key, (unlisted_id, *(LINKS_TO.get(apply, key) or ())))
+        LINK_COUNTS.put(apply, LinkCountKey(user), (count or 0) + len(unlisted))
     return link
 
 
+def _delete_expired(apply: Apply, user: int, shared_id: int) -> None:
+    """Look among the newest links, and among those that count against a limit."""
+    is_full = (LINK_COUNTS.get(apply, LinkCountKey(user)) or 0) >= ACCOUNT_LINKS_MAX
+    links = dict(links_to(apply, user, shared_id))
+    links.update(islice(links_of(apply, user), None if is_full else LINKS_MAX))
+    expired = [(link, row) for link, row in links.items() if 0 < row.expires_ms <= apply.now]
+    _delete(apply, user, expired[:LINKS_MAX])
+
+
+def _delete(apply: Apply, user: int, links: list[tuple[int, GuestLink]]) -> None:
+    for link, _ in links:
+        GUEST_LINKS.delete(apply, GuestLinkKey(user, link))
+    if not links or (count := LINK_COUNTS.get(apply, LinkCountKey(user))) is None:
+        return
+    deleted = dict(links)
+    for key in sorted({LinksToKey(user, row.post) for row in deleted.values()}):
+        if rest := tuple(link for link in LINKS_TO.get(apply, key) or () if link not in deleted):
+            LINKS_TO.put(apply, key, rest)
+        else:
+            LINKS_TO.delete(apply, key)
+    if count > len(links):
+        LINK_COUNTS.put(apply, LinkCountKey(user), count - len(links))
+    else:
+        LINK_COUNTS.delete(apply, LinkCountKey(user))
+
+
 def revoke_guest_link(apply: Apply, command: RevokeGuestLink) -> None:
-    key = GuestLinkKey(command.user, command.link)
-    if GUEST_LINKS.has(apply, key):
-        GUEST_LINKS.delete(apply, key)
+    if row := GUEST_LINKS.get(apply, GuestLinkKey(command.user, command.link)):
+        _delete(apply, command.user, [(command.link, row)])
 
 
 def forget_post(apply: Apply, user: int, post: int) -> None:
     """Delete the links to a deleted post or album."""
-    for link, row in links_of(apply, user):
-        if row.post == post:
-            GUEST_LINKS.delete(apply, GuestLinkKey(user, link))
+    _delete(apply, user, links_to(apply, user, post))
 
 
-def end_with_keys(apply: Apply, user: int, api_keys: tuple[int, ...]) -> None:
+def end_with_keys(apply: Apply, user: int, api_keys: tuple[int, ...] | None) -> None:
     """Delete the links that deleted API keys made."""
-    for link, row in links_of(apply, user):
-        if row.api_key in api_keys:
-            GUEST_LINKS.delete(apply, GuestLinkKey(user, link))
+    if api_keys != () and (rest := end_links(apply, EndGuestLinks(user, api_keys))):
+        apply.add_work(encode(rest))
 
 
 def clear(apply: Apply, user: int) -> None:
     """Delete the links of a deleted account."""
-    for link, _ in links_of(apply, user):
-        GUEST_LINKS.delete(apply, GuestLinkKey(user, link))
+    end_with_keys(apply, user, None)
+
+
+def end_links(apply: Apply, work: EndGuestLinks) -> EndGuestLinks | None:
+    limit = ENDED_AT_ONCE if LINK_COUNTS.has(apply, LinkCountKey(work.user)) else None
+    links = links_of(apply, work.user, work.after)
+    meant = ((link, row) for link, row in links if work.api_keys is None or row.api_key in work.api_keys)
+    ended = list(islice(meant, limit))
+    _delete(apply, work.user, ended)
+    return EndGuestLinks(work.user, work.api_keys, ended[-1][0]) if len(ended) == limit else None
 
 
 # --- reads -----------------------------------------------------------------------------------------------
-def links_of(rows: Reader, user: int) -> list[tuple[int, GuestLink]]:
+def links_of(rows: Reader, user: int, after: int | None = None) -> Iterator[tuple[int, GuestLink]]:
     """Pairs (id, link), newest first, also expired ones."""
-    return [(key.link, row) for key, row in GUEST_LINKS.scan(rows, user)]
+    scan = GUEST_LINKS.scan(rows, user, beyond=GuestLinkKey(user, after) if after else None)
+    return ((key.link, row) for key, row in scan)
+
+
+def links_to(rows: Reader, user: int, shared_id: int) -> list[tuple[int, GuestLink]]:
+    """Return those of `links_of` that lead to one post or album, or with 0 to the profile."""
+    link_ids = LINKS_TO.get(rows, LinksToKey(user, shared_id))
+    if not LINK_COUNTS.has(rows, LinkCountKey(user)):
+        return [(link, row) for link, row in links_of(rows, user) if row.post == shared_id]
+    return [
+        (link, row) for link in link_ids or () if (row := GUEST_LINKS.get(rows, GuestLinkKey(user, link)))
+    ]
 
 
 def find_link(rows: Reader, user: int, link: int, now: int) -> GuestLink | None:
@@ -155,4 +229,5 @@ def find_link(rows: Reader, user: int, link: int, now: int) -> GuestLink | None:
 
 
 _Functions = dict[type, Callable[..., Any]]
+WORK: Final[_Functions] = {EndGuestLinks: end_links}
 COMMANDS: Final[_Functions] = {MakeGuestLink: make_guest_link, RevokeGuestLink: revoke_guest_link}

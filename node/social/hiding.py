@@ -13,6 +13,7 @@ from node.social.keys import PostKey, UnfinishedKey, UserKey
 from node.social.media import replace
 from node.social.publication import COMPLETE, NO_POST_MORE
 from node.social.records import POSTS, UNFINISHED, USERS, Post, PostMore, User, UserMore
+from node.social.space_sums import outdate_sums
 from node.social.visibility import REMOVED, story_of
 from storage.rows import PRESENT
 
@@ -35,6 +36,7 @@ def hide_post(apply: Apply, post_id: int, post: Post, why: str) -> Post:
     more = post.more or NO_POST_MORE
     if more.hidden == why:
         return post
+    outdate_sums(apply, post.author, [entry.media for entry in post.media])
     hidden = _with_more(post, replace(more, hidden=why, place=more.place or post.published))
     if not post.published:
         POSTS.put(apply, PostKey(post_id), hidden)

@@ -1,7 +1,7 @@
 """Fills an index for the rows that a partition stored below level 13, in steps.
 
-A feature declares an `IndexFill`, and one type that is both the command and the work that calls `step`. Its
-leaders send the command with `app.when_due(fill.next_ms, …)`. Apply functions write the index if `is_kept`,
+A feature declares an `IndexFill`, and one type that is both its command (`begin`) and its work (`go_on`).
+Leaders send the command with `app.fill`. Apply functions write the index if `is_kept`,
 and readers rely on it once it `is_complete`.
 """
 
@@ -9,13 +9,16 @@ from collections.abc import Callable
 from itertools import islice
 from typing import Final, NamedTuple
 
+import msgspec
+
 from cluster.partition.apply import Apply
 from node.social.feature_levels import Level
+from node.social.state_machine import encode
 from storage.keys import U16, Key, after
 from storage.records import Codec
 from storage.rows import Reader, Table
 
-CHECK_INTERVAL_S: Final = 2.0  # a fill begins this long after an upgrade
+CHECK_INTERVAL_S: Final = 2  # a fill begins this long after an upgrade
 STEP_ROWS: Final = 500  # that one step reads
 COMPLETE: Final = b""
 
@@ -51,10 +54,21 @@ class IndexFill(NamedTuple):
         position = INDEX_FILLS.get(rows, IndexFillKey(partition, self.number))
         return not self._has_source(rows, partition) if position is None else position == COMPLETE
 
+    def has_ended(self, rows: Reader, partition: int) -> bool:
+        """Like `is_complete`, but False for an empty source. It reads one row, so results can be cached."""
+        return INDEX_FILLS.get(rows, IndexFillKey(partition, self.number)) == COMPLETE
+
     def next_ms(self, rows: Reader, partition: int) -> int | None:
         """Return 0 if the fill has yet to begin."""
         has_begun = INDEX_FILLS.has(rows, IndexFillKey(partition, self.number))
         return 0 if not has_begun and self._has_source(rows, partition) else None
+
+    def begin(self, apply: Apply, command: msgspec.Struct) -> None:
+        if self.step(apply):
+            apply.add_work(encode(command))
+
+    def go_on(self, apply: Apply, work: msgspec.Struct) -> msgspec.Struct | None:
+        return work if self.step(apply) else None
 
     def step(self, apply: Apply) -> bool:
         """Index the next rows, and return whether work must go on with further ones."""

@@ -55,6 +55,7 @@ from node.social.records import (
     ShownMore,
     User,
 )
+from node.social.space_sums import note_new_medium, outdate_sums
 from node.social.state_machine import encode
 from node.social.visibility import has_signed_files, is_members_only
 from storage.ids import partition_of
@@ -258,8 +259,12 @@ def put(
     if before is after:
         return
     MEDIA.put(apply, MediaKey(owner, media_id), after)
-    if before is not None:
+    if before is None:
+        note_new_medium(apply, owner, media_id)
+    else:
         delete_outdated_vector(apply, owner, media_id, before, after)
+        if _space_of(before) != _space_of(after):
+            outdate_sums(apply, owner, [media_id])
     if growth := caption_bytes(after) - caption_bytes(before):
         add_bytes(apply, owner, growth)
     old = blob_visibility(before) if before else {}
@@ -269,6 +274,18 @@ def put(
     changed = [blob for blob, public in new.items() if old.get(blob) != public]
     changed += [blob for blob in old if blob not in new]
     _tell(apply, owner, media_id, changed, new, provisional)
+
+
+def _space_of(media: Media) -> tuple[object, ...]:
+    """Return what decides a medium's size and use in the split of its owner's space."""
+    return (
+        media.original,
+        media.size,
+        caption_bytes(media),
+        media.posts[:1],
+        message_of(media),
+        album_of(media),
+    )
 
 
 def has_room(apply: Apply) -> bool:
@@ -319,6 +336,7 @@ def delete_medium(apply: Apply, owner: int, media_id: int, media: Media) -> None
     """Delete the medium with its job and its blobs' references, and subtract its size from the owner's
     bytes."""
     MEDIA.delete(apply, MediaKey(owner, media_id))
+    outdate_sums(apply, owner, [media_id])
     if media.state == AWAITING or (has_file(media) and media.expires_ms):
         UPLOAD_EXPIRIES.delete(apply, UploadExpiryKey(apply.partition, media.expires_ms, media_id))
     if media.state == STORED:

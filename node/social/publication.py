@@ -57,6 +57,7 @@ from node.social.records import (
     TimelineHead,
     User,
 )
+from node.social.space_sums import outdate_sums
 from node.social.state_machine import encode
 from node.social.visibility import is_closed, story_of
 from storage.rows import PRESENT
@@ -163,6 +164,7 @@ def release(apply: Apply, user: User, post_id: int, post: Post) -> None:
     released = replace(more, draft=False, publish_at_ms=0, released_ms=apply.now)
     DRAFTS.delete(apply, DraftKey(post.author, post_id))
     schedule(apply, post_id, more, released)
+    outdate_sums(apply, post.author, [entry.media for entry in post.media])
     album: Album = {}
     entries = tuple(_current_entry(apply, post.author, entry, album) for entry in post.media)
     post = _update_status(apply, user, post_id, replace(post, more=released), entries, album)

@@ -102,6 +102,14 @@ def date_ms(date: str) -> int:
     raise Refused("invalid_field", f"date: {date[:40]!r}, want 1954, 1954-07, 1954-07-12 or 1954-07-12T18:30")
 
 
+def is_day(text: str) -> bool:
+    """Return whether the text is a day of the calendar, written like 1954-07-12."""
+    try:
+        return datetime.fromisoformat(text).date().isoformat() == text
+    except ValueError:
+        return False
+
+
 def id_ms(identifier: int) -> int:
     """Return the time at which an id was minted, in the order of grids."""
     return time_of(identifier) + UNIX_EPOCH_MS

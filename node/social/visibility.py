@@ -241,7 +241,7 @@ def is_gone(post: Post) -> bool:
 
 def is_remote_post(post: Post) -> bool:
     """Return whether the post is from another server, without reading its author."""
-    return any(remote_name(pair.jpeg) for entry in post.media[:1] for pair in entry.variants[:1])
+    return bool(post.media and (variants := post.media[0].variants) and remote_name(variants[0].jpeg))
 
 
 def is_for_members(rows: Reader, post_id: int, post: Post, viewer: int) -> bool:

@@ -23,7 +23,7 @@ from node.social.audiences import (
     is_wider,
     without_group,
 )
-from node.social.guest_links import links_of
+from node.social.guest_links import links_to
 from node.social.keys import FollowerKey, UserKey
 from node.social.records import FOLLOWERS as FOLLOWER_EDGES
 from node.social.records import USERS
@@ -89,7 +89,7 @@ LISTINGS: Final = Table(ListingKey, Codec(int))  # the day of the agreement, and
 def reach_of(rows: Reader, album_id: int, album: Album) -> Reach:
     """Return who sees the album now."""
     owner = USERS.get(rows, UserKey(album.owner))
-    links = [link for link, row in links_of(rows, album.owner) if row.post == album_id]
+    links = [link for link, _ in links_to(rows, album.owner, album_id)]
     return Reach(album.audience, owner is None or owner.private, album.contributors, max(links, default=0))
 
 

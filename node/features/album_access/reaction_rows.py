@@ -6,12 +6,13 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.album_access.reads import in_albums, may_be_shown
 from node.features.album_access.rows import ALBUMS
+from node.social import reaction_spans
 from node.social.album_uses import ALBUM_USES, AlbumKey, is_upload
 from node.social.audiences import COMMENT_AUDIENCES, InAlbum
 from node.social.feature_levels import Level
 from node.social.keys import USER_ROWS, CommentAudienceKey, CommentKey, PostKey
 from node.social.records import COMMENTS, POSTS, Comment, Post
-from node.social.visibility import addressed_comment, is_gone
+from node.social.visibility import addressed_comment
 from storage.ids import partition_of
 from storage.keys import Id, Key
 from storage.records import Codec
@@ -21,7 +22,7 @@ NOTICED_MAX: Final = 200  # uploads of one author; their row stays below 2 KB
 
 
 class NoticedUploadsKey(Key, kind=0x33, family=USER_ROWS):
-    """The uploads that were last liked or commented on. Notifications find other posts in the timeline."""
+    """The uploads that were last liked or commented on, until the partition keeps `reaction_spans.py`."""
 
     author: Id
 
@@ -69,7 +70,9 @@ def comment_for(
     return COMMENTS.get(rows, CommentKey(post_id, comment_id)) if written and written.id == album.id else None
 
 
-def note_reaction(apply: Apply, post_id: int, post: Post) -> None:
+def note_reaction(apply: Apply, post_id: int, post: Post, reaction_id: int) -> None:
+    if reaction_spans.note_in_span(apply, post_id, post, reaction_id):
+        return
     if is_upload(post) and apply.level >= Level.VERSION_1_1:
         key = NoticedUploadsKey(post.author)
         posts = dict.fromkeys((post_id, *(NOTICED_UPLOADS.get(apply, key) or ())))
@@ -77,6 +80,7 @@ def note_reaction(apply: Apply, post_id: int, post: Post) -> None:
 
 
 def forget_reactions(apply: Apply, post_id: int, author: int) -> None:
+    reaction_spans.forget_post(apply, post_id, author)
     key = NoticedUploadsKey(author)
     posts = NOTICED_UPLOADS.get(apply, key) or ()
     if posts == (post_id,):
@@ -86,7 +90,4 @@ def forget_reactions(apply: Apply, post_id: int, author: int) -> None:
 
 
 def noticed_uploads(rows: Reader, author: int) -> list[int]:
-    """Return the published uploads whose likes and comments are among the author's notifications."""
-    keys = [PostKey(post) for post in NOTICED_UPLOADS.get(rows, NoticedUploadsKey(author)) or ()]
-    posts = POSTS.get_many(rows, keys) if keys else {}
-    return [key.post for key, post in posts.items() if post.published and not is_gone(post)]
+    return list(NOTICED_UPLOADS.get(rows, NoticedUploadsKey(author)) or ())

@@ -34,7 +34,7 @@ from node.social.album_uses import ALBUM_USES, AlbumKey, AlbumUseKey, guest_of, 
 from node.social.audiences import (
     COMMENT_AUDIENCES,
 )
-from node.social.guest_links import find_link, links_of
+from node.social.guest_links import find_link, links_to
 from node.social.hiding import REVIEW
 from node.social.keys import CommentAudienceKey, CommentKey, PostKey, UserKey
 from node.social.records import COMMENTS, POSTS, USERS, Comment, Post, PostMedia, PostMore, User
@@ -170,8 +170,8 @@ def is_guest_upload_in_review(rows: Reader, post_id: int) -> bool:
 def find_for_guests(rows: Reader, post_id: int, media_id: int, now_ms: int) -> Post | None:
     """Return a post whose photo a guest link shows in all sizes. Only pages of such links sign its URLs."""
     for (album_id, album), media in _uses(rows, post_id):
-        for link, row in links_of(rows, album.owner) if media == media_id else ():
-            if row.post == album_id and find_link(rows, album.owner, link, now_ms):
+        for link, _ in links_to(rows, album.owner, album_id) if media == media_id else ():
+            if find_link(rows, album.owner, link, now_ms):
                 shown = find_shown(rows, (album_id, album), media, GUESTS, link)
                 if shown is not None and shown.is_full_size:
                     return shown.post

@@ -11,8 +11,10 @@ from node.features.member_groups.reads import is_shared_with
 from node.features.member_groups.rows import is_member
 from node.social.album_uses import ALBUM_ROWS, AlbumKey
 from node.social.audiences import EVERYONE, group_of
+from node.social.people import rfc3339
 from node.social.published_texts import Published
 from node.social.visibility import NOBODY, account_access
+from storage.ids import time_of
 from storage.keys import U16, U64, Descending, Id, Key
 from storage.records import Codec, GrownCodec
 from storage.rows import Present, Reader, Table
@@ -68,6 +70,7 @@ class Album(msgspec.Struct, frozen=True, omit_defaults=True):
     photos: int = 0  # with those that some viewers may not see
     # Guest links from this id on show all sizes; 0: none does. Only from level 11 on.
     full_links_from: int = 0
+    date: str = ""  # see `album_date`. Only from level 13 on
 
 
 class AlbumPhotoMore(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -106,6 +109,11 @@ EVENT_ALBUMS: Final = Table(EventAlbumKey, Codec(AlbumOf))
 
 
 Batch = tuple[int, str | None, str]  # the author, the guest, and their name for it
+
+
+def album_date(album_id: int, album: Album) -> str:
+    """Return the day that the owner chose, or else that on which the album was made in UTC: `2019-07-12`."""
+    return album.date or rfc3339(time_of(album_id))[:10]
 
 
 def batch_of(photo: AlbumPhoto) -> Batch | None:

@@ -4,7 +4,6 @@ Posts and cards are two lists, and a cursor has a position in each: `posts~cards
 is that of the posts alone. If the posts have ended, its first part is empty.
 """
 
-from bisect import bisect_right
 from datetime import datetime
 from functools import partial
 from itertools import takewhile
@@ -15,19 +14,20 @@ from msgspec.structs import replace
 
 from cluster.clock import now_ms
 from cluster.row_cache.exactness import exactness
-from node.features.album_cards.reads import Candidate, home_candidates, in_open_albums, site_candidates
+from node.features.album_cards.reads import Candidate, is_for_feed, is_open, read_chunk, site_candidates
 from node.features.album_cards.views import AlbumCard, view_card
+from node.features.albums.list_reads import Sieve
 from node.http.pagination import ListCursors
 from node.runtime.node import ReadNode
 from node.social.media import signed_until
-from storage.ids import ID_MAX, time_of
+from storage.ids import EPOCH_MS, ID_MAX, compose, time_of
 from storage.rows import Reader
 
 CARDS_MAX: Final = 5  # of a page; further ones move to the next, so that albums do not bury the posts
-READ_MAX: Final = 300  # cards whose albums are checked for one page
+READ_MAX: Final = 5000  # cards whose labels are checked for one page; further ones move to the next, too
 VIEWED_MAX: Final = 20  # and whose photos are
 SEPARATOR: Final = "~"  # no sealed cursor contains it
-_CANDIDATE_BYTES: Final = 400
+_CANDIDATE_BYTES: Final = 700
 _CARD_BYTES: Final = 8000
 
 
@@ -76,40 +76,42 @@ class CardPager:
 
     def read(self, rows: Reader, posts: bytes, posts_cursor: str | None) -> PageCards:
         """Return the cards for a page with these posts (a JSON array), after which `posts_cursor` follows."""
-        derived, viewer = self._node.hot.values_for(rows), self._viewer
-        candidates = self._of_site(rows)
-        if not candidates:
+        if not self._chunk(rows, ID_MAX):
             return PageCards([], posts_cursor, is_in_use=False)
-        if self._is_home:
-            candidates = derived.get(rows, ("home cards", viewer), self._of_home, size=_size_of)
-        left = candidates[bisect_right(candidates, -self._after, key=lambda entry: -entry.id) :]
-        times = _times_ms(posts) if left else {}
+        times = _times_ms(posts)
         since_ms = min(times.values(), default=0) if posts_cursor else 0
-        due = list(takewhile(lambda entry: time_of(entry.id) >= since_ms, left[:READ_MAX]))
-        views, after = self._take(rows, due)
+        views, after, is_last = self._take(rows, since_ms)
         cards = [replace(card, position=_position(times, time_of(int(card.id)))) for card in views]
-        if after != ID_MAX and (posts_cursor or (left and left[-1].id < after)):
+        if after != ID_MAX and (posts_cursor or not is_last):
             posts_cursor = f"{posts_cursor or ''}{SEPARATOR}{self._cursors.next(after)}"
         return PageCards(cards, posts_cursor, is_in_use=True)
 
-    def _take(self, rows: Reader, due: list[Candidate]) -> tuple[list[AlbumCard], int]:
-        """Return the first cards that the viewer sees, and the id of the last one that was passed."""
+    def _take(self, rows: Reader, since_ms: int) -> tuple[list[AlbumCard], int, bool]:
+        """Return the first cards since that time that the viewer sees, the id of the last one that was
+        passed, and whether no other follows."""
         derived, viewer, stamp = self._node.hot.values_for(rows), self._viewer, signed_until(now_ms())
-        cards, guesses = list[AlbumCard](), exactness.guesses
-        for count, entry in enumerate(in_open_albums(rows, due, viewer), 1):
-            view = partial(view_card, self._node, entry, viewer)
-            if card := derived.get(rows, ("card", entry.id, viewer), view, stamp, lambda _: _CARD_BYTES):
-                cards.append(card)
-            is_round_full = count % CARDS_MAX == 0 and exactness.guesses > guesses
-            if len(cards) == CARDS_MAX or count == VIEWED_MAX or is_round_full:
-                return cards, entry.id
-        return cards, due[-1].id if due else self._after
+        cards, guesses, viewed, last = list[AlbumCard](), exactness.guesses, 0, self._after
+        sieve = Sieve(rows, viewer, drops_muted=True)
+        first_id = compose(max(0, since_ms - EPOCH_MS), 0, 0)
+        for count, entry in enumerate(site_candidates(partial(self._chunk, rows), self._after)):
+            if entry.id < first_id or count == READ_MAX:
+                return cards, last if viewed or count == READ_MAX else self._after, False
+            if is_for_feed(entry.label, viewer, sieve, is_home=self._is_home):
+                is_round_full = viewed and viewed % CARDS_MAX == 0 and exactness.guesses > guesses
+                if len(cards) == CARDS_MAX or viewed == VIEWED_MAX or is_round_full:
+                    return cards, last, False
+                viewed += 1
+                view = partial(view_card, self._node, entry, viewer)
+                if is_open(rows, entry.card, viewer) and (
+                    card := derived.get(rows, ("card", entry.id, viewer), view, stamp, lambda _: _CARD_BYTES)
+                ):
+                    cards.append(card)
+            last = entry.id
+        return cards, last if viewed else self._after, True
 
-    def _of_site(self, rows: Reader) -> list[Candidate]:
-        return self._node.hot.values_for(rows).get(rows, "site cards", site_candidates, size=_size_of)
-
-    def _of_home(self, rows: Reader) -> list[Candidate]:
-        return home_candidates(rows, self._of_site(rows), self._viewer)
+    def _chunk(self, rows: Reader, after: int) -> list[Candidate]:
+        read = partial(read_chunk, after=after)
+        return self._node.hot.values_for(rows).get(rows, ("site cards", after), read, size=_size_of)
 
 
 def _times_ms(posts: bytes) -> dict[int, int]:

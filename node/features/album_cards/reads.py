@@ -1,66 +1,78 @@
 """Finds the cards of a feed, and the photos that a reader sees on them; pure."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
 from cluster.row_cache.exactness import exactness
 from node.features.album_access.consent_rows import consent_for
 from node.features.album_access.reads import Listed, Shown, find_shown, is_listed
-from node.features.album_access.rows import ALBUMS, USER_ALBUMS, may_see
-from node.features.albums.card_commands import CARDS, SITE, SITE_CARDS, CardKey, CardPhoto, SiteCard
-from node.features.follows import following_index
-from node.features.member_groups.rows import GROUP_ALBUMS, groups_of
+from node.features.album_access.rows import ALBUMS, may_see
+from node.features.albums.card_commands import SITE
+from node.features.albums.card_rows import CARDS, SITE_CARDS, CardKey, CardPhoto, SiteCard, SiteCardKey
+from node.features.albums.list_reads import Sieve
+from node.features.albums.shelf_commands import ALBUM_LABELS, AlbumLabel, AlbumLabelKey, label_of
 from node.social.album_uses import AlbumKey, is_upload
-from node.social.keys import PostKey
+from node.social.audiences import GROUP
+from node.social.keys import SITE_PARTITION, PostKey
 from node.social.records import POSTS
 from node.social.visibility import account_access, audiences, muted
+from storage.ids import ID_MAX
 from storage.rows import Reader
 
-SITE_CARDS_MAX: Final = 2000  # a node keeps these in memory; feeds have no older ones
-INVITATIONS_READ_MAX: Final = 1000  # the newest albums of a reader, or of a group
-BATCH_CARDS: Final = 30  # whose albums are fetched in one round
-BATCH_PHOTOS: Final = 8  # the same for the photos of a card
+CHUNK_CARDS: Final = 200  # of the site's list, which a node reads and caches together
+BATCH_PHOTOS: Final = 8  # of a card, which are fetched in one round
 PICTURES_MAX: Final = 4  # on a card
 
 
 class Candidate(NamedTuple):
     id: int
     card: SiteCard
+    label: AlbumLabel | None  # None: its album is deleted
 
 
-def site_candidates(rows: Reader) -> list[Candidate]:
-    """Return the site's cards, newest first."""
-    return [Candidate(key.card, card) for key, card in islice(SITE_CARDS.scan(rows, SITE), SITE_CARDS_MAX)]
+def read_chunk(rows: Reader, after: int) -> list[Candidate]:
+    """Return the site's next cards, newest first."""
+    cards = list(islice(SITE_CARDS.scan(rows, SITE, beyond=SiteCardKey(SITE, after)), CHUNK_CARDS))
+    keys = {card.album: AlbumLabelKey(SITE_PARTITION, card.album) for _, card in cards}
+    stored = ALBUM_LABELS.get_many(rows, keys.values()) if keys else {}
+    labels = {album_id: stored.get(key) or label_of(rows, album_id) for album_id, key in keys.items()}
+    return [Candidate(key.card, card, labels[card.album]) for key, card in cards]
 
 
-def home_candidates(rows: Reader, of_site: Sequence[Candidate], viewer: int) -> list[Candidate]:
-    """Return the cards of albums of followed people and of the viewer's groups, and those to which the viewer
-    contributes."""
-    followed = set(following_index.read(rows, viewer))
-    joined = {key.album for key, _ in islice(USER_ALBUMS.scan(rows, viewer), INVITATIONS_READ_MAX)}
-    for group_id in groups_of(rows, viewer):
-        joined |= {key.album for key, _ in islice(GROUP_ALBUMS.scan(rows, group_id), INVITATIONS_READ_MAX)}
-    joined |= {card.album for _, card in of_site if viewer in card.authors}
-    return [entry for entry in of_site if entry.card.owner in followed or entry.card.album in joined]
-
-
-def in_open_albums(rows: Reader, candidates: Sequence[Candidate], viewer: int) -> Iterator[Candidate]:
-    """Yield the cards of albums that the viewer may open, unless their owners are muted."""
-    for start in range(0, len(candidates), BATCH_CARDS):
-        batch, guesses = candidates[start : start + BATCH_CARDS], exactness.guesses
-        owners = {card.owner for _, card in batch}
-        if exactness.attempt:  # these rows share the round of the albums
-            rows.get_many([CardKey(card.album, card.day).encode() for _, card in batch])
-            _expect_relations(rows, owners, viewer)
-        silent = muted(rows, viewer, owners)
-        albums = ALBUMS.get_many(rows, {AlbumKey(card.album) for _, card in batch})
-        for candidate in batch:
-            album = albums.get(AlbumKey(candidate.card.album))
-            if album is not None and album.owner not in silent and may_see(rows, album, viewer):
-                yield candidate
-        if exactness.guesses > guesses:
+def site_candidates(
+    chunk_after: Callable[[int], list[Candidate]], after: int = ID_MAX
+) -> Iterator[Candidate]:
+    """Yield the site's cards after one, newest first. `chunk_after` is `read_chunk`, or a cache of it."""
+    while True:
+        guesses = exactness.guesses
+        yield from (chunk := chunk_after(after))
+        if len(chunk) < CHUNK_CARDS or exactness.guesses > guesses:
             return
+        after = chunk[-1].id
+
+
+def is_for_feed(label: AlbumLabel | None, viewer: int, sieve: Sieve, *, is_home: bool) -> bool:
+    """Return whether an album's cards may be in a feed. The home feed has the albums of followed people and
+    of the viewer's groups, and those to which the viewer contributes."""
+    if label is None:
+        return False
+    viewers = label.viewers
+    return (
+        not is_home
+        or viewers.audience.startswith(GROUP)
+        or viewers.owner in sieve.followed
+        or viewer in (viewers.owner, *viewers.contributors, *label.authors)
+    ) and sieve.passes(viewers)
+
+
+def is_open(rows: Reader, card: SiteCard, viewer: int) -> bool:
+    """Return whether the viewer may open the card's album, and has not muted its owner."""
+    if exactness.attempt:  # these rows share the round of the album
+        CARDS.has(rows, CardKey(card.album, card.day))
+        _expect_relations(rows, {card.owner}, viewer)
+    album = ALBUMS.get(rows, AlbumKey(card.album))
+    return not muted(rows, viewer, [card.owner]) and album is not None and may_see(rows, album, viewer)
 
 
 def _expect_relations(rows: Reader, users: set[int], viewer: int) -> None:

@@ -52,6 +52,7 @@ from storage.ids import partition_of
 
 
 async def create_album(caller: Caller, choices: AlbumChoices, group_id: int | None = None) -> int:
+    _require_known_fields(caller, choices)
     audience = await chosen_audience(caller, choices.audience, group_id)
     choices = msgspec.structs.replace(choices, audience=audience)
     album_id = await caller.do(
@@ -66,6 +67,7 @@ async def change_album(
 ) -> None:
     """`group_id` is 0 for no group. With None, a group's album stays with its group."""
     caller.require_accepted_texts()
+    _require_known_fields(caller, choices)
     if choices.audience is not None or group_id is not None:
         await caller.node.database.require_current(caller.home)
         with caller.node.database.read() as rows:
@@ -77,6 +79,11 @@ async def change_album(
     await send_to_album(
         caller, album_id, ChangeAlbum(caller.user, album_id, choices), delivered_to=SITE_PARTITION
     )
+
+
+def _require_known_fields(caller: Caller, choices: AlbumChoices) -> None:
+    if choices.date is not None:
+        caller.node.database.require_level(Level.VERSION_1_3)
 
 
 async def delete_album(caller: Caller, album_id: int) -> None:
@@ -105,7 +112,7 @@ async def invite(caller: Caller, album_id: int, user: int) -> None:
     await before_widening(caller, album_id, lambda album: user not in (album.owner, *album.contributors))
     await use_allowance(caller, newcomers.FOLLOWS)
     command = SetContributor(caller.user, album_id, user, True)
-    await send_to_album(caller, album_id, command, delivered_to=partition_of(user))
+    await send_to_album(caller, album_id, command, delivered_to=ALL_DESTINATIONS)
 
 
 async def remove_contributor(caller: Caller, album_id: int, user: int) -> None:

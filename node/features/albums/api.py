@@ -9,6 +9,7 @@ from node.features.album_access.rows import require_album
 from node.features.albums import actions, consent_actions, reads
 from node.features.albums.api_parts import ALBUM, ALBUMS, CONTRIBUTOR, OWN, PHOTO, IdText, render_album
 from node.features.albums.commands import TEXT_MAX, TITLE_MAX, AlbumChoices
+from node.features.albums.list_reads import CURSOR, site_albums, user_albums, year_start
 from node.features.albums.photographers import By, media_by
 from node.features.albums.views import (
     AlbumList,
@@ -31,6 +32,7 @@ from node.http.pagination import Page, PageQuery
 from node.http.problems import Body, checked_id
 from node.http.request import Response, empty, render
 from node.http.routes import Routes
+from node.http.years import YearQuery
 from node.runtime.caller import Caller
 from node.runtime.node import ReadNode
 from node.social.audiences import (
@@ -55,6 +57,7 @@ class AlbumOptions(Body, frozen=True, kw_only=True):
     order: Order | None = None
     event_id: IdText | None = None  # an event of yours that shows the album; "" for none
     group_id: GroupId | None = None
+    date: Annotated[str, Meta(max_length=10)] | None = None  # like 2019-07-12; "" for the day it was made
 
 
 class NewAlbum(AlbumOptions, frozen=True):
@@ -103,29 +106,33 @@ def _choices(body: NewAlbum | AlbumChange) -> AlbumChoices:
         newest_first=None if body.order is None else body.order == "newest_first",
         cover=id_of("cover_id", body.cover_id) if isinstance(body, AlbumChange) else None,
         event=id_of("event_id", body.event_id),
+        date=body.date,
     )
 
 
 # --- albums --------------------------------------------------------------------------------------------
 @routes.add(
-    "GET", ALBUMS, "The albums of this site that you may see, newest first", query=PageQuery,
+    "GET", ALBUMS, "The albums of this site that you may see, newest first; with `year`, by their dates",
+    query=YearQuery,
     answers={200: AlbumList}, sign_in="optional", problems=("invalid_cursor",),
 )  # fmt: skip
-def list_albums(node: ReadNode, rows: Reader, viewer: int, page: Page) -> Response:
-    albums, last = reads.site_albums(
-        rows, range(node.partitions), viewer, page.open("albums", int), page.limit
-    )
+def list_albums(node: ReadNode, rows: Reader, viewer: int, query: YearQuery, page: Page) -> Response:
+    after = page.open("albums", CURSOR) or year_start(query.year)
+    albums, last = site_albums(rows, range(node.partitions), viewer, after, page.limit)
     return render(AlbumList(view_albums(node, rows, albums, viewer), page.seal(last)))
 
 
 @routes.add(
     "GET", "/v1/users/<id:user_id>/albums", "A user's albums; yours include those to which you contribute",
-    query=PageQuery, answers={200: AlbumList}, sign_in="optional", problems=("not_found", "invalid_cursor"),
+    query=YearQuery, answers={200: AlbumList}, sign_in="optional", problems=("not_found", "invalid_cursor"),
 )  # fmt: skip
-def list_user_albums(node: ReadNode, rows: Reader, viewer: int, page: Page, user_id: int) -> Response:
+def list_user_albums(
+    node: ReadNode, rows: Reader, viewer: int, query: YearQuery, page: Page, user_id: int
+) -> Response:
     if not account_access(rows, user_id, viewer).account:
         raise user_not_found(user_id)
-    albums, last = reads.user_albums(rows, user_id, viewer, page.open(f"albums/{user_id}", int), page.limit)
+    after = page.open(f"albums/{user_id}", CURSOR) or year_start(query.year)
+    albums, last = user_albums(rows, user_id, viewer, after, page.limit)
     return render(AlbumList(view_albums(node, rows, albums, viewer), page.seal(last)))
 
 

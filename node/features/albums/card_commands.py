@@ -15,51 +15,17 @@ from msgspec.structs import replace
 from cluster.partition.apply import Apply
 from node.features.album_access.consent_rows import LISTINGS, ListingKey
 from node.features.album_access.rows import ALBUM_PHOTOS, ALBUMS, AlbumPhoto, AlbumPhotoKey
-from node.social.album_uses import ALBUM_ROWS, AlbumKey
+from node.features.albums.card_rows import CARDS, SITE_CARDS, Card, CardKey, CardPhoto, SiteCard, SiteCardKey
+from node.features.albums.shelf_commands import send_label
+from node.social.album_uses import AlbumKey
 from node.social.state_machine import encode
 from storage.ids import partition_of
-from storage.keys import U64, Descending, Id, Key
-from storage.records import Codec
-from storage.rows import Reader, Table
+from storage.rows import Reader
 
 SITE: Final = 0  # an id in the site's partition
 DAY_MS: Final = 24 * 3600 * 1000
 SAMPLE_MAX: Final = 48  # photos; the row stays below 2 KB
 DELETED_AT_ONCE: Final = 300  # cards; three changes each
-
-
-class CardKey(Key, kind=0x08, family=ALBUM_ROWS):
-    album: Id
-    day: U64  # since 1970, in UTC
-
-
-class SiteCardKey(Key, kind=0x6F):
-    """The cards of all albums, newest first. The key begins with an id, so that a scan can be cached."""
-
-    site: Id
-    card: Descending
-
-
-class CardPhoto(msgspec.Struct, array_like=True, frozen=True, order=True):
-    media: int
-    post: int
-    by: int
-
-
-class Card(msgspec.Struct, array_like=True, frozen=True):
-    id: int  # minted with its first photo; its place in feeds
-    photos: tuple[CardPhoto, ...]  # the newest of each author, then the second newest, and so on
-
-
-class SiteCard(msgspec.Struct, array_like=True, frozen=True):
-    album: int
-    day: int
-    owner: int
-    authors: tuple[int, ...]
-
-
-CARDS: Final = Table(CardKey, Codec(Card))
-SITE_CARDS: Final = Table(SiteCardKey, Codec(SiteCard))
 
 
 class CardChanged(msgspec.Struct, array_like=True, frozen=True, tag=2840):
@@ -87,7 +53,15 @@ def add_to_card(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto) -> AlbumPho
     card_key = CardKey(key.album, today(apply))
     card = CARDS.get(apply, card_key)
     _put_card(apply, card_key, {*(card.photos if card else ()), CardPhoto(key.media, photo.post, photo.by)})
+    if not (card and photo.by in _authors(card)):
+        _note_author(apply, key.album, photo.by)
     return replace(photo, more=replace(photo.more, day=card_key.day))
+
+
+def _note_author(apply: Apply, album_id: int, author: int) -> None:
+    album = ALBUMS.get(apply, AlbumKey(album_id))
+    if album is not None and album.owner != author:
+        send_label(apply, album_id)
 
 
 def remove_from_cards(apply: Apply, album_id: int, photos: dict[AlbumPhotoKey, AlbumPhoto]) -> None:
@@ -109,6 +83,7 @@ def refill_cards(apply: Apply, work: RefillCards) -> None:
             by_day[day].append(CardPhoto(key.media, photo.post, photo.by))
     for day, photos in by_day.items():
         _put_card(apply, CardKey(work.album, day), photos)
+    send_label(apply, work.album)
 
 
 def delete_cards_piece(apply: Apply, album_id: int) -> bool:

@@ -54,8 +54,11 @@ from node.features.album_access.rows import (
     require_own_album,
     stored_order,
 )
+from node.features.albums.batch_rows import BATCH_PHOTOS, leave_batch
 from node.features.albums.card_commands import add_to_card, delete_cards_piece, remove_from_cards
 from node.features.albums.consent_request_commands import end_request, request_consent
+from node.features.albums.reads import own_albums
+from node.features.albums.shelf_commands import send_label
 from node.features.media.upload_commands import store
 from node.features.member_groups.sharing_commands import note_audience
 from node.features.posts.choices import new_more
@@ -75,15 +78,18 @@ from node.social.keys import CountsKey, ImportKey, PostKey
 from node.social.media import check_text, has_room, with_more
 from node.social.published_texts import PublishedProse
 from node.social.records import COUNTS, IMPORTS, POSTS, PhotoEdit, PostMore, PostOf
+from node.social.space_sums import outdate_sums
 from node.social.state_machine import encode
 from node.social.stored_notifications import Retract, forget, notify, retracted
-from node.social.validation import has_control, is_blank
+from node.social.validation import has_control, is_blank, is_day
 from node.social.visibility import hidden_between, is_gone, is_limited, require_active_user, user_not_found
 from storage.ids import partition_of
+from storage.keys import after
 from storage.rows import PRESENT
 
 PHOTOS_MAX: Final = 5000  # of an album; their order is one row of 40 KB
-ALBUMS_MAX: Final = 500  # that a user owns or was invited to, when making another one
+OWN_ALBUMS_MAX: Final = 10_000  # of a user: a new one every day for 27 years
+ALBUMS_MAX: Final = 500  # below level 13, with invitations
 CONTRIBUTORS_MAX: Final = 100  # deleting an album sends two messages for each
 ADDED_MAX: Final = 200  # photos of one command; four changes each
 DELETED_AT_ONCE: Final = 300  # photos of one piece of work; up to five changes each
@@ -104,6 +110,7 @@ class AlbumChoices(msgspec.Struct, frozen=True, omit_defaults=True):
     newest_first: bool | None = None
     cover: int | None = None
     event: int | None = None
+    date: str | None = None  # only from level 13 on
 
 
 class CreateAlbum(msgspec.Struct, array_like=True, frozen=True, tag=1400):
@@ -247,8 +254,12 @@ class EmptyAlbum(msgspec.Struct, array_like=True, frozen=True, tag=1400):
 def create_album(apply: Apply, command: CreateAlbum) -> int:
     owner = command.owner
     require_active_user(apply, owner)
-    if sum(1 for _ in islice(USER_ALBUMS.scan(apply, owner), ALBUMS_MAX)) == ALBUMS_MAX:
+    prefix = UserAlbumKey.prefix(owner)
+    count = len(list(islice(apply.scan(prefix, after(prefix)), max(ALBUMS_MAX, OWN_ALBUMS_MAX))))
+    if apply.level < Level.VERSION_1_3 and count >= ALBUMS_MAX:
         raise Refused("conflict", f"you have {ALBUMS_MAX} albums; delete or leave some first")
+    if count >= OWN_ALBUMS_MAX and len(own_albums(apply, owner)) >= OWN_ALBUMS_MAX:
+        raise Refused("conflict", f"you have {OWN_ALBUMS_MAX} albums; delete some first")
     album_id = apply.mint()
     _change(apply, album_id, Album(owner, ""), command.choices)
     USER_ALBUMS.put(apply, UserAlbumKey(owner, album_id), PRESENT)
@@ -266,6 +277,8 @@ def _change(apply: Apply, album_id: int, before: Album, choices: AlbumChoices) -
     if is_blank(album.title) or len(album.title) > TITLE_MAX or has_control(album.title):
         raise Refused("invalid_field", f"title: want one line with 1 to {TITLE_MAX} characters")
     check_text("text", album.text, TEXT_MAX)
+    if album.date and not is_day(album.date):
+        raise Refused("invalid_field", "date: want a day, such as 2019-07-12")
     checked_audience(without_group(album.audience) if apply.level >= Level.VERSION_1_2 else album.audience)
     if album.audience != before.audience:
         note_audience(apply, "album", album_id, album.owner, before.audience, album.audience)
@@ -284,6 +297,7 @@ def _change(apply: Apply, album_id: int, before: Album, choices: AlbumChoices) -
             EVENT_ALBUMS.put(apply, key, AlbumOf(album_id))
     bind_mentions(apply, album_id, before.text, album.text)
     ALBUMS.put(apply, AlbumKey(album_id), album)
+    send_label(apply, album_id)
 
 
 def delete_album(apply: Apply, command: DeleteAlbum) -> None:
@@ -300,6 +314,7 @@ def delete_album(apply: Apply, command: DeleteAlbum) -> None:
 
 def _end(apply: Apply, album_id: int, album: Album) -> None:
     ALBUMS.delete(apply, AlbumKey(album_id))
+    send_label(apply, album_id)
     note_audience(apply, "album", album_id, album.owner, album.audience, ME)
     forget_mentions(apply, album_id)
     ALBUM_ORDERS.delete(apply, AlbumOrderKey(album_id))
@@ -339,6 +354,7 @@ def empty_album(apply: Apply, work: EmptyAlbum) -> EmptyAlbum | None:
                 AGREED.scan(apply, work.album),
                 FULL_SIZES.scan(apply, work.album),
                 LISTINGS.scan(apply, work.album),
+                BATCH_PHOTOS.scan(apply, work.album),
             ),
             DELETED_AT_ONCE,
         )
@@ -391,6 +407,7 @@ def set_contributor(apply: Apply, command: SetContributor) -> None:
     elif not leaves and not hidden_between(apply, album.owner, user):
         notify(apply, user, "album_uninvited", by=album.owner, subject=album_id, text=album.title)
     ALBUMS.put(apply, AlbumKey(album_id), replace(album, contributors=contributors))
+    send_label(apply, album_id)
     apply.send(partition_of(user), encode(AlbumJoined(user, album_id, command.contributes)))
 
 
@@ -410,6 +427,7 @@ def contributor_gone(apply: Apply, _: int, message: ContributorGone) -> None:
     if album is not None:
         rest = tuple(user for user in album.contributors if user != message.user)
         ALBUMS.put(apply, AlbumKey(message.album), replace(album, contributors=rest))
+        send_label(apply, message.album)
 
 
 # --- photos --------------------------------------------------------------------------------------------
@@ -509,6 +527,7 @@ def reject_waiting(apply: Apply, key: WaitingPhotoKey, photo: AlbumPhoto) -> Non
 
 def _end_waiting(apply: Apply, key: WaitingPhotoKey, photo: AlbumPhoto) -> None:
     WAITING_PHOTOS.delete(apply, key)
+    outdate_sums(apply, photo.by, [key.media])
     if not any(WAITING_PHOTOS.scan(apply, key.album)):
         forget(apply, photo.by, ("album_guest_photos",), key.album)
 
@@ -579,8 +598,9 @@ def album_photo_gone(apply: Apply, _: int, message: AlbumPhotoGone) -> None:
 
 def _remove(apply: Apply, album_id: int, album: Album, photos: dict[AlbumPhotoKey, AlbumPhoto]) -> None:
     remove_from_cards(apply, album_id, photos)
-    for key in photos:
+    for key, photo in photos.items():
         ALBUM_PHOTOS.delete(apply, key)
+        leave_batch(apply, key, photo)
         if GIVEN.has(apply, GivenKey(album_id, key.media)):
             GIVEN.delete(apply, GivenKey(album_id, key.media))
     for author in sorted({photo.by for photo in photos.values()}):

@@ -29,6 +29,13 @@ class RequestConsent(msgspec.Struct, array_like=True, frozen=True, tag=2842):
     after: int
 
 
+class RequestFurtherConsent(msgspec.Struct, array_like=True, frozen=True, tag=3005):
+    """Work: go on with `AccountOpened` at this album. Below level 13, nobody has so many."""
+
+    user: int
+    first: int
+
+
 class ConsentRequested(msgspec.Struct, array_like=True, frozen=True, tag=2841):
     """Sent to the author's partition, because only that knows which of the posts are uploads."""
 
@@ -51,9 +58,17 @@ def end_request(apply: Apply, album_id: int, author: int) -> None:
 
 
 def account_opened(apply: Apply, work: AccountOpened) -> None:
+    if rest := request_further_consent(apply, RequestFurtherConsent(work.user, 0)):
+        apply.add_work(encode(rest))
+
+
+def request_further_consent(apply: Apply, work: RequestFurtherConsent) -> RequestFurtherConsent | None:
     for album_id, album in sorted(own_albums(apply, work.user)):
-        if album.audience in (EVERYONE, FOLLOWERS):
+        if album_id >= work.first and album.audience in (EVERYONE, FOLLOWERS):
+            if not apply.has_room(2):
+                return RequestFurtherConsent(work.user, album_id)
             request_consent(apply, album_id)
+    return None
 
 
 def send_requests(apply: Apply, work: RequestConsent) -> RequestConsent | None:
@@ -82,4 +97,8 @@ def consent_requested(apply: Apply, _: int, message: ConsentRequested) -> None:
 
 
 MESSAGES: Final[dict[type, Callable[..., Any]]] = {ConsentRequested: consent_requested}
-WORK: Final[dict[type, Callable[..., Any]]] = {AccountOpened: account_opened, RequestConsent: send_requests}
+WORK: Final[dict[type, Callable[..., Any]]] = {
+    AccountOpened: account_opened,
+    RequestFurtherConsent: request_further_consent,
+    RequestConsent: send_requests,
+}

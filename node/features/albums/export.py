@@ -12,15 +12,20 @@ from node.features.album_access.rows import (
     EVENT_ALBUMS,
     SITE_ALBUMS,
     USER_ALBUMS,
+    album_date,
     may_see,
 )
-from node.features.albums.card_commands import CARDS, SITE_CARDS
+from node.features.albums.batch_rows import BATCH_PHOTOS
+from node.features.albums.card_rows import CARDS, SITE_CARDS
 from node.features.albums.reads import file_name, shown_order
+from node.features.albums.shelf_commands import ALBUM_LABELS, SHELVES, SHELVES_FILLED
 from node.social import grids
 from node.social.album_uses import ALBUM_USES, AlbumKey
 from node.social.audiences import NAMES, without_group
 from node.social.entry_photos import ENTERED_POSTS
+from node.social.people import rfc3339
 from node.social.sections import exclude, is_visible, link, section, username_of
+from storage.ids import time_of
 from storage.rows import Reader
 
 
@@ -28,9 +33,9 @@ from storage.rows import Reader
 def albums(rows: Reader, user: int) -> Iterator[Any]:
     """The albums that the user owns or was invited to, and with only their own photos, the others that they
     added to, such as those of groups. The files of their own photos are with their posts."""
-    whole = dict.fromkeys(key.album for key, _ in USER_ALBUMS.scan(rows, user))
+    whole = {key.album for key, _ in USER_ALBUMS.scan(rows, user)}
     own_media = _own_media(rows, user)
-    for album_id in whole | dict.fromkeys(own_media):
+    for album_id in sorted({*whole, *own_media}, reverse=True):
         album = ALBUMS.get(rows, AlbumKey(album_id))
         if album is None or not (album.owner == user or may_see(rows, album, user)):
             continue
@@ -42,6 +47,8 @@ def albums(rows: Reader, user: int) -> Iterator[Any]:
         yield {
             "title": album.title,
             "text": album.text,
+            "date": album_date(album_id, album),
+            "created_at": rfc3339(time_of(album_id)),
             "owner": username_of(rows, album.owner),
             "audience": NAMES[without_group(album.audience)] if album.owner == user else None,
             "contributors": [
@@ -73,7 +80,8 @@ def _own_media(rows: Reader, user: int) -> dict[int, set[int]]:
     return by_album
 
 
-exclude("indexes of albums", SITE_ALBUMS, EVENT_ALBUMS, ALBUM_USES, CARDS, SITE_CARDS)
+exclude("indexes of albums", SITE_ALBUMS, EVENT_ALBUMS, ALBUM_USES, CARDS, SITE_CARDS, BATCH_PHOTOS)
+exclude("lists of albums", SHELVES, ALBUM_LABELS, SHELVES_FILLED)
 exclude("who saw an album when photos were added to it", GIVEN, AGREED)
 exclude("an index of entries in contests", ENTERED_POSTS)
 exclude("agreements to show earlier uploads to albums in all sizes, or in feeds", FULL_SIZES, LISTINGS)

@@ -3,6 +3,8 @@
 from node.features.accounts.actions import BeforeOpening
 from node.features.albums import adding_pages, api, order_pages, pages, photos_api, viewing_pages
 from node.features.albums.actions import before_opening
+from node.features.albums.shelf_actions import open_shelves_when_filled
+from node.features.albums.shelf_commands import SHELVES_FILL, FillShelves
 from node.features.albums.upload_commands import DeleteFailedUploads, next_failed_ms
 from node.features.albums.upload_turns import UploadTurns
 from node.features.installation import App
@@ -14,4 +16,6 @@ def install(app: App) -> None:
     app.serve(photos_api.routes, pages.routes, adding_pages.routes, order_pages.routes)
     app.add(BeforeOpening(before_opening))
     app.add(UploadTurns(app.node.get(JobRunner).album_pool.settings.workers))
+    app.fill(SHELVES_FILL, FillShelves())
+    app.run(open_shelves_when_filled, app.node.database, app.partitions)
     app.when_due(next_failed_ms, DeleteFailedUploads(), every_s=2, event="failed_uploads_deleted")

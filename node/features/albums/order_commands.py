@@ -10,7 +10,7 @@ from cluster.partition.commands import Refused
 from node.features.album_access.rows import require_own_album, stored_order
 from node.features.albums.commands import put_order, remove_photos
 
-REMOVED_MAX: Final = 150  # photos of one command; ten changes each, if all have different authors
+REMOVED_MAX: Final = 150  # photos of one command; eleven changes each, if all have different authors
 
 
 class SortAlbumPhotos(msgspec.Struct, array_like=True, frozen=True, tag=2403):

@@ -21,11 +21,11 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.audiences import BY_NAME, ME, group_of
+from node.social.feature_levels import Level
 from node.web.lists import user_named
 from node.web.shell import Web
 
 FORM_BYTES_MAX: Final = 64 << 10  # the longest texts, as forms encode them
-LIMITS: Final[dict[str, Any]] = {"title_max": TITLE_MAX, "text_max": TEXT_MAX, "audiences": tuple(BY_NAME)}
 routes = Routes(WEB)
 
 
@@ -36,9 +36,19 @@ def new_album_form(node: Node, web: Web, request: Request) -> Response:
     return _new_page(node, web, request, fields)
 
 
+def _limits(node: Node) -> dict[str, Any]:
+    has_dates = node.database.level >= Level.VERSION_1_3
+    return {"title_max": TITLE_MAX, "text_max": TEXT_MAX, "audiences": tuple(BY_NAME), "has_dates": has_dates}
+
+
 def _new_page(node: Node, web: Web, request: Request, fields: dict[str, str], error: str = "") -> Response:
     with node.database.read() as rows:
-        shown = {"fields": fields, "error": error, "groups": group_choices(rows, request.viewer), **LIMITS}
+        shown = {
+            "fields": fields,
+            "error": error,
+            "groups": group_choices(rows, request.viewer),
+            **_limits(node),
+        }
     return web.page(request, "album_form.html", 422 if error else 200, album=None, **shown)
 
 
@@ -60,6 +70,7 @@ def _choices(fields: dict[str, str]) -> AlbumChoices:
         is_open="open" in fields,
         newest_first=fields.get("order") == "newest_first",
         event=checked_id("event", fields["event"]) if fields.get("event") else None,
+        date=fields.get("date"),
     )
 
 
@@ -76,7 +87,8 @@ def _edit_page(node: Node, web: Web, request: Request, album_id: int, **values: 
         groups = group_choices(rows, request.viewer, album.group_id)
     audience = form_audience(album.audience, album.group_id)
     fields = {"title": album.title, "text": album.text, "audience": audience, "order": album.order}
-    shown = {"fields": fields | ({"open": "on"} if album.open else {}), "error": "", **LIMITS, **values}
+    fields |= {"date": album.date} | ({"open": "on"} if album.open else {})
+    shown = {"fields": fields, "error": "", **_limits(node), **values}
     status = 422 if values else 200
     return web.page(
         request, "album_form.html", status, album=album, restricted=restricted, groups=groups, **shown

@@ -1,18 +1,17 @@
 """Reads albums and their photos for a viewer; pure."""
 
-import heapq
 from collections.abc import Container, Iterable, Iterator, Sequence
 from itertools import islice
 from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
+from cluster.row_cache.exactness import exactness
 from node.features.album_access.consent_rows import consent_for, includes, is_narrower, reach_of
 from node.features.album_access.reads import Listed, Shown, find_shown, has_full_size
 from node.features.album_access.rows import (
     ALBUM_PHOTOS,
     ALBUMS,
     EVENT_ALBUMS,
-    SITE_ALBUMS,
     USER_ALBUMS,
     WAITING_PHOTOS,
     AlbumPhoto,
@@ -20,8 +19,6 @@ from node.features.album_access.rows import (
     AlbumPhotoMore,
     Batch,
     EventAlbumKey,
-    SiteAlbumKey,
-    UserAlbumKey,
     WaitingPhotoKey,
     batch_of,
     may_see,
@@ -39,13 +36,11 @@ from node.social.visibility import (
     NOBODY,
     find_post,
     is_members_only,
-    muted,
 )
 from storage.ids import partition_of
 from storage.rows import Reader
 
-READ_MAX: Final = 300  # albums read for one page; then it ends short, with a cursor
-PHOTOS_READ_MAX: Final = 1000  # the same for photos: more than one hidden author adds at once
+PHOTOS_READ_MAX: Final = 1000  # for one page; then it ends short, with a cursor
 COVERS_READ_MAX: Final = 10  # photos among which a cover is looked for
 
 WaitingCursor = tuple[int, int, int]  # the first medium of a photo's batch, its rank, and its medium
@@ -59,31 +54,6 @@ class SeenPhoto(NamedTuple):
 
 
 # --- albums --------------------------------------------------------------------------------------------
-def site_albums(
-    rows: Reader, partitions: Iterable[int], viewer: int, after: int | None, limit: int
-) -> tuple[list[Listed], int | None]:
-    """Return the newest albums that the viewer may see, without those of muted people."""
-
-    def newest(partition: int) -> Iterator[int]:
-        """Each step is a short scan, so no cursor stays open."""
-        beyond = None if after is None else SiteAlbumKey(partition, after)
-        while row := next(SITE_ALBUMS.scan(rows, partition, beyond=beyond), None):
-            beyond = row[0]
-            yield beyond.album
-
-    albums, last = _page(rows, heapq.merge(*map(newest, partitions), reverse=True), viewer, limit)
-    silent = muted(rows, viewer, {album.owner for _, album in albums})
-    return [listed for listed in albums if listed[1].owner not in silent], last
-
-
-def user_albums(
-    rows: Reader, user: int, viewer: int, after: int | None, limit: int
-) -> tuple[list[Listed], int | None]:
-    """Return the albums that a user owns; for the user also those that they were invited to."""
-    scan = USER_ALBUMS.scan(rows, user, beyond=None if after is None else UserAlbumKey(user, after))
-    return _page(rows, (key.album for key, _ in scan), viewer, limit, owner=0 if user == viewer else user)
-
-
 def own_albums(rows: Reader, user: int) -> list[Listed]:
     """Return all albums that the user owns. Reads the user's partition only."""
     ids = [
@@ -91,20 +61,6 @@ def own_albums(rows: Reader, user: int) -> list[Listed]:
     ]
     albums = ALBUMS.get_many(rows, [AlbumKey(album) for album in ids])
     return [(key.album, album) for key, album in albums.items() if album.owner == user]
-
-
-def _page(
-    rows: Reader, album_ids: Iterator[int], viewer: int, limit: int, *, owner: int = 0
-) -> tuple[list[Listed], int | None]:
-    page: list[Listed] = []
-    last = None
-    for count, album_id in enumerate(album_ids):
-        if len(page) == limit or count == READ_MAX:
-            return page, last
-        last, album = album_id, ALBUMS.get(rows, AlbumKey(album_id))
-        if album is not None and owner in (0, album.owner) and may_see(rows, album, viewer):
-            page.append((album_id, album))
-    return page, None
 
 
 def event_album(rows: Reader, organiser: int, event: int, viewer: int) -> Listed | None:
@@ -126,7 +82,7 @@ def is_hidden_upload(rows: Reader, post_id: int, viewer: int) -> bool:
         or find_post(rows, post_id, ANY_MEMBER)
     ):
         return False
-    for key, _ in list(islice(ALBUM_USES.scan(rows, post_id), READ_MAX)):
+    for key, _ in ALBUM_USES.scan(rows, post_id):
         album = ALBUMS.get(rows, AlbumKey(key.album))
         waits = WAITING_PHOTOS.has(rows, WaitingPhotoKey(key.album, key.media))
         if album is not None and not waits and may_see(rows, album, viewer):
@@ -186,7 +142,7 @@ def file_name(shown: Shown, viewer: int) -> str:
 def upload_details(rows: Reader, post_id: int, media: int) -> AlbumPhotoMore | None:
     """Return the name and the consent with which a photo was uploaded, if an album still has them.
     A guest is always credited."""
-    for use, _ in list(islice(ALBUM_USES.scan(rows, post_id), READ_MAX)):
+    for use, _ in ALBUM_USES.scan(rows, post_id):
         photo = ALBUM_PHOTOS.get(rows, AlbumPhotoKey(use.album, media))
         if photo is not None and (more := photo.more):
             return AlbumPhotoMore(more.name, more.is_full_size, guest=more.guest, is_listed=more.is_listed)
@@ -219,11 +175,12 @@ def _seen(
 ) -> Iterator[SeenPhoto]:
     """`only` has the media of one photographer. These are read to the end, and without the owner's
     placeholders, because a cursor or a placeholder would tell whose photos are hidden."""
-    if only is None:
-        indexes = islice(indexes, PHOTOS_READ_MAX)
-    else:
+    if only is not None:
         indexes = (index for index in indexes if order[index] in only)
-    for index in indexes:
+    guesses = exactness.guesses
+    for count, index in enumerate(indexes):
+        if count and count % PHOTOS_READ_MAX == 0 and exactness.guesses > guesses:
+            return  # missing rows pass for hidden photos
         shown = find_shown(rows, listed, order[index], viewer, link)
         if shown is not None and shown.post.status != FAILED:
             yield SeenPhoto(order[index], index + 1, shown)
@@ -249,7 +206,8 @@ def photos_page(
     order, start = shown_order(rows, listed), 0
     if after is not None:
         start = order.index(after[0]) + 1 if after[0] in order else after[1] - 1
-    photos = _seen(rows, listed, order, range(start, len(order)), viewer, link, only)
+    indexes = range(start, len(order))[: PHOTOS_READ_MAX if only is None else None]
+    photos = _seen(rows, listed, order, indexes, viewer, link, only)
     page = list(islice(photos, limit))
     if only is not None and next(photos, None) is None:
         return page, None

@@ -29,6 +29,7 @@ from node.features.album_access.rows import (
     require_own_album,
     stored_order,
 )
+from node.features.albums.batch_rows import join_batch
 from node.features.albums.commands import (
     PHOTOS_MAX,
     CreateAlbumPost,
@@ -44,6 +45,7 @@ from node.features.albums.reads import acceptable_post
 from node.features.posts.commands import CAPTION_MAX, begin_deletion
 from node.social.album_uses import ALBUM_USES, UPLOAD_GUESTS, AlbumKey, AlbumUseKey, UploadGuestKey
 from node.social.entry_photos import ENTERED_POSTS, EnteredPostKey
+from node.social.feature_levels import Level
 from node.social.guest_links import find_link
 from node.social.guest_photos import NAME_MAX
 from node.social.keys import PostKey
@@ -51,6 +53,7 @@ from node.social.media import check_text, has_room
 from node.social.media_jobs import FAILED_UPLOADS, is_failed_upload
 from node.social.published_texts import PublishedProse
 from node.social.records import POSTS
+from node.social.space_sums import outdate_sums
 from node.social.stored_notifications import STORED_NOTIFICATIONS, notify
 from node.social.visibility import is_gone
 from storage.ids import time_of
@@ -148,10 +151,14 @@ def _insert(apply: Apply, album_id: int, album: Album, uploads: dict[int, AlbumP
     batches: dict[Batch | None, list[tuple[int, int]]] = {
         batch: [] for photo in uploads.values() if (batch := batch_of(photo))
     }
-    for key, photo in ALBUM_PHOTOS.scan(apply, album_id) if batches else ():
+    has_batch_rows = apply.level >= Level.VERSION_1_3
+    for key, photo in ALBUM_PHOTOS.scan(apply, album_id) if batches and not has_batch_rows else ():
         batches.get(batch_of(photo), []).append((step * rank_of(photo), key.media))
     for media, photo in uploads.items():
         others, rank = batches.get(batch_of(photo), []), step * rank_of(photo)
+        if has_batch_rows:
+            neighbours = join_batch(apply, AlbumPhotoKey(album_id, media), photo)
+            others = [(step * other_rank, other) for other_rank, other in neighbours]
         order.insert(_place(order, others, rank), media)
         others.append((rank, media))
         put_photo(apply, AlbumPhotoKey(album_id, media), photo, new_consent(apply, album_id, album, photo.by))
@@ -196,6 +203,7 @@ def add_guest_upload(apply: Apply, command: AddGuestUpload) -> tuple[int, int]:
         if newest is None or time_of(newest[0].media) <= apply.now - QUIET_MS:
             notify(apply, owner, "album_guest_photos", by=0, subject=album_id, text=album.title)
         WAITING_PHOTOS.put(apply, WaitingPhotoKey(album_id, media), AlbumPhoto(post, owner, command.more))
+        outdate_sums(apply, owner, [media])  # the file may have been sent before
         ALBUM_USES.put(apply, AlbumUseKey(post, album_id, media), PRESENT)
     return post, media
 

@@ -2,15 +2,17 @@
 
 from cluster.partition.commands import Refused
 from node.features.album_access.rows import require_album
-from node.features.albums import consent_actions, reads
+from node.features.albums import consent_actions
 from node.features.albums.album_html import wall_values
 from node.features.albums.commands import TITLE_MAX
+from node.features.albums.list_reads import CURSOR, site_albums, user_albums, year_start
 from node.features.albums.page_parts import ALBUM, ALBUMS
 from node.features.albums.views import people_on_cards, view_album, view_albums
 from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.http.years import year_of
 from node.runtime.caller import Caller
 from node.runtime.node import ForMainProcess, Node, ReadNode
 from node.social.feature_levels import Level
@@ -23,10 +25,13 @@ routes = Routes(WEB)
 
 @routes.add("GET", ALBUMS, "The albums of this site", sign_in="optional")
 def albums_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
-    cursors, after = list_of(node, request, "albums", int)
-    albums, last = reads.site_albums(rows, range(node.partitions), viewer, after, PAGE_LIMIT)
+    cursors, after = list_of(node, request, "albums", CURSOR)
+    year = year_of(request)
+    albums, last = site_albums(rows, range(node.partitions), viewer, after or year_start(year), PAGE_LIMIT)
     views = view_albums(node, rows, albums, viewer)
-    return web.page(request, "albums.html", rows=rows, albums=views, cursor=cursors.next(last), user=None)
+    return web.page(
+        request, "albums.html", rows=rows, albums=views, cursor=cursors.next(last), user=None, year=year
+    )
 
 
 @routes.add("GET", "/@<username>/albums", "A user's albums", sign_in="optional")
@@ -34,11 +39,12 @@ def user_albums_page(
     node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, username: str
 ) -> Response:
     user = user_named(node, rows, viewer, username)
-    cursors, after = list_of(node, request, f"albums/{user.id}", int)
-    albums, last = reads.user_albums(rows, int(user.id), viewer, after, PAGE_LIMIT)
+    cursors, after = list_of(node, request, f"albums/{user.id}", CURSOR)
+    year = year_of(request)
+    albums, last = user_albums(rows, int(user.id), viewer, after or year_start(year), PAGE_LIMIT)
     views = view_albums(node, rows, albums, viewer)
     return web.page(
-        request, "albums.html", rows=rows, albums=views, cursor=cursors.next(last), user=user,
+        request, "albums.html", rows=rows, albums=views, cursor=cursors.next(last), user=user, year=year,
         indexable=web.is_indexable(request, people_on_cards(views), rows),
     )  # fmt: skip
 

@@ -10,7 +10,7 @@ from cluster.clock import now_ms
 from node.features.accounts import mention_reads
 from node.features.album_access.consent_rows import reach_of, version_of
 from node.features.album_access.reads import Listed, Shown
-from node.features.album_access.rows import count_waiting, has_photos, may_add, require_album
+from node.features.album_access.rows import album_date, count_waiting, has_photos, may_add, require_album
 from node.features.albums.consent_reads import count_unlisted
 from node.features.albums.photographers import media_by
 from node.features.albums.reads import (
@@ -39,7 +39,7 @@ from node.social.audiences import (
     group_of,
     without_group,
 )
-from node.social.guest_links import links_of
+from node.social.guest_links import links_to
 from node.social.keys import LikeGivenKey
 from node.social.media import FAILED
 from node.social.people import ShortUser, rfc3339, short_users
@@ -118,6 +118,7 @@ class AlbumView(msgspec.Struct, frozen=True):
     event_id: str | None  # only for its owner
     may_add: bool
     created_at: str
+    date: str  # like 2019-07-12: the day on which it was made, unless its owner has chosen another
     contributors: tuple[ShortUser, ...] | None = None  # not in lists
     reach: ReachView | None = None  # for those who may add photos or have added some; not in lists
     unlinked_mentions: tuple[str, ...] = ()  # names in the text that belong to somebody else by now
@@ -233,6 +234,7 @@ def _view(node: ReadNode, rows: Reader, listed: Listed, viewer: int) -> AlbumVie
         event_id=str(album.event) if album.event and is_own else None,
         may_add=viewer != GUESTS and may_add(rows, album, viewer),
         created_at=rfc3339(time_of(album_id)),
+        date=album_date(album_id, album),
         **group_fields(rows, album.audience, viewer),
     )
 
@@ -259,7 +261,7 @@ def view_reach(rows: Reader, listed: Listed, viewer: int) -> ReachView:
     held_back = 0 if viewer == listed[1].owner else count_held_back(rows, listed, viewer)
     reduced = count_reduced(rows, listed[0], viewer)
     unlisted = count_unlisted(rows, listed[0], viewer)
-    downloads = any(row.post == listed[0] and row.may_download for _, row in links_of(rows, listed[1].owner))
+    downloads = any(row.may_download for _, row in links_to(rows, listed[1].owner, listed[0]))
     return ReachView(
         NAMES[audience], bool(reach.newest_link), version_of(reach), held_back, reduced, downloads, unlisted,
         group=bool(group_of(reach.audience)),

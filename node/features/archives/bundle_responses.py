@@ -19,19 +19,18 @@ from node.features.archives.downloads import (
     bundled,
     download_items,
     missing_file,
+    profile_posts,
     username_of,
+    year_parts,
 )
 from node.features.media.derived_files import DerivedFiles
-from node.features.media.rights_commands import require_download
 from node.http.files import decide
 from node.http.media_files import FILE_POLICY, PRIVATE
 from node.http.request import Request, Response
 from node.http.sendfile import FilePart
 from node.runtime.node import Node
 from node.runtime.problems import Problem, Restoring
-from node.social import grids
 from node.social.media import ORIGINAL
-from node.social.visibility import require_access
 from storage.part_list import Span
 
 ORIGINALS_WITHIN_S: Final = 20.0  # then the large JPEG takes the place of originals that are not ready
@@ -93,19 +92,45 @@ async def send_post(
 
 
 async def send_profile(
-    node: Node, request: Request, checksums: Checksums, user: int, viewer: int
+    node: Node,
+    request: Request,
+    checksums: Checksums,
+    user: int,
+    viewer: int,
+    year: int | None,
+    part: int | None,
 ) -> Response:
-    """Return the photos of all published posts. Raises Problem conflict if they are too many, and Refused."""
-    with node.database.read() as rows:
-        require_access(rows, user, viewer)
-        require_download(rows, user, viewer)
-        name = username_of(rows, user)
-        places = grids.places(rows, user, grids.TOP, own=False)
-        posts = [post for _, post in islice(places, POSTS_MAX + 1)]
-    if len(posts) > POSTS_MAX:
-        detail = f"this profile has more than {POSTS_MAX} posts: download them one by one"
+    """Return the photos of all published posts, or of one of a year's `year_parts`, from 1. Raises Refused,
+    and Problem not_found, or conflict if they are too many."""
+
+    def read() -> tuple[str, list[tuple[int, int]]]:
+        with node.database.read() as rows:
+            posts = islice(profile_posts(rows, user, viewer, year), None if year else POSTS_MAX + 1)
+            return username_of(rows, user), list(posts)
+
+    name, dated = await trio.to_thread.run_sync(read)
+    if year is None:
+        if len(dated) > POSTS_MAX:
+            raise Problem("conflict", f"this profile has more than {POSTS_MAX} posts: download each `year`")
+        return await _send(node, request, checksums, [post for _, post in dated], viewer, name, guests=False)
+    parts = year_parts(dated).get(year, [])
+    if part is None and len(parts) > 1:
+        detail = f"{year} has more than {POSTS_MAX} posts: download each `part` from 1 to {len(parts)}"
         raise Problem("conflict", detail)
-    return await _send(node, request, checksums, posts, viewer, name, guests=False)
+    if (part or 1) > len(parts):
+        raise Problem("not_found", f"{year} has {len(parts)} parts" if parts else f"{year} has no posts")
+    name += f"_{year}_{part}" if len(parts) > 1 else f"_{year}"
+    return await _send(node, request, checksums, parts[(part or 1) - 1], viewer, name, guests=False)
+
+
+async def profile_years(node: Node, user: int, viewer: int) -> dict[int, list[list[int]]]:
+    """Return the `year_parts` of a profile. Raises Refused."""
+
+    def read() -> dict[int, list[list[int]]]:
+        with node.database.read() as rows:
+            return year_parts(profile_posts(rows, user, viewer))
+
+    return await trio.to_thread.run_sync(read)
 
 
 async def _send(

@@ -6,14 +6,17 @@ otherwise the large JPEG; from an album, the largest one.
 
 from collections.abc import Iterable, Iterator
 from datetime import datetime
+from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
 from node.features.archives.bundle import BundledFile
 from node.features.archives.documents import EXTENSIONS
 from node.features.media.derived_queue import Photo
+from node.features.media.rights_commands import require_download
 from node.features.posts.guest_consent_rows import is_given_for
-from node.social import blob_references
+from node.social import blob_references, grids
 from node.social import media as media_rows
+from node.social.audiences import audience_of
 from node.social.guest_photos import HELD, SHOWN, photos_of
 from node.social.held_uploads import is_held_upload
 from node.social.keys import MediaKey, PostKey, UserKey
@@ -21,13 +24,14 @@ from node.social.media import ORIGINAL, is_photo
 from node.social.people import rfc3339
 from node.social.photo_sizes import LARGER, exact_size
 from node.social.records import MEDIA, POSTS, USERS, Media, Post
-from node.social.visibility import is_addressed, is_gone, offers_originals
+from node.social.validation import DAY_MS
+from node.social.visibility import audiences, is_addressed, is_gone, offers_originals, require_access
 from storage.part_list import Part
 from storage.rows import Reader
 
 LARGE: Final = -1  # the index of the largest variant
 ZIP: Final = "application/zip"
-POSTS_MAX: Final = 1000  # of a profile: up to 20,000 files, each with 300 bytes of memory
+POSTS_MAX: Final = 1000  # in one file: up to 20,000 files, each with 300 bytes of memory
 
 
 class DownloadItem(NamedTuple):
@@ -39,6 +43,34 @@ class DownloadItem(NamedTuple):
     offers_original: bool
     is_full_size: bool = False
     joined: BundledFile | None = None  # a video that has no ordinary file
+
+
+def profile_posts(rows: Reader, user: int, viewer: int, year: int | None = None) -> Iterator[tuple[int, int]]:
+    """Yield the years and ids of a profile's posts for the viewer, the latest first. Raises Refused."""
+    require_access(rows, user, viewer)
+    require_download(rows, user, viewer)
+    places = grids.places(rows, user, grids.year_end(year) if year else grids.TOP, own=False)
+    dated = ((datetime.fromordinal(1 + place.at_ms // DAY_MS).year, post_id) for place, post_id in places)
+    of_year, addressed = (
+        takewhile(lambda entry: year in (None, entry[0]), dated),
+        audiences(rows, user, viewer),
+    )
+    while batch := list(islice(of_year, POSTS_MAX)):
+        posts = POSTS.get_many(rows, [PostKey(post_id) for _, post_id in batch]) if viewer != user else {}
+        hidden = {key.post for key, post in posts.items() if audience_of(post) not in addressed}
+        yield from (entry for entry in batch if entry[1] not in hidden)
+
+
+def year_parts(posts: Iterable[tuple[int, int]]) -> dict[int, list[list[int]]]:
+    """Split `profile_posts` into the files of each year. The first has the earliest posts, so that a new post
+    changes only the last."""
+    by_year: dict[int, list[int]] = {}
+    for year, post_id in posts:
+        by_year.setdefault(year, []).append(post_id)
+    return {
+        year: [ids[max(0, end - POSTS_MAX) : end] for end in range(len(ids), 0, -POSTS_MAX)]
+        for year, ids in by_year.items()
+    }
 
 
 def download_items(

@@ -21,6 +21,7 @@ from node.features.posts import reads as post_pages
 from node.http.problems import Body, checked_id
 from node.http.request import Request, Response
 from node.http.routes import Routes
+from node.http.years import YEAR_MAX
 from node.runtime.node import Node
 from node.social.visibility import find_post
 
@@ -35,6 +36,13 @@ class AlbumDownloadQuery(Body, frozen=True, forbid_unknown_fields=False):  # Ver
 
     photo_ids: Annotated[str, Meta(min_length=1, max_length=IDS_CHARACTERS_MAX)] | None = None
     by: By = ""
+
+
+class ProfileDownloadQuery(Body, frozen=True, forbid_unknown_fields=False):  # Version 1.2 ignored any query.
+    """`year` selects the posts of one year. If they need several files, `part` selects one of these."""
+
+    year: Annotated[int, Meta(ge=1, le=YEAR_MAX)] | None = None
+    part: Annotated[int, Meta(ge=1)] | None = None
 
 
 @routes.add(
@@ -85,11 +93,11 @@ async def download_album_photo(
 
 @routes.add(
     "GET", "/v1/users/<id:user_id>/download",
-    f"All photos of a profile with at most {POSTS_MAX} posts, as a ZIP file",
-    answers={200: ZIP, 206: ZIP, 304: None},
+    f"The photos of a profile or of one of its years, as a ZIP file with at most {POSTS_MAX} posts",
+    query=ProfileDownloadQuery, answers={200: ZIP, 206: ZIP, 304: None},
     problems=("not_found", "forbidden", "conflict", "range_not_satisfiable"),
 )  # fmt: skip
 async def download_profile(
-    node: Node, request: Request, checksums: Checksums, viewer: int, user_id: int
+    node: Node, request: Request, checksums: Checksums, viewer: int, query: ProfileDownloadQuery, user_id: int
 ) -> Response:
-    return await send_profile(node, request, checksums, user_id, viewer)
+    return await send_profile(node, request, checksums, user_id, viewer, query.year, query.part)

@@ -81,6 +81,7 @@ from node.social.keys import (
     UserKey,
 )
 from node.social.people import TIME_MS_MAX
+from node.social.reaction_spans import delete_spans_piece
 from node.social.records import (
     BLOCK_LIST,
     BLOCKS,
@@ -254,6 +255,7 @@ def _media(apply: Apply, user: int, limit: int) -> bool:
     own, because older nodes would not know it."""
     return (
         archives.delete_archives_piece(apply, user)  # first, because one may use up the room
+        and delete_spans_piece(apply, user, limit)
         and space_claims.delete_claims_piece(apply, user, limit)
         and leave_events_piece(apply, user, limit)
         and leave_seasons_piece(apply, user, limit)

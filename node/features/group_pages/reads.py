@@ -23,29 +23,6 @@ from node.social.audiences import group_of
 from storage.rows import Reader
 
 
-def group_albums(
-    rows: Reader, group_id: int, viewer: int, after: int | None, limit: int
-) -> tuple[list[Listed], int | None]:
-    """Return a page for a member, newest first, and where the next one begins. Blocks can shorten it."""
-    if not is_member(rows, group_id, viewer):
-        return [], None
-    scan = GROUP_ALBUMS.scan(rows, group_id, beyond=GroupAlbumKey(group_id, after) if after else None)
-    keys = [AlbumKey(key.album) for key, _ in islice(scan, limit + 1)]
-    albums = ALBUMS.get_many(rows, keys[:limit])
-    if exactness.attempt:  # The rows of the covers share the rounds of the owners.
-        ALBUM_ORDERS.get_many(rows, [AlbumOrderKey(key.album) for key in keys[:limit]])
-        for key, stored in albums.items():
-            find_cover(rows, (key.album, stored), viewer)
-    page = [
-        (key.album, album)
-        for key in keys
-        if (album := albums.get(key))
-        and group_of(album.audience) == group_id
-        and may_see(rows, album, viewer)
-    ]
-    return page, keys[limit - 1].album if keys[limit:] else None
-
-
 def group_events(
     rows: Reader, group_id: int, viewer: int, after: int | None, limit: int
 ) -> tuple[list[tuple[int, Event]], int | None]:

@@ -38,3 +38,6 @@ def uploads_of_guests(rows: Reader, user: int) -> Iterator[Any]:
 
 exclude("in the documents of the posts", GUEST_PHOTOS)
 exclude("which uploads of guests wait for an album; their files are with the posts", WAITING_PHOTOS)
+
+
+exclude("an index of guest links", guest_links.LINKS_TO, guest_links.LINK_COUNTS)

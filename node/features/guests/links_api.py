@@ -1,13 +1,15 @@
 """The routes with which members manage their links for people without an account."""
 
+from functools import partial
 from typing import Annotated, Final
 
 import msgspec
+import trio
 from msgspec import Meta
 
 from node.features.guests import actions
 from node.features.guests.actions import PASSWORD_MIN
-from node.features.guests.views import GuestLinkView, own_links
+from node.features.guests.views import GuestLinkView, own_link, own_links
 from node.features.sign_in.passwords import PASSWORD_MAX
 from node.http.problems import Body, checked_id
 from node.http.request import Response, empty, render
@@ -36,8 +38,15 @@ class GuestLinks(msgspec.Struct, frozen=True):
 
 
 @routes.add("GET", "/v1/guest-links", "Your links for people without an account", answers={200: GuestLinks})
-def list_links(node: Node, viewer: int) -> Response:
-    return render(GuestLinks(own_links(node, viewer, node.urls.own)))
+async def list_links(node: Node, viewer: int) -> Response:
+    """The list has no cursor, so it is read in steps."""
+    read = partial(own_links, node=node, user=viewer, base=node.urls.own)
+    links, after = await node.database.with_rows(partial(read, after=None))
+    while after:
+        await trio.lowlevel.checkpoint()
+        older, after = await node.database.with_rows(partial(read, after=after))
+        links += older
+    return render(GuestLinks(tuple(links)))
 
 
 @routes.add(
@@ -65,10 +74,7 @@ async def add_link(node: Node, caller: Caller, body: NewGuestLink) -> Response:
             may_add=body.may_add,
             may_download=body.may_download,
         )
-    for view in own_links(node, caller.user, node.urls.own):
-        if view.id == str(link):
-            return render(view, 201)
-    raise Problem("not_found", "this link was revoked")
+    return render(own_link(node, caller.user, node.urls.own, link), 201)
 
 
 @routes.add(

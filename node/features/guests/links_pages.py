@@ -4,11 +4,11 @@ add."""
 from typing import Final
 
 from cluster.partition.commands import Refused
+from node.features.album_access.rows import ALBUMS
 from node.features.albums.consent_reads import count_restricted
-from node.features.albums.reads import own_albums
 from node.features.guests import actions
 from node.features.guests.actions import PASSWORD_MIN
-from node.features.guests.views import own_links
+from node.features.guests.views import own_link, own_links
 from node.features.sign_in.passwords import PASSWORD_MAX
 from node.http.problems import checked_id
 from node.http.request import Request, Response
@@ -17,9 +17,11 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.social.album_uses import AlbumKey
 from node.social.feature_levels import Level
 from node.social.visibility import find_post
 from node.web.admin_shell import QUEUE
+from node.web.lists import list_of
 from node.web.qr_code import qr_code
 from node.web.shell import Web
 from storage.ids import IdError, parse_id, partition_of
@@ -44,27 +46,22 @@ def show_links(
     node: Node, web: Web, request: Request, post: str, fields: dict[str, str], error: str = ""
 ) -> Response:
     """Raises Problem not_found if the post is not the user's."""
-    if post:
-        try:
-            with node.database.read() as rows:
-                shared_post = find_post(rows, parse_id(post), request.viewer)
-        except IdError:
-            shared_post = None
-        if shared_post is None or shared_post.author != request.viewer:
+    viewer, (cursors, after) = request.viewer, list_of(node, request, "guest links", int)
+    try:
+        shared_id = parse_id(post or fields.get("album", ""))
+    except IdError:
+        shared_id = 0
+    with node.database.read() as rows:
+        if post and not ((shared := find_post(rows, shared_id, viewer)) and shared.author == viewer):
             raise Problem("not_found")
+        links, last = own_links(rows, node, viewer, web.base(request), after, shared_id)
+        album = ALBUMS.get(rows, AlbumKey(shared_id))
+        restricted = count_restricted(rows, (shared_id, album)) if album and album.owner == viewer else 0
     return web.page(
         request, "guest_links.html", 422 if error else 200, post=post, fields=fields, error=error, days=DAYS,
-        made=own_links(node, request.viewer, web.base(request)), password_min=PASSWORD_MIN,
+        made=links, cursor=cursors.next(last), password_min=PASSWORD_MIN, restricted=restricted,
         has_album_rights=node.database.level >= Level.VERSION_1_1,
-        restricted=_count_restricted(node, fields.get("album", ""), request.viewer),
     )  # fmt: skip
-
-
-def _count_restricted(node: Node, album: str, user: int) -> int:
-    """Return how many photos a new link to this album would not show; 0 unless the user owns it."""
-    with node.database.read() as rows:
-        albums = own_albums(rows, user) if album else ()
-        return sum(count_restricted(rows, listed) for listed in albums if str(listed[0]) == album)
 
 
 @routes.add("POST", PAGE, "Make a link", publishes=True)
@@ -96,10 +93,8 @@ async def make_link(node: Node, web: Web, request: Request, caller: Caller) -> R
 
 @routes.add("GET", f"{PAGE}/<id:link_id>", "A link, to copy or to scan")
 def link_page(node: Node, web: Web, request: Request, link_id: int) -> Response:
-    for link in own_links(node, request.viewer, web.base(request)):
-        if link.id == str(link_id):
-            return web.page(request, "guest_link.html", link=link, qr=qr_code(link.url))
-    raise Problem("not_found")
+    link = own_link(node, request.viewer, web.base(request), link_id)
+    return web.page(request, "guest_link.html", link=link, qr=qr_code(link.url))
 
 
 @routes.add("POST", f"{PAGE}/<id:link_id>/revoke", "Revoke a link")

@@ -22,7 +22,7 @@ from node.features.albums.views import view_slide
 from node.features.archives.album_downloads import send_album
 from node.features.archives.album_selection import FORM_BYTES_MAX, FORM_FIELDS_MAX, retry_path, selected_media
 from node.features.archives.bundle_checksums import Checksums
-from node.features.archives.bundle_responses import send_post, send_profile
+from node.features.archives.bundle_responses import profile_years, send_post, send_profile
 from node.features.guests import actions
 from node.features.guests.links import Guest, find_guest
 from node.features.guests.page_parts import (
@@ -44,9 +44,11 @@ from node.features.posts.reads import GridCursor, SeenPost
 from node.features.posts.views import PostView, Renderer
 from node.http.bodies import Field, FileStart, form
 from node.http.pagination import PAGE_LIMIT, ListCursors
+from node.http.problems import checked_id
 from node.http.request import Request, Response, render
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.http.years import year_of
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -99,9 +101,12 @@ async def show_shared(node: Node, web: Web, request: Request, token: str) -> Res
             after = cursors.position(request.query.get("cursor"), GridCursor)
         except Problem:  # of an old page
             after = None
-        grid = post_pages.grid_page(rows, guest.user, GUESTS, after, PAGE_LIMIT)
+        year = year_of(request)
+        grid = post_pages.grid_page(
+            rows, guest.user, GUESTS, after or post_pages.year_cursor(year), PAGE_LIMIT
+        )
         return guest_page(
-            web, request, "guest_profile.html", guest=guest, cursor=cursors.next(grid.after),
+            web, request, "guest_profile.html", guest=guest, cursor=cursors.next(grid.after), year=year,
             tiles=[view_post(node, guest, seen) for seen in grid.posts],
         )  # fmt: skip
 
@@ -204,12 +209,15 @@ async def download(node: Node, web: Web, request: Request, checksums: Checksums,
     if guest.link.post:
         return await send_post(node, request, checksums, guest.link.post, GUESTS)
     try:
-        return await send_profile(node, request, checksums, guest.user, GUESTS)
+        part = checked_id("part", request.query.get("part", "0")) or None
+        return await send_profile(node, request, checksums, guest.user, GUESTS, year_of(request), part)
     except Problem as problem:
         if problem.code != "conflict":
             raise
-        t = web.words(request)
-        return web.message(request, t("download_all"), t("download_too_many"), 409, guest.path, t("go_back"))
+        return guest_page(
+            web, request, "profile_downloads.html", 409, guest=guest, target=f"{guest.path}/download",
+            back=guest.path, years=await profile_years(node, guest.user, GUESTS),
+        )  # fmt: skip
 
 
 @routes.add(

@@ -1,16 +1,18 @@
 """The JSON of guest links and of the photos that guests have added."""
 
-from typing import Literal
+from typing import Final, Literal
 
 import msgspec
 
 from cluster.clock import now_ms
+from cluster.row_cache.read_ahead import first_rows
 from node.features.album_access.rows import ALBUMS
 from node.features.guests.links import LINK_PATH, token_of
 from node.features.posts.guest_consent_rows import is_given_for
 from node.features.posts.views import Renderer
 from node.http.media_files import MODERATORS
 from node.runtime.node import Node, ReadNode
+from node.runtime.problems import Problem
 from node.social import guest_links
 from node.social import media as media_rows
 from node.social.album_uses import AlbumKey, is_album
@@ -22,6 +24,8 @@ from node.social.records import MEDIA, POSTS, Media
 from node.social.visibility import GUESTS, find_post
 from node.web.rendering import shortened
 from storage.rows import Reader
+
+PAGE_LINKS: Final = 100
 
 State = Literal["shown", "waiting", "held", "processing", "failed"]
 
@@ -102,11 +106,24 @@ def _state(photo: GuestPhoto, medium: Media | None) -> State:
     return "shown" if photo.state == SHOWN else "waiting"
 
 
-def own_links(node: Node, user: int, base: str) -> tuple[GuestLinkView, ...]:
-    now = now_ms()
+def own_links(
+    rows: Reader, node: Node, user: int, base: str, after: int | None, first: int | None = None
+) -> tuple[list[GuestLinkView], int | None]:
+    """Return a page of the user's links, and where the next one begins. The links to the post or album
+    `first` are put before the others."""
+    links, now = first_rows(guest_links.links_of(rows, user, after), PAGE_LINKS + 1), now_ms()
+    page = dict(guest_links.links_to(rows, user, first) if first else ()) | dict(links[:PAGE_LINKS])
+    views = [_view(node, rows, base, user, link, row, now) for link, row in page.items()]
+    return views, links[PAGE_LINKS - 1][0] if links[PAGE_LINKS:] else None
+
+
+def own_link(node: Node, user: int, base: str, link: int) -> GuestLinkView:
+    """Raises Problem not_found."""
     with node.database.read() as rows:
-        links = guest_links.links_of(rows, user)
-        return tuple(_view(node, rows, base, user, link, row, now) for link, row in links)
+        row = guest_links.GUEST_LINKS.get(rows, guest_links.GuestLinkKey(user, link))
+        if row is None:
+            raise Problem("not_found", "this link was revoked")
+        return _view(node, rows, base, user, link, row, now_ms())
 
 
 def _title(rows: Reader, user: int, shared_id: int) -> str:

@@ -5,7 +5,7 @@ from typing import Final
 import msgspec
 
 from cluster.clock import now_ms
-from node.features.albums.reads import user_albums
+from node.features.albums.list_reads import user_albums
 from node.features.albums.views import AlbumView, view_albums
 from node.features.announcements.views import AnnouncementView, view_announcements
 from node.features.booking.coming import ComingEvent, coming_in_feed, coming_of

@@ -42,11 +42,11 @@ from node.features.posts.album_reads import viewers_in_albums
 from node.features.posts.choices import usual_choices
 from node.features.posts.html import PostHtml
 from node.features.posts.pictures import heights, widths
-from node.features.posts.reads import GridCursor
+from node.features.posts.reads import GridCursor, year_cursor
 from node.features.posts.switch_rows import switches_for
 from node.features.posts.threads import expect_threads, threads_page
 from node.features.posts.videos import OF_AUTHOR, album_text
-from node.features.posts.viewing import signed_urls, view_albums_of, view_post
+from node.features.posts.viewing import render_grid, signed_urls, view_albums_of, view_post
 from node.features.posts.views import PostView, Renderer, decode_post
 from node.features.sign_in.provider_rules import needs_provider
 from node.features.site.welcome import NewestAuthors, welcome
@@ -58,6 +58,7 @@ from node.http.remote_opening import open_named, open_post, resolve_handle
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
+from node.http.years import year_of
 from node.runtime.caller import is_moderator
 from node.runtime.node import ReadNode
 from node.runtime.problems import Problem
@@ -258,10 +259,12 @@ def profile(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: in
     if user.username.lower().rstrip(".") != username.lower().rstrip("."):  # a former name
         return web.redirect(f"/@{user.username}")
     cursors, after = list_of(node, request, f"photos/{user.id}", GridCursor)
+    year = year_of(request)
+    after, read_grid = after or year_cursor(year), render_grid if year else grid_with_pins
     raws: list[bytes] = []
     cursor, is_limited = None, False
     try:
-        raws, following = grid_with_pins(node, rows, int(user.id), viewer, after, PAGE_LIMIT)
+        raws, following = read_grid(node, rows, int(user.id), viewer, after, PAGE_LIMIT)
         cursor = cursors.next(following)
     except Refused as refusal:
         if refusal.code != "forbidden":
@@ -278,7 +281,7 @@ def profile(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: in
     )  # fmt: skip
     return web.page(
         request, "profile.html", rows=rows, user=mention_reads.with_unlinked(rows, node.find_user, user),
-        cursor=cursor, limited=is_limited,
+        cursor=cursor, limited=is_limited, year=year,
         pieces={"tiles": [html.tiles(raws, words)]}, has_tiles=bool(raws), origin=origin, successor=successor,
         og=None if user.private or origin else graph,
         indexable=visibility.allows_indexing(rows, int(user.id)),

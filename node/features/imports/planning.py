@@ -116,7 +116,8 @@ def plan_import(
         settings = [replace(entry, private=False) for entry in settings]
         collections = _hidden(collections)
     changes = [entry for entry in entries if isinstance(entry, PlannedChange)]
-    if node.database.level < Level.VERSION_1_3:  # older nodes would refuse the post
+    if node.database.level < Level.VERSION_1_3:  # older nodes would refuse these
+        collections = [replace(entry, date=msgspec.UNSET) for entry in collections]
         changes = [change for change in changes if not change.choices.caption]
     plan = ImportPlan(
         posts, skipped, here, replace(profile, settings=NO_SETTINGS) if profile else None,

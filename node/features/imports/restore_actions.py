@@ -48,9 +48,10 @@ from node.runtime.problems import Problem
 from node.social.audiences import AUDIENCES, BY_NAME
 from node.social.feature_levels import Level
 from node.social.keys import UserKey
+from node.social.people import rfc3339
 from node.social.publication import is_draft
 from node.social.records import USERS, UserMore
-from node.social.visibility import find_post
+from node.social.visibility import find_post, find_posts
 from storage.ids import IdError, parse_id, partition_of
 from storage.rows import Reader
 
@@ -194,7 +195,8 @@ async def _take_album(
         if known and not _has_reach(rows, known, audience):
             return False  # its owner has changed who sees it, and would not expect more photos in it
         present = set(stored_order(rows, known[0])) if known else set()
-    choices = AlbumChoices(planned.title, None, audience, planned.open, planned.newest_first)
+        date = _date_of(rows, caller, planned, [post for post, _, _ in found])
+    choices = AlbumChoices(planned.title, None, audience, planned.open, planned.newest_first, date=date)
     album_id, album = known or (await albums.create_album(caller, choices), Album(caller.user, planned.title))
     photos = [(post, media, _details(item)) for post, media, item in found if media not in present]
     await albums.add_photos(caller, album_id, photos[:: -1 if planned.newest_first else 1])
@@ -203,6 +205,16 @@ async def _take_album(
     await expect_foreign_text(caller, album_id, text or "")
     await albums.change_album(caller, album_id, AlbumChoices(text=text, cover=cover))
     return known is None
+
+
+def _date_of(rows: Reader, caller: Caller, planned: PlannedCollection, post_ids: list[int]) -> str | None:
+    """An album from an archive without dates gets the day of its earliest post."""
+    if caller.node.database.level < Level.VERSION_1_3:
+        return None
+    if isinstance(planned.date, str):
+        return planned.date
+    posts = find_posts(rows, post_ids, caller.user).values()
+    return rfc3339(min(post.created_ms for post in posts))[:10] if posts else None
 
 
 def _details(item: CollectedPost) -> AlbumPhotoMore | None:

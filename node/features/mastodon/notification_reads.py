@@ -89,7 +89,7 @@ def follow_event_id(rows: Reader, author: int, follower: int) -> int:
 
 def _notifications(rows: Reader, user: int, below: int, above: int) -> Iterator[Event]:
     """Those that are not shown have no type."""
-    for event in takewhile(lambda event: event.place > above, all_events(rows, user, below)):
+    for event in all_events(rows, user, below, above):
         is_known = event.kind in TYPE_OF and is_shown(rows, user, event) is not None
         conversation = pair_id(user, event.user) if event.kind == PRIVATE_REPLY else 0
         type_ = TYPE_OF[event.kind] if is_known else ""

@@ -11,6 +11,7 @@ from node.features.notifications.vapid import Vapid, contact_of
 from node.runtime.guarded_client import GuardedClient
 from node.runtime.tokens import derive
 from node.social.keys import USER_ROWS
+from node.social.reaction_spans import REACTIONS_FILL, FillReactionSpans
 from node.social.session_details import PushSubscriptionKey
 
 
@@ -35,5 +36,6 @@ def install(app: App) -> None:
     app.run(push.key.run)
     app.run(alerts.backlog.run)
     app.lead(ModeratorAlerts(node.database, node.get(Mailer)))
+    app.fill(REACTIONS_FILL, FillReactionSpans())
     app.closers.append(push.aclose)
     app.serve(pages.routes, push_api.routes)

@@ -8,14 +8,14 @@ the entries on the page.
 
 import heapq
 from collections.abc import Iterator
-from itertools import islice
+from itertools import islice, starmap
 from typing import Final, NamedTuple
 
 from cluster.row_cache.exactness import exactness
 from node.features.notifications.reads import (
     OF_OTHERS,
+    MergedLists,
     Notification,
-    event_lists,
     is_shown,
     without_repeated,
 )
@@ -27,9 +27,9 @@ from storage.rows import Reader
 
 GROUPED: Final = ("like", "follow")
 DAY_MS: Final = 24 * 3600 * 1000
-CHECKED_MAX: Final = 20  # people of an entry whose accounts are read
+CHECKED_MAX: Final = 20  # people of an entry whose accounts are read, unless all of these are hidden
 COUNTED_MAX: Final = 1000  # people of an entry
-ENTRIES_READ_MAX: Final = 1000  # for one page; older ones are left out
+ENTRIES_READ_MAX: Final = 1000  # for one page; then it ends short, with a cursor
 DAYS_AHEAD: Final = 32  # a page may need so many entries of one list, each as large as the largest so far
 UNREAD_MAX: Final = 100  # counted
 
@@ -46,6 +46,7 @@ class _Candidate(NamedTuple):
     place: int
     checked: list[Notification]  # its newest events
     events: int  # their number, with the others
+    others: Iterator[Notification]
 
 
 class EntryPage(NamedTuple):
@@ -54,12 +55,16 @@ class EntryPage(NamedTuple):
 
 
 def entries_page(rows: Reader, user: int, after: int | None, limit: int) -> EntryPage:
-    page: list[Entry] = []
-    for entry in entries(rows, user, ID_MAX if after is None else after, likely=limit + 1):
-        if len(page) == limit:
-            return EntryPage(tuple(page), page[-1].newest.place)
-        page.append(entry)
-    return EntryPage(tuple(page), None)
+    before = ID_MAX if after is None else after
+    candidates = _candidates(rows, user, before, 0)
+    page = list(islice(_entries(rows, user, before, candidates, limit + 1), limit + 1))
+    if len(page) > limit:
+        return EntryPage(tuple(page[:limit]), page[limit - 1].newest.place)
+    if (following := next(candidates, None)) is None:
+        return EntryPage(tuple(page), None)
+    return EntryPage(
+        tuple(entry for entry in page if entry.newest.place > following.place), following.place + 1
+    )
 
 
 def count_unread(rows: Reader, user: int) -> int:
@@ -79,11 +84,17 @@ def read_state(rows: Reader, user: int) -> ReadState:
 def entries(rows: Reader, user: int, before: int, beyond: int = 0, *, likely: int = 8) -> Iterator[Entry]:
     """Return the entries before one place and newer than another, newest first. `likely`: how many the caller
     will take; the accounts of so many are checked at once."""
+    return _entries(rows, user, before, _candidates(rows, user, before, beyond), likely)
+
+
+def _entries(
+    rows: Reader, user: int, before: int, unchecked: Iterator[_Candidate], likely: int
+) -> Iterator[Entry]:
     state = read_state(rows, user)
     read_of = dict(state.by_person)
     candidates = (
         candidate
-        for candidate in islice(_candidates(rows, user, before, beyond), ENTRIES_READ_MAX)
+        for candidate in islice(unchecked, ENTRIES_READ_MAX)
         if any(event.user != user or event.kind not in OF_OTHERS for event in candidate.checked)
     )
     for newest, others in without_repeated(_shown(rows, user, candidates, likely), lambda entry: entry[0]):
@@ -93,27 +104,18 @@ def entries(rows: Reader, user: int, before: int, beyond: int = 0, *, likely: in
 
 
 def _candidates(rows: Reader, user: int, before: int, beyond: int) -> Iterator[_Candidate]:
-    """Merge all lists with a heap, whose rows are the negative place, the list's number and the value."""
-    lists = event_lists(rows, user)
-    heads = [
-        (-head[0], number, head[1])
-        for number, source in enumerate(lists)
-        if (head := source.next(rows, before)) and head[0] > beyond
-    ]
-    heapq.heapify(heads)
-    largest = 0
-    while heads:
-        negative, number, value = heapq.heappop(heads)
-        source, place = lists[number], -negative
+    lists, largest = MergedLists(rows, user, before, beyond), 0
+    while newest := lists.pop():
+        source, place, value = newest
         start, events = place, [(place, value)]
         if source.kind in GROUPED:
             day_ms = time_of(place) // DAY_MS * DAY_MS
             start = first_id(day_ms)
             events = source.between(rows, start, first_id(day_ms + DAY_MS), COUNTED_MAX + 1)
-        yield _Candidate(place, [source.decode(*event) for event in events[:CHECKED_MAX]], len(events))
+        decoded = starmap(source.decode, events)
+        yield _Candidate(place, list(islice(decoded, CHECKED_MAX)), len(events), decoded)
         largest = max(largest, len(events))
-        if (head := source.next(rows, start, DAYS_AHEAD * largest)) and head[0] > beyond:
-            heapq.heappush(heads, (-head[0], number, head[1]))
+        lists.resume(source, start, DAYS_AHEAD * largest)
 
 
 def _shown(
@@ -126,8 +128,12 @@ def _shown(
     while batch := list(islice(candidates, likely)):
         actors = {event.user for candidate in batch for event in candidate.checked if event.kind in OF_OTHERS}
         known = visible_users(rows, user, actors - {user, NOBODY})
-        for place, checked, count in batch:
+        for place, checked, count, others in batch:
             seen = [event for event in checked if event.kind not in OF_OTHERS or event.user in known]
+            if not seen and count > len(checked) and exactness.guesses == guesses:
+                checked += others
+                visible = visible_users(rows, user, {event.user for event in checked} - {user})
+                seen = [event for event in checked if event.user in visible]
             if seen and (newest := is_shown(rows, user, seen[0])):
                 heapq.heappush(waiting, (-newest.place, newest, count - len(checked) + len(seen) - 1))
             while waiting and -waiting[0][0] >= place:

@@ -13,7 +13,7 @@ from node.features.messages.reads import (
     unread_messages,
 )
 from node.features.notifications.groups import entries, first_id, read_state
-from node.features.notifications.reads import Notification
+from node.features.notifications.reads import Notification, is_announced
 from node.features.notifications.setting_commands import NotificationSettings
 from node.features.posts.reads import visible_users
 from node.social.conversation_rows import ACCEPTED, unread
@@ -121,7 +121,7 @@ def _notifications(rows: Reader, user: int, beyond: int, now_ms: int) -> Iterato
     by_post: dict[int, tuple[Notification, set[int]]] = {}  # comments: the newest one, and who wrote them
     for entry in entries(rows, user, ID_MAX, beyond=beyond):
         newest = entry.newest
-        if not entry.is_unread or newest.place <= beyond:
+        if not entry.is_unread or newest.place <= beyond or not is_announced(rows, user, newest):
             continue
         if newest.kind == "first_message":  # the message itself is sent
             continue

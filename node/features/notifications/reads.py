@@ -3,14 +3,15 @@ archives that are ready, and everything that `social/stored_notifications.py` st
 
 Most notifications are merged like a feed, not stored. Their sources already lie in the user's own partition,
 in lists ordered by minted ids: the followers, and the likes and comments of each post. So a withdrawn like
-also withdraws its notification, and liking costs nothing more. Only the newest POSTS_MAX posts are included,
-and the uploads to albums that were noticed last.
+also withdraws its notification. `social/reaction_spans.py` tells which posts have reactions.
 """
 
 import heapq
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from itertools import count
 from typing import Any, Final, Literal, NamedTuple, TypeVar, cast, get_args
 
+from cluster.row_cache.exactness import exactness
 from cluster.row_cache.read_ahead import first_rows
 from node.features.album_access.reaction_rows import noticed_uploads
 from node.features.album_access.reads import find_open_post, open_comment
@@ -28,11 +29,14 @@ from node.social.album_uses import AlbumKey
 from node.social.conversation_rows import pair_id
 from node.social.findings import COMMENT, POST
 from node.social.hiding import DELETE, REMOVE, RESTORE, SUSPEND
+from node.social.keys import PostKey
 from node.social.people import NOBODY
+from node.social.reaction_spans import REACTIONS_FILL, spans_before, was_noted
 from node.social.records import (
     COMMENTS,
     FOLLOWER_LIST,
     LIKE_LIST,
+    POSTS,
     TIMELINES,
     Comment,
 )
@@ -43,10 +47,11 @@ from node.social.stored_notifications import (
     StoredNotification,
 )
 from node.social.story_rows import STORY_VIEWS, StoryViewKey
-from storage.ids import ID_MAX
+from node.social.visibility import is_gone
+from storage.ids import ID_MAX, partition_of
 from storage.rows import Reader, Table
 
-POSTS_MAX: Final = 200  # two lists each
+POSTS_MAX: Final = 200  # whose lists are opened at once: in a round of fetches, or without spans
 
 Kind = (
     Literal["follow", "like", "comment", "removal", "archive", "decision", "report_upheld", "report_rejected"]
@@ -238,12 +243,17 @@ def is_shown(rows: Reader, user: int, notification: Notification) -> Notificatio
     return notification
 
 
-def event_lists(rows: Reader, user: int) -> list[EventList]:
-    posts = [entry.post for _, entry in first_rows(TIMELINES.scan(rows, user), POSTS_MAX)]
-    lists = [EventList("follow", FOLLOWER_LIST, user), *_own_rows(user)]
-    for post in (*posts, *noticed_uploads(rows, user)):
-        lists += (EventList("like", LIKE_LIST, post), EventList("comment", COMMENTS, post))
-    return lists
+def is_announced(rows: Reader, user: int, notification: Notification) -> bool:
+    """Return False for a reaction that only an upgrade has made a notification: it gets no push or mail."""
+    if notification.kind not in ("like", "comment") or was_noted(rows, user, notification.place):
+        return True
+    return notification.post in _posts_without_spans(rows, user)
+
+
+def _posts_without_spans(rows: Reader, user: int) -> tuple[int, ...]:
+    """Return the posts whose reactions are found while the user's partition lacks spans."""
+    newest = (entry.post for _, entry in first_rows(TIMELINES.scan(rows, user), POSTS_MAX))
+    return (*newest, *noticed_uploads(rows, user))
 
 
 def _own_rows(user: int) -> list[EventList]:
@@ -264,17 +274,56 @@ def find_notified(rows: Reader, user: int, place: int) -> Notification | None:
     return None
 
 
-def all_events(rows: Reader, user: int, before: int) -> Iterator[Notification]:
-    """Merge the newest entries of all lists with a heap. Each one is a short scan, so no LMDB cursor stays
-    open."""
-    lists = event_lists(rows, user)
-    heads = [(-head[0], head[1], source) for source in lists if (head := source.next(rows, before))]
-    heapq.heapify(heads)
-    while heads:
-        negative, value, newest = heads[0]
-        yield newest.decode(-negative, value)
-        following = newest.next(rows, -negative)
-        if following is None:
-            heapq.heappop(heads)
-        else:
-            heapq.heapreplace(heads, (-following[0], following[1], newest))
+class MergedLists:
+    """Merges a user's lists of events between two places, newest first. The lists of a post are opened only
+    when the merge reaches one of its spans."""
+
+    def __init__(self, rows: Reader, user: int, before: int, beyond: int) -> None:
+        self._rows, self._before, self._beyond = rows, before, beyond
+        self._heads: list[tuple[int, int, bytes, EventList]] = []  # by the negative place, and a tie-breaker
+        self._numbers, self._opened, self._guesses = count(), set[int](), exactness.guesses
+        self._spans = spans_before(rows, user, before)
+        self._span = next(self._spans, None)
+        for source in (EventList("follow", FOLLOWER_LIST, user), *_own_rows(user)):
+            self.resume(source, before)
+        if not REACTIONS_FILL.has_ended(rows, partition_of(user)):
+            self._open(_posts_without_spans(rows, user))
+
+    def pop(self) -> tuple[EventList, int, bytes] | None:
+        """Return the newest event's list, place and value. The list leaves the merge until `resume`."""
+        heads = self._heads
+        while self._span and self._span[0] > (-heads[0][0] if heads else self._beyond):
+            if exactness.guesses > self._guesses and len(self._opened) >= POSTS_MAX:
+                break  # missing rows pass for empty lists
+            self._open(self._span[1])
+            self._span = next(self._spans, None)
+        if not heads:
+            return None
+        negative, _, value, source = heapq.heappop(heads)
+        return source, -negative, value
+
+    def resume(self, source: EventList, before: int, expected: int = 0) -> None:
+        if (head := source.next(self._rows, before, expected)) and head[0] > self._beyond:
+            heapq.heappush(self._heads, (-head[0], next(self._numbers), head[1], source))
+
+    def _open(self, post_ids: Sequence[int]) -> None:
+        keys = [PostKey(post_id) for post_id in dict.fromkeys(post_ids) if post_id not in self._opened]
+        self._opened.update(post_ids)
+        guesses = exactness.guesses
+        posts = POSTS.get_many(self._rows, keys) if keys else {}
+        is_guess = exactness.guesses > guesses  # then the lists share the round of the posts
+        for key in keys:
+            post = posts.get(key)
+            if post.published and not is_gone(post) if post else is_guess:
+                if post is None or post.likes:
+                    self.resume(EventList("like", LIKE_LIST, key.post), self._before)
+                if post is None or post.comments:
+                    self.resume(EventList("comment", COMMENTS, key.post), self._before)
+
+
+def all_events(rows: Reader, user: int, before: int, beyond: int = 0) -> Iterator[Notification]:
+    lists = MergedLists(rows, user, before, beyond)
+    while newest := lists.pop():
+        source, place, value = newest
+        yield source.decode(place, value)
+        lists.resume(source, place)

@@ -24,7 +24,7 @@ from node.social.audiences import (
     is_wider,
     without_group,
 )
-from node.social.guest_links import find_link, links_of
+from node.social.guest_links import find_link, links_to
 from node.social.keys import UserKey
 from node.social.records import USERS, Post
 from node.social.visibility import (
@@ -79,8 +79,7 @@ def _viewers(rows: Reader, listed: Listed, post_id: int, post: Post, media: int,
         return AlbumViewers("nobody", album_id, album.title)
     has_guests = any(
         find_link(rows, album.owner, link, now_ms) and find_shown(rows, listed, media, GUESTS, link)
-        for link, row in links_of(rows, album.owner)
-        if row.post == album_id
+        for link, _ in links_to(rows, album.owner, album_id)
     )
     entry = AlbumViewers("post", album_id, album.title, owner.display_name or owner.username, has_guests)
     if not is_upload(post):

@@ -13,7 +13,7 @@ from node.features.posts.compact import CompactPhotos, CompactPosts, PostsQuery
 from node.features.posts.field_types import Alt, Caption, Location
 from node.features.posts.fields import PostOptions, choices_of
 from node.features.posts.photo_form import PHOTO_FORM, options_of, receive_photo
-from node.features.posts.reads import GridCursor
+from node.features.posts.reads import GridCursor, year_cursor
 from node.features.posts.viewing import render_grid, view_post, view_posts
 from node.features.posts.views import MediaUrls, PostList, PostView, post_array
 from node.http.callers import caller_of
@@ -23,6 +23,7 @@ from node.http.problems import checked_id
 from node.http.remote_opening import open_user
 from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
+from node.http.years import Year
 from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
@@ -67,6 +68,10 @@ class Photo(msgspec.Struct, frozen=True):
     photo_id: str
     urls: MediaUrls | None
     post: PostView
+
+
+class GridQuery(PostsQuery, frozen=True):
+    year: Year | None = None
 
 
 class Photos(msgspec.Struct, frozen=True):
@@ -166,11 +171,11 @@ def drafts(node: ReadNode, rows: Reader, viewer: int, page: Page) -> Response:
 
 @routes.add(
     "GET", "/v1/users/<id:user_id>/photos", "A user's posts, the latest first by their dates",
-    query=PostsQuery, answers={200: Photos | CompactPhotos}, sign_in="optional",
+    query=GridQuery, answers={200: Photos | CompactPhotos}, sign_in="optional",
     problems=("not_found", "forbidden", "invalid_cursor"), before=open_user,
 )  # fmt: skip
-def grid(node: ReadNode, rows: Reader, viewer: int, query: PostsQuery, page: Page, user_id: int) -> Response:
-    after = page.open(f"photos/{user_id}", GridCursor)
+def grid(node: ReadNode, rows: Reader, viewer: int, query: GridQuery, page: Page, user_id: int) -> Response:
+    after = page.open(f"photos/{user_id}", GridCursor) or year_cursor(query.year)
     posts, following = render_grid(node, rows, user_id, viewer, after, page.limit)
     array = node.get(CompactPosts).array(posts, viewer) if query.form == "compact" else post_array(posts)
     return render({"photos": msgspec.Raw(array), "next_cursor": page.seal(following)})

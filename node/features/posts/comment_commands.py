@@ -170,7 +170,7 @@ def make_comment(apply: Apply, command: AddComment, *, has_photos: bool = False)
     audience = new_audience(apply, post_id, post, command.audience, command.answers)
     comment_id = apply.mint()
     keep_audience(apply, post_id, comment_id, author, audience, album)
-    note_reaction(apply, post_id, post)
+    note_reaction(apply, post_id, post, comment_id)
     if command.is_unlisted or (
         command.answers and comment_marks(apply, post_id, command.answers).is_unlisted
     ):

@@ -15,6 +15,7 @@ from node.social.checked_media import MARKS
 from node.social.keys import CommentKey, HeldCommentKey
 from node.social.mentions import COMMENT_LINKS, POST_MENTIONS, REPLIES
 from node.social.people import rfc3339
+from node.social.reaction_spans import REACTION_SPANS
 from node.social.records import (
     COMMENT_POSTS,
     COMMENTS,
@@ -92,5 +93,5 @@ exclude(
 exclude("work on photos and videos that is under way", VIDEO_PIECES)
 exclude("which pictures are on a list; telling would help to get around it", MARKS)
 exclude("an index of texts, which are in the archive", POST_MENTIONS, COMMENT_LINKS, REPLIES, COVERS)
-exclude("an index of notifications", NOTICED_UPLOADS)
+exclude("indexes of notifications", NOTICED_UPLOADS, REACTION_SPANS)
 exclude("the reposts of others", POST_REPOSTERS)

@@ -73,15 +73,16 @@ def like(apply: Apply, command: Like) -> Likes:
         post = require_upload(apply, post_id, viewer, command.album)
     else:
         post = require_published_post(apply, post_id, viewer)
-    if LIKES.has(apply, LikeKey(post_id, viewer)):
+    key = LikeKey(post_id, viewer)
+    if LIKES.has(apply, key):
         return Likes(post.likes, True)
     if is_remote_post(post) and switches_for(apply, post_id, post.author, viewer).likes_off:
         raise Refused("forbidden", "the author accepts likes of this post only from certain people")
     version = apply.mint()
-    LIKES.put(apply, LikeKey(post_id, viewer), LikeRow(version, apply.now))
+    LIKES.put(apply, key, LikeRow(version, apply.now))
     LIKE_LIST.put(apply, LikeListKey(post_id, version), EdgeEnd(viewer))
     count = _count(apply, post_id, post, 1)
-    note_reaction(apply, post_id, post)
+    note_reaction(apply, post_id, post, version)
     apply.send(partition_of(viewer), encode(Liked(viewer, post_id, version, apply.now)))
     changes.announce(apply, changes.Liked(post.author, post_id, viewer, version))
     return Likes(count, True)

@@ -156,6 +156,10 @@ def grid_page(rows: Reader, author: int, viewer: int, after: GridCursor | None, 
     return GridPage(tuple(seen_posts), GridCursor(_TOP, last.id, last.at_ms))
 
 
+def year_cursor(year: int | None) -> GridCursor | None:
+    return GridCursor(_TOP, 0, grids.year_end(year).at_ms) if year else None
+
+
 def _place(cursor: GridCursor | None) -> grids.Place:
     if cursor is None:
         return grids.TOP

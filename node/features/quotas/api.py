@@ -4,8 +4,7 @@ from node.features.quotas.reads import AccountSpace
 from node.features.quotas.views import view_space
 from node.http.request import Response, render
 from node.http.routes import Routes
-from node.runtime.node import ReadNode
-from storage.rows import Reader
+from node.runtime.node import Node
 
 routes = Routes("media")
 
@@ -13,5 +12,5 @@ routes = Routes("media")
 @routes.add(
     "GET", "/v1/users/me/storage", "What takes your space", answers={200: AccountSpace}, scope="read:statuses"
 )
-def own_space(node: ReadNode, rows: Reader, viewer: int) -> Response:
-    return render(view_space(node, rows, viewer))
+async def own_space(node: Node, viewer: int) -> Response:
+    return render(await view_space(node, viewer))

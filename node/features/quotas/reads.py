@@ -1,15 +1,16 @@
 """Splits the bytes that count against an account's quota by their use. Reads its partition only; pure."""
 
 from collections import Counter
-from collections.abc import Mapping
-from typing import Final, Literal, get_args
+from collections.abc import Iterable, Mapping
+from itertools import takewhile
+from typing import Literal, NamedTuple, get_args
 
 import msgspec
 
 from cluster.row_cache.read_ahead import first_rows
-from node.features.album_access.rows import WAITING_PHOTOS
-from node.features.albums.reads import own_albums
-from node.social import media
+from node.features.album_access.rows import ALBUMS, WAITING_PHOTOS, WaitingPhotoKey
+from node.social import media, space_sums
+from node.social.album_uses import ALBUM_USES, AlbumKey, guest_of
 from node.social.grids import is_album_only
 from node.social.guest_photos import GUEST_PHOTOS, SHOWN, WAITING, GuestPhoto, GuestPhotoKey
 from node.social.held_uploads import is_held_upload
@@ -17,11 +18,10 @@ from node.social.keys import CountsKey, MediaKey, PostKey
 from node.social.publication import is_draft
 from node.social.records import COUNTS, MEDIA, POSTS, Media, Post
 from node.social.space_claims import claimed_bytes, unfinished_uploads
+from node.social.space_sums import SPACE_SUMS, SpaceSum, SpaceSumKey
 from node.social.visibility import is_gone
+from storage.ids import ID_MAX, partition_of
 from storage.rows import Reader
-
-MEDIA_READ_MAX: Final = 10_000  # two full albums; each medium also costs the read of a post
-WAITING_READ_MAX: Final = 5000  # in addition; after them, one of each album, so that all are listed
 
 Use = Literal[
     "posts", "album_uploads", "waiting", "drafts", "stories", "messages", "avatar", "unused", "other",
@@ -47,47 +47,103 @@ class AccountSpace(msgspec.Struct, frozen=True):
     waiting: tuple[WaitingSpace, ...]  # the largest first
 
 
-def account_space(rows: Reader, user: int, bytes_max: int, now_ms: int) -> AccountSpace:
-    """`bytes_max`: 0 for no limit."""
+class MediumUse(NamedTuple):
+    media: int
+    use: Use
+    size: int
+    waits_for: int  # an album or a post; 0 for other uses
+    is_of_guest: bool  # added to a post
+
+
+class Gap(NamedTuple):
+    """A range of media that no sum covers."""
+
+    after: int
+    last: int
+
+
+Part = Gap | list[int]  # the media of one step
+
+
+class Tally:
+    """The bytes of the sums and the media that were read."""
+
+    def __init__(self) -> None:
+        self.sizes = Counter[str]()
+        self.waiting: dict[int, list[int]] = {}  # the sizes of photos, by album or post
+
+    def add(self, uses: Iterable[MediumUse]) -> None:
+        for used in uses:
+            self.sizes[used.use] += used.size
+            if used.waits_for:
+                self.waiting.setdefault(used.waits_for, []).append(used.size)
+
+
+def unsummed_parts(rows: Reader, user: int) -> tuple[Tally, list[Part]]:
+    """Return the total of the user's sums, and the media that they lack."""
+    tally, sums, step = Tally(), dict(SPACE_SUMS.scan(rows, user)), space_sums.SUM_MEDIA
+    for row in sums.values():
+        tally.sizes.update(row.bytes_by_use)
+    left_out = [media_id for row in sums.values() for media_id in row.left_out]
+    return tally, [*gaps_between(sums), *(left_out[at : at + step] for at in range(0, len(left_out), step))]
+
+
+def read_part(rows: Reader, user: int, part: Part) -> tuple[list[MediumUse], list[Part]]:
+    """Return the uses of the part's first media, and its rest if there may be one."""
+    if not isinstance(part, Gap):
+        stored = MEDIA.get_many(rows, [MediaKey(user, media_id) for media_id in part])
+        return uses_of(rows, {key.media: medium for key, medium in stored.items()}), []
+    first = media_between(rows, user, *part)
+    return uses_of(rows, first), [Gap(max(first), part.last)] if len(first) == space_sums.SUM_MEDIA else []
+
+
+def gaps_between(sums: Mapping[SpaceSumKey, SpaceSum]) -> list[Gap]:
+    ends, starts = [0, *(key.last for key in sums)], [*(row.after for row in sums.values()), ID_MAX]
+    return [Gap(after, last) for after, last in zip(ends, starts, strict=True) if after < last]
+
+
+def media_between(rows: Reader, user: int, after: int, last: int) -> dict[int, Media]:
+    """Return the first media of a range, as many as one sum has."""
+    scan = takewhile(lambda row: row[0].media <= last, MEDIA.scan(rows, user, beyond=MediaKey(user, after)))
+    return {key.media: medium for key, medium in first_rows(scan, space_sums.SUM_MEDIA)}
+
+
+def uses_of(rows: Reader, stored: Mapping[int, Media]) -> list[MediumUse]:
+    posts = POSTS.get_many(rows, {PostKey(medium.posts[0]) for medium in stored.values() if medium.posts})
+    uses = []
+    for media_id, medium in stored.items():
+        post_id, album_id = media.album_of(medium), _awaited_album(rows, media_id, medium)
+        of_guest = GUEST_PHOTOS.get(rows, GuestPhotoKey(post_id, media_id)) if post_id else None
+        use = "waiting" if album_id else _use(rows, medium, posts, of_guest)
+        waits_for = album_id or post_id if use == "waiting" else 0
+        uses.append(MediumUse(media_id, use, _size(medium), waits_for, bool(post_id)))
+    return uses
+
+
+def account_space(rows: Reader, user: int, tally: Tally, bytes_max: int, now_ms: int) -> AccountSpace:
+    """`bytes_max`: 0 for no limit. Only uploads that arrived during the tally are not itemized."""
     counts = COUNTS.get(rows, CountsKey(user))
     unfinished = unfinished_uploads(rows, user).size + claimed_bytes(rows, user, now_ms)
-    used = (counts.uploads if counts else 0) + unfinished
-    scanned = first_rows(MEDIA.scan(rows, user), MEDIA_READ_MAX)
-    waiting, waiting_ids = _waiting_for_albums(rows, user)
-    stored = {key.media: medium for key, medium in scanned if key.media not in waiting_ids}
-    posts = POSTS.get_many(rows, {PostKey(medium.posts[0]) for medium in stored.values() if medium.posts})
-    guest_keys = [
-        GuestPhotoKey(post, id) for id, medium in stored.items() if (post := media.album_of(medium))
+    sizes = tally.sizes + Counter(unused=unfinished)
+    sizes["not_itemized"] = max(0, (counts.uploads if counts else 0) + unfinished - sizes.total())
+    waiting = [
+        WaitingSpace(album.title, f"/albums/{id}/waiting", len(photos), sum(photos), album_id=str(id))
+        if (album := ALBUMS.get(rows, AlbumKey(id)))
+        else WaitingSpace("", f"/p/{id}", len(photos), sum(photos), post_id=str(id))
+        for id, photos in sorted(tally.waiting.items(), reverse=True)
     ]
-    of_guests = {key.media: photo for key, photo in GUEST_PHOTOS.get_many(rows, guest_keys).items()}
-    sizes = Counter[Use]({"unused": unfinished, "waiting": sum(album.bytes for album in waiting)})
-    by_post: dict[int, list[int]] = {}
-    for media_id, medium in stored.items():
-        use = _use(rows, medium, posts, of_guests.get(media_id))
-        sizes[use] += _size(medium)
-        if use == "waiting":
-            by_post.setdefault(media.album_of(medium), []).append(_size(medium))
-    waiting += [
-        WaitingSpace("", f"/p/{post}", len(photos), sum(photos), post_id=str(post))
-        for post, photos in by_post.items()
-    ]
-    sizes["not_itemized"] = used - sizes.total()
-    waiting.sort(key=lambda entry: -entry.bytes)
-    return AccountSpace(used, bytes_max or None, {use: sizes[use] for use in get_args(Use)}, tuple(waiting))
+    waiting.sort(key=lambda entry: (-entry.bytes, entry.album_id is None))
+    by_use = {use: sizes[use] for use in get_args(Use)}
+    return AccountSpace(sizes.total(), bytes_max or None, by_use, tuple(waiting))
 
 
-def _waiting_for_albums(rows: Reader, user: int) -> tuple[list[WaitingSpace], set[int]]:
-    """Return the albums for which photos wait, and the ids of these media."""
-    albums, media_ids = [], set[int]()
-    for album_id, album in own_albums(rows, user):
-        photos = first_rows(WAITING_PHOTOS.scan(rows, album_id), max(1, WAITING_READ_MAX - len(media_ids)))
-        if photos:
-            new_ids = {key.media for key, _ in photos} - media_ids
-            media_ids |= new_ids
-            size = sum(map(_size, MEDIA.get_many(rows, [MediaKey(user, id) for id in new_ids]).values()))
-            page = f"/albums/{album_id}/waiting"
-            albums.append(WaitingSpace(album.title, page, len(photos), size, album_id=str(album_id)))
-    return albums, media_ids
+def _awaited_album(rows: Reader, media_id: int, medium: Media) -> int:
+    """Return the album for whose owner a guest's upload waits, or 0."""
+    if not medium.posts or guest_of(rows, medium.posts[0]) is None:
+        return 0
+    albums = [use.album for use, _ in ALBUM_USES.scan(rows, medium.posts[0])]
+    own = (album_id for album_id in albums if partition_of(album_id) == partition_of(media_id))
+    return next((id for id in own if WAITING_PHOTOS.has(rows, WaitingPhotoKey(id, media_id))), 0)
 
 
 def _size(medium: Media) -> int:

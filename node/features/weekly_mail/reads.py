@@ -1,17 +1,18 @@
 """Finds the content of a member's weekly mail; pure."""
 
-import heapq
 from collections.abc import Iterator, Sequence
+from functools import partial
 from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
-from node.features.album_access.rows import ALBUMS, SITE_ALBUMS, may_see
-from node.features.album_cards.reads import card_photos, home_candidates, in_open_albums, site_candidates
+from node.features.album_access.rows import ALBUMS
+from node.features.album_cards.reads import card_photos, is_for_feed, is_open, read_chunk, site_candidates
 from node.features.albums.card_commands import DAY_MS
+from node.features.albums.list_reads import AlbumCursor, Sieve, site_albums
 from node.features.booking.reads import upcoming
 from node.features.booking.reminder_commands import REMINDER
 from node.features.notifications.groups import entries, first_id
-from node.features.notifications.reads import ABOUT_COMMENTS, Notification
+from node.features.notifications.reads import ABOUT_COMMENTS, Notification, is_announced
 from node.features.posts.reads import visible_users
 from node.features.weekly_mail.rows import WEEK_MS, find_subscription
 from node.social.album_uses import AlbumKey, is_upload
@@ -22,7 +23,7 @@ from storage.ids import ID_MAX, time_of
 from storage.rows import Reader
 
 SHOWN_MAX: Final = 10  # entries of a section; its link leads to the others
-READ_MAX: Final = 300  # the newest albums, and the next events, among which these are found
+READ_MAX: Final = 300  # of the next events that the member may see, among which these are found
 # The text of a notification with one of these prefixes is a title.
 TITLED: Final = ("album_", "event_", "seats_", "draw_", "membership_")
 
@@ -63,7 +64,7 @@ def weekly_content(rows: Reader, partitions: Sequence[int], user: int, now_ms: i
     return WeeklyContent(
         tuple(islice(_notifications(rows, user, new_ids), SHOWN_MAX)),
         tuple(islice(_albums(rows, partitions, user, new_ids), SHOWN_MAX)),
-        tuple(islice(_events(rows, partitions, user, new_ids, now_ms), SHOWN_MAX)),
+        tuple(islice(_events(rows, user, new_ids, now_ms), SHOWN_MAX)),
         tuple(islice(_grown_albums(rows, user, new_ids), SHOWN_MAX)),
     )
 
@@ -71,6 +72,7 @@ def weekly_content(rows: Reader, partitions: Sequence[int], user: int, now_ms: i
 def _notifications(rows: Reader, user: int, new_ids: range) -> Iterator[Unread]:
     for newest, others, is_unread in entries(rows, user, ID_MAX, new_ids.start - 1, likely=SHOWN_MAX):
         is_news = is_unread and newest.place in new_ids and newest.kind != REMINDER  # its event may be over
+        is_news = is_news and is_announced(rows, user, newest)
         if is_news and (account := USERS.get(rows, UserKey(newest.user))):
             yield Unread(newest.kind, account.username, others, _quotation(rows, newest))
 
@@ -84,25 +86,23 @@ def _quotation(rows: Reader, notification: Notification) -> str:
 
 
 def _albums(rows: Reader, partitions: Sequence[int], user: int, new_ids: range) -> Iterator[NewAlbum]:
-    album_ids: list[int] = []
-    for partition in partitions:
-        newest = (key.album for key, _ in islice(SITE_ALBUMS.scan(rows, partition), READ_MAX))
-        album_ids += takewhile(lambda album_id: album_id >= new_ids.start, newest)
-    keys = [AlbumKey(album_id) for album_id in heapq.nlargest(READ_MAX, album_ids) if album_id in new_ids]
-    albums = ALBUMS.get_many(rows, keys)
-    owners = visible_users(rows, user, {album.owner for album in albums.values()} - {user})
-    for key in keys:
-        if (album := albums.get(key)) and album.owner in owners and may_see(rows, album, user):
-            yield NewAlbum(key.album, album.title)
+    after: AlbumCursor | None = new_ids.stop
+    while isinstance(after, int) and after > new_ids.start:
+        albums, after = site_albums(rows, partitions, user, after, SHOWN_MAX)
+        owners = visible_users(rows, user, {album.owner for _, album in albums} - {user})
+        for album_id, album in albums:
+            if album_id in new_ids and album.owner in owners:
+                yield NewAlbum(album_id, album.title)
 
 
 def _grown_albums(rows: Reader, user: int, new_ids: range) -> Iterator[NewAlbum]:
     """Yield the albums whose cards in the user's feed have new photos of others, unless they are new."""
-    first_day = time_of(new_ids.start) // DAY_MS  # its card may have grown after the last mail
-    of_feed = home_candidates(rows, site_candidates(rows), user)
-    new = [entry for entry in of_feed if entry.card.day >= first_day]
-    named = set[int]()
-    for card_id, card in in_open_albums(rows, new[:READ_MAX], user):
+    first = first_id(time_of(new_ids.start) // DAY_MS * DAY_MS)  # its card may have grown after the last mail
+    sieve, named = Sieve(rows, user, drops_muted=True), set[int]()
+    cards = site_candidates(partial(read_chunk, rows))
+    for card_id, card, label in takewhile(lambda entry: entry.id >= first, cards):
+        if not (is_for_feed(label, user, sieve, is_home=True) and is_open(rows, card, user)):
+            continue
         album = ALBUMS.get(rows, AlbumKey(card.album))
         if album is None or card.album in named or (card.album in new_ids and album.owner != user):
             continue
@@ -112,11 +112,9 @@ def _grown_albums(rows: Reader, user: int, new_ids: range) -> Iterator[NewAlbum]
             yield NewAlbum(card.album, album.title)
 
 
-def _events(
-    rows: Reader, partitions: Sequence[int], user: int, new_ids: range, now_ms: int
-) -> Iterator[NextEvent]:
+def _events(rows: Reader, user: int, new_ids: range, now_ms: int) -> Iterator[NextEvent]:
     """An event is in at most two mails: when it is new, and in the week before its start."""
-    events, _ = upcoming(rows, partitions, user, (now_ms, 0), READ_MAX, now_ms)
+    events, _ = upcoming(rows, user, (now_ms, 0), READ_MAX, now_ms)
     for event_id, event, _sale in events:
         terms = event.terms
         if event.organiser != user and (event_id in new_ids or terms.starts_ms < now_ms + WEEK_MS):

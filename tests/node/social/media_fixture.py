@@ -30,7 +30,7 @@ JPEG = "image/jpeg"
 EVERY_TABLE = [table for name, table in TABLES.items() if name.startswith("node.")]
 KEPT_AFTER_DELETION = {
     "AnnouncementsKey",
-    *("SiteProviderKey", "SpentTokenKey"),  # they name no account
+    *("SiteProviderKey", "SpentTokenKey", "IndexFillKey", "ShelvesFilledKey"),  # they name no account
     *("NameKey", "RestingNameKey"),  # the names of deleted accounts stay reserved
     *("AuditKey", "AuditHeadKey", "SignUpInvitationKey", "InvitationUseKey"),  # belong to the site
     *("SiteTextKey", "LogoKey", "PushKeyKey", "KafkaListenerKey", "GenerationKey"),  # belong to the site, too

@@ -84,13 +84,13 @@ def test_links_are_refused_and_revoked(network, ann, bob):
     refused("invalid_field", network.run, ann, MakeGuestLink(ann, 0, 0, "", True, False, False))
     for _ in range(LINKS_MAX):
         link = make_link(network, ann, post, expires_ms=network.now + 10**6)
-    refused("conflict", make_link, network, ann)
+    refused("conflict", make_link, network, ann, post)
     for _ in range(2):
         network.run(ann, RevokeGuestLink(ann, link))
-    assert len(links_of(network.rows, ann)) == LINKS_MAX - 1
+    assert len(list(links_of(network.rows, ann))) == LINKS_MAX - 1
     network.now += 10**6  # expired links make room
     make_link(network, ann)
-    assert len(links_of(network.rows, ann)) == 1
+    assert len(list(links_of(network.rows, ann))) == 1
 
 
 def test_guests_add_photos_that_belong_to_the_author(network, ann, bob):
@@ -176,7 +176,7 @@ def test_links_and_photos_end_with_the_post_and_the_account(network, ann, what):
         assert [one for one, _ in links_of(network.rows, ann)] == [profile]
     else:
         network.run(ann, DeleteAccount(ann))
-        assert not links_of(network.rows, ann)
+        assert not any(links_of(network.rows, ann))
     network.settle()
     network.check()
     assert not states(network, post)

@@ -43,7 +43,7 @@ from node.features.posts.commands import CAPTION_MAX
 from node.social.audiences import AudienceName
 from node.social.entry_photos import EntryTexts
 from node.social.records import PhotoEdit
-from node.social.validation import IMPORT_MARK_BYTES
+from node.social.validation import IMPORT_MARK_BYTES, is_day
 
 _KEY: Final = re.compile(f"[0-9a-f]{{{2 * IMPORT_MARK_BYTES}}}")
 _SETTINGS: Final = (
@@ -88,6 +88,7 @@ class _Album(msgspec.Struct):
     audience: AudienceName | None = None  # None: it is somebody else's
     open: bool = False
     order: str = ""
+    date: Any = None
 
 
 class _Highlight(msgspec.Struct):
@@ -275,7 +276,11 @@ def albums(_document: str, items: list[Any]) -> Iterator[Planned]:
         album = convert(item, _Album)
         if album is not None and album.audience is None:  # only one's own uploads have names there
             uploads = [photo for photo in album.photos if photo.name]
-            album = _Album(album.title, uploads, uploads[0].by, audience="me") if uploads else None
+            album = (
+                _Album(album.title, uploads, uploads[0].by, audience="me", date=album.date)
+                if uploads
+                else None
+            )
         if album is None or album.audience is None:
             continue
         seen, photos = Counter[str](), list[CollectedPost]()
@@ -291,6 +296,7 @@ def albums(_document: str, items: list[Any]) -> Iterator[Planned]:
         yield PlannedCollection(
             "album", tuple(photos), album.title, album.text, album.audience, album.open,
             album.order == "newest_first", namesakes,
+            album.date if isinstance(album.date, str) and is_day(album.date) else msgspec.UNSET,
         )  # fmt: skip
 
 

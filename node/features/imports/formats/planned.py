@@ -171,6 +171,7 @@ class PlannedCollection(msgspec.Struct, frozen=True, forbid_unknown_fields=True)
     open: bool = False
     newest_first: bool = False
     namesakes: Annotated[int, Meta(ge=0)] = 0  # older albums of the archive that could be taken for this one
+    date: Annotated[str, Meta(max_length=10)] | msgspec.UnsetType = msgspec.UNSET  # of an album
 
 
 class PlannedSettings(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):

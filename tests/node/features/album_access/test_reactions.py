@@ -7,17 +7,18 @@ import trio
 from PIL import Image
 
 from cluster.members import meta_rows
-from node.features.album_access.reaction_rows import noticed_uploads
 from node.features.album_access.reads import find_open_post
 from node.features.albums import upload_actions
 from node.features.albums.commands import RemoveAlbumPhoto
 from node.features.albums.consent_commands import AgreeToFullSize
 from node.features.albums.reads import count_reduced
 from node.features.comments.commands import EditComment, LikeComment
+from node.features.notifications.reads import all_events
 from node.features.posts.commands import DeletePost
 from node.features.posts.comment_commands import AddComment
 from node.features.posts.like_commands import Like, Unlike
 from node.social.audiences import ME, InAlbum
+from storage.ids import ID_MAX
 from tests.node.cluster_fixture import distributed_cluster
 from tests.node.features.albums.test_consent import Shared
 from tests.node.features.albums.test_pages import news, upload
@@ -62,7 +63,7 @@ def test_the_state_machine_checks_the_album(network, ann, bob, cat):
     comment, *_ = network.run(post, AddComment(ann, post, "Fine", audience=ME, album=within))
     network.run(post, EditComment(ann, comment, "Very fine", None, (), within))
     assert network.run(post, LikeComment(ann, comment, True, within)) == 1
-    assert noticed_uploads(network.rows, bob) == [post]
+    assert {event.post for event in all_events(network.rows, bob, ID_MAX)} >= {post}
     album.run(RemoveAlbumPhoto(ann, album.id, media))
     refused("not_found", network.run, post, Like(ann, post, within))
     network.run(post, DeletePost(bob, post))

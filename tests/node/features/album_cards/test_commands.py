@@ -3,7 +3,7 @@
 import pytest
 
 from node.features.album_access.rows import AlbumPhotoMore
-from node.features.album_cards.reads import card_photos, site_candidates
+from node.features.album_cards.reads import card_photos, read_chunk
 from node.features.albums.card_commands import DAY_MS, SAMPLE_MAX
 from node.features.albums.commands import CreateAlbumPost, DeleteAlbum, SetContributor
 from node.features.albums.consent_commands import AgreeToListing
@@ -13,6 +13,7 @@ from node.features.deletion.commands import DeleteAccount
 from node.features.follows.mute_commands import MuteUser
 from node.features.weekly_mail.reads import weekly_content
 from node.features.weekly_mail.rows import WEEK_MS
+from storage.ids import ID_MAX
 from tests.node.features.albums.test_consent import Shared
 from tests.node.social.media_fixture import JPEG
 from tests.node.social.social_fixture import refused, rows_with
@@ -32,7 +33,7 @@ def pictures(album, viewer):
     rows = album.network.rows
     return [
         [shown.medium.media for shown in card_photos(rows, album.listed, card.day, viewer)]
-        for _, card in site_candidates(rows)
+        for _, card, _ in read_chunk(rows, ID_MAX)
     ]
 
 
@@ -44,9 +45,9 @@ def test_each_day_has_one_card_until_its_photos_are_gone(network, ann, bob):
     network.run(bob, DeleteAccount(bob))
     network.settle()
     assert pictures(album, ann) == [first[:1]]
-    assert [card.authors for _, card in site_candidates(network.rows)] == [(ann,)]
+    assert [card.authors for _, card, _ in read_chunk(network.rows, ID_MAX)] == [(ann,)]
     album.run(DeleteAlbum(ann, album.id))
-    assert not site_candidates(network.rows) and not rows_with(network.rows, album.id)
+    assert not read_chunk(network.rows, ID_MAX) and not rows_with(network.rows, album.id)
 
 
 @pytest.mark.slow

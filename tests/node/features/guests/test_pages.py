@@ -171,7 +171,7 @@ async def test_a_shared_profile_has_pages_of_its_posts(node, monkeypatch):
         problem(await bob.ask("GET", f"/v1/users/{ada.id}/download"), 403, "forbidden")
         monkeypatch.setattr(bundle_responses, "POSTS_MAX", 1)
         problem(await ada.ask("GET", f"/v1/users/{ada.id}/download"), 409, "conflict")
-        assert "too many posts" in (await guest.get(f"{path}/download", 409)).text
+        assert "year by year" in (await guest.get(f"{path}/download", 409)).text
         await node.admin.post(f"/v1/admin/accounts/{ada.id}/suspend")
         await guest.get(path, 410)
         for wrong in ("x", path.rpartition("/")[2][:-1] + "?", "A" * 44):

@@ -9,6 +9,7 @@ from PIL import Image
 
 from cli.user import import_archive
 from cluster.members import meta_rows
+from node.features.albums import export
 from node.features.archives.documents import ArchivedMedium, ArchivedPost
 from node.features.deletion.commands import DeleteAccount
 from node.features.follows.commands import Follow
@@ -24,6 +25,7 @@ from node.social.media import edit_of
 from node.social.records import USERS, MediaMore, PhotoEdit, Post, PostMedia, PostMore, UserMore
 from node.social.story_rows import highlights_of, stories_of
 from node.social.visibility import find_story, may_federate
+from tests.node.features.albums.test_uploads import new_album, send
 from tests.node.features.guests.test_pages import add, shared
 from tests.node.features.imports.test_api import planned
 from tests.node.features.imports.test_formats import ME, PUBLIC, read
@@ -256,6 +258,20 @@ async def test_albums_with_one_title_stay_apart_and_in_order(node):
             assert (await ada.call("POST", "/v1/imports/collections", json=album))["state"] == state
     made = (await ada.call("GET", f"/v1/users/{ada.id}/albums"))["albums"]
     assert [(one["audience"], bool(one["cover"])) for one in made] == [(a, bool(p)) for a, p in albums]
+
+
+@pytest.mark.slow
+async def test_albums_keep_their_dates_and_their_order(started_nodes, node):
+    ada, eve, moved = [await node.sign_up(name) for name in ("ada", "eve", "moved")]
+    await new_album(ada, title="Oldest", date="1998-05-01")
+    await send(ada, await new_album(eve, title="Of Eve", open=True, date="2011-01-01"), 1)
+    await new_album(ada, title="Newest", date="2005-12-24")
+    items = await started_nodes[0].database.with_rows(lambda rows: list(export.albums(rows, int(ada.id))))
+    plan = await planned(moved, items, "data/albums.json", "", restores=True, visibility="everybody")
+    for album in plan["collections"]:
+        await moved.call("POST", "/v1/imports/collections", json=album)
+    albums = (await moved.call("GET", f"/v1/users/{moved.id}/albums"))["albums"]
+    assert [album["date"] for album in albums] == ["2005-12-24", "2011-01-01", "1998-05-01"]
 
 
 def halves():

@@ -99,11 +99,3 @@ def test_hidden_and_suspended_users_are_not_listed(network, ann, bob, cat):
     assert notified(network, ann, limit=1) == [("like", cat, post)]
     network.run(cat, Suspend(cat))
     assert notified(network, ann) == []
-
-
-def test_only_events_of_the_newest_posts_are_listed(network, ann, bob, monkeypatch):
-    monkeypatch.setattr(notifications, "POSTS_MAX", 2)
-    old, *new = [network.post(ann) for _ in range(3)]
-    for post in (*new, old):
-        network.run(post, Like(bob, post))
-    assert notified(network, ann) == [("like", bob, post) for post in new[::-1]]

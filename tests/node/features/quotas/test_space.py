@@ -2,7 +2,7 @@
 
 import pytest
 
-from node.features.quotas import reads
+from node.social import space_sums
 from tests.node.cluster_fixture import distributed_cluster
 from tests.node.features.album_access.test_reactions import new_album
 from tests.node.features.guests.test_albums import link_to, offer
@@ -55,8 +55,9 @@ async def test_a_full_quota_is_explained_to_its_owner_alone(tmp_path, monkeypatc
         for scope, status in (("write:media", 403), ("read:statuses", 200)):
             headers = {"Authorization": f"Bearer {await token_of(node, 'ada', scope)}"}
             assert (await node.http.get(ROUTE, headers=headers)).status_code == status
-        monkeypatch.setattr(reads, "MEDIA_READ_MAX", 1)
-        assert await uses(ada) == {"posts": 1, "waiting": 2, "unused": 1, "not_itemized": 2}
+        in_one_step = await uses(ada)
+        monkeypatch.setattr(space_sums, "SUM_MEDIA", 1)
+        assert await uses(ada) == in_one_step
 
 
 async def test_nodes_without_the_partition_show_the_space(tmp_path):
