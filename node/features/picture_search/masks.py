@@ -29,7 +29,7 @@ from node.features.album_access.rows import (
 from node.features.albums.consent_reads import was_widened, with_narrower_consent
 from node.features.discovery.picture_results import PictureFilter
 from node.features.member_groups.rows import joined_or_requested
-from node.features.picture_search.census import IN_ALBUM, Census, Gate
+from node.features.picture_search.census import IN_ALBUM, Census, Gate, Tally
 from node.runtime.database import Database
 from node.social.album_uses import AlbumKey
 from node.social.audiences import EVERYONE, ME, group_of
@@ -47,6 +47,7 @@ from storage.ids import partition_of
 from storage.rows import Reader
 
 READ_AT_ONCE: Final = 50  # accounts, albums or photos; requests wait meanwhile
+TALLIES_AT_ONCE: Final = 100  # of up to a hundred posts each
 BLOCKS_READ_MAX: Final = 1000  # The public photos of further accounts are dropped after the scan.
 CONSENT_BYTES: Final = 100  # of memory, for each medium in the cache
 OF_PUBLIC_ACCOUNT: Final = (EVERYONE, IN_ALBUM)
@@ -85,19 +86,29 @@ class Mask:
         self._groups = set(await self._database.with_rows(partial(joined_or_requested, user=self._viewer)))
         for partition in partitions:
             tallies = await self._census.tallies(partition)
-            gates = list(chain.from_iterable(tally.gates for tally in tallies))
-            relevant = [
-                gate
-                for gate in set(gates)
-                if user_id in (None, gate.owner) and (album_id is None or gate.album in (0, album_id))
-            ]
-            withheld = await self._open_among(relevant, partition, blocked)
-            gated = zip(chain.from_iterable(tally.media for tally in tallies), gates, strict=True)
-            media = [medium for medium, gate in gated if gate in withheld and medium not in withheld[gate]]
+            media: list[int] = []
+            for start in range(0, len(tallies), TALLIES_AT_ONCE):
+                media += await self._media(
+                    tallies[start : start + TALLIES_AT_ONCE], within, partition, blocked
+                )
+                await trio.lowlevel.checkpoint()
             if ids := array("Q", media if in_album is None else in_album.intersection(media)):
                 selected[partition] = ids.tobytes()
-            await trio.lowlevel.checkpoint()
         return selected
+
+    async def _media(
+        self, tallies: list[Tally], within: PictureFilter, partition: int, blocked: set[int]
+    ) -> list[int]:
+        album_id, user_id = within
+        gates = list(chain.from_iterable(tally.gates for tally in tallies))
+        relevant = [
+            gate
+            for gate in set(gates)
+            if user_id in (None, gate.owner) and (album_id is None or gate.album in (0, album_id))
+        ]
+        withheld = await self._open_among(relevant, partition, blocked)
+        gated = zip(chain.from_iterable(tally.media for tally in tallies), gates, strict=True)
+        return [medium for medium, gate in gated if gate in withheld and medium not in withheld[gate]]
 
     async def _open_among(
         self, gates: list[Gate], partition: int, blocked: set[int]
