@@ -13,6 +13,7 @@ from node.features.follows import reads as listings
 from node.features.mastodon import search_api
 from node.features.site import roster, welcome
 from node.social.feature_levels import Level
+from tests import almost_nothing
 from tests.node.cluster_fixture import apply_layout, rows_moved, running_cluster
 from tests.node.features.albums.test_uploads import new_album, send
 from tests.node.features.discovery.test_search import until
@@ -100,6 +101,8 @@ async def test_a_search_jumps_to_a_year(node):
     for kind in ("comments", "albums"):
         await lists(ada, kind, results[kind], year=9999), await lists(ada, kind, [], year=1)
     await lists(ada, "people", results["people"], sorted, year=1)
+    await ada.call("PATCH", f"/v1/albums/{results['albums'][-1]}", json={"date": "2019-07-12"})
+    await lists(ada, "albums", results["albums"][-1:], year=2019)
     terms = {"title": "Heron", "starts_at": "2037-01-01T00:00:00Z", "seats": 2}
     event = await ada.call("POST", "/v1/booking/events", json=terms)
     await lists(ada, "events", [event["id"]], year=2037), await lists(ada, "events", [], year=2036)
@@ -198,6 +201,7 @@ async def test_the_search_of_admins_has_no_blank_pages(node):
     assert await admin_names(node, name="e", limit=2, after="cem") == (["emil"], None)
 
 
+@pytest.mark.skipif(almost_nothing.IS_ON, reason="these nodes really lack partitions")
 @pytest.mark.parametrize("level", [Level.VERSION_1_2, Level.VERSION_1_3])
 async def test_nodes_with_parts_of_the_index(tmp_path, started_nodes, monkeypatch, level):
     monkeypatch.setattr(meta_rows, "supported_level", lambda _: level)
