@@ -5,6 +5,7 @@ from typing import Final
 import msgspec
 
 from cluster.clock import now_ms
+from node.features.albums.list_reads import CURSOR, group_albums, year_start
 from node.features.albums.views import AlbumList, view_albums
 from node.features.booking.views import EventPage, view_events
 from node.features.discovery.tag_posts import Place
@@ -16,6 +17,7 @@ from node.features.posts.views import PostList
 from node.http.pagination import Page, PageQuery
 from node.http.request import Response, render
 from node.http.routes import Routes
+from node.http.years import YearQuery
 from node.runtime.caller import Caller
 from node.runtime.node import ReadNode
 from storage.rows import Reader
@@ -26,13 +28,15 @@ routes = Routes("groups")
 
 
 @routes.add(
-    "GET", f"{GROUP}/albums", "The albums of your group, newest first", query=PageQuery,
-    answers={200: AlbumList}, problems=PAGED,
+    "GET", f"{GROUP}/albums", "The albums of your group, newest first; with `year`, by their dates",
+    query=YearQuery, answers={200: AlbumList}, problems=PAGED,
 )  # fmt: skip
-def list_group_albums(node: ReadNode, rows: Reader, viewer: int, page: Page, group_id: int) -> Response:
+def list_group_albums(
+    node: ReadNode, rows: Reader, viewer: int, query: YearQuery, page: Page, group_id: int
+) -> Response:
     require_group(rows, group_id)
-    after = page.open(f"group albums/{group_id}", int)
-    albums, last = reads.group_albums(rows, group_id, viewer, after, page.limit)
+    after = page.open(f"group albums/{group_id}", CURSOR) or year_start(query.year)
+    albums, last = group_albums(rows, group_id, viewer, after, page.limit)
     return render(AlbumList(view_albums(node, rows, albums, viewer), page.seal(last)))
 
 

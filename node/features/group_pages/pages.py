@@ -4,6 +4,7 @@ from typing import Any, Final
 
 from cluster.clock import now_ms
 from cluster.row_cache.exactness import exactness
+from node.features.albums.list_reads import CURSOR, group_albums, year_start
 from node.features.albums.views import view_albums
 from node.features.booking.coming import short_event
 from node.features.contests.requests import year_position
@@ -62,7 +63,7 @@ async def group_page(caller: Caller, web: Web, request: Request, html: PostHtml,
     cursors, after = list_of(node, request, f"group posts/{group_id}", Place)
 
     def shared(rows: Reader) -> dict[str, Any]:
-        albums, _ = reads.group_albums(rows, group_id, viewer, None, FIRST_SHARED)
+        albums, _ = group_albums(rows, group_id, viewer, None, FIRST_SHARED)
         events = reads.next_events(rows, group_id, viewer, now_ms(), FIRST_SHARED)
         seasons = group_seasons(rows, group_id, viewer)
         contests = first_contests(rows, seasons, viewer, now_ms(), FIRST_SHARED)
@@ -98,11 +99,18 @@ async def group_page(caller: Caller, web: Web, request: Request, html: PostHtml,
 @routes.add("GET", f"{GROUP}/albums", "The albums of a group")
 def group_albums_page(caller: Caller, web: Web, request: Request, rows: Reader, group_id: int) -> Response:
     group = view_group(rows, caller, (group_id, require_group(rows, group_id)))
-    cursors, after = list_of(caller.node, request, f"group albums/{group_id}", int)
-    albums, last = reads.group_albums(rows, group_id, caller.user, after, PAGE_LIMIT)
+    cursors, after = list_of(caller.node, request, f"group albums/{group_id}", CURSOR)
+    year = year_of(request)
+    albums, last = group_albums(rows, group_id, caller.user, after or year_start(year), PAGE_LIMIT)
     views = view_albums(caller.node, rows, albums, caller.user)
     return web.page(
-        request, "group_shared.html", rows=rows, group=group, albums=views, cursor=cursors.next(last)
+        request,
+        "group_shared.html",
+        rows=rows,
+        group=group,
+        albums=views,
+        year=year,
+        cursor=cursors.next(last),
     )
 
 

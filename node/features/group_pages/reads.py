@@ -1,24 +1,18 @@
-"""Finds the albums and events of a group that a viewer may see; pure."""
+"""Finds the events of a group that a viewer may see; pure."""
 
 from functools import cache, partial
 from itertools import islice
 
 from cluster.row_cache.exactness import exactness
-from node.features.album_access.reads import Listed
-from node.features.album_access.rows import ALBUM_ORDERS, ALBUMS, AlbumOrderKey, may_see
-from node.features.albums.reads import find_cover
 from node.features.booking.agenda_reads import by_start
 from node.features.booking.coming import ComingEvent, first_events
 from node.features.booking.reads import Found, find_event
 from node.features.booking.rows import BOOKING_EVENTS, Event, EventKey, is_offered_to
 from node.features.member_groups.rows import (
-    GROUP_ALBUMS,
     GROUP_EVENTS,
-    GroupAlbumKey,
     GroupEventKey,
     is_member,
 )
-from node.social.album_uses import AlbumKey
 from node.social.audiences import group_of
 from storage.rows import Reader
 
