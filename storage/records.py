@@ -82,7 +82,8 @@ class Codec(Generic[T]):
 
     def decode(self, key: bytes, data: bytes) -> T:
         """Raises RecordDamaged for a wrong checksum or content, RecordTooNew for a newer version."""
-        if not is_intact(key, data):
+        # This is `is_intact`, without the cost of a call for every row.
+        if crc32(data[4:], crc32(key)).to_bytes(4, "big") != data[:4] or len(data) < _HEADER_BYTES:
             raise RecordDamaged(f"{self._name(key)}: the checksum does not match")
         if data[4] != self.version:
             return self._upgrade(key, data)

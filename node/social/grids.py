@@ -22,7 +22,6 @@ from node.social.album_uses import is_upload
 from node.social.audiences import ME, audience_of
 from node.social.feature_levels import Level
 from node.social.keys import USER_ROWS, CountsKey, GridKey, GridStartKey, TimelineKey, UnfinishedKey
-from node.social.reaction_spans import REACTIONS_FILL
 from node.social.records import (
     COUNTS,
     GRID_STARTS,
@@ -121,7 +120,6 @@ def start(apply: Apply) -> None:
     if apply.level >= Level.VIDEOS and not GRID_STARTS.has(apply, GridStartKey(apply.partition)):
         started = GridStart(apply.mint(), apply.level >= Level.VERSION_1_1)
         GRID_STARTS.put(apply, GridStartKey(apply.partition), started)
-        REACTIONS_FILL.is_kept(apply)  # before the first post, so that a new partition needs no fill
 
 
 def move(apply: Apply, post_id: int, before: Post, after: Post) -> None:

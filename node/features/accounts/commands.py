@@ -28,6 +28,7 @@ from node.social.keys import (
 )
 from node.social.legal_rows import DELETED, SINCE
 from node.social.published_texts import Published, PublishedProse
+from node.social.reaction_spans import REACTIONS_FILL
 from node.social.records import (
     COUNTS,
     CREDENTIALS,
@@ -133,6 +134,7 @@ def sign_up(apply: Apply, command: SignUp, more: UserMore | None = None, state: 
     mention_rows.note_name(apply, user, command.username)
     USERS.put(apply, UserKey(user), account)
     COUNTS.put(apply, CountsKey(user), Counts(0, 0, 0, 0, 0))
+    REACTIONS_FILL.is_kept(apply)  # before the first post, so that a new partition needs no fill
     CREDENTIALS.put(apply, CredentialKey(user), Credential(command.password_hash, apply.now))
     if state == "active":
         DIRECTORY.put(apply, DirectoryKey(apply.partition, user), PRESENT)

@@ -115,7 +115,7 @@ def _candidates(rows: Reader, user: int, before: int, beyond: int) -> Iterator[_
         decoded = starmap(source.decode, events)
         yield _Candidate(place, list(islice(decoded, CHECKED_MAX)), len(events), decoded)
         largest = max(largest, len(events))
-        lists.resume(source, start, DAYS_AHEAD * largest)
+        lists.resume(source, start, DAYS_AHEAD * largest, passed=len(events))
 
 
 def _shown(

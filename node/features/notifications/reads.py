@@ -52,6 +52,7 @@ from storage.ids import ID_MAX, partition_of
 from storage.rows import Reader, Table
 
 POSTS_MAX: Final = 200  # whose lists are opened at once: in a round of fetches, or without spans
+LIKES_AHEAD: Final = 200  # fetched of each post of the latest span, because a page counts their likes
 
 Kind = (
     Literal["follow", "like", "comment", "removal", "archive", "decision", "report_upheld", "report_rejected"]
@@ -282,8 +283,9 @@ class MergedLists:
         self._rows, self._before, self._beyond = rows, before, beyond
         self._heads: list[tuple[int, int, bytes, EventList]] = []  # by the negative place, and a tie-breaker
         self._numbers, self._opened, self._guesses = count(), set[int](), exactness.guesses
+        self._remaining: dict[EventList, int] = {}  # of the lists of posts, whose lengths are known
         self._spans = spans_before(rows, user, before)
-        self._span = next(self._spans, None)
+        self._span = next(iter(first_rows(self._spans, 1, expected=POSTS_MAX)), None)
         for source in (EventList("follow", FOLLOWER_LIST, user), *_own_rows(user)):
             self.resume(source, before)
         if not REACTIONS_FILL.has_ended(rows, partition_of(user)):
@@ -292,9 +294,14 @@ class MergedLists:
     def pop(self) -> tuple[EventList, int, bytes] | None:
         """Return the newest event's list, place and value. The list leaves the merge until `resume`."""
         heads = self._heads
-        while self._span and self._span[0] > (-heads[0][0] if heads else self._beyond):
-            if exactness.guesses > self._guesses and len(self._opened) >= POSTS_MAX:
-                break  # missing rows pass for empty lists
+        while self._span and self._span[0] > self._beyond:
+            if (
+                exactness.guesses > self._guesses
+            ):  # Missing rows pass for empty lists; one round fetches many.
+                if len(self._opened) >= POSTS_MAX:
+                    break
+            elif heads and self._span[0] <= -heads[0][0]:
+                break
             self._open(self._span[1])
             self._span = next(self._spans, None)
         if not heads:
@@ -302,12 +309,18 @@ class MergedLists:
         negative, _, value, source = heapq.heappop(heads)
         return source, -negative, value
 
-    def resume(self, source: EventList, before: int, expected: int = 0) -> None:
+    def resume(self, source: EventList, before: int, expected: int = 0, *, passed: int = 0) -> None:
+        """`passed`: how many of the list's events the caller has read since `pop`."""
+        if source in self._remaining:
+            self._remaining[source] -= passed
+            if not self._remaining[source]:
+                return
         if (head := source.next(self._rows, before, expected)) and head[0] > self._beyond:
             heapq.heappush(self._heads, (-head[0], next(self._numbers), head[1], source))
 
     def _open(self, post_ids: Sequence[int]) -> None:
         keys = [PostKey(post_id) for post_id in dict.fromkeys(post_ids) if post_id not in self._opened]
+        likes_ahead = LIKES_AHEAD if exactness.attempt and not self._opened else 0
         self._opened.update(post_ids)
         guesses = exactness.guesses
         posts = POSTS.get_many(self._rows, keys) if keys else {}
@@ -315,10 +328,14 @@ class MergedLists:
         for key in keys:
             post = posts.get(key)
             if post.published and not is_gone(post) if post else is_guess:
-                if post is None or post.likes:
-                    self.resume(EventList("like", LIKE_LIST, key.post), self._before)
-                if post is None or post.comments:
-                    self.resume(EventList("comment", COMMENTS, key.post), self._before)
+                likes, comments = (
+                    EventList("like", LIKE_LIST, key.post),
+                    EventList("comment", COMMENTS, key.post),
+                )
+                if post:
+                    self._remaining[likes], self._remaining[comments] = post.likes, post.comments
+                self.resume(likes, self._before, likes_ahead)
+                self.resume(comments, self._before)
 
 
 def all_events(rows: Reader, user: int, before: int, beyond: int = 0) -> Iterator[Notification]:
@@ -326,4 +343,4 @@ def all_events(rows: Reader, user: int, before: int, beyond: int = 0) -> Iterato
     while newest := lists.pop():
         source, place, value = newest
         yield source.decode(place, value)
-        lists.resume(source, place)
+        lists.resume(source, place, passed=1)
