@@ -14,7 +14,7 @@ from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
 from node.social.index_fills import IndexFill
-from node.social.keys import PostKey
+from node.social.keys import USER_ROWS, PostKey
 from node.social.records import COMMENTS, HELD_COMMENTS, LIKE_LIST, POSTS, Post
 from node.social.visibility import is_remote_post
 from storage.ids import ID_MAX, compose
@@ -27,9 +27,7 @@ CLEANED_MAX: Final = 20  # spans after a post's creation from which its deletion
 OPEN: Final = ID_MAX  # in place of the end
 
 
-class ReactionSpanKey(Key, kind=0x84):
-    """Not in USER_ROWS, where each write would outdate all cached lists of the author."""
-
+class ReactionSpanKey(Key, kind=0x34, family=USER_ROWS):
     author: Id
     end: Descending  # no reaction of the span has a larger id
 

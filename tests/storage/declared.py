@@ -127,6 +127,8 @@ def record_example(type_, seed=1):
         return tuple(record_example(t, seed + i) for i, t in enumerate(inner))
     if origin is list:
         return [record_example(typing.get_args(type_)[0], seed + i) for i in range(2)]
+    if origin is dict:
+        return dict([record_example(tuple[typing.get_args(type_)], seed)])
     if isinstance(type_, type) and issubclass(type_, msgspec.Struct):
         hints = typing.get_type_hints(type_)
         names = type_.__struct_fields__

@@ -63,6 +63,11 @@ def own_albums(rows: Reader, user: int) -> list[Listed]:
     return [(key.album, album) for key, album in albums.items() if album.owner == user]
 
 
+def own_album(rows: Reader, album_id: int, user: int) -> Listed | None:
+    album = ALBUMS.get(rows, AlbumKey(album_id))
+    return (album_id, album) if album and album.owner == user else None
+
+
 def event_album(rows: Reader, organiser: int, event: int, viewer: int) -> Listed | None:
     """Return the album of an event, if it has one that the viewer may see."""
     of = EVENT_ALBUMS.get(rows, EventAlbumKey(organiser, event))

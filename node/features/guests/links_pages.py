@@ -4,8 +4,8 @@ add."""
 from typing import Final
 
 from cluster.partition.commands import Refused
-from node.features.album_access.rows import ALBUMS
 from node.features.albums.consent_reads import count_restricted
+from node.features.albums.reads import own_album
 from node.features.guests import actions
 from node.features.guests.actions import PASSWORD_MIN
 from node.features.guests.views import own_link, own_links
@@ -17,7 +17,6 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social.album_uses import AlbumKey
 from node.social.feature_levels import Level
 from node.social.visibility import find_post
 from node.web.admin_shell import QUEUE
@@ -55,8 +54,8 @@ def show_links(
         if post and not ((shared := find_post(rows, shared_id, viewer)) and shared.author == viewer):
             raise Problem("not_found")
         links, last = own_links(rows, node, viewer, web.base(request), after, shared_id)
-        album = ALBUMS.get(rows, AlbumKey(shared_id))
-        restricted = count_restricted(rows, (shared_id, album)) if album and album.owner == viewer else 0
+        album = own_album(rows, shared_id, viewer)
+        restricted = count_restricted(rows, album) if album else 0
     return web.page(
         request, "guest_links.html", 422 if error else 200, post=post, fields=fields, error=error, days=DAYS,
         made=links, cursor=cursors.next(last), password_min=PASSWORD_MIN, restricted=restricted,

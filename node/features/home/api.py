@@ -8,7 +8,7 @@ from node.features.comments.previews import with_first_comments
 from node.features.discovery.feed_orders import RANKED, Order, newest_page, ranked_page
 from node.features.home.home_feed import FEED_LIMIT, read_with_cards
 from node.features.moderation import decision_commands, removal_commands
-from node.features.posts.compact import CompactPostList, CompactPosts, PostsQuery
+from node.features.posts.compact import CompactPostList, CompactPosts, FormQuery
 from node.features.posts.viewing import render_post
 from node.features.posts.views import PostList, PostView, post_array, split_posts
 from node.http.request import JSON, Response, render
@@ -21,7 +21,7 @@ from storage.rows import Reader
 routes = Routes("posts")
 
 
-class FeedQuery(PostsQuery, frozen=True):
+class FeedQuery(FormQuery, frozen=True):
     order: Order = "newest"
     comments: bool = False  # adds `first_comments` to the posts that have comments
     cards: bool = False  # adds `cards`, for new uploads to albums; its cursors need it, too

@@ -9,7 +9,7 @@ from node.features.media.actions import wait_for_variants
 from node.features.media.views import promise_url
 from node.features.posts import actions, reads
 from node.features.posts import commands as posts
-from node.features.posts.compact import CompactPhotos, CompactPosts, PostsQuery
+from node.features.posts.compact import CompactPhotos, CompactPosts, FormQuery
 from node.features.posts.field_types import Alt, Caption, Location
 from node.features.posts.fields import PostOptions, choices_of
 from node.features.posts.photo_form import PHOTO_FORM, options_of, receive_photo
@@ -70,7 +70,7 @@ class Photo(msgspec.Struct, frozen=True):
     post: PostView
 
 
-class GridQuery(PostsQuery, frozen=True):
+class PostsQuery(FormQuery, frozen=True):
     year: Year | None = None
 
 
@@ -171,10 +171,10 @@ def drafts(node: ReadNode, rows: Reader, viewer: int, page: Page) -> Response:
 
 @routes.add(
     "GET", "/v1/users/<id:user_id>/photos", "A user's posts, the latest first by their dates",
-    query=GridQuery, answers={200: Photos | CompactPhotos}, sign_in="optional",
+    query=PostsQuery, answers={200: Photos | CompactPhotos}, sign_in="optional",
     problems=("not_found", "forbidden", "invalid_cursor"), before=open_user,
 )  # fmt: skip
-def grid(node: ReadNode, rows: Reader, viewer: int, query: GridQuery, page: Page, user_id: int) -> Response:
+def grid(node: ReadNode, rows: Reader, viewer: int, query: PostsQuery, page: Page, user_id: int) -> Response:
     after = page.open(f"photos/{user_id}", GridCursor) or year_cursor(query.year)
     posts, following = render_grid(node, rows, user_id, viewer, after, page.limit)
     array = node.get(CompactPosts).array(posts, viewer) if query.form == "compact" else post_array(posts)

@@ -20,7 +20,7 @@ _ENTRY_BYTES: Final = 150
 Form = Literal["full", "compact"]
 
 
-class PostsQuery(PageQuery, frozen=True):
+class FormQuery(PageQuery, frozen=True):
     form: Form = "full"  # "compact": the `urls` of a medium are `CompactUrls`
 
 

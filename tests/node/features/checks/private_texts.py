@@ -60,6 +60,7 @@ REASONS = {
         Repost.reach Result.type Review.source ServerRule.level SetFacts.names SetMarker.timeline
         SetRights.downloads SetTagRule.rule StoreLogo.pictures Terms.sale TopicSettings.readers,writers
         CompleteJob.raw_type ReplaceVariants.raw_type StoreActor.on_web AddLogo.pictures *.class_name
+        AlbumChoices.date
         *.audience,category,kind,language,license,mime,outcome,password_hash,placeholder,role,shows,standing
     """,
 }

@@ -9,6 +9,7 @@ from node.features.accounts.provider_rows import Identity
 from node.features.accounts.push_subscription_commands import Subscribe
 from node.features.accounts.session_commands import RememberAddress
 from node.features.accounts.username_commands import TakeUsername
+from node.features.album_access.rows import AlbumPhotoMore
 from node.features.albums.commands import (
     AddAlbumPhotos,
     AgreeToReach,
@@ -18,10 +19,12 @@ from node.features.albums.commands import (
     SetContributor,
 )
 from node.features.albums.consent_commands import AgreeToFullSize, AgreeToListing
-from node.features.albums.upload_commands import DeleteFailedUploads
+from node.features.albums.shelf_commands import FillShelves
+from node.features.albums.upload_commands import AddAlbumUpload, DeleteFailedUploads
 from node.features.announcements.commands import ReadAnnouncement
 from node.features.archives import commands as archives
 from node.features.blocks.commands import BlockUser
+from node.features.booking.agenda_commands import FillAgendas
 from node.features.booking.draw_commands import HoldDraw
 from node.features.booking.event_commands import CreateEvent, EndEvent, Seats
 from node.features.booking.reminder_commands import StartReminders
@@ -40,6 +43,7 @@ from node.features.imports import linked_post_commands as linked_posts
 from node.features.mail.queue_commands import QueueMail
 from node.features.member_groups.commands import CreateMemberGroup, GroupChoices, JoinMemberGroup
 from node.features.member_groups.sharing_commands import SendRoll
+from node.features.messages import list_commands
 from node.features.messages.commands import DeleteMessage, OpenConversation, SendMessage, Sent, SetMessaging
 from node.features.messages.group_commands import CreateGroup, RemoveMember
 from node.features.messages.mark_commands import MarkMessage
@@ -77,9 +81,11 @@ from node.features.topics.state.topics import CreateTopic
 from node.features.webhooks.commands import CreateWebhook, SaveDeliveries
 from node.features.weekly_mail.commands import StartWeeklyMail
 from node.operations.maintenance.check_rows import every_kind
+from node.social import space_sums
 from node.social.api_keys import MakeApiKey, Registration
 from node.social.audiences import group_audience
 from node.social.blob_references import PROVISIONAL
+from node.social.feature_levels import Level
 from node.social.findings import PictureChecks, Review
 from node.social.guest_links import MakeGuestLink
 from node.social.keys import POST_ROWS
@@ -88,6 +94,7 @@ from node.social.mentions import PersonTag
 from node.social.newcomers import Use, UseAllowance
 from node.social.people import credential, user_view
 from node.social.picture_vectors import PictureVector, picture_of
+from node.social.reaction_spans import FillReactionSpans
 from node.social.records import COUNTS, FOLLOWERS, FOLLOWING, NAMES, SESSIONS, USERS, VideoStep
 from node.social.site_texts import AcceptTexts
 from node.social.space_claims import ClaimSpace
@@ -222,6 +229,8 @@ def share_albums(network, owner, other):
     for user in (owner, other):
         post = network.post(user)
         network.run(owner, AddAlbumPhotos(user, album, ((post, network.row(post).media[0].media),)))
+    post, batched = network.post(owner), AlbumPhotoMore(batch="card")
+    network.run(owner, AddAlbumUpload(owner, album, post, network.row(post).media[0].media, batched))
     network.run(owner, AgreeToReach(other, album, ""))
     network.run(owner, AgreeToFullSize(other, album, True))
     network.run(owner, AgreeToListing(other, album, True))
@@ -398,14 +407,21 @@ def secure_sign_in(network, user):
 
 
 @pytest.mark.parametrize("settled", [False, True])
-def test_deleted_accounts_leave_no_rows(settled):
+def test_deleted_accounts_leave_no_rows(settled, monkeypatch):
+    monkeypatch.setattr(list_commands, "LONG_LIST_MIN", 2)
+    monkeypatch.setattr(space_sums, "SUM_MEDIA", 5)
     network = MediaNetwork()
+    network.level = Level.VERSION_1_2  # Some rows are written only before an upgrade, or during it.
     written = kinds_written(network)
     command = SignUp("Anna", "Anna", "$", b"h" * 32, network.now + 10**9)
     anna = network.run_in(5, command, SignedUp).user
     ben, carl = network.sign_up("ben", 6), network.sign_up("carl", 5)
     dora, emil = network.sign_up("dora", 7, private=True), network.sign_up("emil", 5)
     create_every_kind_of_row(network, anna, ben)
+    network.level = Level.VERSION_1_3
+    for fill in (FillAgendas(), FillReactionSpans(), FillShelves()):
+        for partition in (0, 5, 6):
+            network.run_in(partition, fill)
     create_every_kind_of_row(network, anna, carl)
     network.run(dora, Follow(dora, anna))
     network.run(anna, BlockUser(anna, emil))

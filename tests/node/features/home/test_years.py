@@ -35,7 +35,7 @@ async def test_a_large_profile_has_files_for_each_year(node, monkeypatch):
     for module in (downloads, bundle_responses):
         monkeypatch.setattr(module, "POSTS_MAX", 2)
     ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
-    await ada.call("PATCH", "/v1/users/me/preferences", json={"downloads": "all"})
+    await ada.call("PATCH", "/v1/users/me/preferences", json={"downloads": "profile"})
     await dated_posts(ada, "2020", "2001", audience="me")
     posts, path = await dated_posts(ada, "2020", "2019-12-31"), f"/v1/users/{ada.id}/download"
     assert len(unpacked(await bob.ask("GET", path))) == 2  # hidden posts do not count

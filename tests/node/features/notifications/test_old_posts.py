@@ -27,6 +27,12 @@ def low_bounds(monkeypatch):
     monkeypatch.setattr(index_fills, "STEP_ROWS", 2)
 
 
+def members_at(network, level):
+    """The level of a partition's first account decides whether it needs a fill."""
+    network.level = level
+    return network.sign_up("ann", partition=3), network.sign_up("bob", partition=200)
+
+
 def grouped(network, user, limit):
     entries, after = groups.entries_page(network.rows, user, None, limit)
     while after:
@@ -36,8 +42,8 @@ def grouped(network, user, limit):
 
 
 @pytest.mark.parametrize("upgraded_at", [0, 12, 24])
-def test_every_reaction_is_listed_in_order(network, ann, bob, upgraded_at):
-    network.level = Level.VERSION_1_2 if upgraded_at else Level.VERSION_1_3
+def test_every_reaction_is_listed_in_order(network, upgraded_at):
+    ann, bob = members_at(network, Level.VERSION_1_2 if upgraded_at else Level.VERSION_1_3)
     posts = [network.import_post(ann, "old", 1_000_000_000_000).post]
     network.start_imported(ann)
     posts += [network.post(ann) for _ in range(7)]
@@ -64,14 +70,14 @@ def test_every_reaction_is_listed_in_order(network, ann, bob, upgraded_at):
     assert not any(REACTION_SPANS.scan(network.rows, ann))
 
 
-def test_the_upgrade_sends_nothing_for_old_reactions(network, ann, bob):
+def test_the_upgrade_sends_nothing_for_old_reactions(network):
     def announced():
         device, now_ms = PushSubscription("", b"", b"", "en", 0), network.now + 1
         pushed = [news.kind for news in find_news(network.rows, ann, device, NotificationSettings(), now_ms)]
         assert pushed[::-1] == [entry.kind for entry in weekly_content(network.rows, (), ann, now_ms)[0]]
         return pushed
 
-    network.level = Level.VERSION_1_2
+    ann, bob = members_at(network, Level.VERSION_1_2)
     old, _, recent = [network.post(ann) for _ in range(3)]
     comment(network, bob, old)
     network.run(recent, Like(bob, recent))

@@ -7,6 +7,7 @@ from cluster.partition.commands import FEATURE_LEVEL
 from node.features.albums.commands import RemoveAlbumPhoto
 from node.features.posts.comment_commands import AddComment, DeleteAlbumComment
 from node.social.audiences import ME, InAlbum
+from node.social.reaction_spans import OPEN, ReactionSpanKey
 from tests.node.cluster_fixture import distributed_cluster
 from tests.node.features.album_access.test_reactions import new_album, status, texts
 from tests.node.features.albums.test_consent import Shared
@@ -30,7 +31,8 @@ def test_the_state_machine_checks_the_album_and_its_owner(network, ann, bob, cat
         refused("not_found", network.run, post, DeleteAlbumComment(actor, first, album_id))
     network.run(post, DeleteAlbumComment(ann, first, album.id))
     network.settle()
-    assert network.row(post).comments == 1 and not rows_with(network.rows, first)
+    span = ReactionSpanKey(network.row(post).author, OPEN).encode().hex()  # It keeps the id as a time.
+    assert network.row(post).comments == 1 and {key for key, _ in rows_with(network.rows, first)} <= {span}
     refused("not_found", network.run, post, DeleteAlbumComment(ann, first, album.id))
     album.run(RemoveAlbumPhoto(ann, album.id, media))
     refused("not_found", network.run, post, DeleteAlbumComment(ann, second, album.id))
