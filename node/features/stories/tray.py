@@ -6,6 +6,7 @@ that the reader may see decides about the place and the ring.
 
 from typing import Final, NamedTuple
 
+from cluster.row_cache.exactness import exactness
 from node.features.feeds.merge import authors_in, head_keys, pack_keys
 from node.features.stories.commands import view_of
 from node.social.keys import CountsKey
@@ -14,8 +15,9 @@ from node.social.story_rows import STORY_HEADS, StoryHeadKey, stories_of
 from node.social.visibility import find_story, muted
 from storage.rows import Reader
 
-AUTHORS_MAX: Final = 30  # in the row: more than anybody looks through
-CONSIDERED_MAX: Final = 60  # authors whose stories are read, the newest first
+AUTHORS_MAX: Final = 30  # in the row; others move up when the reader has seen these
+CONSIDERED_MAX: Final = 60  # authors whose stories are read first; further ones only to find unseen stories
+BATCH_GROWTH: Final = 4  # so that these cost few rounds
 
 _KIND: Final = bytes((StoryHeadKey.KIND,))
 _AUTHOR: Final = slice(3, 11)  # of a StoryHeadKey
@@ -28,7 +30,7 @@ class StoryAuthor(NamedTuple):
 
 
 def find_candidates(viewer: int, rows: Reader) -> list[int]:
-    """Return the viewer and those followed authors who have a running story, the newest first."""
+    """Return the viewer and then the followed authors who have a running story, the newest first."""
     counts = COUNTS.get(rows, CountsKey(viewer))
     if counts is None:
         return []
@@ -36,7 +38,8 @@ def find_candidates(viewer: int, rows: Reader) -> list[int]:
     keys = head_keys(followed + viewer.to_bytes(8, "big"))
     heads = rows.get_many([key[:2] + _KIND + key[3:] for key in keys])
     newest = sorted(((STORY_HEADS.codec.decode(key, row).published, key) for key, row in heads.items()))
-    return [int.from_bytes(key[_AUTHOR], "big") for _, key in newest[: -CONSIDERED_MAX - 1 : -1]]
+    authors = (int.from_bytes(key[_AUTHOR], "big") for _, key in reversed(newest))
+    return sorted(authors, key=lambda author: author != viewer)
 
 
 def find_authors(
@@ -45,12 +48,18 @@ def find_authors(
     """Return the reader first, then those with something new, each group by their newest stories. `authors`
     is the result of `find_candidates`, if it is known."""
     authors = find_candidates(viewer, rows) if authors is None else authors
-    hidden = muted(rows, viewer, authors)
-    story_authors = [
-        story_author
-        for author in authors
-        if author not in hidden and (story_author := find_author(rows, author, viewer, now_ms))
-    ]
+    story_authors: list[StoryAuthor] = []
+    start, size, guesses = 0, CONSIDERED_MAX, exactness.guesses
+    while batch := authors[start : start + size]:
+        hidden = muted(rows, viewer, batch)
+        story_authors += [
+            story_author
+            for author in batch
+            if author not in hidden and (story_author := find_author(rows, author, viewer, now_ms))
+        ]
+        if sum(not entry.is_seen for entry in story_authors) >= AUTHORS_MAX or exactness.guesses > guesses:
+            break
+        start, size = start + size, size * BATCH_GROWTH
     return sorted(story_authors, key=lambda entry: (entry.user != viewer, entry.is_seen, -entry.newest))[
         :AUTHORS_MAX
     ]

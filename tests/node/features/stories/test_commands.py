@@ -7,11 +7,13 @@ from node.features.blocks.commands import BlockUser
 from node.features.deletion.commands import DeleteAccount
 from node.features.follows.close_friend_commands import AddCloseFriend
 from node.features.follows.commands import Follow, RemoveFollower
+from node.features.follows.mute_commands import MuteUser
 from node.features.moderation.report_commands import MakeReport
 from node.features.notifications.groups import entries_page
 from node.features.notifications.reads import notifications_page
 from node.features.posts.commands import Created, DeletePost
 from node.features.posts.like_commands import Like
+from node.features.stories import tray
 from node.features.stories.commands import (
     RUNNING_MAX,
     CreateStory,
@@ -270,3 +272,24 @@ def test_a_deleted_account_takes_its_stories_along(network, friends, ann, bob):
     assert not rows_naming(network, kept) and not rows_naming(network, running)
     assert partition_of(ann) == 3
     network.check()
+
+
+def test_hidden_muted_and_seen_stories_crowd_nobody_out_of_the_tray(network, ann, monkeypatch):
+    monkeypatch.setattr(tray, "CONSIDERED_MAX", 1)
+    monkeypatch.setattr(tray, "AUTHORS_MAX", 2)
+    authors = oldest, seen, silent, secret = [network.sign_up(f"author{number}") for number in range(4)]
+    for author in authors:
+        network.run(author, Follow(author, ann))
+    network.run(ann, MuteUser(ann, silent))
+    network.settle()
+    stories = {}
+    for author in (ann, *authors):
+        stories[author] = post_story(network, author, "close" if author == secret else "followers")
+        network.now += 1000
+
+    def shown():
+        return [entry.user for entry in tray.find_authors(network.rows, ann, network.now)]
+
+    assert shown() == [ann, seen]
+    network.run(seen, SeeStories(((stories[seen], ann),)))
+    assert shown() == [ann, oldest]
