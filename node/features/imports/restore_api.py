@@ -1,16 +1,19 @@
 """Takes settings, albums, highlights and pins over from an archive. The bodies are parts of its plan."""
 
-from typing import Literal
+from typing import Final, Literal
 
 import msgspec
 
 from node.features.checks.publishing import CHECKED
 from node.features.imports import restore_actions
 from node.features.imports.formats.planned import PlannedCollection, PlannedSettings, SkippedItem
+from node.http.bodies import LargeBody
 from node.http.callers import caller_of
 from node.http.request import Request, Response, render
 from node.http.routes import Routes
 from node.runtime.node import Node
+
+ALBUM_BODY: Final = LargeBody(5 << 20, "send fewer items")  # a full album, with the longest names of files
 
 routes = Routes("imports")
 
@@ -37,7 +40,7 @@ async def import_settings(node: Node, request: Request, body: PlannedSettings) -
 
 @routes.add(
     "POST", "/v1/imports/collections", "Make an album, a highlight or the pins from imported posts",
-    body=PlannedCollection, answers={200: TakenCollection}, limit="imports",
+    body=PlannedCollection, large_body=ALBUM_BODY, answers={200: TakenCollection}, limit="imports",
     problems=("invalid_field", "forbidden", "conflict", *CHECKED), idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def import_collection(node: Node, request: Request, body: PlannedCollection) -> Response:

@@ -9,6 +9,7 @@ import msgspec
 
 from node.features.albums.commands import TITLE_MAX
 from node.features.archives.documents import SOURCE, ArchivedMedium, ArchivedPost, Index, import_mark
+from node.features.imports.commands import COMMENTS_MAX
 from node.features.imports.formats.planned import (
     GUESTS_WAIT,
     LIKES,
@@ -136,7 +137,7 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
             local_only=archived.local_only,
             publish_at=None if is_guarded else unguarded.publish_at,
             unpublished=archived.draft and archived.published_at is None,
-            comments=comments,
+            comments=comments[-COMMENTS_MAX:],
             guest_photos=tuple(
                 PlannedGuestPhoto(photo.file, photo.added_by, not photo.accepted)
                 for photo in archived.guest_photos
@@ -192,8 +193,7 @@ def _notes(archived: ArchivedPost, comments: int) -> Iterator[str]:
     if any(not comment.own for comment in archived.comments):
         yield QUOTED
     # Clients leave comments out if the post would be too large with them.
-    known = len(archived.comments)
-    if known < archived.comment_count or comments < sum(comment.own for comment in archived.comments):
+    if len(archived.comments) < archived.comment_count or comments > COMMENTS_MAX:
         yield OLDER_COMMENTS
 
 

@@ -11,7 +11,6 @@ from typing import Final
 import msgspec
 
 from node.features.archives.documents import ArchivedComment
-from node.features.imports.commands import COMMENTS_MAX
 from node.features.posts.comment_commands import COMMENT_MAX
 from node.social.audiences import AudienceName
 
@@ -26,7 +25,7 @@ class PlannedComment(msgspec.Struct, frozen=True, omit_defaults=True):
 
 
 def own_comments(comments: Iterable[ArchivedComment]) -> tuple[PlannedComment, ...]:
-    """At most COMMENTS_MAX comments, the oldest first. If there are more, the oldest are left out."""
+    """Return the comments, the oldest first."""
     planned: list[PlannedComment] = []
     quoted: list[str] = []
     size = 0
@@ -55,7 +54,7 @@ def own_comments(comments: Iterable[ArchivedComment]) -> tuple[PlannedComment, .
         size += len(quote) + 2
         at, audience = comment.created_at, comment.audience
     end_quotes()
-    return tuple(planned[-COMMENTS_MAX:])
+    return tuple(planned)
 
 
 def _quote(comment: ArchivedComment, text: str) -> str:

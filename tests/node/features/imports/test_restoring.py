@@ -10,9 +10,11 @@ from PIL import Image
 from cli.user import import_archive
 from cluster.members import meta_rows
 from node.features.albums import export
+from node.features.albums.commands import PHOTOS_MAX, TITLE_MAX
 from node.features.archives.documents import ArchivedMedium, ArchivedPost
 from node.features.deletion.commands import DeleteAccount
 from node.features.follows.commands import Follow
+from node.features.imports.formats import heliograph
 from node.features.imports.formats.planned import PlannedProfile, PlannedSettings, PostChoices
 from node.features.imports.restore_commands import ImportHighlight, KeepFromServers
 from node.features.pins.commands import PinPost, pinned
@@ -423,3 +425,30 @@ async def test_only_clients_that_know_comment_audiences_get_restricted_comments(
     assert await plan("everyone") == (["Open"], True)
     assert await plan("everyone", comment_audiences=True) == (["Secret", "Open"], False)
     assert await plan("followers") == (["Secret", "Open"], False)
+
+
+@pytest.mark.parametrize("count", [4, 5])
+def test_the_report_says_if_quoted_comments_are_left_out(monkeypatch, count):
+    monkeypatch.setattr(heliograph, "COMMENTS_MAX", 4)
+    comments = [
+        {"username": "a", "text": str(number), "created_at": "", "own": number % 2 == 1}
+        for number in range(count)
+    ]
+    [post] = read("posts/0001.json", [POST | {"comments": comments, "comment_count": count}], "posts")
+    assert len(post.comments) == 4 and str(count - 1) in post.comments[-1].text
+    assert ("older_comments" in post.notes) == (count > 4)
+
+
+@pytest.mark.slow
+async def test_a_full_album_with_long_names_is_imported(node):
+    ada = await node.sign_up("ada")
+    post_id = (await ada.post_photo())["id"]
+    photo = {"by": "ada", "number": 0, "name": "写" * TITLE_MAX, "full_size": True, "guest": "真" * 60}
+    photos = [photo | {"post": f"/p/{int(post_id) + (number << 32)}"} for number in range(PHOTOS_MAX)]
+    album = {"title": "Full", "owner": "ada", "audience": "me", "photos": photos}
+    body = {"path": "data/albums.json", "list": "", "items": [album], "visibility": "everybody"}
+    [collection] = (await ada.call("POST", "/v1/imports/plan", json=body))["collections"]
+    assert len(collection["items"]) == PHOTOS_MAX
+    assert await ada.call("POST", "/v1/imports/collections", json=collection) == {"state": "imported"}
+    other = await ada.ask("POST", "/v1/imports/plan", json=body | {"path": "data/pinned.json"})
+    assert other.status_code == 413
