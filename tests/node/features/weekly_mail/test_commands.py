@@ -6,6 +6,7 @@ from node.features.deletion.commands import DeleteAccount
 from node.features.mail import address_commands
 from node.features.mail.address_commands import ConfirmAddress, SetAddress
 from node.features.notifications.reads import Notification
+from node.features.weekly_mail import reads
 from node.features.weekly_mail.commands import ScheduleWeeklyMail, StartWeeklyMail, StopWeeklyMail
 from node.features.weekly_mail.export import weekly_mail
 from node.features.weekly_mail.reads import SHOWN_MAX, _quotation, weekly_content
@@ -59,3 +60,15 @@ def test_far_events_are_listed_when_they_are_new_and_before_their_start(network,
 @pytest.mark.parametrize("kind", ["private_reply", "story_reply", "share", "decision", "guest_photos"])
 def test_private_texts_are_not_quoted(network, ann, kind):
     assert _quotation(network.rows, Notification(1, kind, ann, 0, "Secret", subject=1)) == ""
+
+
+def test_a_new_event_is_listed_behind_any_number_of_known_ones(network, ann, bob, monkeypatch):
+    monkeypatch.setattr(reads, "EVENTS_AT_ONCE", 2)
+    for _ in range(3):
+        Box(network, bob, starts_ms=network.now + 5 * WEEK_MS)
+    network.now += 2 * WEEK_MS
+    starts_ms = network.now + 4 * WEEK_MS
+    Box(network, bob, starts_ms=starts_ms)
+    network.settle()
+    events = weekly_content(network.rows, range(256), ann, network.now + 1).events
+    assert [event.starts_ms for event in events] == [starts_ms]
