@@ -1,6 +1,7 @@
 """What users do with their saved posts. Each action returns when its result can be read, and raises
 Refused."""
 
+from itertools import count
 from typing import Any
 
 import msgspec
@@ -37,7 +38,11 @@ async def rename_collection(caller: Caller, collection: int, name: str) -> None:
 
 async def delete_collection(caller: Caller, collection: int) -> None:
     """Delete a collection. Its posts stay saved."""
-    await _change(caller, DeleteCollection(caller.user, collection), grows=False)
+    command = DeleteCollection(caller.user, collection)
+    for number in count():
+        if not await caller.do(caller.home, command, Any, grows=False, step=f"collection {number}"):
+            break
+    await caller.node.database.visible(caller.home)
 
 
 async def _change(caller: Caller, command: msgspec.Struct, *, grows: bool) -> Any:

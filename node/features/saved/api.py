@@ -85,7 +85,7 @@ def list_saved(node: ReadNode, rows: Reader, viewer: int, query: SavedQuery, pag
     answers={200: SavedStates}, problems=("invalid_field",),
 )  # fmt: skip
 def saved_state(rows: Reader, viewer: int, query: StateQuery) -> Response:
-    post_ids = [checked_id("posts", text) for text in query.posts.split(",")[:ASKED_MAX]]
+    post_ids = [checked_id("posts", text) for text in query.posts.split(",")]
     collections = saved_of(rows, viewer, post_ids)
     return render(
         SavedStates(

@@ -22,12 +22,15 @@ from node.features.saved.rows import (
     SavedPost,
     collections_of,
 )
+from node.social.feature_levels import Level
 from node.social.validation import has_control
 from node.social.visibility import require_active_user
 
-SAVED_MAX: Final = 10_000  # per user
+OWN_SAVED_MAX: Final = 50_000  # per user, with posts that are deleted or hidden by now
+SAVED_MAX: Final = 10_000  # the same below level 13
 COLLECTIONS_MAX: Final = 100
-COLLECTION_POSTS_MAX: Final = 500  # deleting a collection changes two rows for each
+COLLECTION_POSTS_MAX: Final = 500  # only below level 13
+EMPTIED_AT_ONCE: Final = COLLECTION_POSTS_MAX  # posts of a collection that is deleted; two changes each
 NAME_MAX: Final = 60  # characters of a collection's name
 
 
@@ -57,7 +60,7 @@ class PutCollection(msgspec.Struct, array_like=True, frozen=True, tag=862):
 
 
 class DeleteCollection(msgspec.Struct, array_like=True, frozen=True, tag=863):
-    """The posts stay saved."""
+    """The posts stay saved. Returns True if the collection has posts left, and needs a further command."""
 
     user: int
     collection: int
@@ -72,10 +75,11 @@ def save_post(apply: Apply, command: SavePost) -> None:
     before = SAVED.get(apply, SavedKey(user, post))
     if before is not None and before.collection == command.collection:
         return
-    if before is None and saved.saved >= SAVED_MAX:
-        raise Refused("conflict", f"you can save at most {SAVED_MAX} posts")
+    saved_max = OWN_SAVED_MAX if apply.level >= Level.VERSION_1_3 else SAVED_MAX
+    if before is None and saved.saved >= saved_max:
+        raise Refused("conflict", f"you can save at most {saved_max} posts")
     into = _find(saved, command.collection)
-    if into is not None and into.posts >= COLLECTION_POSTS_MAX:
+    if apply.level < Level.VERSION_1_3 and into is not None and into.posts >= COLLECTION_POSTS_MAX:
         raise Refused("conflict", f"a collection has at most {COLLECTION_POSTS_MAX} posts")
     place = before.place if before else apply.mint()
     if before is None:
@@ -126,15 +130,20 @@ def put_collection(apply: Apply, command: PutCollection) -> int:
     return changed_id
 
 
-def delete_collection(apply: Apply, command: DeleteCollection) -> None:
+def delete_collection(apply: Apply, command: DeleteCollection) -> bool | None:
     user, saved = command.user, collections_of(apply, command.user)
     if _find(saved, command.collection) is None:
-        return
-    for key, entry in list(SAVED_LIST.scan(apply, user, command.collection)):
+        return None
+    entries = list(islice(SAVED_LIST.scan(apply, user, command.collection), EMPTIED_AT_ONCE + 1))
+    for key, entry in entries[:EMPTIED_AT_ONCE]:
         SAVED_LIST.delete(apply, key)
         SAVED.put(apply, SavedKey(user, entry.post), Saved(key.place, EVERYTHING))
+    if len(entries) > EMPTIED_AT_ONCE:
+        COLLECTIONS.put(apply, CollectionsKey(user), _counted(saved, command.collection, -EMPTIED_AT_ONCE))
+        return True
     left = tuple(collection for collection in saved.collections if collection.id != command.collection)
     COLLECTIONS.put(apply, CollectionsKey(user), replace(saved, collections=left))
+    return None
 
 
 # --- deleted accounts ----------------------------------------------------------------------------------

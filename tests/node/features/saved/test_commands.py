@@ -7,6 +7,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 from node.features.deletion import commands as account_deletion
 from node.features.saved import commands as saved_posts
 from node.features.saved.commands import DeleteCollection, PutCollection, SavePost, UnsavePost
+from node.features.saved.export import saved as exported
 from node.features.saved.reads import places, saved_of
 from node.features.saved.rows import EVERYTHING, collections_of
 from tests.node.social.social_fixture import SocialNetwork, refused, rows_with
@@ -78,6 +79,7 @@ def test_what_does_not_exist_or_is_too_much_is_refused(network, ann, monkeypatch
     refused("not_found", network.run, ann, PutCollection(ann, "Light", 12345))
     light = network.run(ann, PutCollection(ann, "Light"))
     refused("conflict", network.run, ann, PutCollection(ann, "Light"))
+    network.level = 12
     monkeypatch.setattr(saved_posts, "COLLECTIONS_MAX", 1)
     monkeypatch.setattr(saved_posts, "COLLECTION_POSTS_MAX", 1)
     monkeypatch.setattr(saved_posts, "SAVED_MAX", 2)
@@ -96,3 +98,19 @@ def test_nothing_is_left_of_a_deleted_account(network, ann):
     network.settle()
     assert not saved_of(network.rows, ann, range(450))
     assert not [row for row in rows_with(network.rows, ann) if "62" in row[0][4:30]]
+
+
+@pytest.mark.slow
+def test_a_collection_with_all_saved_posts_is_exported_and_deleted(network, ann):
+    light, limit = network.run(ann, PutCollection(ann, "Light")), saved_posts.OWN_SAVED_MAX
+    for post in range(1, limit + 1):
+        network.run(ann, SavePost(ann, post, light))
+    refused("conflict", network.run, ann, SavePost(ann, limit + 1))
+    assert [entry["collection"] for entry in exported(network.rows, ann)] == ["Light"] * limit
+    for _ in range(3):
+        assert network.run(ann, DeleteCollection(ann, light))
+    [left] = collections_of(network.rows, ann).collections
+    assert left.posts == len(list(places(network.rows, ann, light, None))) == limit - 1500
+    network.run(ann, account_deletion.DeleteAccount(ann))
+    network.settle()
+    assert not rows_with(network.rows, ann)

@@ -1,5 +1,8 @@
 """Saved posts: the API, and the pages as they work without scripts."""
 
+import pytest
+
+from node.features.saved import commands
 from tests.node.web.visitors import Visitor
 
 
@@ -49,3 +52,18 @@ async def test_saved_posts_follow_the_access_to_them(node):
     assert (await ben.ask("PUT", f"/v1/posts/{posts[1]}/save", json={})).status_code == 404
     await ada.call("PATCH", "/v1/users/me", json={"private": False})
     assert [one["id"] for one in (await ben.call("GET", "/v1/saved"))["posts"]] == posts[:0:-1]
+
+
+@pytest.mark.slow
+async def test_a_large_collection_is_deleted_in_steps(node, monkeypatch):
+    monkeypatch.setattr(commands, "COLLECTION_POSTS_MAX", 1)
+    monkeypatch.setattr(commands, "EMPTIED_AT_ONCE", 1)
+    ada = await node.sign_up("ada")
+    light = (await ada.call("POST", "/v1/saved/collections", json={"name": "Light"}))["id"]
+    posts = [(await ada.post_photo())["id"] for _ in range(3)]
+    for post in posts:
+        await ada.call("PUT", f"/v1/posts/{post}/save", json={"collection_id": light})
+    await ada.call("DELETE", f"/v1/saved/collections/{light}", headers={"Idempotency-Key": "a" * 32})
+    assert await ada.call("GET", "/v1/saved/collections") == {"saved_count": 3, "collections": []}
+    states = await ada.call("GET", f"/v1/saved/state?posts={','.join(['1'] * 100 + posts)}")
+    assert [state["collection_id"] for state in states["saved"]] == [None] * 3
