@@ -27,6 +27,7 @@ from node.features.booking.views import (
     CheckInView,
     EventPage,
     EventView,
+    WaitingCursor,
     WaitingPerson,
     view_bookings,
     view_check_in,
@@ -35,7 +36,7 @@ from node.features.booking.views import (
     view_waiting,
 )
 from node.features.checks.publishing import CHECKED
-from node.http.pagination import Page, PageQuery
+from node.http.pagination import ListCursors, Page, PageQuery
 from node.http.problems import Body, checked_id
 from node.http.request import Request, Response, empty, render
 from node.http.routes import Routes
@@ -54,10 +55,15 @@ class EventQuery(PageQuery, frozen=True):
     organiser: str | None = None  # in place of `list`: this user's events that you may see, newest first
 
 
+class BookingQuery(PageQuery, frozen=True):
+    waiting_cursor: str | None = None  # pages `waiting`, as `cursor` pages `bookings`
+
+
 class BookingPage(msgspec.Struct, frozen=True):
     bookings: tuple[BookingView, ...]
     next_cursor: str | None
-    waiting: tuple[WaitingPerson, ...]  # the first people on the waiting list
+    waiting: tuple[WaitingPerson, ...]  # a page of the waiting list
+    next_waiting_cursor: str | None
 
 
 class EndQuery(Body, frozen=True):
@@ -151,14 +157,19 @@ async def end_booking_event(caller: Caller, query: EndQuery, event_id: int) -> R
 
 
 @routes.add(
-    "GET", f"{PATH}/bookings", "Who has seats at your event", query=PageQuery, answers={200: BookingPage},
-    problems=("not_found", "invalid_cursor"),
+    "GET", f"{PATH}/bookings", "Who has seats at your event", query=BookingQuery,
+    answers={200: BookingPage}, problems=("not_found", "invalid_cursor"),
 )  # fmt: skip
-def bookings(node: ReadNode, rows: Reader, viewer: int, page: Page, event_id: int) -> Response:
+def bookings(
+    node: ReadNode, rows: Reader, viewer: int, query: BookingQuery, page: Page, event_id: int
+) -> Response:
     _, sale = find_own(rows, event_id, viewer)
     numbered, last = reads.read_bookings(rows, event_id, page.open(f"booking/{event_id}", int), page.limit)
     views = view_bookings(node, rows, numbered, names_of(rows, event_id, sale))
-    return render(BookingPage(views, page.seal(last), view_waiting(node, rows, event_id, sale)))
+    cursors = ListCursors(node.cursors, f"booking/{event_id}/waiting", viewer)
+    after = cursors.position(query.waiting_cursor, WaitingCursor)
+    waiting, following = view_waiting(node, rows, event_id, sale, after)
+    return render(BookingPage(views, page.seal(last), waiting, cursors.next(following)))
 
 
 @routes.add(

@@ -38,6 +38,7 @@ from node.features.booking.tickets import TicketCodes
 from node.features.booking.views import (
     CheckInView,
     EventView,
+    WaitingCursor,
     view_bookings,
     view_check_in,
     view_event,
@@ -236,13 +237,17 @@ def manage_page(node: Node, web: Web, request: Request, rows: Reader, viewer: in
     event = view_event(node, rows, viewer, event_id)
     cursors, after = list_of(node, request, f"events/{event_id}/bookings", int)
     page, last = read_bookings(rows, event_id, after, PAGE_LIMIT)
+    # A cursor belongs to one of the two lists; the other one starts at its beginning.
+    waiting_cursors, passed = list_of(node, request, f"events/{event_id}/waiting", WaitingCursor)
+    waiting, following = view_waiting(node, rows, event_id, sale, passed)
     t = web.words(request)
     return web.page(
         request, "booking_manage.html", rows=rows, event=event, sale=sale, forms=FORMS,
         pieces={"plan": [plan_piece(event.plan, t, blocks=True)] if event.plan else []},
         bookings=view_bookings(node, rows, page, names_of(rows, event_id, sale)),
         cursor=cursors.next(last),
-        waiting=[(person.user, person.count) for person in view_waiting(node, rows, event_id, sale)],
+        waiting=[(person.user, person.count) for person in waiting],
+        waiting_start=passed.shown + 1 if passed else 1, waiting_cursor=waiting_cursors.next(following),
         usual=usual_form(t.language), message_max=MESSAGE_MAX,
     )  # fmt: skip
 

@@ -154,9 +154,15 @@ def has_ticket(rows: Reader, event_id: int, event: Event, user: int) -> bool:
     return attendee is not None and takes_part(rows, event, attendee, user)
 
 
-def first_waiting(rows: Reader, event: int, sale: Sale, limit: int) -> list[tuple[WaitingListKey, Waiting]]:
-    """Return the first people on the waiting list."""
-    candidates = [row for size in _sizes(sale) for row in islice(WAITING_LIST.scan(rows, event, size), limit)]
+def first_waiting(
+    rows: Reader, event: int, sale: Sale, limit: int, after: tuple[int, int] | None = None
+) -> list[tuple[WaitingListKey, Waiting]]:
+    """Return the first people on the waiting list, or the first ones after a place."""
+    scans = (
+        WAITING_LIST.scan(rows, event, size, beyond=WaitingListKey(event, size, *after) if after else None)
+        for size in _sizes(sale)
+    )
+    candidates = [row for scan in scans for row in islice(scan, limit)]
     return sorted(candidates, key=lambda row: _waiting_order(row[0]))[:limit]
 
 

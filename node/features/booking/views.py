@@ -1,7 +1,7 @@
 """Events, reservations and bookings as the API shows them."""
 
 from collections.abc import Iterable, Sequence
-from typing import Any, Final, Literal
+from typing import Any, Final, Literal, NamedTuple
 
 import msgspec
 
@@ -54,7 +54,7 @@ FREE: Final = "f"
 TAKEN: Final = "t"
 BLOCKED: Final = "b"
 GAP: Final = "-"
-WAITING_SHOWN: Final = 100  # people
+WAITING_SHOWN: Final = 100  # people of a page
 
 
 class SeatRow(msgspec.Struct, frozen=True):
@@ -329,13 +329,25 @@ def view_own(node: Node, rows: Reader, viewer: int, event_id: int) -> MySeats:
     )
 
 
-def view_waiting(node: ReadNode, rows: Reader, event_id: int, sale: Sale) -> tuple[WaitingPerson, ...]:
-    """Return the first people on the waiting list."""
-    first = first_waiting(rows, event_id, sale, WAITING_SHOWN)
-    users = short_users(rows, [waiting.user for _, waiting in first], node.avatar_url)
-    return tuple(
-        WaitingPerson(users[waiting.user], key.size) for key, waiting in first if waiting.user in users
+class WaitingCursor(NamedTuple):
+    place: tuple[int, int]  # of the last person on the previous page
+    shown: int  # people on all previous pages
+
+
+def view_waiting(
+    node: ReadNode, rows: Reader, event_id: int, sale: Sale, after: WaitingCursor | None
+) -> tuple[tuple[WaitingPerson, ...], WaitingCursor | None]:
+    """Return a page of the waiting list, and where the next one begins."""
+    first = first_waiting(rows, event_id, sale, WAITING_SHOWN + 1, after.place if after else None)
+    page = first[:WAITING_SHOWN]
+    users = short_users(rows, [waiting.user for _, waiting in page], node.avatar_url)
+    people = tuple(
+        WaitingPerson(users[waiting.user], key.size) for key, waiting in page if waiting.user in users
     )
+    if len(first) == len(page):
+        return people, None
+    last = page[-1][0]
+    return people, WaitingCursor((last.place_us, last.order), len(people) + (after.shown if after else 0))
 
 
 def view_check_in(node: Node, event_id: int, sale: Sale, number: int, checked_in: CheckedIn) -> CheckInView:

@@ -4,6 +4,8 @@ import re
 
 import pytest
 
+from node.features.booking import views
+from tests.node.features.booking.test_api import EVENTS, new_event
 from tests.node.web.visitors import Elements, Visitor, csrf_of
 
 FORM = {"title": "Concert <3", "place": "Old mill", "starts_at": "2099-01-02T18:00", "text": "Bring a friend"}
@@ -117,3 +119,24 @@ async def test_a_draw_is_entered_without_scripts(node):
         async with Visitor(node) as organiser:
             await organiser.sign_in("ada")
             assert 'href="/live"' in (await organiser.get("/events")).text
+
+
+@pytest.mark.slow
+async def test_the_organiser_sees_the_whole_waiting_list(node, monkeypatch):
+    monkeypatch.setattr(views, "WAITING_SHOWN", 2)
+    ada = await node.sign_up("ada")
+    event_id = (await ada.call("POST", EVENTS, json=new_event(seats=2, per_account=2)))["id"]
+    for name, count in {"bob": 2, "cem": 1, "dan": 2, "eve": 1}.items():
+        user, wanted = await node.sign_up(name), {"count": count, "waiting_list": True}
+        await user.call("POST", f"{EVENTS}/{event_id}/reservations", json=wanted)
+    path = f"{EVENTS}/{event_id}/bookings"
+    first = await ada.call("GET", path)
+    rest = await ada.call("GET", f"{path}?waiting_cursor={first['next_waiting_cursor']}")
+    names = [[person["user"]["username"] for person in page["waiting"]] for page in (first, rest)]
+    assert names == [["cem", "dan"], ["eve"]] and rest["next_waiting_cursor"] is None
+    async with Visitor(node) as browser:
+        await browser.sign_in("ada")
+        html = (await browser.get(f"/events/{event_id}/manage")).text
+        assert "/@dan" in html and "/@eve" not in html
+        html = (await browser.get(re.search(r'href="([^"]+)#line"', html)[1])).text
+        assert "/@eve" in html and "/@dan" not in html and 'start="3"' in html and '#line"' not in html
