@@ -1,7 +1,7 @@
 """Videos that are being encoded, as the API shows them to admins."""
 
 from itertools import islice
-from typing import Final, Literal
+from typing import Final, Literal, get_args
 
 import msgspec
 
@@ -11,7 +11,7 @@ from node.social.keys import UserKey
 from node.social.records import USERS, Encoding
 from storage.rows import Reader
 
-JOBS_MAX: Final = 1000
+JOBS_MAX: Final = 1000  # listed running ones, and as many failed ones
 State = Literal["running", "failed"]
 
 
@@ -27,8 +27,9 @@ class VideoJob(msgspec.Struct, frozen=True):
     reason: str  # of the last failure
 
 
-class VideoJobs(msgspec.Struct, frozen=True):
+class VideoJobs(msgspec.Struct, frozen=True, omit_defaults=True):
     jobs: tuple[VideoJob, ...]
+    has_more: bool = False  # others are listed once these have ended
 
 
 def _job(rows: Reader, media: int, encoding: Encoding, state: State) -> VideoJob:
@@ -50,11 +51,12 @@ def _job(rows: Reader, media: int, encoding: Encoding, state: State) -> VideoJob
 
 
 def view_jobs(rows: Reader, partitions: int) -> VideoJobs:
-    """Return up to JOBS_MAX running and failed encodings."""
+    """Return up to JOBS_MAX encodings of each state, so that a large import hides no failure."""
     jobs: list[VideoJob] = []
-    for partition in range(partitions):
-        for media, encoding in islice(encodings.encodings(rows, partition), JOBS_MAX - len(jobs)):
-            jobs.append(_job(rows, media, encoding, "running"))
-        for media, encoding in islice(encodings.failed_encodings(rows, partition), JOBS_MAX - len(jobs)):
-            jobs.append(_job(rows, media, encoding, "failed"))
-    return VideoJobs(tuple(jobs))
+    has_more = False
+    for state in get_args(State):
+        find = encodings.encodings if state == "running" else encodings.failed_encodings
+        scan = (entry for partition in range(partitions) for entry in find(rows, partition))
+        jobs += [_job(rows, media, encoding, state) for media, encoding in islice(scan, JOBS_MAX)]
+        has_more |= any(scan)
+    return VideoJobs(tuple(jobs), has_more)

@@ -4,6 +4,7 @@ import pytest
 
 from node.features.accounts.commands import UpdateProfile
 from node.features.video import commands as videos
+from node.features.video import views
 from node.social.encodings import PIECES_PER_APPLY, WHOLE_STEP, encoding, recorded_pieces
 from node.social.keys import CountsKey
 from node.social.media import blob_visibility
@@ -295,3 +296,12 @@ def test_captions_are_added_replaced_and_removed(network):
     network.settle()
     network.collect_all()
     network.check()
+
+
+def test_running_encodings_hide_no_failed_one_from_admins(network, monkeypatch):
+    monkeypatch.setattr(views, "JOBS_MAX", 2)
+    ada = network.sign_up("ada")
+    failed, *running = [network.begin_video(ada, (SOUND,)).media[0] for _ in range(4)]
+    network.run(failed, videos.FailStep(failed, 0, "damaged", tries_max=1))
+    listed = views.view_jobs(network.rows, 8)
+    assert [int(job.media_id) for job in listed.jobs] == [*running[:2], failed] and listed.has_more
