@@ -1,10 +1,9 @@
 """Finds who sees a post's photos in albums, for its author; pure."""
 
-from itertools import islice
 from typing import Literal, NamedTuple
 
 from node.features.album_access.consent_rows import Reach, consent_for, is_narrower, reach_of
-from node.features.album_access.reads import USES_READ_MAX, Listed, find_shown
+from node.features.album_access.reads import Listed, find_shown
 from node.features.album_access.rows import (
     ALBUM_PHOTOS,
     ALBUMS,
@@ -57,7 +56,7 @@ class AlbumViewers(NamedTuple):
 
 def viewers_in_albums(rows: Reader, post_id: int, post: Post, now_ms: int) -> list[AlbumViewers]:
     """Return an entry for each album of the post, and one for all that its author may no longer see."""
-    uses = {key.album: key.media for key, _ in islice(ALBUM_USES.scan(rows, post_id), USES_READ_MAX)}
+    uses = {key.album: key.media for key, _ in ALBUM_USES.scan(rows, post_id)}
     entries = []
     for key, album in ALBUMS.get_many(rows, [AlbumKey(album_id) for album_id in uses]).items():
         media = uses[key.album]

@@ -2,6 +2,7 @@
 
 import pytest
 
+from node.features.posts import album_reads
 from tests.node.features.album_access.test_reactions import new_album
 from tests.node.features.albums.test_pages import upload
 from tests.node.features.guests.test_albums import link_to
@@ -49,3 +50,17 @@ async def test_an_ordinary_post_keeps_its_audience_in_albums(node):
         for private in (False, True):
             await ada.call("PATCH", "/v1/users/me", json={"private": private})
             assert ("until they agree" in (await browser.get("/settings")).text) == private
+
+
+async def test_the_form_names_every_album(node, monkeypatch):
+    monkeypatch.setattr(album_reads, "USES_READ_MAX", 1, raising=False)  # a bound of readers' access
+    ada = await node.sign_up("ada")
+    post = await ada.post_photo()
+    for audience in ("me", "followers"):
+        album = await new_album(ada, audience=audience)
+        await ada.call("POST", f"{album}/photos", json={"post_ids": [post["id"]]})
+    await node.settled()
+    async with Visitor(node) as browser:
+        await browser.sign_in("ada")
+        html = (await browser.get(f"/p/{post['id']}/edit")).text
+        assert "For me" in html and "For followers" in html
