@@ -9,7 +9,8 @@ from node.features.album_access.rows import ALBUMS
 from node.features.album_cards.reads import card_photos, is_for_feed, is_open, read_chunk, site_candidates
 from node.features.albums.card_commands import DAY_MS
 from node.features.albums.list_reads import AlbumCursor, Sieve, site_albums
-from node.features.booking.reads import EventCursor, upcoming
+from node.features.booking.agenda_reads import EventCursor
+from node.features.booking.reads import upcoming
 from node.features.booking.reminder_commands import REMINDER
 from node.features.notifications.groups import entries, first_id
 from node.features.notifications.reads import ABOUT_COMMENTS, Notification, is_announced
