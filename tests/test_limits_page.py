@@ -1,0 +1,95 @@
+"""The users' page of limits has the values of the constants."""
+
+import re
+from importlib import import_module
+from pathlib import Path
+
+from node.social.stored_notifications import LIFE_MS
+from node.social.validation import DAY_MS
+
+PAGE = Path(__file__).parent.parent / "docs/users/limits.md"
+ROW = re.compile(r"^\| (.+?) \| (.+) \|\n(?!\|-)", re.MULTILINE)
+NUMBER = re.compile(r"\d+(?:,\d{3})*")
+
+
+def constants(module, *names):
+    """Return constants of a module of `node.features`, or with `social.` of `node.social`."""
+    package = "node" if module.startswith("social.") else "node.features"
+    return [getattr(import_module(f"{package}.{module}"), name) for name in names]
+
+
+def expected_figures():
+    c = constants
+    return {
+        "a post": c("posts.commands", "ALBUM_MAX")
+        + c("people_tags.commands", "TAGS_MAX")
+        + c("social.guest_photos", "PHOTOS_MAX"),
+        "people tagged in a post, over all its edits": c("people_tags.commands", "TOLD_MAX"),
+        "a caption": c("posts.commands", "CAPTION_MAX"),
+        "a comment": c("posts.comment_commands", "COMMENT_MAX"),
+        "posts with the same photo": c("social.media", "POSTS_PER_MEDIUM_MAX"),
+        "pinned posts": c("pins.commands", "PINS_MAX"),
+        "saved posts, including deleted ones": c("saved.commands", "OWN_SAVED_MAX", "COLLECTIONS_MAX"),
+        "running stories": c("stories.commands", "RUNNING_MAX"),
+        "highlights": c("stories.highlight_commands", "HIGHLIGHTS_MAX", "STORIES_MAX"),
+        "posts in a profile's ZIP file": c("archives.downloads", "POSTS_MAX"),
+        "imported posts whose photos the site fetches": c("imports.linked_post_commands", "LINKED_MAX"),
+        "your own albums": c("albums.commands", "OWN_ALBUMS_MAX"),
+        "an album": c("albums.commands", "PHOTOS_MAX", "CONTRIBUTORS_MAX")
+        + c("albums.upload_commands", "WAITING_MAX"),
+        "links for guests": c("social.guest_links", "ACCOUNT_LINKS_MAX", "LINKS_MAX"),
+        "photos that a guest adds to a post at once": c("guests.pages", "AT_ONCE_MAX"),
+        "people whom you follow, including requests": c("social.people", "FOLLOWS_MAX"),
+        "followed hashtags": c("discovery.followed_tag_commands", "FOLLOWED_TAGS_MAX"),
+        "close friends": c("follows.close_friend_commands", "CLOSE_FRIENDS_MAX"),
+        "muted people": c("follows.mute_commands", "MUTES_MAX"),
+        "people silenced in push notifications": c("notifications.setting_commands", "PEOPLE_MAX"),
+        "conversations and requests that you see": c("social.conversation_rows", "LISTED_MAX"),
+        "a message": c("social.conversation_rows", "TEXT_MAX", "PHOTOS_MAX"),
+        "people in a group chat": c("social.conversation_rows", "MEMBERS_MAX"),
+        "group chats to which one person adds you": c("social.conversation_rows", "ADDED_MAX"),
+        "message requests": c("messages.commands", "REQUESTS_PER_DAY", "WAITING_MAX"),
+        "a group": c("member_groups.commands", "MEMBERS_MAX", "LEADERS_MAX"),
+        "your groups, including requests and archived ones": c("member_groups.commands", "OWN_GROUPS_MAX"),
+        "groups of a site": c("member_groups.commands", "GROUPS_MAX"),
+        "events that you organise": c("booking.event_commands", "EVENTS_MAX", "KEPT_EVENTS_MAX"),
+        "an event": c("booking.requests", "SEATS_MAX")
+        + c("booking.box_office", "PER_ACCOUNT_MAX", "GIVEN_MAX"),
+        "a contest": c(
+            "contests.rows", "ENTRIES_MAX", "ENTRIES_EACH_MAX", "JUDGES_MAX", "VOTERS_MAX", "MARK_MAX"
+        ),
+        "a season": c("contests.rows", "CONTESTS_MAX", "CLASSES_MAX", "ORGANISERS_MAX"),
+        "seasons and single contests that you organise": c("contests.season_commands", "ORGANISED_MAX"),
+        "usernames": c("accounts.username_commands", "NAMES_MAX", "CHANGES_MAX", "PERIOD_DAYS"),
+        "passkeys": c("accounts.second_factor_commands", "PASSKEYS_MAX"),
+        "API keys": c("social.api_keys", "KEYS_MAX"),
+        "reposts": c("feeds.repost_commands", "REPOSTS_MAX"),
+        "who reposted a post": c("posts.reposter_rows", "LISTED_MAX"),
+        "notifications other than likes, comments and follows": [
+            *c("social.stored_notifications", "STORED_MAX"),
+            LIFE_MS // DAY_MS,
+        ],
+        "people whom a text notifies with @name": c("social.mentions", "MENTIONS_MAX"),
+        "hashtags of a caption": c("social.hashtags", "HASHTAGS_MAX"),
+        "comments of an imported post": c("imports.commands", "COMMENTS_MAX"),
+        "calendar files of cancelled events": c("booking.event_commands", "CANCELLED_MAX"),
+        "your archives": c("archives.commands", "ARCHIVES_MAX"),
+        "sessions, apps, devices with push notifications": [
+            *c("accounts.session_commands", "SESSIONS_PER_USER_MAX"),
+            *c("oauth.commands", "TOKENS_MAX"),
+            *c("accounts.push_subscription_commands", "DEVICES_MAX"),
+        ],
+        "stories above the feed": c("stories.tray", "AUTHORS_MAX"),
+        "comments below a post in the feed": c("comments.previews", "SHOWN", "READ_MAX"),
+        "the search for a very common word": c("discovery.search", "CANDIDATES_MAX"),
+        "a hashtag's most liked posts": c("discovery.tag_posts", "MOST_LIKED_OF"),
+        "the picture of an event": c("booking.organiser_pages", "PHOTOS"),
+    }
+
+
+def test_each_figure_is_that_of_its_constant():
+    figures = {
+        subject: [int(number.replace(",", "")) for number in NUMBER.findall(text)]
+        for subject, text in ROW.findall(PAGE.read_text())
+    }
+    assert figures == expected_figures()
