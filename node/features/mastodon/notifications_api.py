@@ -1,12 +1,13 @@
 """Notifications, and conversations."""
 
+from functools import partial
 from itertools import islice
 
 from node.features.mastodon import account_actions, notification_views
 from node.features.mastodon.direct_statuses import Thread, is_listed
 from node.features.mastodon.notification_reads import Event, events_page, find_event
-from node.features.mastodon.paging import Paging, add_link
-from node.features.mastodon.rendering import rendering_for
+from node.features.mastodon.paging import Paging, Slice, add_link, read_page, render_page
+from node.features.mastodon.rendering import base_of, rendering_for
 from node.features.mastodon.routes import MastodonRoutes
 from node.features.messages import actions as messages
 from node.features.messages.reads import conversations_of, find_conversation
@@ -31,15 +32,18 @@ class NotificationFilter(Paging, frozen=True):
 
 
 @routes.add("GET", "/api/v1/notifications", "Notifications", scope="read:notifications")
-def notifications(node: Node, rows: Reader, request: Request, parameters: NotificationFilter) -> Response:
-    events = events_page(
-        rows, request.viewer, parameters.before, parameters.after, parameters.count(40, 80),
-        parameters.admits, is_oldest_first=bool(parameters.min_id),
-    )  # fmt: skip
-    rendering = rendering_for(node, rows, request)
-    if events:
-        add_link(request, rendering.base, events[-1].id, events[0].id)
-    return render([shown for event in events if (shown := notification_views.notification(rendering, event))])
+async def notifications(node: Node, request: Request, parameters: NotificationFilter) -> Response:
+    def step(before: int, count: int, rows: Reader) -> Slice:
+        events, last = events_page(rows, request.viewer, before, parameters.after, count, parameters.admits)
+        rendering = rendering_for(node, rows, request)
+        entries = ((event.id, notification_views.notification(rendering, event)) for event in events)
+        return Slice([entry for entry in entries if entry[1]], last)
+
+    async def read(before: int, count: int) -> Slice:
+        return await node.database.with_rows(partial(step, before, count))
+
+    page = await read_page(parameters, read, parameters.count(40, 80))
+    return render_page(request, base_of(node, request), page)
 
 
 @routes.add("GET", "/api/v1/notifications/<id:event_id>", "A notification", scope="read:notifications")

@@ -11,6 +11,7 @@ from typing import Any, Final, NamedTuple
 from urllib.parse import parse_qsl, quote, urlencode
 
 import msgspec
+import trio
 
 from node.http.request import Request, Response, render
 from node.runtime.problems import Problem
@@ -20,6 +21,7 @@ LIMIT: Final = 20
 LIMIT_MAX: Final = 40
 PASSED_MAX: Final = 1000  # entries of one read, with hidden ones; then it ends short
 READS_MAX: Final = 10  # of a page whose entries are mostly hidden; then it ends short
+EMPTY_READS_MAX: Final = 100  # of a page without entries, which many apps take for the end despite its link
 HALVING_READS_MAX: Final = 128  # two for each bit of an id
 KEPT_ADDRESS_MAX: Final = 200  # characters of a page whose links are cached
 BOUNDS: Final = ("max_id", "min_id", "since_id")
@@ -91,12 +93,15 @@ async def read_page(paging: Paging, read: Read, count: int = 0) -> Slice:
     if paging.min_id:
         return Slice(await _directly_above(read, after, before, count), None)
     entries: list[Entry] = []
-    for _ in range(READS_MAX):
+    for reads in range(1, EMPTY_READS_MAX + 1):
         newest, last = await read(before, count)
         entries += [entry for entry in newest if entry[0] > after] if after else newest
         if last is None or last <= after + 1 or len(entries) >= count:
             return Slice(entries[:count], None)
         before = last
+        if entries and reads >= READS_MAX:
+            break
+        await trio.lowlevel.checkpoint()
     return Slice(entries, before)
 
 
@@ -107,6 +112,7 @@ async def _directly_above(read: Read, after: int, before: int, count: int) -> li
         newest, last = await read(bounds[-1], count)
         if last is not None and last > after + 1:
             bounds.append((after + last) // 2 + 1)
+            await trio.lowlevel.checkpoint()
             continue
         entries = [entry for entry in newest if entry[0] > after] + entries
         after = bounds.pop() - 1

@@ -59,6 +59,7 @@ from storage.ids import time_of
 from storage.rows import Reader
 
 REPLIES_READ_MAX: Final = 50  # in search of the reply that a comment answers
+REPLIES_COUNTED_MAX: Final = 2000  # of a comment: a few milliseconds
 _FLAGS: Final = b',"favourited":%b,"reblogged":%b,"bookmarked":%b,"pinned":%b,"muted":false}'
 _BOOLEANS: Final = (b"false", b"true")
 _encode: Final = msgspec.json.Encoder().encode
@@ -254,7 +255,7 @@ class Rendering(AccountRendering):
         if is_restricted and (album := album_of_comment(self.rows, post_id, comment_id)):
             is_restricted = bool(album.audience)
         scan = REPLIES.scan(self.rows, post_id, comment_id)
-        replies = {key.comment for key, _ in islice(scan, REPLIES_READ_MAX)}
+        replies = {key.comment for key, _ in islice(scan, REPLIES_COUNTED_MAX)}
         return Status(
             id=str(comment_id), uri=origin.id, url=origin.page, created_at=rfc3339(comment.created_ms),
             content=self.html(comment.text, (), unlinked),

@@ -7,7 +7,7 @@ from urllib.parse import quote, unquote
 
 import msgspec
 
-from node.features.accounts.directory import latest_authors
+from node.features.accounts.directory import find_followed, latest_authors
 from node.features.discovery import actions, followed_tag_commands
 from node.features.discovery.explore_views import view_hashtags, view_posts
 from node.features.discovery.explorer import Explorer
@@ -134,6 +134,10 @@ async def _matches(
         visible = list(visible_posts(node, rows, request.viewer, post_ids))
         statuses = {post.id: status for post, status in rendering.admitted(visible)}
         people = [user for user in matches.people if user.followed_by_me or not query.following]
+        if query.following and "people" in limits and text and request.viewer != NOBODY:
+            # Strangers may fill the best matches.
+            named = find_followed(node, rows, request.viewer, words, query.part().stop)
+            people = list({user.id: user for user in (*people, *named)}.values())
         return {
             "accounts": [rendering.account(user) for user in people],
             "hashtags": [tag.name for tag in matches.tags],

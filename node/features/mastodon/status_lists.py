@@ -9,6 +9,7 @@ from operator import itemgetter
 from typing import Any, Final
 
 import msgspec
+import trio
 from msgspec import Raw
 
 from cluster.clock import now_ms
@@ -32,15 +33,19 @@ from node.features.saved.rows import EVERYTHING
 from node.runtime.node import Node
 from node.runtime.remote_lookup import RemoteOrigins
 from node.social.grids import is_album_only
-from node.social.keys import CommentMadeKey, DraftKey, LikeGivenKey, TimelineKey
+from node.social.keys import CommentKey, CommentMadeKey, DraftKey, LikeGivenKey, TimelineKey
 from node.social.media import signed_until
-from node.social.people import counts
+from node.social.mentions import COMMENT_LINKS, CommentLinksKey
+from node.social.people import NOBODY, counts
 from node.social.publication import is_imported
 from node.social.records import COMMENTS, COMMENTS_MADE, DRAFTS, IMPORTS, LIKES_GIVEN, TIMELINES
 from node.social.visibility import account_access, user_not_found
 from storage.rows import Reader
 
-COMMENTS_MAX: Final = 300  # in a context: the newest ones
+COMMENTS_MAX: Final = 10_000  # descendants in a context, which has no cursor: the oldest ones
+VISITOR_COMMENTS_MAX: Final = 300  # the same without an account
+COMMENTS_PER_STEP: Final = 100  # of a context; other requests wait meanwhile
+ANCESTORS_MAX: Final = 300  # opening the oldest one shows more
 FETCHED_MAX: Final = 1000  # older posts of a remote account that are found without the index
 LIKES_SORTED_MAX: Final = 2000  # liked posts that are ordered by their likes; older ones by their age
 
@@ -150,7 +155,7 @@ async def of_account(
         tag = tag_named(only.tagged) if only.tagged else None
 
         def shown(target: Target) -> Raw | None:
-            post = rendering.visible_post(target.post)
+            post = rendering.visible_post(target.post) if target.post else None
             return rendering.target(target) if post and (tag is None or tag in post.hashtags) else None
 
         return slice_of(((number, shown(target)) for number, target in targets), count)
@@ -168,11 +173,11 @@ def _targets(
         return
     timeline = TIMELINES.scan(rows, user, beyond=TimelineKey(user, before))
     yield ((key.published, Target(entry.post)) for key, entry in timeline)
-    yield (
-        (post, Target(post))
+    for_profile = (
+        (post, (row := rendering.visible_post(post)) and is_imported(row) and not is_album_only(row))
         for post in imported
-        if (row := rendering.visible_post(post)) and is_imported(row) and not is_album_only(row)
-    )
+    )  # Hidden ones count as passed, so that a read ends where `imported` does.
+    yield ((post, Target(post if is_shown else 0)) for post, is_shown in for_profile)
     if only.only_media or only.tagged:
         return
     if not only.exclude_reblogs:
@@ -218,26 +223,59 @@ def scheduled(rendering: Rendering, before: int) -> Iterator[Entry]:
     return ((key.post, scheduled_status(rendering, key.post)) for key, _ in drafts)
 
 
-def context(rendering: Rendering, target: Target) -> dict[str, list[Any]]:
-    """Return the ancestors and descendants of a visible status, each after what it replies to."""
-    rows, post = rendering.rows, rendering.encoded(target.post)
-    newest = islice(COMMENTS.scan(rows, target.post), COMMENTS_MAX)
-    comments = addressed_comments(rows, target.post, rendering.viewer, newest).items()
-    known = visible_users(rows, rendering.viewer, {comment.author for _, comment in comments}, post.author)
-    replies: dict[int, list[Status]] = {}  # by what they reply to, newest first
-    listed = {comment_id for comment_id, comment in comments if comment.author in known} | {target.comment}
-    for comment_id, comment in comments:
-        if comment.author in known:
-            status = rendering.comment_status(target.post, comment_id, comment)
+class Context:
+    """Collects the ancestors and descendants of a post or comment, in steps."""
+
+    def __init__(self, rendering: Rendering, target: Target) -> None:
+        """Takes the first step. The reader may see the target."""
+        self._target, self._post_status = target, rendering.encoded(target.post).id
+        self._limit = VISITOR_COMMENTS_MAX if rendering.viewer == NOBODY else COMMENTS_MAX
+        self._ancestors: list[Raw | None] = []
+        above = target.comment or self._post_status
+        while above != self._post_status and len(self._ancestors) < ANCESTORS_MAX:
+            above = rendering.answered(target.post, above).status
+            comment = 0 if above == self._post_status else above
+            self._ancestors.append(rendering.target(Target(target.post, comment)))
+        self._descendants: dict[int, Status] = {}  # oldest first
+        self._descendants, self._after = self._step(rendering, target.comment)
+
+    async def finish(self, node: Node, rendering_of: Callable[[Reader], Rendering]) -> dict[str, list[Any]]:
+        """Return the context, with each status after what it replies to."""
+        while self._after and len(self._descendants) < self._limit:
+            await trio.lowlevel.checkpoint()
+            later, self._after = await node.database.with_rows(
+                lambda rows: self._step(rendering_of(rows), self._after)
+            )
+            self._descendants |= later
+        root = self._target.comment or self._post_status
+        replies: dict[int, list[Status]] = {}  # by what they reply to, newest first
+        for status in reversed(list(self._descendants.values())[: self._limit]):
             parent = int(status.in_reply_to_id or 0)
-            replies.setdefault(parent if parent in listed else post.id, []).append(status)
-    descendants, pending = [], replies.get(target.comment or post.id, [])
-    while pending:
-        descendants.append(pending.pop())
-        pending += replies.get(int(descendants[-1].id), [])
-    ancestors: list[Raw | None] = []
-    above = target.comment or post.id
-    while above != post.id and len(ancestors) < COMMENTS_MAX:
-        above = rendering.answered(target.post, above).status
-        ancestors.append(rendering.target(Target(target.post, 0 if above == post.id else above)))
-    return {"ancestors": ancestors[::-1], "descendants": descendants}
+            replies.setdefault(parent if parent in self._descendants else root, []).append(status)
+        descendants, pending = [], replies.get(root, [])
+        while pending:
+            descendants.append(pending.pop())
+            pending += replies.get(int(descendants[-1].id), [])
+        return {"ancestors": self._ancestors[::-1], "descendants": descendants}
+
+    def _step(self, rendering: Rendering, after: int) -> tuple[dict[int, Status], int]:
+        """Return the descendants among the next comments, and the last comment passed; 0 at the end."""
+        rows, viewer = rendering.rows, rendering.viewer
+        post_id, root = self._target.post, self._target.comment
+        post = rendering.visible_post(post_id)
+        if post is None:
+            return {}, 0
+        beyond = CommentKey(post_id, after) if after else None
+        passed = list(islice(COMMENTS.scan(rows, post_id, beyond=beyond, reverse=True), COMMENTS_PER_STEP))
+        comments = addressed_comments(rows, post_id, viewer, passed)
+        if root:  # Only comments with links can be replies.
+            links = COMMENT_LINKS.get_many(rows, [CommentLinksKey(post_id, later) for later in comments])
+            comments = {id: row for id, row in comments.items() if CommentLinksKey(post_id, id) in links}
+        known = visible_users(rows, viewer, {comment.author for comment in comments.values()}, post.author)
+        statuses: dict[int, Status] = {}
+        for comment_id, comment in comments.items():
+            parent = rendering.answered(post_id, comment_id).status if root else 0
+            is_descendant = parent == root or parent in statuses or parent in self._descendants
+            if is_descendant and comment.author in known:
+                statuses[comment_id] = rendering.comment_status(post_id, comment_id, comment)
+        return statuses, passed[-1][0].comment if len(passed) == COMMENTS_PER_STEP else 0

@@ -159,12 +159,18 @@ def status(node: Node, rows: Reader, request: Request, status_id: int) -> Respon
 @routes.add(
     "GET", f"{STATUS}/context", "What a status replies to, and its replies", before=_open_status, **READS
 )
-def context(node: Node, rows: Reader, request: Request, status_id: int) -> Response:
-    rendering = rendering_for(node, rows, request)
-    target, _ = _visible(rendering, status_id)
-    if target.direct:
-        return render(Thread(rendering, target.direct.listed).context(target.direct))
-    return render(status_lists.context(rendering, target))
+async def context(node: Node, request: Request, status_id: int) -> Response:
+    def begin(rows: Reader) -> Response | status_lists.Context:
+        rendering = rendering_for(node, rows, request)
+        target, _ = _visible(rendering, status_id)
+        if target.direct:
+            return render(Thread(rendering, target.direct.listed).context(target.direct))
+        return status_lists.Context(rendering, target)
+
+    begun = await node.database.with_rows(begin)
+    if isinstance(begun, Response):
+        return begun
+    return render(await begun.finish(node, lambda rows: rendering_for(node, rows, request)))
 
 
 @routes.add("GET", f"{STATUS}/source", "The text of a status, for editing", scope="read:statuses")
