@@ -1,7 +1,7 @@
 """What users decide about federation: whether they take part, and where they move.
 
 Other servers never accept the id of a deleted actor again. So an account that leaves is not deleted there: it
-withdraws its newest posts and comments, and ends its follows, and can come back.
+withdraws its posts and comments, and ends its follows, and can come back.
 """
 
 from collections.abc import Callable
@@ -30,7 +30,7 @@ from node.features.follows import edges
 from node.features.posts.recall_commands import withdraw_from_servers
 from node.social import changes
 from node.social.feature_levels import Level
-from node.social.keys import FollowerKey, FollowingKey, PostKey, UserKey
+from node.social.keys import CommentMadeKey, FollowerKey, FollowingKey, PostKey, TimelineKey, UserKey
 from node.social.media import replace
 from node.social.records import COMMENTS_MADE, FOLLOWERS, FOLLOWING, POSTS, TIMELINES, USERS, User, UserMore
 from node.social.state_machine import encode
@@ -44,7 +44,7 @@ from node.social.visibility import (
 from storage.ids import partition_of
 
 ALIASES_MAX: Final = 5
-WITHDRAWN_MAX: Final = 200  # posts, and comments; each is a request to every server that knows the account
+WITHDRAWN_MAX: Final = 200  # posts, and comments, of one apply; below level 13, older ones stay
 FOLLOWS_PER_PIECE: Final = 100
 
 
@@ -80,6 +80,14 @@ class EndRemoteFollowing(msgspec.Struct, array_like=True, frozen=True, tag=1991)
 class MoveFollowers(msgspec.Struct, array_like=True, frozen=True, tag=1992):
     move: MoveAccount
     after: int
+
+
+class WithdrawOlder(msgspec.Struct, array_like=True, frozen=True, tag=3030):
+    """Work: withdraws the posts and comments below these places. 0 means that a list has ended."""
+
+    user: int
+    published: int
+    comment: int
 
 
 class LeaveIfRemote(msgspec.Struct, array_like=True, frozen=True, tag=1990):
@@ -140,14 +148,40 @@ def leave_federation(apply: Apply, work: LeaveFederation) -> None:
 
 
 def _leave(apply: Apply, user: int) -> None:
-    for _, entry in list(islice(TIMELINES.scan(apply, user), WITHDRAWN_MAX)):
-        if post := POSTS.get(apply, PostKey(entry.post)):
-            withdraw_from_servers(apply, entry.post, post)
-    for key, of in list(islice(COMMENTS_MADE.scan(apply, user, reverse=True), WITHDRAWN_MAX)):
-        apply.send(partition_of(of.post), encode(WithdrawComment(user, of.post, key.comment)))
+    older = WithdrawOlder(user, _withdraw_posts(apply, user, None), _withdraw_comments(apply, user, None))
+    if (older.published or older.comment) and apply.level >= Level.VERSION_1_3:
+        apply.add_work(encode(older))
     for version, post_id in reposts_of(apply, user) if apply.level >= Level.VERSION_1_1 else ():
         changes.for_servers(apply, "unrepost", user, post_id, version)
     apply.add_work(encode(EndRemoteFollowers(user, 0)))
+
+
+def withdraw_older(apply: Apply, work: WithdrawOlder) -> WithdrawOlder | None:
+    user, published, comment = work.user, work.published, work.comment
+    if is_known_abroad(USERS.get(apply, UserKey(user))):
+        return None  # it has come back meanwhile
+    if published:
+        published = _withdraw_posts(apply, user, TimelineKey(user, published))
+    else:
+        comment = _withdraw_comments(apply, user, CommentMadeKey(user, comment))
+    return WithdrawOlder(user, published, comment) if published or comment else None
+
+
+def _withdraw_posts(apply: Apply, user: int, beyond: TimelineKey | None) -> int:
+    """Return the place of the last post, or 0 at the end."""
+    entries = list(islice(TIMELINES.scan(apply, user, beyond=beyond), WITHDRAWN_MAX))
+    for _, entry in entries:
+        if post := POSTS.get(apply, PostKey(entry.post)):
+            withdraw_from_servers(apply, entry.post, post)
+    return entries[-1][0].published if len(entries) == WITHDRAWN_MAX else 0
+
+
+def _withdraw_comments(apply: Apply, user: int, beyond: CommentMadeKey | None) -> int:
+    """Return the id of the last comment, or 0 at the end."""
+    comments = list(islice(COMMENTS_MADE.scan(apply, user, beyond=beyond, reverse=True), WITHDRAWN_MAX))
+    for key, of in comments:
+        apply.send(partition_of(of.post), encode(WithdrawComment(user, of.post, key.comment)))
+    return comments[-1][0].comment if len(comments) == WITHDRAWN_MAX else 0
 
 
 def withdraw_comment(apply: Apply, _: int, message: WithdrawComment) -> None:
@@ -247,4 +281,5 @@ WORK: Final[_Functions] = {
     EndRemoteFollowing: end_remote_following,
     LeaveFederation: leave_federation,
     MoveFollowers: move_followers,
+    WithdrawOlder: withdraw_older,
 }

@@ -14,6 +14,7 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import Resolved
+from node.social.feature_levels import Level
 from node.social.people import usernames
 from node.social.visibility import account_access, find_post, withheld_comments
 from node.web.shell import Web
@@ -48,7 +49,7 @@ def _page(node: Node, web: Web, request: Request, why: str = "", form: str = "",
     return web.page(
         request, "own_federation.html", 422 if why else 200, own=own_federation(node, request.viewer),
         why=why, form=form, typed=typed, aliases_max=ALIASES_MAX, withdrawn_max=WITHDRAWN_MAX,
-        asks_password=asks_password,
+        asks_password=asks_password, withdraws_all=node.database.level >= Level.VERSION_1_3,
     )  # fmt: skip
 
 

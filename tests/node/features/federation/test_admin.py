@@ -200,7 +200,7 @@ async def test_unused_posts_and_accounts_expire_and_can_come_again(tmp_path, mon
 
 
 @pytest.mark.slow
-async def test_the_page_of_a_server_shows_why_deliveries_fail(site):
+async def test_the_page_of_a_server_shows_why_deliveries_fail(site, monkeypatch):
     node, peer, _ = site
     ada, sam = await node.sign_up("ada"), peer.actor("sam")
     assert (
@@ -217,3 +217,7 @@ async def test_the_page_of_a_server_shows_why_deliveries_fail(site):
 
     await until(shows_error)
     assert f"domain={quote(peer.host)}" in (await ada.ask("GET", "/admin/federation")).text
+    monkeypatch.setattr("node.features.federation.admin.pages.RULES_SHOWN_MAX", 1)
+    for domain in ("a.example", "b.example"):
+        await set_rule(node, domain, "block")
+    assert "These are the first 1." in (await ada.ask("GET", "/admin/federation")).text

@@ -6,7 +6,7 @@ import time
 import pytest
 import trio
 
-from node.features.federation import signatures
+from node.features.federation import account_commands, signatures
 from node.features.federation.delivery.schedule import QUEUED_MAX
 from tests.node.cluster_fixture import distributed_cluster
 from tests.node.features.federation.peers import (
@@ -217,6 +217,27 @@ async def test_opting_out_ends_follows_and_withdraws_posts(site):
     await ada.call("PATCH", OWN, json={"federates": True})
     await ada.call("POST", f"{remote}/like")
     await peer.received("Like")
+
+
+@pytest.mark.slow
+async def test_opting_out_withdraws_old_posts_and_comments_too(site, monkeypatch):
+    monkeypatch.setattr(account_commands, "WITHDRAWN_MAX", 2)
+    node, peer, _ = site
+    ada, sam = await followed(node, peer)
+    await sam.followed_by(ada)
+    await sam.send(node, "Create", sam.photo_note())
+    remote = f"/v1/posts/{(await ada.feed())[0]['id']}"
+    for number in range(5):
+        await ada.call("POST", f"{remote}/comments", json={"text": f"Fine {number}"})
+        await ada.post_photo()
+    await peer.received("Create", 10)
+    async with Visitor(node) as browser:
+        await browser.sign_in("ada")
+        assert "delete your posts and comments" in (await browser.get("/settings/federation")).text
+    await ada.call("PATCH", OWN, json={"federates": False})
+    await peer.received("Delete", 10)
+    created, deleted = ([a["object"]["id"] for a in peer.activities(kind)] for kind in ("Create", "Delete"))
+    assert sorted(created) == sorted(deleted)
 
 
 @pytest.mark.slow
