@@ -6,7 +6,6 @@ it.
 """
 
 from collections.abc import Callable
-from itertools import islice
 from typing import Any, Final
 
 import msgspec
@@ -30,7 +29,6 @@ NOTICE_MS: Final = 2 * 24 * 3_600_000  # a notice is of use for so long
 # Anybody can enter any address, so an account may send few mails to addresses that are not confirmed.
 UNCONFIRMED_MS: Final = 2 * 3_600_000
 UNCONFIRMED_MAX: Final = 5
-ACCOUNTS_MAX: Final = 5  # of one address that are found; a family may share it
 CONFIRM: Final = "address"  # the purpose of the link
 RECOVER: Final = "recovery"  # the purpose of the link
 
@@ -107,8 +105,8 @@ def read(rows: Reader, user: int) -> MailAddress:
 
 
 def owners(rows: Reader, partition: int, digest: bytes) -> list[int]:
-    """Return the users whose confirmed address has this digest."""
-    return [key.user for key, _ in islice(ADDRESS_OWNERS.scan(rows, partition, digest), ACCOUNTS_MAX)]
+    """Return the users whose confirmed address has this digest. A family may share it."""
+    return [key.user for key, _ in ADDRESS_OWNERS.scan(rows, partition, digest)]
 
 
 def set_address(apply: Apply, command: SetAddress) -> None:

@@ -24,6 +24,7 @@ from node.social.keys import SITE_PARTITION
 from storage.ids import partition_of
 
 WAITING_MAX: Final = 100  # requests
+MAILED_MAX: Final = 20  # accounts of one address, the newest first, so that a request cannot flood an inbox
 POSTPONED_S_MAX: Final = 3600.0  # for an unreachable partition; later, nobody expects the mail
 
 log = get_logger("mail")
@@ -50,17 +51,18 @@ class ForgottenPasswords:
         """Run until cancelled."""
         async for account in self._waiting:
             try:
-                await self.backlog.attempt(account, partial(self._mail_all, account, set()))
+                await self.backlog.attempt(account, partial(self._mail_all, account, {}))
             except Stopped as error:
                 log.warning("recovery_not_mailed", reason=str(error))
 
-    async def _mail_all(self, account: str, mailed: set[int], skipped: Skipped) -> None:
+    async def _mail_all(self, account: str, mailed: dict[int, bool], skipped: Skipped) -> None:
         """The client was told that a mail will come, so the request outlasts an outage."""
         with skipped.if_unavailable(SITE_PARTITION):  # the errors name the partition that is missing
-            for user in set(await self._find(account)) - mailed:
+            for user in sorted(set(await self._find(account)) - set(mailed), reverse=True):
+                if sum(mailed.values()) >= MAILED_MAX:
+                    break
                 with skipped.if_unavailable(partition_of(user)):
-                    await self._mail(user)
-                    mailed.add(user)
+                    mailed[user] = await self._mail(user)
 
     async def _find(self, account: str) -> list[int]:
         address = self._mailer.find_address(account)
@@ -84,11 +86,12 @@ class ForgottenPasswords:
             raise Behind(partition)
         await self._database.require_current(partition)
 
-    async def _mail(self, user: int) -> None:
+    async def _mail(self, user: int) -> bool:
+        """Return whether the account gets a link."""
         await self._require_current(partition_of(user))
         if needs_provider(self._node, user):
             log.info("recovery_not_mailed", reason="provider_needed")
-            return
+            return False
         with self._database.read() as rows:
             language = address_commands.read(rows, user).language
         letter = self._mailer.letter(language, "recovery", user, link=LINK)
@@ -96,3 +99,5 @@ class ForgottenPasswords:
             await self._database.do(partition_of(user), MailRecoveryLink(user, letter), grows=False)
         except Refused as refusal:
             log.info("recovery_not_mailed", reason=refusal.code)
+            return False
+        return True

@@ -9,6 +9,7 @@ import trio
 
 from node.features.mail import queue_commands as mail_queue
 from node.features.notifications.admin_alerts import Topic
+from node.features.sign_in import forgotten_passwords
 from node.social import moderator_news
 from node.web.i18n import Catalogue
 from tests.node.cluster_fixture import running_cluster
@@ -70,6 +71,17 @@ async def test_a_forgotten_password_is_replaced_with_a_mailed_link(node, server)
     problem(await set_password(node, link=link_of(mail)), 410, "link_ended")
     problem(await ada.ask("GET", "/v1/users/me"), 401, "unauthenticated")
     await node.sign_in("ada", NEW)
+
+
+@pytest.mark.slow
+async def test_earlier_accounts_of_an_address_do_not_crowd_out_the_newest(node, server, monkeypatch):
+    monkeypatch.setattr(forgotten_passwords, "MAILED_MAX", 1)
+    for number in range(6):
+        await confirm(node, await node.sign_up(f"child{number}"), server)
+    await node.settled()
+    before = len(server.mails)
+    await forgot(node, ADDRESS)
+    assert "child5" in (await server.next(ADDRESS, before)).get_content()
 
 
 @pytest.mark.slow
