@@ -16,6 +16,7 @@ from node.features.moderation.decision_commands import NOTICES, NoticeKey
 from node.features.moderation.decision_log_commands import LOGGED, Logged, LoggedKey
 from node.social import audit
 from node.social.audit import Periods
+from node.social.feature_levels import Level
 from node.social.hiding import LIMIT, SUSPEND
 from node.social.keys import SITE_PARTITION
 from node.social.state_machine import encode
@@ -24,7 +25,7 @@ from storage.rows import Reader
 
 DECISIONS_PER_COMMAND: Final = 100
 CASES_PER_COMMAND: Final = 20
-DECISIONS_SCANNED_MAX: Final = 2000  # the oldest ones, per command
+DECISIONS_SCANNED_MAX: Final = 2000  # the oldest ones, below level 13; from it on, only LOG_MAX bounds a scan
 
 
 class ApplyRetention(msgspec.Struct, array_like=True, frozen=True, tag=333):
@@ -49,7 +50,7 @@ def apply_retention(apply: Apply, command: ApplyRetention) -> None:
         return
     if command.decisions_ms:
         before_ms = apply.now - command.decisions_ms
-        due = list(islice(_due_decisions(apply, before_ms), DECISIONS_PER_COMMAND))
+        due = list(islice(_due_decisions(apply, before_ms, apply.level), DECISIONS_PER_COMMAND))
         for key, logged in due:
             LOGGED.delete(apply, key)
             if logged.user:
@@ -67,12 +68,12 @@ def decision_expired(apply: Apply, _: int, message: DecisionExpired) -> None:
         NOTICES.delete(apply, NoticeKey(message.user, message.decision))
 
 
-def _due_decisions(rows: Reader, before_ms: int) -> Iterator[tuple[LoggedKey, Logged]]:
+def _due_decisions(rows: Reader, before_ms: int, level: int) -> Iterator[tuple[LoggedKey, Logged]]:
     """Old decisions, without those that still limit or suspend an account, or are about one with held
     content."""
     held = {hold.author for _, hold in legal_hold_commands.list_all(rows)}
     oldest = LOGGED.scan(rows, SITE_PARTITION, reverse=True)
-    for key, logged in islice(oldest, DECISIONS_SCANNED_MAX):
+    for key, logged in oldest if level >= Level.VERSION_1_3 else islice(oldest, DECISIONS_SCANNED_MAX):
         if logged.at_ms > before_ms:
             return
         is_in_force = not logged.undone_ms and {LIMIT, SUSPEND} & set(logged.actions)
@@ -80,7 +81,7 @@ def _due_decisions(rows: Reader, before_ms: int) -> Iterator[tuple[LoggedKey, Lo
             yield key, logged
 
 
-def is_due(rows: Reader, periods: Periods, now: int) -> bool:
+def is_due(rows: Reader, periods: Periods, now: int, level: int) -> bool:
     """Return whether `ApplyRetention` has something to do."""
     if audit.addresses_due(rows, now, periods.addresses):
         return True
@@ -89,7 +90,7 @@ def is_due(rows: Reader, periods: Periods, now: int) -> bool:
     if not periods.decisions:
         return False
     before_ms = now - periods.decisions
-    firsts = _due_decisions(rows, before_ms), case_commands.decided_before(rows, before_ms)
+    firsts = _due_decisions(rows, before_ms, level), case_commands.decided_before(rows, before_ms)
     return any(next(scan, None) is not None for scan in firsts)
 
 

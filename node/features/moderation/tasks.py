@@ -38,7 +38,7 @@ async def apply_retention(database: Database) -> None:
 def _due_command(database: Database) -> ApplyRetention | None:
     with database.read() as rows:
         periods = retention(rows)
-        return ApplyRetention(*periods) if is_due(rows, periods, now_ms()) else None
+        return ApplyRetention(*periods) if is_due(rows, periods, now_ms(), database.level) else None
 
 
 async def watch_for_flood(node: Node, user: int) -> None:

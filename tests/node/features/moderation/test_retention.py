@@ -18,7 +18,7 @@ from tests.node.social.moderation_fixture import decide, report
 def apply_all(network, periods):
     """Propose the command as long as something is due, as the leader does."""
     commands = 0
-    while legal_retention.is_due(network.rows, periods, network.now):
+    while legal_retention.is_due(network.rows, periods, network.now, network.level):
         network.run_in(SITE_PARTITION, ApplyRetention(*periods))
         commands += 1
     network.settle()
@@ -46,6 +46,18 @@ def test_old_entries_lose_their_addresses_and_are_deleted_if_the_site_wants_that
     network.now += 3 * DAY_MS
     apply_all(network, periods)
     assert not any(entry.address for _, entry in AUDIT.scan(network.rows, SITE_PARTITION))
+
+
+@pytest.mark.parametrize("level", [12, 13])
+def test_decisions_in_force_do_not_keep_later_ones(network, ann, bob, monkeypatch, level):
+    monkeypatch.setattr(legal_retention, "DECISIONS_SCANNED_MAX", 1)
+    network.level = level
+    suspended, warned = decide(network, ann, "suspend"), decide(network, bob, "warn")
+    network.settle()
+    network.now += 100 * DAY_MS
+    apply_all(network, Periods(7 * DAY_MS, 0, 90 * DAY_MS))
+    left = {decision for decision, _ in decision_log.log(network.rows, None, 100)}
+    assert left == ({suspended} if level == 13 else {suspended, warned})
 
 
 def test_old_decisions_are_forgotten_unless_they_are_in_force_or_held(network, ann, bob, cat):
