@@ -14,7 +14,6 @@ from cli.client.output import Failure, json_option, note, print_fields, print_js
 IMPORT: Final = "/v1/admin/accounts/import"
 APPLICATIONS: Final = "/v1/admin/applications"
 PAGE_MAX: Final = 100  # applications per page of the API
-TREE_MAX: Final = 1000  # people in a tree of invitations
 
 
 # --- lists of people -----------------------------------------------------------------------------------
@@ -277,7 +276,7 @@ def _origin(client: AdminClient, user: str) -> dict[str, Any]:
 def _grow(client: AdminClient, inviter: dict[str, Any], seen: set[str]) -> None:
     """Replace each number of invited people by these people."""
     for invitee in inviter["invited"]:
-        if invitee["invited"] and invitee["id"] not in seen and len(seen) < TREE_MAX:
+        if invitee["invited"] and invitee["id"] not in seen:
             seen.add(invitee["id"])
             below = _origin(client, invitee["id"])
             _grow(client, below, seen)

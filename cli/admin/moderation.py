@@ -66,7 +66,11 @@ def name_of(case: dict[str, Any]) -> str:
 def show(target: Target, case_id: str, as_json: bool) -> None:
     """Show everything that was reported about an account. The log records this."""
     with admin(target) as client:
-        details = client.get(f"{CASES}/{number(case_id)}", dict, limit=PAGE_MAX)
+        path = f"{CASES}/{number(case_id)}"
+        details = client.get(path, dict, limit=PAGE_MAX)
+        while details["next"]:
+            page = client.get(path, dict, limit=PAGE_MAX, after=details["next"])
+            details |= {"items": details["items"] + page["items"], "next": page["next"]}
     if as_json:
         print_json(details)
         return

@@ -13,7 +13,7 @@ from cli.user.feed import ago
 from cli.user.posts import check_photos, upload_all
 
 SHOWN: Final = 20  # messages, and conversations
-SEARCHED: Final = 100  # conversations
+PAGE_MAX: Final = 100  # conversations per page of the API
 
 
 class Photo(msgspec.Struct, frozen=True):
@@ -117,13 +117,16 @@ def _show(api: ApiClient, user: ShortUser, as_json: bool) -> None:
 
 
 def _find(api: ApiClient, user: ShortUser) -> str:
-    """Return the path of the conversation with a user; empty if there is none among the latest ones."""
+    """Return the path of the conversation with a user; empty if there is none."""
     for requests in ("false", "true"):
-        query = f"limit={SEARCHED}&requests={requests}"
-        page = api.call("GET", f"/v1/conversations?{query}", dict[str, Any])
-        for conversation in page["conversations"]:
-            if not conversation["is_group"] and [
-                member["user"]["id"] for member in conversation["members"]
-            ] == [user.id]:
-                return f"/v1/conversations/{conversation['id']}"
+        query: dict[str, str | int] = {"limit": PAGE_MAX, "requests": requests}
+        while True:
+            page = api.call("GET", "/v1/conversations", dict[str, Any], params=query)
+            for conversation in page["conversations"]:
+                members = [member["user"]["id"] for member in conversation["members"]]
+                if not conversation["is_group"] and members == [user.id]:
+                    return f"/v1/conversations/{conversation['id']}"
+            if page["next_cursor"] is None:
+                break
+            query["cursor"] = page["next_cursor"]
     return ""

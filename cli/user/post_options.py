@@ -24,7 +24,7 @@ OPTIONS: Final = (
     "local_only",
 )
 NOTHING: Final = "none"
-DRAFTS_LIMIT: Final = 100
+DRAFTS_LIMIT: Final = 100  # per page of the API
 CAPTION_SHOWN: Final = 40  # characters
 
 F = TypeVar("F", bound=Callable[..., Any])
@@ -101,6 +101,10 @@ def drafts(api: ApiClient, as_json: bool) -> None:
     Publish one with `heliograph edit ID --publish`.
     """
     page: dict[str, Any] = api.call("GET", f"/v1/drafts?limit={DRAFTS_LIMIT}", dict)
+    while page["next_cursor"]:
+        query = {"limit": DRAFTS_LIMIT, "cursor": page["next_cursor"]}
+        older: dict[str, Any] = api.call("GET", "/v1/drafts", dict, params=query)
+        page = older | {"posts": page["posts"] + older["posts"]}
     if as_json:
         print_json(page)
         return

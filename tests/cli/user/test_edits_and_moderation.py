@@ -144,7 +144,9 @@ def test_moderators_work_through_the_queue(people, data):
         if found and found[0]["items"] == 3:
             break
     [case] = found
-    shown = moderate("show", case["id"])["items"]
+    with pytest.MonkeyPatch.context() as patch:
+        patch.setattr("cli.admin.moderation.PAGE_MAX", 2)
+        shown = moderate("show", case["id"])["items"]
     assert sorted(item["kind"] for item in shown) == ["comment", "post", "user"]
     [comment] = [item["id"] for item in shown if item["kind"] == "comment"]
     moderate("decide", case["id"], "--item", comment, "--action", "hide", "--reason", "Be kind.", "--yes")

@@ -38,6 +38,15 @@ def test_posts_can_be_drafted_changed_and_published(ada, tmp_path):
 
 
 @pytest.mark.slow
+def test_all_drafts_are_listed(ada, tmp_path, monkeypatch):
+    monkeypatch.setattr("cli.user.post_options.DRAFTS_LIMIT", 1)
+    bea, file = Person(ada.url, tmp_path / "bea").sign_up("bea"), tmp_path / "a.jpg"
+    file.write_bytes(small_landscape(1))
+    drafts = [bea.json("post", file, "--draft")["id"] for _ in range(3)]
+    assert [post["id"] for post in bea.json("drafts")["posts"]] == drafts[::-1]
+
+
+@pytest.mark.slow
 def test_close_friends_and_muted_people(ada, tmp_path):
     bob = Person(ada.url, tmp_path / "bob").sign_up("bob")
     ada.type("close-friends", "add", "bob", code=1)

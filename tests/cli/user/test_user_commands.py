@@ -356,6 +356,15 @@ def test_messages_are_sent_and_read(someone, photo):
     assert bob.json("message", ada.name)["messages"][0]["id"] == sent["id"]
 
 
+@pytest.mark.slow
+def test_a_conversation_is_found_behind_newer_ones(someone, monkeypatch):
+    monkeypatch.setattr("cli.user.messages.PAGE_MAX", 1)
+    ada, bob, cem = someone(), someone(), someone()
+    sent = ada.json("message", bob.name, "Hello")
+    ada.json("message", cem.name, "Later")
+    assert [message["id"] for message in ada.json("message", bob.name)["messages"]] == [sent["id"]]
+
+
 def test_posts_can_be_given_by_id_and_by_link():
     assert (
         post_id("http://a.example/p/12/") == post_id("http://a.example/v1/posts/12") == post_id("12") == "12"
