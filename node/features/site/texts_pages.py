@@ -21,7 +21,6 @@ from storage.rows import Reader
 
 TEXTS: Final = "/admin/texts"
 FORM_BYTES_MAX: Final = 12 * TEXT_MAX  # a letter such as ü has six characters in a form, an emoji twelve
-VERSIONS_SHOWN: Final = 50
 
 routes = Routes(WEB)
 
@@ -92,7 +91,7 @@ def text_form(
         raise Problem("not_found")
     site = node.site.view()
     with node.database.read() as rows:
-        versions = [version for version in version_views(rows) if version.name == name][:VERSIONS_SHOWN]
+        versions = [version for version in version_views(rows) if version.name == name]
         if text is None and name == MINIMUM_AGE:
             text = str(site.minimum_age or "")
         elif text is None:
