@@ -7,8 +7,7 @@ get an upload. They read the partitions of the albums; apply functions use `reac
 
 from collections.abc import Iterable, Iterator
 from functools import cache
-from itertools import islice
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -55,8 +54,6 @@ from node.social.visibility import (
 )
 from storage.ids import partition_of
 from storage.rows import Reader
-
-USES_READ_MAX: Final = 300  # places of one post's photos in albums
 
 Listed = tuple[int, Album]
 
@@ -146,18 +143,18 @@ def listed_uploads(rows: Reader, post_ids: Iterable[int], viewer: int) -> Iterat
         return is_listed(rows, use.album, shown.photo)
 
     for post_id in post_ids:
-        if any(is_offered(use) for use, _ in list(islice(ALBUM_USES.scan(rows, post_id), USES_READ_MAX))):
+        if any(is_offered(use) for use, _ in list(ALBUM_USES.scan(rows, post_id))):
             yield post_id
 
 
 def _uses(rows: Reader, post_id: int, *only: int) -> Iterator[tuple[Listed, int]]:
-    for key, _ in list(islice(ALBUM_USES.scan(rows, post_id, *only), USES_READ_MAX)):
+    for key, _ in list(ALBUM_USES.scan(rows, post_id, *only)):
         if album := ALBUMS.get(rows, AlbumKey(key.album)):
             yield (key.album, album), key.media
 
 
 def album_partitions(rows: Reader, post_id: int) -> set[int]:
-    return {partition_of(key.album) for key, _ in islice(ALBUM_USES.scan(rows, post_id), USES_READ_MAX)}
+    return {partition_of(key.album) for key, _ in ALBUM_USES.scan(rows, post_id)}
 
 
 def is_guest_upload_in_review(rows: Reader, post_id: int) -> bool:
@@ -184,7 +181,11 @@ def find_open_post(rows: Reader, post_id: int, viewer: int) -> Post | None:
     has only what the albums show, so it must never be stored."""
     if post := find_post(rows, post_id, viewer):
         return post
-    photos = [shown for _, shown in in_albums(rows, post_id, viewer)]
+    photos = []
+    for _, shown in in_albums(rows, post_id, viewer):
+        photos.append(shown)
+        if shown.is_full_size and len(shown.post.media) == 1:  # Further albums cannot show more.
+            break
     if not photos:
         return None
     in_full = {shown.medium.media for shown in photos if shown.is_full_size}

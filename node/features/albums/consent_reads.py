@@ -1,6 +1,6 @@
 """Finds the uploads that an album shows to fewer people, or in fewer places, until authors agree; pure."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache
 
 from node.features.accounts.opening_rows import last_opening
@@ -15,8 +15,9 @@ from node.features.album_access.consent_rows import (
     is_public,
     reach_of,
 )
-from node.features.album_access.reads import Listed, is_listed, may_be_shown
+from node.features.album_access.reads import Listed, may_be_shown
 from node.features.album_access.rows import ALBUM_PHOTOS, AlbumPhoto
+from node.features.albums.photographer_reads import Contribution
 from node.features.albums.reads import needs_consent
 from node.social.keys import PostKey, UserKey
 from node.social.records import POSTS, USERS
@@ -61,10 +62,25 @@ def count_restricted(rows: Reader, listed: Listed) -> int:
     return sum(needs_consent(rows, photo.post) for photo in photos)
 
 
-def count_unlisted(rows: Reader, album_id: int, user: int) -> int:
-    """Return how many of the user's uploads to the album are in no feed and in nobody else's search."""
-    own = [photo for _, photo in ALBUM_PHOTOS.scan(rows, album_id) if photo.by == user]
-    return sum(needs_consent(rows, photo.post) for photo in own if not is_listed(rows, album_id, photo))
+def count_held_back(rows: Reader, listed: Listed, photos: Iterable[Contribution]) -> int:
+    """Return how many of the photos are uploads that the album shows to fewer people than see it now."""
+    owner, present = listed[1].owner, reach_of(rows, *listed)
+    is_held_back = cache(lambda consent: is_narrower(rows, consent, owner, present))
+    return sum(
+        needs_consent(rows, photo.post)
+        for photo in photos
+        if photo.by != owner and is_held_back(consent_for(rows, *listed, photo.media, photo.by))
+    )
+
+
+def count_reduced(rows: Reader, photos: Iterable[Contribution]) -> int:
+    """Return how many of the photos are uploads that the album shows in at most 1080 pixels."""
+    return sum(needs_consent(rows, photo.post) for photo in photos if not photo.is_full_size)
+
+
+def count_unlisted(rows: Reader, photos: Iterable[Contribution]) -> int:
+    """Return how many of the photos are uploads that are in no feed and in nobody else's search."""
+    return sum(needs_consent(rows, photo.post) for photo in photos if not photo.is_listed)
 
 
 def was_widened(rows: Reader, listed: Listed) -> bool:

@@ -12,6 +12,7 @@ from node.features.album_access.reads import Listed
 from node.features.album_access.rows import ALBUMS, SITE_ALBUMS, USER_ALBUMS, UserAlbumKey, may_see
 from node.features.albums.reads import find_cover
 from node.features.albums.shelf_commands import (
+    ALL_GROUPS,
     BY_ID,
     SHARED,
     SHELVES,
@@ -23,7 +24,7 @@ from node.features.albums.shelf_commands import (
 )
 from node.features.follows import following_index
 from node.features.member_groups.reads import is_shared_with
-from node.features.member_groups.rows import GROUP_ALBUMS, groups_of, is_member
+from node.features.member_groups.rows import GROUP_ALBUMS, is_member, joined_or_requested
 from node.social.album_uses import AlbumKey
 from node.social.audiences import EVERYONE, ME, group_of
 from node.social.keys import SITE_PARTITION
@@ -32,6 +33,7 @@ from storage.ids import ID_MAX
 from storage.rows import Reader
 
 READ_MAX: Final = 10_000  # rows of shelves for one page; then it ends short, with a cursor
+MERGED_MAX: Final = 100  # shelves of groups; for a member of more, filtering ALL_GROUPS costs less
 GUESSED_FACTOR: Final = 8  # a round fetches so many albums more for each owner who has proved hidden
 
 Place = tuple[int, int]  # the day or BY_ID, and the album; larger ones come first
@@ -58,7 +60,8 @@ class Sieve:
 
     @cached_property
     def groups(self) -> frozenset[int]:
-        return frozenset(groups_of(self._rows, self._viewer) if self._viewer != NOBODY else ())
+        """With those that the viewer has only asked to join."""
+        return frozenset(joined_or_requested(self._rows, self._viewer) if self._viewer != NOBODY else ())
 
     @cached_property
     def followed(self) -> frozenset[int]:
@@ -94,7 +97,8 @@ def site_albums(
     """Return the albums that the viewer may see, without those of muted people."""
     sieve = Sieve(rows, viewer, drops_muted=True)
     if are_shelves_filled(rows):
-        lists = [_shelf(rows, shelf, after) for shelf in (SHARED, *sieve.groups)]
+        of_groups = sieve.groups if len(sieve.groups) <= MERGED_MAX else (ALL_GROUPS,)
+        lists = [_shelf(rows, shelf, after) for shelf in (SHARED, *of_groups)]
         lists += [] if viewer == NOBODY else [_of_user(rows, viewer, viewer, after)]
     else:
         ids = [key.album for partition in partitions for key, _ in SITE_ALBUMS.scan(rows, partition)]

@@ -6,10 +6,10 @@ from node.features.album_access.reads import find_shown
 from node.features.album_access.rows import require_album
 from node.features.albums import order_actions
 from node.features.albums.commands import PHOTOS_MAX
-from node.features.albums.order_reads import removable_places
 from node.features.albums.page_parts import ALBUM, ALBUMS
-from node.features.albums.reads import SeenPhoto
-from node.features.albums.views import view_photo
+from node.features.albums.photographers import own_photos
+from node.features.albums.reads import SeenPhoto, shown_order
+from node.features.albums.views import view_thumbnail
 from node.http.problems import checked_id
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
@@ -22,7 +22,7 @@ from node.web.shell import Web
 
 routes = Routes(WEB)
 
-PAGE_PHOTOS: Final = 500
+PAGE_PHOTOS: Final = 200  # each is checked and signed in the event loop
 FORM_BYTES_MAX: Final = 32 << 10  # with all photos of a page
 DONE: Final = {"sorted": "albums_done_sorted", "moved": "albums_done_moved", "removed": "albums_done_removed"}
 
@@ -39,13 +39,14 @@ def _arrange_page(
     with node.database.read() as rows:
         album = require_album(rows, album_id, viewer)
         listed = album_id, album
-        places = removable_places(rows, listed, viewer)
+        places = list(enumerate(shown_order(rows, listed), 1))
+        if viewer != album.owner:
+            own = {photo.media for photo in own_photos(node, rows, album_id, viewer)}
+            places = [place for place in places if place[1] in own]
         parts = [places[start : start + PAGE_PHOTOS] for start in range(0, len(places), PAGE_PHOTOS)] or [[]]
         part = min(_part(request), len(parts))
-        photos = [
-            view_photo(node, rows, SeenPhoto(media, at, find_shown(rows, listed, media, viewer)), viewer)
-            for media, at in parts[part - 1]
-        ]
+        seen = (SeenPhoto(id, at, find_shown(rows, listed, id, viewer)) for at, id in parts[part - 1])
+        photos = [view_thumbnail(node, rows, photo, viewer, sizes=1) for photo in seen]
         return web.page(
             request, "album_arrange.html", 422 if error else 200, rows=rows, album=album, album_id=album_id,
             is_owner=viewer == album.owner, photos=photos, parts=parts, part=part, fields=fields, error=error,

@@ -12,7 +12,6 @@ from node.features.album_access.rows import (
     ALBUM_PHOTOS,
     AlbumPhotoKey,
 )
-from node.features.albums.reads import shown_order
 from node.social import media as media_rows
 from node.social.album_uses import is_upload
 from node.social.records import ExactTime, PhotoFacts
@@ -30,14 +29,6 @@ class Sortable(NamedTuple):
     name: SortKey = ()
     clock_us: int | None = None  # what the camera's clock showed
     utc_us: int | None = None
-
-
-def removable_places(rows: Reader, listed: Listed, user: int) -> list[tuple[int, int]]:
-    """Return the media that the user may remove, with their positions."""
-    own = {
-        key.media for key, photo in ALBUM_PHOTOS.scan(rows, listed[0]) if user in (listed[1].owner, photo.by)
-    }
-    return [(media, at) for at, media in enumerate(shown_order(rows, listed), 1) if media in own]
 
 
 def sortable(rows: Reader, listed: Listed, media: int, by: SortedBy) -> Sortable | None:

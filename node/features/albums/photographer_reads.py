@@ -4,47 +4,80 @@ A *photographer* is the author of a photo, or GUESTS for all photos that guests 
 would be slow, so rights are decided per author where possible, and each search ends at its first match.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from functools import cache
 from typing import Final, Literal, NamedTuple
 
+import msgspec
 from msgspec.structs import replace
 
 from cluster.row_cache.exactness import exactness
-from node.features.album_access.reads import Listed, Shown, find_shown, has_full_size
-from node.features.album_access.rows import ALBUM_PHOTOS, AlbumPhotoKey, stored_order
+from node.features.album_access.reads import Listed, Shown, find_shown, has_full_size, is_listed
+from node.features.album_access.rows import (
+    ALBUM_PHOTOS,
+    AlbumPhoto,
+    AlbumPhotoKey,
+    AlbumPhotoMore,
+    stored_order,
+)
 from node.features.albums.reads import downloader, is_downloadable
 from node.features.media.rights_commands import may_download
 from node.social.album_uses import is_upload
 from node.social.keys import PostKey
 from node.social.records import POSTS, Post
 from node.social.visibility import GUESTS, account_access, hidden_between, offers_originals
+from storage.keys import after
 from storage.rows import Reader
 
 SAMPLE_PHOTOS: Final = 4  # of a photographer; the others are fetched from other nodes only if none matches
+_NO_MORE: Final = AlbumPhotoMore()
 
 Downloadable = Literal["none", "some", "all"]  # of the photos that the viewer sees
 
 
-class Contribution(NamedTuple):
+class Contribution(msgspec.Struct, frozen=True, gc=False):
     media: int
     post: int
-    is_full_size: bool  # its author has given it in all sizes; only uploads need that
+    by: int
+    # Its author has given it in all sizes, and for feeds and the search. Only uploads need that.
+    is_full_size: bool
+    is_listed: bool
 
 
 Contributions = Mapping[int, Sequence[Contribution]]  # by photographer
 
 
 def read_contributions(rows: Reader, album_id: int) -> Contributions:
-    contributions: dict[int, list[Contribution]] = {}
+    """This is the only pass of a page over all photos, so it handles their keys as bytes."""
+    prefix, decode = AlbumPhotoKey.prefix(album_id), ALBUM_PHOTOS.codec.decode
+    stored: Iterable[tuple[bytes, bytes]]
     if exactness.attempt:  # A scan of another node's rows takes a round for every few hundred.
-        keys = [AlbumPhotoKey(album_id, media) for media in stored_order(rows, album_id)]
-        photos = list(ALBUM_PHOTOS.get_many(rows, keys).items())
+        stored = rows.get_many([prefix + media.to_bytes(8) for media in stored_order(rows, album_id)]).items()
     else:
-        photos = list(ALBUM_PHOTOS.scan(rows, album_id))
-    for key, photo in photos:
-        contribution = Contribution(key.media, photo.post, has_full_size(rows, album_id, photo))
-        contributions.setdefault(photo.by if photo.guest is None else GUESTS, []).append(contribution)
-    return contributions
+        stored = rows.scan(prefix, after(prefix))
+
+    @cache
+    def agreements(author: int) -> tuple[bool, bool]:
+        bare = AlbumPhoto(0, author)
+        return has_full_size(rows, album_id, bare), is_listed(rows, album_id, bare)
+
+    contributions = defaultdict[int, list[Contribution]](list)
+    for key, value in stored:
+        photo = decode(key, value)
+        more = photo.more or _NO_MORE
+        contributions[photo.by if more.guest is None else GUESTS].append(
+            Contribution(
+                int.from_bytes(key[-8:]), photo.post, photo.by,
+                more.is_full_size or agreements(photo.by)[0], more.is_listed or agreements(photo.by)[1],
+            )
+        )  # fmt: skip
+    return dict(contributions)
+
+
+def added_by(contributions: Contributions, user: int) -> list[Contribution]:
+    """Return the user's photos, with those of guests that are stored as theirs."""
+    return [photo for by in (user, GUESTS) for photo in contributions.get(by, ()) if photo.by == user]
 
 
 class Survey(NamedTuple):

@@ -5,7 +5,14 @@ from typing import Annotated, Final
 from msgspec import Meta
 
 from node.features.album_access.reads import Listed
-from node.features.albums.photographer_reads import Contributions, Downloadable, Survey, read_contributions
+from node.features.albums.photographer_reads import (
+    Contribution,
+    Contributions,
+    Downloadable,
+    Survey,
+    added_by,
+    read_contributions,
+)
 from node.runtime.derived_values import DerivedValues
 from node.runtime.node import ReadNode
 from node.runtime.problems import Problem
@@ -49,6 +56,10 @@ def survey_album(
 
     name = "album survey", listed[0], viewer, link, chosen, may_download
     return derived.get(rows, name, compute, stamp=listed[1])
+
+
+def own_photos(node: ReadNode, rows: Reader, album_id: int, user: int) -> list[Contribution]:
+    return added_by(_contributions(node.hot.values_for(rows), rows, album_id), user)
 
 
 def _parse(by: str) -> int:

@@ -6,8 +6,8 @@ from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
 from cluster.row_cache.exactness import exactness
-from node.features.album_access.consent_rows import consent_for, includes, is_narrower, reach_of
-from node.features.album_access.reads import Listed, Shown, find_shown, has_full_size
+from node.features.album_access.consent_rows import consent_for, includes
+from node.features.album_access.reads import Listed, Shown, find_shown
 from node.features.album_access.rows import (
     ALBUM_PHOTOS,
     ALBUMS,
@@ -27,6 +27,7 @@ from node.features.album_access.rows import (
 )
 from node.features.media.rights_commands import may_download
 from node.social.album_uses import ALBUM_USES, AlbumKey, guest_of, is_upload
+from node.social.audiences import ME, audience_of
 from node.social.keys import PostKey, UserKey
 from node.social.media import FAILED
 from node.social.records import POSTS, USERS, Post
@@ -100,24 +101,16 @@ def is_hidden_upload(rows: Reader, post_id: int, viewer: int) -> bool:
 def needs_consent(rows: Reader, post_id: int) -> bool:
     """Return whether the post is an upload that is not public by itself. Reads the author's rows only."""
     post = POSTS.get(rows, PostKey(post_id))
-    return post is not None and is_upload(post) and not find_post(rows, post_id, ANY_MEMBER)
+    if post is None or not is_upload(post):
+        return False
+    return audience_of(post) == ME or not find_post(rows, post_id, ANY_MEMBER)
 
 
-def uploads_of_others(rows: Reader, listed: Listed, by: int = 0) -> Iterator[int]:
-    """Yield the media that anybody but the owner has uploaded to the album, or that this user has."""
+def uploads_of_others(rows: Reader, listed: Listed) -> Iterator[int]:
+    """Yield the media that anybody but the owner has uploaded to the album."""
     for key, photo in ALBUM_PHOTOS.scan(rows, listed[0]):
-        if photo.by != listed[1].owner and by in (0, photo.by) and needs_consent(rows, photo.post):
+        if photo.by != listed[1].owner and needs_consent(rows, photo.post):
             yield key.media
-
-
-def count_held_back(rows: Reader, listed: Listed, user: int) -> int:
-    """Return how many uploads of the user the album shows to fewer people than see it now."""
-    album_id, album = listed
-    present = reach_of(rows, album_id, album)
-    consents = (
-        consent_for(rows, album_id, album, media, user) for media in uploads_of_others(rows, listed, user)
-    )
-    return sum(is_narrower(rows, consent, album.owner, present) for consent in consents)
 
 
 def downloader(viewer: int, author: int, owner: int) -> int:
@@ -153,16 +146,6 @@ def upload_details(rows: Reader, post_id: int, media: int) -> AlbumPhotoMore | N
             return AlbumPhotoMore(more.name, more.is_full_size, guest=more.guest, is_listed=more.is_listed)
     guest = guest_of(rows, post_id)
     return None if guest is None else AlbumPhotoMore(is_full_size=True, guest=guest)
-
-
-def count_reduced(rows: Reader, album_id: int, user: int) -> int:
-    """Return how many uploads of the user the album shows in at most 1080 pixels."""
-    own = [photo for _, photo in ALBUM_PHOTOS.scan(rows, album_id) if photo.by == user]
-    keys = [PostKey(photo.post) for photo in own if not has_full_size(rows, album_id, photo)]
-    return sum(
-        is_upload(post) and not find_post(rows, key.post, ANY_MEMBER)
-        for key, post in POSTS.get_many(rows, keys).items()
-    )
 
 
 def shown_order(rows: Reader, listed: Listed) -> list[int]:

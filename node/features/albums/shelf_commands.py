@@ -1,8 +1,8 @@
 """Lists albums in the site's partition by who may see them, so that no list passes other groups' albums.
 
-A *shelf* has the albums of one group, those that one user owns or was invited to, or (SHARED) all albums for
-everyone, followers and close friends. It lists each album twice: by its id, and by its date. Shelves only
-name candidates: readers check each album.
+A *shelf* has the albums of one group, those of ALL_GROUPS, those that one user owns or was invited to, or
+(SHARED) all albums for everyone, followers and close friends. It lists each album twice: by its id, and by
+its date. Shelves only name candidates: readers check each album.
 """
 
 from collections.abc import Callable
@@ -23,6 +23,7 @@ from storage.records import Codec
 from storage.rows import PRESENT, Present, Reader, Table
 
 SHARED: Final = 0  # in place of a group or a user
+ALL_GROUPS: Final = 1  # likewise
 BY_ID: Final = 0  # in place of a day
 
 
@@ -97,7 +98,8 @@ def label_of(rows: Reader, album_id: int) -> AlbumLabel | None:
 
 
 def shelves_of(viewers: Viewers) -> set[int]:
-    of_audience = () if viewers.audience == ME else (group_of(viewers.audience) or SHARED,)
+    group_id = group_of(viewers.audience)
+    of_audience = (group_id, ALL_GROUPS) if group_id else () if viewers.audience == ME else (SHARED,)
     return {viewers.owner, *viewers.contributors, *of_audience}
 
 

@@ -7,7 +7,7 @@ from node.features.albums.album_html import wall_values
 from node.features.albums.commands import TITLE_MAX
 from node.features.albums.list_reads import CURSOR, site_albums, user_albums, year_start
 from node.features.albums.page_parts import ALBUM, ALBUMS
-from node.features.albums.views import people_on_cards, view_album, view_albums
+from node.features.albums.views import people_on_cards, view_album, view_covers
 from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
@@ -28,7 +28,7 @@ def albums_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer
     cursors, after = list_of(node, request, "albums", CURSOR)
     year = year_of(request)
     albums, last = site_albums(rows, range(node.partitions), viewer, after or year_start(year), PAGE_LIMIT)
-    views = view_albums(node, rows, albums, viewer)
+    views = view_covers(node, rows, albums, viewer)
     return web.page(
         request, "albums.html", rows=rows, albums=views, cursor=cursors.next(last), user=None, year=year
     )
@@ -42,7 +42,7 @@ def user_albums_page(
     cursors, after = list_of(node, request, f"albums/{user.id}", CURSOR)
     year = year_of(request)
     albums, last = user_albums(rows, int(user.id), viewer, after or year_start(year), PAGE_LIMIT)
-    views = view_albums(node, rows, albums, viewer)
+    views = view_covers(node, rows, albums, viewer)
     return web.page(
         request, "albums.html", rows=rows, albums=views, cursor=cursors.next(last), user=user, year=year,
         indexable=web.is_indexable(request, people_on_cards(views), rows),

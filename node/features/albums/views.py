@@ -1,6 +1,6 @@
 """Albums and their photos as the API and the pages show them."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 from typing import Literal
 
@@ -10,13 +10,11 @@ from cluster.clock import now_ms
 from node.features.accounts import mention_reads
 from node.features.album_access.consent_rows import reach_of, version_of
 from node.features.album_access.reads import Listed, Shown
-from node.features.album_access.rows import album_date, count_waiting, has_photos, may_add, require_album
-from node.features.albums.consent_reads import count_unlisted
-from node.features.albums.photographers import media_by
+from node.features.album_access.rows import album_date, count_waiting, may_add, require_album
+from node.features.albums.consent_reads import count_held_back, count_reduced, count_unlisted
+from node.features.albums.photographers import media_by, own_photos
 from node.features.albums.reads import (
     SeenPhoto,
-    count_held_back,
-    count_reduced,
     file_name,
     find_cover,
     is_credited,
@@ -44,7 +42,7 @@ from node.social.keys import LikeGivenKey
 from node.social.media import FAILED
 from node.social.people import ShortUser, rfc3339, short_users
 from node.social.photo_sizes import EDGES, LARGER, has_size
-from node.social.records import LIKES_GIVEN, VARIANTS
+from node.social.records import LIKES_GIVEN, VARIANTS, Post
 from node.social.visibility import GUESTS, NOBODY, account_access, find_post, is_public
 from storage.ids import time_of
 from storage.rows import Reader
@@ -154,7 +152,6 @@ def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> A
     elif files and is_full_size:
         files += _larger_files(renderer, photo.shown, viewer, signed, now)
     is_member = viewer not in (NOBODY, GUESTS)
-    is_marked = post.more is not None and post.more.sensitive
     return AlbumPhotoView(
         id=str(photo.media),
         position=photo.position,
@@ -164,7 +161,7 @@ def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> A
         opens_post=viewer != GUESTS and find_post(rows, post_id, viewer) is not None,
         caption=post.caption,
         alt=medium.alt,
-        sensitive=is_marked or any(rule_of(rows, tag) == SENSITIVE for tag in post.hashtags),
+        sensitive=_is_sensitive(rows, post),
         files=files,
         full_size=is_full_size,
         name=file_name(photo.shown, viewer),
@@ -175,6 +172,33 @@ def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> A
         guest=photo.shown.photo.guest,
         video=video,
     )
+
+
+def view_thumbnail(
+    node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int, sizes: int = 3
+) -> AlbumPhotoView:
+    """Return what pages show of a cover or in a picker, with only WebP files of the smallest sizes. The rest,
+    with its signatures, is most of the cost of `view_photo`."""
+    shown = photo.shown
+    if shown is None or not shown.medium.variants or shown.medium.type.startswith(VIDEO):
+        return view_photo(node, rows, photo, viewer)
+    renderer, now = node.get(Renderer), now_ms()
+    signed = viewer == GUESTS or not is_public(shown.post, shown.author)
+    files = tuple(
+        AlbumPhotoFile(size.width, size.height, renderer.file_url(size.webp, "webp", viewer, signed, now), "")
+        for size in shown.medium.variants[VARIANTS.index("small") :][:sizes]
+    )
+    return AlbumPhotoView(
+        str(photo.media), photo.position, "shown",
+        renderer.short_user(shown.post.author, shown.author) if is_credited(shown, viewer) else None,
+        alt=shown.medium.alt, sensitive=_is_sensitive(rows, shown.post), files=files,
+        name=file_name(shown, viewer),
+    )  # fmt: skip
+
+
+def _is_sensitive(rows: Reader, post: Post) -> bool:
+    is_marked = post.more is not None and post.more.sensitive
+    return is_marked or any(rule_of(rows, tag) == SENSITIVE for tag in post.hashtags)
 
 
 def _larger_files(
@@ -210,6 +234,11 @@ def view_albums(node: ReadNode, rows: Reader, albums: Iterable[Listed], viewer: 
     return tuple(_view(node, rows, listed, viewer) for listed in albums)
 
 
+def view_covers(node: ReadNode, rows: Reader, albums: Iterable[Listed], viewer: int) -> tuple[AlbumView, ...]:
+    """Like `view_albums`, for pages: the covers are thumbnails."""
+    return tuple(_view(node, rows, listed, viewer, view_thumbnail) for listed in albums)
+
+
 def people_on_cards(albums: Iterable[AlbumView]) -> Iterator[ShortUser | None]:
     """Yield the owners of the albums, and the authors of their covers."""
     for album in albums:
@@ -217,7 +246,10 @@ def people_on_cards(albums: Iterable[AlbumView]) -> Iterator[ShortUser | None]:
         yield album.cover.user if album.cover else None
 
 
-def _view(node: ReadNode, rows: Reader, listed: Listed, viewer: int) -> AlbumView:
+def _view(
+    node: ReadNode, rows: Reader, listed: Listed, viewer: int,
+    view_cover: Callable[[ReadNode, Reader, SeenPhoto, int], AlbumPhotoView] = view_photo,
+) -> AlbumView:  # fmt: skip
     album_id, album = listed
     cover, is_own = find_cover(rows, listed, viewer), album.owner == viewer
     return AlbumView(
@@ -230,7 +262,7 @@ def _view(node: ReadNode, rows: Reader, listed: Listed, viewer: int) -> AlbumVie
         open=album.is_open,
         order="newest_first" if album.newest_first else "oldest_first",
         photo_count=album.photos,
-        cover=view_photo(node, rows, cover, viewer) if cover else None,
+        cover=view_cover(node, rows, cover, viewer) if cover else None,
         event_id=str(album.event) if album.event and is_own else None,
         may_add=viewer != GUESTS and may_add(rows, album, viewer),
         created_at=rfc3339(time_of(album_id)),
@@ -246,21 +278,21 @@ def view_album(node: ReadNode, rows: Reader, album_id: int, viewer: int) -> Albu
     users = short_users(rows, visible, node.avatar_url)
     contributors = tuple(users[user] for user in visible)
     view = _view(node, rows, (album_id, album), viewer)
-    takes_part = view.may_add or (viewer != NOBODY and has_photos(rows, album_id, viewer))
+    takes_part = view.may_add or (viewer != NOBODY and bool(own_photos(node, rows, album_id, viewer)))
     reach = None
     if takes_part:
-        read = partial(view_reach, listed=(album_id, album), viewer=viewer)
+        read = partial(view_reach, node, listed=(album_id, album), viewer=viewer)
         reach = node.hot.values_for(rows).get(rows, ("album reach", album_id, viewer), read, stamp=album)
     waiting = count_waiting(rows, album_id) if viewer == album.owner else 0
     return msgspec.structs.replace(view, contributors=contributors, reach=reach, waiting_count=waiting)
 
 
-def view_reach(rows: Reader, listed: Listed, viewer: int) -> ReachView:
+def view_reach(node: ReadNode, rows: Reader, listed: Listed, viewer: int) -> ReachView:
     reach = reach_of(rows, *listed)
     audience = without_group(reach.audience) or (FOLLOWERS if reach.is_private else EVERYONE)
-    held_back = 0 if viewer == listed[1].owner else count_held_back(rows, listed, viewer)
-    reduced = count_reduced(rows, listed[0], viewer)
-    unlisted = count_unlisted(rows, listed[0], viewer)
+    own = own_photos(node, rows, listed[0], viewer)
+    held_back = count_held_back(rows, listed, own)
+    reduced, unlisted = count_reduced(rows, own), count_unlisted(rows, own)
     downloads = any(row.may_download for _, row in links_to(rows, listed[1].owner, listed[0]))
     return ReachView(
         NAMES[audience], bool(reach.newest_link), version_of(reach), held_back, reduced, downloads, unlisted,

@@ -5,7 +5,7 @@ from typing import Any, Final
 from cluster.clock import now_ms
 from cluster.row_cache.exactness import exactness
 from node.features.albums.list_reads import CURSOR, group_albums, year_start
-from node.features.albums.views import view_albums
+from node.features.albums.views import view_covers
 from node.features.booking.coming import short_event
 from node.features.contests.requests import year_position
 from node.features.discovery.tag_posts import Place
@@ -68,7 +68,7 @@ async def group_page(caller: Caller, web: Web, request: Request, html: PostHtml,
         seasons = group_seasons(rows, group_id, viewer)
         contests = first_contests(rows, seasons, viewer, now_ms(), FIRST_SHARED)
         return {
-            "albums": view_albums(node, rows, albums, viewer), "events": events, "contests": contests,
+            "albums": view_covers(node, rows, albums, viewer), "events": events, "contests": contests,
             "seasons": season_titles(seasons)[:FIRST_SHARED],
         }  # fmt: skip
 
@@ -102,7 +102,7 @@ def group_albums_page(caller: Caller, web: Web, request: Request, rows: Reader, 
     cursors, after = list_of(caller.node, request, f"group albums/{group_id}", CURSOR)
     year = year_of(request)
     albums, last = group_albums(rows, group_id, caller.user, after or year_start(year), PAGE_LIMIT)
-    views = view_albums(caller.node, rows, albums, caller.user)
+    views = view_covers(caller.node, rows, albums, caller.user)
     return web.page(
         request,
         "group_shared.html",

@@ -6,7 +6,7 @@ import msgspec
 
 from cluster.clock import now_ms
 from node.features.albums.list_reads import user_albums
-from node.features.albums.views import AlbumView, view_albums
+from node.features.albums.views import AlbumView, view_covers
 from node.features.announcements.views import AnnouncementView, view_announcements
 from node.features.booking.coming import ComingEvent, coming_in_feed, coming_of
 from node.features.contests.reads import ContestTeaser, current_contests
@@ -49,7 +49,7 @@ def read_profile_top(node: ReadNode, rows: Reader, user: int, viewer: int) -> Pr
 
     def read(rows: Reader) -> ProfileTop:
         albums, _ = user_albums(rows, user, viewer, None, ALBUMS_SHOWN)
-        events, cards = coming_of(rows, user, viewer, since_ms), view_albums(node, rows, albums, viewer)
+        events, cards = coming_of(rows, user, viewer, since_ms), view_covers(node, rows, albums, viewer)
         return ProfileTop(events, cards, user == viewer and has_uploads(rows, user))
 
     stamp = since_ms, signed_until(now)

@@ -11,7 +11,8 @@ from node.features.album_access.reads import find_open_post
 from node.features.albums import upload_actions
 from node.features.albums.commands import RemoveAlbumPhoto
 from node.features.albums.consent_commands import AgreeToFullSize
-from node.features.albums.reads import count_reduced
+from node.features.albums.consent_reads import count_reduced
+from node.features.albums.photographer_reads import added_by, read_contributions
 from node.features.comments.commands import EditComment, LikeComment
 from node.features.notifications.reads import all_events
 from node.features.posts.commands import DeletePost
@@ -80,7 +81,8 @@ def test_only_its_author_agrees_to_the_full_size_of_an_earlier_upload(network, a
     refused("not_found", network.run, ann, AgreeToFullSize(cat, album.id, True))
     for user, agrees, reduced in ((ann, True, 1), (bob, True, 0), (bob, False, 1)):
         album.run(AgreeToFullSize(user, album.id, agrees))
-        assert count_reduced(network.rows, album.id, bob) == reduced
+        own = added_by(read_contributions(network.rows, album.id), bob)
+        assert count_reduced(network.rows, own) == reduced
     assert find_open_post(network.rows, album.post, ann) and not find_open_post(network.rows, album.post, cat)
 
 

@@ -20,7 +20,9 @@ from node.features.albums.commands import (
     RemoveAlbumPhoto,
     SetContributor,
 )
-from node.features.albums.reads import count_held_back, find_cover, is_hidden_upload
+from node.features.albums.consent_reads import count_held_back
+from node.features.albums.photographer_reads import added_by, read_contributions
+from node.features.albums.reads import find_cover, is_hidden_upload
 from node.features.follows.close_friend_commands import AddCloseFriend
 from node.features.follows.commands import Accept, Follow
 from node.features.posts.choices import Choices
@@ -71,7 +73,8 @@ class Shared:
         return find_shown(self.network.rows, self.listed, media, viewer, link) is not None
 
     def held_back(self):
-        return count_held_back(self.network.rows, self.listed, self.author)
+        own = added_by(read_contributions(self.network.rows, self.id), self.author)
+        return count_held_back(self.network.rows, self.listed, own)
 
 
 @LEVELS

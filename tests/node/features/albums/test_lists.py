@@ -69,7 +69,9 @@ def check_lists(rows, album_ids, users, group, members):
 
 
 @pytest.mark.parametrize("level", [Level.VERSION_1_2, Level.VERSION_1_3])
-def test_lists_agree_with_the_rule(network, ann, bob, cat, monkeypatch, level):
+@pytest.mark.parametrize("merged_max", [0, 100])
+def test_lists_agree_with_the_rule(network, ann, bob, cat, monkeypatch, level, merged_max):
+    monkeypatch.setattr(list_reads, "MERGED_MAX", merged_max)
     monkeypatch.setattr(list_reads, "READ_MAX", 4)
     monkeypatch.setattr(index_fills, "STEP_ROWS", 2)
     network.level, chance = level, random.Random(level)

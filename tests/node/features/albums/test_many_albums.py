@@ -5,6 +5,7 @@ import random
 import pytest
 
 from node.features.accounts.commands import UpdateProfile
+from node.features.album_access.reads import find_open_post
 from node.features.album_access.rows import AlbumPhotoMore, stored_order
 from node.features.albums import commands, export
 from node.features.albums.batch_rows import BATCH_PHOTOS
@@ -30,6 +31,17 @@ from tests.node.social.social_fixture import refused
 
 def create(network, owner, **choices):
     return network.run(owner, CreateAlbum(owner, AlbumChoices("Walk", **choices)))
+
+
+def test_hidden_albums_do_not_hide_an_upload_in_a_later_one(network, ann, bob):
+    first = Shared(network, ann, ann, "me")
+    media = first.upload()
+    assert find_open_post(network.rows, first.post, bob) is None
+    for audience in ["me"] * 300 + [""]:
+        album = create(network, ann, audience=audience)
+        network.run(ann, AddAlbumPhotos(ann, album, ((first.post, media),)))
+    network.settle()
+    assert find_open_post(network.rows, first.post, bob)
 
 
 @pytest.mark.parametrize(

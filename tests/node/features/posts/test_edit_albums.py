@@ -2,7 +2,6 @@
 
 import pytest
 
-from node.features.posts import album_reads
 from tests.node.features.album_access.test_reactions import new_album
 from tests.node.features.albums.test_pages import upload
 from tests.node.features.guests.test_albums import link_to
@@ -52,8 +51,7 @@ async def test_an_ordinary_post_keeps_its_audience_in_albums(node):
             assert ("until they agree" in (await browser.get("/settings")).text) == private
 
 
-async def test_the_form_names_every_album(node, monkeypatch):
-    monkeypatch.setattr(album_reads, "USES_READ_MAX", 1, raising=False)  # a bound of readers' access
+async def test_the_form_names_every_album(node):
     ada = await node.sign_up("ada")
     post = await ada.post_photo()
     for audience in ("me", "followers"):
