@@ -5,7 +5,8 @@ the documents, sends their items in batches, and makes drafts if one that limits
 """
 
 import re
-from collections.abc import Iterator
+from collections import defaultdict
+from collections.abc import Iterable, Iterator
 from functools import cache
 from itertools import filterfalse
 from typing import Any, Final, NamedTuple
@@ -357,12 +358,32 @@ def read_plan(api: ApiClient, archives: list[Archive], visibility: str | None) -
             for network in filter(None, (document.privacy_of for document in fitting)):
                 plan.knows_privacy[network] = plan.knows_privacy.get(network, True) and is_stated
             plan.has_items.append((member.name, any(_has_items(*candidate) for candidate in candidates)))
-            answers += [(member.name, answer) for answer in of_member]
+            answers += [(member.name, answer) for answer in _with_oldest_album_first(of_member)]
     for path, answer in answers:
         plan.add(answer if visibility else plan.checked(path, answer, restores=known.restores))
     for post in plan.posts.values():
         post.choices |= plan.changes.get(post.source_id or "", {})
     return plan
+
+
+def _with_oldest_album_first(answers: list[Answer]) -> list[Answer]:
+    """Join the batches of a document. The node reverses the albums and finds namesakes only within each."""
+    if not any(entry["kind"] == "album" for answer in answers for entry in answer.collections):
+        return answers
+    answers = answers[::-1]
+    _count_namesakes(album for answer in answers for album in answer.collections)
+    _count_namesakes(album for answer in answers if answer.if_known for album in answer.if_known.collections)
+    return answers
+
+
+def _count_namesakes(albums: Iterable[dict[str, Any]]) -> None:
+    """The rule is that of `albums` in `node/features/imports/formats/heliograph.py`."""
+    older = defaultdict[str, list[set[tuple[str, int]]]](list)
+    for album in albums:
+        photos = {(item["post"], item.get("number", 0)) for item in album["items"]}
+        if "namesakes" in album:  # nodes refuse fields that they do not know
+            album["namesakes"] = sum(not photos or bool(photos & other) for other in older[album["title"]])
+        older[album["title"]].append(photos)
 
 
 @cache

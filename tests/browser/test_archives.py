@@ -14,7 +14,7 @@ from tests.browser import archive_samples
 from tests.browser.api_users import Newcomers
 from tests.cli.live import running
 from tests.cli.user.test_imports import LISTS, packed
-from tests.node.features.imports.test_unknown_audiences import KNOWN, PHOTO, UNKNOWN, index
+from tests.node.features.imports.test_unknown_audiences import KNOWN, OWN, PHOTO, UNKNOWN, index
 
 pytestmark = pytest.mark.no_service_worker
 
@@ -140,6 +140,17 @@ def kept(person):
         (post["caption"], post["published_at"], [(one["width"], one["placeholder"]) for one in post["media"]])
         for post in posts
     ]
+
+
+@pytest.mark.release
+def test_albums_of_several_batches_stay_apart_and_in_order(visit, people, tmp_path):
+    album = {"title": "Summer trip", "audience": "me", "photos": [{"post": "/p/7"}], "unused": "x" * 100_000}
+    albums = [album | {"text": str(number)} for number in range(5)]
+    documents = OWN | {PHOTO: landscape(3, (400, 300)), "data/albums.json": albums}
+    ada = people("ada")
+    with visit() as browser:
+        imported(browser, ada, packed(tmp_path / "own.zip", documents))
+    assert [made["text"] for made in ada.call("GET", f"/v1/users/{ada.id}/albums")["albums"]] == [*"01234"]
 
 
 @pytest.mark.release

@@ -50,6 +50,7 @@ export async function readPlan(files, visibility, signal) {
         hasItems.push([member.name, items?.length && (!document.is_text || items.at(-1).includes("</table"))]);
         for (const batch of batches(items ?? [])) answers.push(...(await planned(member.name, document, batch, options, signal)));
       }
+      answers.push(...withOldestAlbumFirst(answers.splice(first)));
       const isStated = answers.slice(first).some((answer) => answer.states_privacy);
       for (const { privacy_of: network } of fitting) if (network) knowsPrivacy[network] = (knowsPrivacy[network] ?? true) && isStated;
     }
@@ -65,6 +66,27 @@ export async function readPlan(files, visibility, signal) {
   for (const post of plan.posts.values()) if (plan.changes.has(post.source_id)) Object.assign(post.choices, plan.changes.get(post.source_id));
   plan.unusedFiles = unusedFiles(plan, paths.filter((path) => !read.has(path)));
   return plan;
+}
+
+/** Joins the batches of a document. The node reverses the albums of each, and finds namesakes only there. */
+function withOldestAlbumFirst(answers) {
+  if (!answers.some(({ collections }) => collections?.some(({ kind }) => kind === "album"))) return answers;
+  answers.reverse();
+  countNamesakes(answers.flatMap(({ collections }) => collections ?? []));
+  countNamesakes(answers.flatMap(({ if_known: wider }) => wider?.collections ?? []));
+  return answers;
+}
+
+/** The rule is that of `albums` in node/features/imports/formats/heliograph.py. */
+function countNamesakes(albums) {
+  const older = new Map(); // the photos of the albums with a title
+  for (const album of albums) {
+    const photos = album.items.map(({ post, number = 0 }) => `${post} ${number}`);
+    const titled = older.get(album.title) ?? [];
+    // Nodes refuse fields that they do not know.
+    if ("namesakes" in album) album.namesakes = titled.filter((other) => !photos.length || photos.some((photo) => other.has(photo))).length;
+    older.set(album.title, [...titled, new Set(photos)]);
+  }
 }
 
 /** Those of the paths that no post needs. */

@@ -7,7 +7,7 @@ from io import BytesIO
 import pytest
 from PIL import Image
 
-from cli.user import import_archive
+from cli.user import import_archive, import_plan
 from cluster.members import meta_rows
 from node.features.albums import export
 from node.features.albums.commands import PHOTOS_MAX, TITLE_MAX
@@ -27,11 +27,13 @@ from node.social.media import edit_of
 from node.social.records import USERS, MediaMore, PhotoEdit, Post, PostMedia, PostMore, UserMore
 from node.social.story_rows import highlights_of, stories_of
 from node.social.visibility import find_story, may_federate
+from tests.cli.user.test_imports import packed
 from tests.node.features.albums.test_uploads import new_album, send
 from tests.node.features.guests.test_pages import add, shared
 from tests.node.features.imports.test_api import planned
 from tests.node.features.imports.test_formats import ME, PUBLIC, read
 from tests.node.features.imports.test_moves import at_terminal, processed, soon, typed
+from tests.node.features.imports.test_unknown_audiences import OWN, PHOTO
 from tests.node.features.stories.test_api import uploaded
 from tests.node.node_fixture import picture, running
 from tests.node.social.social_fixture import DAY_MS, refused
@@ -260,6 +262,28 @@ async def test_albums_with_one_title_stay_apart_and_in_order(node):
             assert (await ada.call("POST", "/v1/imports/collections", json=album))["state"] == state
     made = (await ada.call("GET", f"/v1/users/{ada.id}/albums"))["albums"]
     assert [(one["audience"], bool(one["cover"])) for one in made] == [(a, bool(p)) for a, p in albums]
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("options", [(), ("--visibility", "everybody")])
+async def test_undated_albums_of_several_batches_stay_apart_and_in_order(
+    node, tmp_path, monkeypatch, options
+):
+    monkeypatch.setattr(import_plan, "ITEMS_MAX", 2)
+    titles = ["Summer trip", "Walk", "Summer trip", "Garden", "Summer trip"]
+    albums = [
+        {"title": title, "text": str(number), "audience": "me", "photos": [{"post": "/p/7"}]}
+        for number, title in enumerate(titles)
+    ]
+    path = packed(tmp_path / "own.zip", OWN | {PHOTO: picture(), "data/albums.json": albums})
+    ada = await node.sign_up("ada")
+    person = await at_terminal(ada, tmp_path / "home")
+    for _ in range(2):
+        await typed(person, "import", path, *options)
+        made = (await ada.call("GET", f"/v1/users/{ada.id}/albums"))["albums"]
+        assert [(album["title"], album["text"], album["date"]) for album in made] == [
+            (album["title"], album["text"], "2020-01-01") for album in albums
+        ]
 
 
 @pytest.mark.slow
