@@ -5,7 +5,7 @@ from typing import Any
 import click
 
 from cli.client.admin_client import Target, admin, target_options
-from cli.client.output import json_option, print_json, print_table
+from cli.client.output import json_option, note, print_json, print_table
 
 
 @click.command("jobs")
@@ -16,7 +16,10 @@ def jobs(target: Target, as_json: bool) -> None:
 
     `heliograph media failed retry --all` starts failed ones again."""
     with admin(target) as client:
-        running: list[dict[str, Any]] = client.get("/v1/admin/media/jobs", dict)["jobs"]
+        answer = client.get("/v1/admin/media/jobs", dict)
+    running: list[dict[str, Any]] = answer["jobs"]
+    if answer.get("has_more"):
+        note("the list is incomplete: further videos are listed once these have ended")
     if as_json:
         print_json(running)
         return

@@ -4,7 +4,7 @@ import pytest
 import trio
 
 from node.features.media import remaker
-from node.features.video import recipes, remake
+from node.features.video import recipes, remake, views
 from node.features.video.tasks import VideoTasks
 from tests.cli.operator.test_operator import heliograph, result
 from tests.node.features.video.sample_videos import video
@@ -47,6 +47,11 @@ async def test_an_old_video_is_made_again_while_its_old_files_are_shown(tmp_path
         assert (job["media_id"], job["state"], job["making"]) == (medium["id"], "running", "sound and 90p")
         table = await trio.to_thread.run_sync(heliograph, "media", "jobs", "--data", data)
         assert "sound and 90p" in table.stdout and "ada" in table.stdout
+        assert "incomplete" not in table.stderr
+        with monkeypatch.context() as lowered:
+            lowered.setattr(views, "JOBS_MAX", 0)
+            table = await trio.to_thread.run_sync(heliograph, "media", "jobs", "--data", data)
+        assert "the list is incomplete" in table.stderr
         seen = (await ada.call("GET", f"/v1/posts/{post['id']}"))["media"][0]["video"]
         assert seen == medium["video"]
         await playlists(node.http, seen["hls"])
