@@ -186,12 +186,14 @@ def _expiry_of(rows: Reader, item: int, origin: RemoteObject) -> ExpireObject | 
     post = POSTS.get(rows, PostKey(item))
     if post is None:
         return ExpireObject(item, (0, 0))
+    reposters = reposters_of(rows, item)
     people = {
         *(key.user for key, _ in islice(LIKES.scan(rows, item), REACTIONS_READ_MAX)),
         *(comment.author for _, comment in islice(COMMENTS.scan(rows, item), REACTIONS_READ_MAX)),
-        *reposters_of(rows, item).users,
+        *reposters.users,
     }
     is_used = origin.is_saved or max(post.likes, post.comments) > REACTIONS_READ_MAX
+    is_used |= reposters.count > len(reposters.users)  # a member may be among the earlier ones
     if is_used or any(remote_account(rows, user) is None for user in people):
         return None
     return ExpireObject(item, (post.likes, post.comments))

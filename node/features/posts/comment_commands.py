@@ -21,7 +21,7 @@ from node.features.album_access.reaction_rows import (
     require_upload,
 )
 from node.features.posts.comment_mark_rows import EndCommentLikes, comment_marks
-from node.features.posts.recall_commands import recall_comment
+from node.features.posts.recall_commands import recall_comment, withdraw_from_commenters
 from node.features.posts.switch_rows import ALL_ON, put_switches, switches_for
 from node.social import changes, legal_copies, mentions, newcomers, stored_notifications
 from node.social.album_uses import is_upload_in_album
@@ -344,6 +344,8 @@ def end_comments(apply: Apply, post_id: int, limit: int) -> bool:
     if legal_copies.has_held(apply):
         limit = min(limit, HELD_PER_PIECE)
     batch = [row for _, row in zip(range(limit), COMMENTS.scan(apply, post_id), strict=False)]
+    if post is not None and _has_room(apply):
+        withdraw_from_commenters(apply, post_id, audience_of(post), (comment.author for _, comment in batch))
     for key, comment in batch:
         if not _has_room(apply):
             return False

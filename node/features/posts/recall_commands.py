@@ -1,6 +1,6 @@
 """Takes posts and their comments back from other servers."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import Any, Final
 
@@ -77,6 +77,18 @@ def withdraw_from_servers(apply: Apply, post_id: int, post: Post) -> None:
         changes.for_servers(apply, "withdraw", post.author, post_id, int(is_public), reposters=users)
 
 
+def withdraw_from_commenters(apply: Apply, post_id: int, audience: str, writers: Iterable[int]) -> None:
+    """Repeat a post's deletion for some commenters, if `spreaders_of` did not have all. Version 1.0 did not
+    note which servers a comment reached."""
+    if apply.level < Level.VERSION_1_3 or audience != EVERYONE:
+        return
+    post = POSTS.get(apply, PostKey(post_id))
+    account = USERS.get(apply, UserKey(post.author)) if post and post.comments > LISTED_MAX else None
+    has_chosen = account is not None and account.more is not None and account.more.federates is not None
+    if post and account and has_chosen and not is_closed(account) and (users := (*dict.fromkeys(writers),)):
+        changes.for_servers(apply, "withdraw_again", post.author, post_id, reposters=users)
+
+
 def send_for_audience(apply: Apply, post_id: int, before: Post, after: Post) -> None:
     """Other servers cannot change the audience of a post, so they get a deletion and a new post. For them,
     all posts of a private account are for followers, except those from before it became private."""
@@ -117,6 +129,7 @@ def _recall_comments_later(apply: Apply, post_id: int, post: Post) -> None:
 def recall_comments(apply: Apply, work: RecallComments) -> RecallComments | None:
     scan = COMMENTS.scan(apply, work.post, beyond=CommentKey(work.post, work.before))
     writers = {key.comment: comment.author for key, comment in islice(scan, COMMENTS_PER_PIECE)}
+    withdraw_from_commenters(apply, work.post, work.audience, writers.values())
     for comment_id, writer in writers.items():
         recall_comment(apply, work.author, work.post, work.audience, comment_id, writer)
     return msgspec.structs.replace(work, before=min(writers)) if len(writers) == COMMENTS_PER_PIECE else None

@@ -88,6 +88,7 @@ class Activity(NamedTuple):
     item: int = 0  # the post or comment that `people` get
     # Local accounts that the circles of others get to know, each with the time of its post, or 0.
     introduced: tuple[tuple[int, int], ...] = ()
+    served: tuple[Circle, ...] = ()  # their inboxes have got the activity from an earlier record
 
 
 def _also_to(activity: Activity, spreaders: Sequence[int]) -> Activity:
@@ -151,6 +152,8 @@ class Translation:
                 return self._hidden_post(change)
             case ForServers("withdraw", author, post, is_public):
                 return self._post_deletion(author, post, change.reposters, is_public=bool(is_public))
+            case ForServers("withdraw_again", author, post):
+                return self._repeated_deletion(author, post, change.reposters)
             case changes.Commented() if not self._was_imported(change):
                 return self._comment(change)
             case changes.CommentEdited():
@@ -293,15 +296,18 @@ class Translation:
     def _deletions(self, item: int) -> Deletions:
         return DELETIONS.get(self._rows, DeletionsKey(self._partition, item)) or _NO_DELETIONS
 
-    def _deletion(self, user: int, item: int, circles: tuple[Circle, ...], post: int = 0) -> Activity | None:
-        """`post`: of a comment."""
+    def _deletion(
+        self, user: int, item: int, circles: tuple[Circle, ...], post: int = 0, offset: int | None = None
+    ) -> Activity | None:
+        """`post`: of a comment. `offset`: of an earlier record whose deletion is repeated."""
         if not self._can_sign(user):
             return None
         deletions = self._deletions(item)
-        generation = deletions.earlier + bisect_left(deletions.offsets, self._offset)
+        offset = self._offset if offset is None else offset
+        generation = deletions.earlier + bisect_left(deletions.offsets, offset)
         url = (self._addresses.comment if post else self._addresses.post)(item, generation)
         json = self._documents.activity("Delete", user, {"id": url, "type": "Tombstone"}, item, generation)
-        return Activity(user, {**json, "to": [PUBLIC]}, (), circles, NoteDeletion(item, self._offset))
+        return Activity(user, {**json, "to": [PUBLIC]}, (), circles, NoteDeletion(item, offset))
 
     def _hidden_post(self, gone: changes.PostGone) -> Activity | None:
         """A post that its author deletes has a record of its own, because its rows are about to end."""
@@ -323,6 +329,15 @@ class Translation:
         deletion = self._deletion(author, post, self._circles_with(author, post, is_public=is_public))
         is_spread = is_public and self._site.readers != MEMBERS
         return _also_to(deletion, spreaders) if deletion and is_spread else deletion
+
+    def _repeated_deletion(self, author: int, post: int, spreaders: Sequence[int]) -> Activity | None:
+        """Return the latest deletion of a public post for the servers that only further spreaders lead to."""
+        earlier = [offset for offset in self._deletions(post).offsets if offset < self._offset]
+        if not earlier or self._site.readers == MEMBERS:
+            return None
+        deletion = self._deletion(author, post, (), offset=earlier[-1])
+        served = self._circles_with(author, post, is_public=True)
+        return deletion and _also_to(deletion._replace(note=None, served=served), spreaders)
 
     def _circles_with(self, author: int, post: int, *, is_public: bool) -> tuple[Circle, ...]:
         """Return the circles that may have a post. That of a private account may have been public before."""

@@ -102,6 +102,9 @@ class Parcels:
         for account in parcel.recipients.values():
             url = (parcel.activity.circles and account.shared_inbox) or account.inbox
             urls[url] = host_of(url)
+        for circle in parcel.activity.served:
+            for url in (await self._inboxes(circle, (partition, offset))).urls:
+                urls.pop(url, None)
         for url, host in urls.items():
             parcel.inboxes.setdefault(host, []).append(url)
         return parcel

@@ -1,8 +1,13 @@
 """Edits and deletions reach every server that is known to have the post or comment."""
 
 import pytest
+import trio
 
 from cluster.members import meta_rows
+from node.features.federation import upkeep
+from node.features.federation.delivery.streams import Deliveries
+from node.features.federation.rows import remote_object
+from node.features.posts import recall_commands, reposter_rows
 from tests.node.features.federation.peers import PUBLIC, actor_of, federating, note_of
 from tests.node.features.federation.test_delivery import OWN, followed
 from tests.node.node_fixture import PASSWORD
@@ -132,6 +137,59 @@ async def test_the_servers_of_a_reposters_followers_learn_of_every_end(site):
     assert (await peer.received("Undo"))["object"]["id"] == announce["id"]
     await ada.call("POST", "/v1/users/me/delete", json={"password": PASSWORD})
     assert (await peer.received("Delete"))["object"] == actor_of(node, ada)
+
+
+async def test_a_deletion_reaches_the_followers_of_a_reposter_who_is_no_longer_listed(site, monkeypatch):
+    monkeypatch.setattr(reposter_rows, "LISTED_MAX", 1)
+    node, peer, _ = site
+    (bob, _), ada, cem = await followed(node, peer, "bob"), *[await node.sign_up(n) for n in ("ada", "cem")]
+    post = await ada.post_photo()
+    for user in (bob, cem):
+        await user.call("PUT", f"/v1/posts/{post['id']}/repost")
+        await node.settled()
+    await peer.received("Announce")
+    await ada.call("DELETE", f"/v1/posts/{post['id']}")
+    assert (await peer.received("Delete"))["object"]["id"] == note_of(node, post)
+
+
+@pytest.mark.parametrize("are_noted", [True, False])
+@pytest.mark.parametrize("way", ["deletion", "audience", "moderators"])
+async def test_the_servers_of_early_commenters_get_one_deletion(site, monkeypatch, way, are_noted):
+    """Version 1.0 did not note the servers that a comment reached."""
+    monkeypatch.setattr(recall_commands, "LISTED_MAX", 1)
+    monkeypatch.setattr(recall_commands, "COMMENTS_PER_PIECE", 1)
+    if not are_noted:
+        monkeypatch.setattr(Deliveries, "_note_recipients", lambda *_: trio.lowlevel.checkpoint())
+    node, peer, other = site
+    ada, _, post, _ = await commented(*site)
+    path = f"/v1/posts/{post['id']}"
+    await ada.call("POST", f"{path}/comments", json={"text": "Yes"})
+    if way == "moderators":
+        decision = {"kind": "post", "id": post["id"], "actions": ["remove"], "reason": "Rule 1"}
+        await node.admin.post("/v1/admin/decisions", json=decision)
+    elif way == "audience":
+        await ada.call("PATCH", path, json={"audience": "close_friends"})
+    else:
+        await ada.call("DELETE", path)
+    for server, count in ((peer, 3), (other, 3 if are_noted else 2)):
+        deleted = [(await server.received("Delete", number + 1))["object"]["id"] for number in range(count)]
+        assert deleted.count(note_of(node, post)) == 1
+
+
+async def test_a_remote_post_stays_for_a_reposter_who_is_no_longer_listed(started_nodes, site, monkeypatch):
+    monkeypatch.setattr(reposter_rows, "LISTED_MAX", 1)
+    node, peer, _ = site
+    ada, sam = await node.sign_up("ada"), peer.actor("sam")
+    await sam.followed_by(ada)
+    await sam.send(node, "Create", note := sam.photo_note("Reposted"))
+    post_id = int((await ada.feed())[0]["id"])
+    await ada.call("PUT", f"/v1/posts/{post_id}/repost")
+    await node.settled()
+    await peer.actor("kim").send(node, "Announce", note["id"], to=[PUBLIC])
+    await node.settled()
+    with started_nodes[0].database.read() as rows:
+        assert reposter_rows.reposters_of(rows, post_id).count == 2
+        assert upkeep._expiry_of(rows, post_id, remote_object(rows, post_id)) is None
 
 
 async def test_deletions_reveal_neither_private_posts_nor_members_who_opted_out(site):
