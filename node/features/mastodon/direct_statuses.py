@@ -19,6 +19,7 @@ from node.features.mastodon.paging import Entry
 from node.features.mastodon.rendering import Answered, Rendering
 from node.features.messages.attachments import view_attachment
 from node.features.messages.reads import (
+    Allowance,
     Listed,
     Located,
     commented_item,
@@ -129,12 +130,12 @@ class Thread:
             return {"ancestors": [self._rendering.post(post.id), *above], "descendants": around(True)}
         return {"ancestors": around(False)[::-1], "descendants": around(True)}
 
-    def conversation(self) -> dict[str, Any]:
+    def conversation(self, allowance: Allowance | None = None) -> dict[str, Any]:
         rows, listed = self._rendering.rows, self._listed
-        last = next(readable_messages(rows, listed), None)
+        last, allowance = next(readable_messages(rows, listed), None), allowance or Allowance()
         return {
             "id": str(listed.id),
-            "unread": any(unread_messages(rows, listed.me.user, listed, of_muted=True)),
+            "unread": any(unread_messages(rows, listed.me.user, listed, allowance, of_muted=True)),
             "accounts": [other for other in self._members if other.id != str(listed.me.user)]
             or self._members,
             "last_status": self.status(last) if last else None,

@@ -1,7 +1,7 @@
 """Notifications, and conversations."""
 
 from functools import partial
-from itertools import islice
+from itertools import islice, takewhile
 
 from node.features.mastodon import account_actions, notification_views
 from node.features.mastodon.direct_statuses import Thread, is_listed
@@ -10,7 +10,13 @@ from node.features.mastodon.paging import Paging, Slice, add_link, read_page, re
 from node.features.mastodon.rendering import base_of, rendering_for
 from node.features.mastodon.routes import MastodonRoutes
 from node.features.messages import actions as messages
-from node.features.messages.reads import conversations_of, find_conversation
+from node.features.messages.reads import (
+    ACCEPTED_SECTIONS,
+    REQUEST_SECTIONS,
+    Allowance,
+    ConversationList,
+    find_conversation,
+)
 from node.http.request import Request, Response, render
 from node.runtime.caller import Caller
 from node.runtime.node import Node
@@ -79,16 +85,15 @@ async def dismiss_notification(caller: Caller, event_id: int) -> Response:
 @routes.add("GET", "/api/v1/conversations", "Conversations and requests for them", scope="read:statuses")
 def list_conversations(node: Node, rows: Reader, request: Request, parameters: Paging) -> Response:
     viewer, count, after, before = request.viewer, parameters.count(), parameters.after, parameters.before
-    between = [
-        listed for listed in conversations_of(rows, viewer) if after < listed.conversation.newest < before
-    ]
-    ordered = reversed(between) if parameters.min_id else between
-    rendering = rendering_for(node, rows, request)
-    page = list(islice((listed for listed in ordered if is_listed(rendering, listed)), count))
-    page.sort(key=lambda listed: -listed.conversation.newest)
+    entries = ConversationList(rows, viewer).entries(ACCEPTED_SECTIONS + REQUEST_SECTIONS, count, before)
+    between = takewhile(lambda entry: entry[0] > after, entries)
+    ordered = reversed([*between]) if parameters.min_id else between
+    rendering, allowance = rendering_for(node, rows, request), Allowance()
+    page = list(islice((entry for entry in ordered if is_listed(rendering, entry[1])), count))
+    page.sort(key=lambda entry: -entry[0])
     if page:
-        add_link(request, rendering.base, page[-1].conversation.newest, page[0].conversation.newest)
-    return render([Thread(rendering, listed).conversation() for listed in page])
+        add_link(request, rendering.base, page[-1][0], page[0][0])
+    return render([Thread(rendering, listed).conversation(allowance) for _, listed in page])
 
 
 @routes.add(

@@ -21,8 +21,8 @@ from node.features.messages.group_commands import AddMembers, CreateGroup, Remov
 from node.features.messages.mark_commands import EditMessage, MarkMessage
 from node.features.messages.reads import (
     check_room,
-    conversations_of,
     find_conversation,
+    group_with,
     is_member,
     kept_messages,
 )
@@ -74,12 +74,8 @@ async def send_to_users(caller: Caller, users: Sequence[int], content: Content) 
     await _check_before_opening(caller, content)
     _check_photos(caller, content.photos)
     with caller.node.database.read() as rows:
-        groups = [
-            listed.id
-            for listed in conversations_of(rows, caller.user)
-            if {member.user for member in listed.conversation.members} == {caller.user, *users}
-        ]
-    conversation_id = groups[0] if groups else await create_group(caller, users, "")
+        group = group_with(rows, caller.user, users)
+    conversation_id = group or await create_group(caller, users, "")
     return conversation_id, await send_message(caller, conversation_id, content)
 
 

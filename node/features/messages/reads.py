@@ -44,6 +44,7 @@ from node.social.conversation_rows import (
     ListEntryKey,
     LongListKey,
     Member,
+    MembershipKey,
     Message,
     MessageKey,
     MessageMarks,
@@ -64,7 +65,7 @@ from storage.rows import Reader
 
 LIMIT_MAX: Final = 100  # of a page
 SCANNED_MAX: Final = 1000  # messages read for one page; then it ends short, with a cursor
-NEWEST_READ: Final = 50  # messages among which a list looks for one that somebody has to read
+NEWEST_READ: Final = 50  # messages of each conversation that a list may read without its `Allowance`
 BATCH_GROWTH: Final = 4  # of the batches of a long list, so that hidden conversations cost few rounds
 ACTIVE_MS: Final = 365 * 24 * 3600 * 1000  # for so long after its last message, a group counts for ADDED_MAX
 ACCEPTED_SECTIONS: Final = (READ, UNREAD)
@@ -110,14 +111,27 @@ class UnreadConversations(NamedTuple):
         return min(at_most, sum(map(now.__ge__, times)))
 
 
+class Allowance:
+    """The further messages that all conversations of one list may read together, to find an unread one behind
+    those of muted and hidden people. So such people cannot slow a list down with many groups."""
+
+    def __init__(self) -> None:
+        self._remaining = SCANNED_MAX
+
+    def spend(self) -> bool:
+        """Return whether another message may be read."""
+        self._remaining -= 1
+        return self._remaining >= 0
+
+
 def conversations_of(rows: Reader, user: int) -> list[Listed]:
     """Return all conversations that have something to show, whatever the user decided about them, the newest
     first. They may be thousands, so pages use a `ConversationList`."""
     ids = [key.conversation for key, member in MEMBERSHIPS.scan(rows, user) if not member.left]
-    return _with_ids(rows, user, ids) if ids else []
+    return conversations_with_ids(rows, user, ids) if ids else []
 
 
-def _with_ids(rows: Reader, user: int, conversation_ids: Iterable[int]) -> list[Listed]:
+def conversations_with_ids(rows: Reader, user: int, conversation_ids: Iterable[int]) -> list[Listed]:
     conversations = []
     for key, conversation in CONVERSATIONS.get_many(rows, map(ConversationKey, conversation_ids)).items():
         me = find_member(conversation, user)
@@ -135,7 +149,8 @@ class ConversationList:
         stored = LONG_LISTS.get(rows, LongListKey(user))
         self._is_stored = stored is not None and stored.is_complete
         if self._is_stored:
-            self._unsorted = _with_ids(rows, user, [id for _, id in LIST_ENTRIES.scan(rows, user, UNSORTED)])
+            unsorted = [id for _, id in LIST_ENTRIES.scan(rows, user, UNSORTED)]
+            self._unsorted = conversations_with_ids(rows, user, unsorted)
         else:
             self._unsorted = conversations_of(rows, user)
         self.may_have_entries = self._is_stored or bool(self._unsorted)
@@ -169,7 +184,7 @@ class ConversationList:
         while exactness.guesses == guesses and (
             batch := {id: key.newest for key, id in islice(entries, size)}
         ):
-            by_id = {listed.id: listed for listed in _with_ids(rows, user, batch)}
+            by_id = {listed.id: listed for listed in conversations_with_ids(rows, user, batch)}
             yield from ((position, by_id[id]) for id, position in batch.items() if id in by_id)
             size *= BATCH_GROWTH
 
@@ -180,6 +195,21 @@ def newest_conversations(
     """Yield conversations and requests together, as in `ConversationList.entries`."""
     entries = ConversationList(rows, user).entries(ACCEPTED_SECTIONS + REQUEST_SECTIONS, expected, before)
     return (listed for _, listed in entries)
+
+
+def group_with(rows: Reader, user: int, others: Iterable[int]) -> int | None:
+    """Return the user's newest conversation of exactly these people. Reads only those that they all share,
+    beginning with a short list."""
+    people = {user, *others}
+    first, *rest = sorted(people, key=lambda person: LONG_LISTS.has(rows, LongListKey(person)))
+    ids = [key.conversation for key, _ in MEMBERSHIPS.scan(rows, first)]
+    for person in rest:
+        shared = MEMBERSHIPS.get_many(rows, [MembershipKey(person, id) for id in ids])
+        ids = [key.conversation for key in shared]
+    for listed in conversations_with_ids(rows, user, ids):
+        if {member.user for member in listed.conversation.members} == people:
+            return listed.id
+    return None
 
 
 def conversation_page(
@@ -282,12 +312,12 @@ def unread_conversations(user: int, at_most: int, rows: Reader) -> UnreadConvers
     conversations, result, counted = ConversationList(rows, user), UnreadConversations([], []), 0
     if not conversations.may_have_entries:
         return result
-    avoided = _avoided_people(rows, user)
+    avoided, allowance = _avoided_people(rows, user), Allowance()
     for section, times in ((UNREAD, result.accepted), (UNREAD_REQUESTS, result.requests)):
         if counted == at_most:
             break
         for _, listed in conversations.entries((section,), _with_reserve(at_most)):
-            if _ends_unread(rows, listed, avoided) or any(unread_messages(rows, user, listed)):
+            if _ends_unread(rows, listed, avoided) or any(unread_messages(rows, user, listed, allowance)):
                 times.append(listed.me.muted_until_ms)
                 counted += not listed.me.muted_until_ms
                 if counted == at_most:
@@ -335,18 +365,56 @@ def is_member(rows: Reader, conversation_id: int, user: int) -> bool:
 def message_page(rows: Reader, listed: Listed, after: int | None, limit: int) -> MessagePage:
     """Return the messages that the member sees, also those whose content is gone."""
     limit = max(1, min(limit, LIMIT_MAX))
-    beyond = None if after is None else MessageKey(listed.id, after)
     page: list[tuple[int, Message]] = []
     last = 0
-    for key, message in islice(MESSAGES_SENT.scan(rows, listed.id, beyond=beyond), SCANNED_MAX):
-        if message.number <= listed.me.hidden:
-            return MessagePage(page, None)
+    for key, message in islice(_older(rows, listed, after), SCANNED_MAX):
         if len(page) == limit:
             return MessagePage(page, last)
         last = key.message
         if _is_shown(rows, listed, last, message):
             page.append((last, message))
     return MessagePage(page, last if last and _has_older(rows, listed, last) else None)
+
+
+def _older(rows: Reader, listed: Listed, before: int | None = None) -> Iterator[tuple[MessageKey, Message]]:
+    """Yield the messages that the conversation `shows` to the member, newest first."""
+    last = last_shown(listed.conversation, listed.me)
+    if before is None and listed.conversation.number - last >= NEWEST_READ:
+        before = _id_above(rows, listed, last)
+    beyond = None if before is None else MessageKey(listed.id, before)
+    for key, message in MESSAGES_SENT.scan(rows, listed.id, beyond=beyond):
+        if message.number <= listed.me.hidden:
+            return
+        if message.number <= last:
+            yield key, message
+
+
+def _later(rows: Reader, listed: Listed, after: int | None) -> Iterator[tuple[MessageKey, Message]]:
+    """The same, oldest first."""
+    if after is None and listed.me.hidden:
+        first_ones = _older(rows, listed, _id_above(rows, listed, listed.me.hidden + 1))
+        after = min((key.message - 1 for key, _ in first_ones), default=listed.conversation.newest)
+    beyond = None if after is None else MessageKey(listed.id, after)
+    for key, message in MESSAGES_SENT.scan(rows, listed.id, beyond=beyond, reverse=True):
+        if not listed.shows(message):
+            return
+        yield key, message
+
+
+def _id_above(rows: Reader, listed: Listed, number: int) -> int:
+    """Return an id above that of the message with this number, and at most NEWEST_READ messages away from it.
+    Ids and numbers grow together, so a binary search finds it."""
+    conversation, guesses = listed.conversation, exactness.guesses
+    low, high = listed.id if conversation.is_group else 0, conversation.newest + 1
+    distance = conversation.number - number
+    while distance >= NEWEST_READ and high - low > 1 and exactness.guesses == guesses:
+        middle = (low + high) // 2
+        older = next(MESSAGES_SENT.scan(rows, listed.id, beyond=MessageKey(listed.id, middle)), None)
+        if older is not None and older[1].number >= number:
+            high, distance = older[0].message + 1, older[1].number - number
+        else:
+            low = middle
+    return high
 
 
 def _is_shown(rows: Reader, listed: Listed, message_id: int, message: Message) -> bool:
@@ -424,14 +492,15 @@ def notifies_apps(rows: Reader, listed: Listed, message_id: int) -> bool:
 def readable_messages(
     rows: Reader, listed: Listed, beyond: int | None = None, *, are_later: bool = False
 ) -> Iterator[Located]:
-    """Yield the messages with content before this one, or after it, the nearest first."""
-    start = None if beyond is None else MessageKey(listed.id, beyond)
-    scan = MESSAGES_SENT.scan(rows, listed.id, beyond=start, reverse=are_later)
-    for key, message in islice(scan, SCANNED_MAX):
-        if message.number <= listed.me.hidden:
-            return
+    """Yield the messages with content before this one, or after it, the nearest first. Ends after SCANNED_MAX
+    in a row that have none for the member."""
+    skipped = 0
+    for key, message in (_later if are_later else _older)(rows, listed, beyond):
         if _is_readable(rows, located := Located(listed, key.message, message)):
+            skipped = 0
             yield located
+        elif (skipped := skipped + 1) == SCANNED_MAX:
+            return
 
 
 def photos_of(rows: Reader, message_id: int, message: Message) -> dict[int, Media]:
@@ -494,26 +563,26 @@ def last_message(rows: Reader, listed: Listed) -> tuple[int, Message] | None:
 
 
 def unread_messages(
-    rows: Reader, user: int, listed: Listed, *, of_muted: bool = False
+    rows: Reader, user: int, listed: Listed, allowance: Allowance | None = None, *, of_muted: bool = False
 ) -> Iterator[tuple[int, Message]]:
-    """Yield the messages that the user has to read, newest first, of the last NEWEST_READ: without deleted
-    ones, those of hidden people, and unless `of_muted`, those of muted ones."""
+    """Yield the messages that the user has to read, newest first: without deleted ones, those of hidden
+    people, and unless `of_muted`, those of muted ones. Beyond the last NEWEST_READ, it needs an allowance."""
     silent: dict[int, bool] = {user: True}
-    for message_id, message in _newest(rows, listed):
-        if message.number <= listed.me.read:
+    for count, (key, message) in enumerate(_older(rows, listed)):
+        if message.number <= listed.me.read or not (count < NEWEST_READ or (allowance and allowance.spend())):
             return
         sender = message.sender
         if sender not in silent:
             is_muted = not of_muted and bool(muted(rows, user, [sender]))
             silent[sender] = is_muted or is_hidden(rows, user, sender)
-        if not (message.gone or silent[sender]):
-            yield message_id, message
+            if silent[sender] and not listed.conversation.is_group:
+                return
+        if not (message.gone or silent[sender]) and _is_shown(rows, listed, key.message, message):
+            yield key.message, message
 
 
 def _newest(rows: Reader, listed: Listed) -> Iterator[tuple[int, Message]]:
     """Yield the last NEWEST_READ messages without those that the member has deleted, newest first."""
-    for key, message in islice(MESSAGES_SENT.scan(rows, listed.id), NEWEST_READ):
-        if message.number <= listed.me.hidden:
-            return
+    for key, message in islice(_older(rows, listed), NEWEST_READ):
         if _is_shown(rows, listed, key.message, message):
             yield key.message, message

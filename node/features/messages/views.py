@@ -10,6 +10,7 @@ from cluster.clock import now_ms
 from node.features.accounts import mention_reads
 from node.features.messages.attachments import AttachedView, view_attachment
 from node.features.messages.reads import (
+    Allowance,
     Listed,
     UnreadConversations,
     conversation_page,
@@ -106,11 +107,12 @@ def view_conversations(
     named = {user for _, message in filter(None, lasts) for user in (message.sender, *message.about)}
     shown = _shown(node, rows, viewer, users | named)
     hide_receipts = _receipts_hidden(rows, viewer, users)
-    now = now_ms()
+    now, allowance = now_ms(), Allowance()
     views = []
     for entry, last in zip(conversations, lasts, strict=True):
         conversation, me = entry.conversation, entry.me
         new = unread(conversation, me)
+        is_unread = new and any(unread_messages(rows, viewer, entry, allowance, of_muted=True))
         members = tuple(
             ConversationMember(
                 shown[member.user],
@@ -125,7 +127,7 @@ def view_conversations(
                 is_group=conversation.is_group,
                 name=name_of(rows, entry),
                 members=members,
-                unread=new if new and any(unread_messages(rows, viewer, entry, of_muted=True)) else 0,
+                unread=new if is_unread else 0,
                 request=me.request_state == REQUESTED,
                 muted=me.muted_until_ms > now,
                 may_remove=conversation.is_group and conversation.members[0].user == viewer,

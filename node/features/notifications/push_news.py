@@ -1,13 +1,18 @@
 """Finds what is new for a device: what its user may see now, has not read, and has not been sent. Pure."""
 
 from collections.abc import Iterable, Iterator
+from itertools import islice, takewhile
 from typing import Final, NamedTuple
 
 from node.features.accounts.push_subscription_commands import MESSAGES_MAX
 from node.features.booking.reminder_commands import DAY_MS, REMINDER, reminded_event
 from node.features.messages.reads import (
+    NEWEST_READ,
+    Allowance,
+    Listed,
     commented_item,
     conversations_of,
+    conversations_with_ids,
     is_visible,
     notifies_apps,
     unread_messages,
@@ -111,9 +116,10 @@ def sent_messages(
         **dict(device.messages),
         **{item.conversation: item.number for item in sent if item.conversation},
     }
-    waiting = [listed.id for listed in conversations_of(rows, user) if unread(listed.conversation, listed.me)]
     return tuple(
-        (conversation, numbers[conversation]) for conversation in waiting if conversation in numbers
+        (listed.id, numbers[listed.id])
+        for listed in conversations_with_ids(rows, user, numbers)
+        if unread(listed.conversation, listed.me)
     )[:MESSAGES_MAX]
 
 
@@ -153,23 +159,27 @@ def _requests(rows: Reader, user: int, beyond: int) -> Iterator[News]:
 
 
 def _messages(rows: Reader, user: int, device: PushSubscription, now_ms: int) -> Iterator[News]:
-    sent = dict(device.messages)
+    sent, allowance = dict(device.messages), Allowance()
     oldest_ms = max(device.made_ms, now_ms - OLD_MS)
-    waiting = [entry for entry in conversations_of(rows, user) if unread(entry.conversation, entry.me)]
-    for listed in waiting[:MESSAGES_MAX]:
-        me, conversation = listed.me, listed.conversation
-        known = sent.get(listed.id, 0)
-        if conversation.number <= known or time_of(conversation.newest) <= oldest_ms:
-            continue
-        if (
-            (me.request_state != ACCEPTED and device.app is None)  # browsers get "message_request"
-            or me.muted_until_ms > now_ms
-            or not is_visible(rows, user, conversation)
-        ):
+
+    def may_notify(listed: Listed) -> bool:
+        return (
+            (listed.me.request_state == ACCEPTED or device.app is not None)  # browsers get "message_request"
+            and listed.me.muted_until_ms <= now_ms
+            and is_visible(rows, user, listed.conversation)
+        )
+
+    waiting = (entry for entry in conversations_of(rows, user) if unread(entry.conversation, entry.me))
+    recent = takewhile(lambda listed: time_of(listed.conversation.newest) > oldest_ms, waiting)
+    # Those that the device remembers keep their places, so that it has room to remember each new one.
+    candidates = (listed for listed in recent if listed.id in sent or may_notify(listed))
+    for listed in islice(candidates, MESSAGES_MAX):
+        conversation, known = listed.conversation, sent.get(listed.id, 0)
+        if conversation.number <= known or not may_notify(listed):
             continue
         new = [
             message
-            for message in unread_messages(rows, user, listed)
+            for message in islice(unread_messages(rows, user, listed, allowance), NEWEST_READ)
             if not (message[1].event or commented_item(rows, listed.id, *message))
             and notifies_apps(rows, listed, message[0])
         ]

@@ -3,6 +3,7 @@
 import pytest
 from trio_websocket import open_websocket_url
 
+from node.features.messages import list_commands
 from tests.node.features.mastodon.test_statuses import STATUSES, checked, ids, post, upload
 from tests.node.features.mastodon.test_streaming import STREAMING, next_event, subscribe
 
@@ -141,3 +142,18 @@ async def test_the_direct_stream_has_new_and_deleted_messages(node):
         assert (await next_event(socket))[2]["last_status"]["id"] == status["id"]
         await ada.call("DELETE", f"{STATUSES}/{status['id']}")
         assert (await next_event(socket))[1:] == ("delete", int(status["id"]))
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("long_list_min", [2, 100])
+async def test_conversations_are_paged_in_both_directions(node, monkeypatch, long_list_min):
+    monkeypatch.setattr(list_commands, "LONG_LIST_MIN", long_list_min)
+    ada, *others = await friends(node, "ada", "bob", "cem", "dan")
+    first, second, third = [(await write(other, "@ada Hello"))["id"] for other in others]
+    await node.settled()
+    for query, expected in (
+        ("limit=2", [third, second]), (f"max_id={second}", [first]), ("max_id=0", []),
+        (f"since_id={first}&limit=1", [third]), (f"min_id={first}&limit=1", [second]),
+    ):  # fmt: skip
+        page = await ada.call("GET", f"/api/v1/conversations?{query}")
+        assert [talk["last_status"]["id"] for talk in page] == expected
