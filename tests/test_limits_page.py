@@ -4,6 +4,7 @@ import re
 from importlib import import_module
 from pathlib import Path
 
+from node.runtime.settings import Settings
 from node.social.stored_notifications import LIFE_MS
 from node.social.validation import DAY_MS
 
@@ -63,6 +64,13 @@ def expected_figures():
         "usernames": c("accounts.username_commands", "NAMES_MAX", "CHANGES_MAX", "PERIOD_DAYS"),
         "passkeys": c("accounts.second_factor_commands", "PASSKEYS_MAX"),
         "API keys": c("social.api_keys", "KEYS_MAX"),
+        "aliases on other servers": c("federation.account_commands", "ALIASES_MAX"),
+        "reports": c("moderation.report_commands", "PER_DAY_MAX"),
+        "webhooks": [Settings().outgoing.webhooks_per_account, *c("webhooks.actions", "OF_ADMINS_MAX")],
+        "topics": [Settings().topics.topics_per_account_max],
+        "reports that you made": c("moderation.report_commands", "REPORTS_MAX"),
+        "the mark *unread*, and its push notification": c("messages.reads", "NEWEST_READ", "SCANNED_MAX"),
+        "a conversation in an app": c("messages.reads", "SCANNED_MAX"),
         "reposts": c("feeds.repost_commands", "REPOSTS_MAX"),
         "who reposted a post": c("posts.reposter_rows", "LISTED_MAX"),
         "notifications other than likes, comments and follows": [
