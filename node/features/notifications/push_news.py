@@ -11,11 +11,11 @@ from node.features.messages.reads import (
     Allowance,
     Listed,
     commented_item,
-    conversations_of,
     conversations_with_ids,
     is_visible,
     notifies_apps,
     unread_messages,
+    with_new_messages,
 )
 from node.features.notifications.groups import entries, first_id, read_state
 from node.features.notifications.reads import Notification, is_announced
@@ -169,7 +169,7 @@ def _messages(rows: Reader, user: int, device: PushSubscription, now_ms: int) ->
             and is_visible(rows, user, listed.conversation)
         )
 
-    waiting = (entry for entry in conversations_of(rows, user) if unread(entry.conversation, entry.me))
+    waiting = with_new_messages(rows, user)
     recent = takewhile(lambda listed: time_of(listed.conversation.newest) > oldest_ms, waiting)
     # Those that the device remembers keep their places, so that it has room to remember each new one.
     candidates = (listed for listed in recent if listed.id in sent or may_notify(listed))

@@ -126,7 +126,7 @@ class PushSender:
             match change:
                 case changes.Liked() | changes.Commented() | changes.Followed():
                     self._wake(change.author)
-                case changes.Notified():
+                case changes.Notified() | changes.ConversationArranged():  # a long list has moved
                     self._wake(change.user)
                 case changes.MessageSent():
                     self.conversations.add(partition_of(change.conversation), change.conversation)

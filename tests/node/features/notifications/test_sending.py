@@ -3,8 +3,10 @@
 import pytest
 import trio
 
+from node.features.messages import list_commands
 from node.features.notifications import push_news as news
 from node.features.notifications import push_sender as sender
+from node.social.conversation_rows import ConversationKey
 from tests.node.features.answers import problem
 from tests.node.node_fixture import running
 from tests.push_service import PushService
@@ -100,6 +102,20 @@ async def test_messages_are_sent_until_they_are_read(node, service):
     assert first["url"] == f"/messages/{sent['conversation_id']}"
     assert (await wait_for(device, title="eve wants to send you a message"))["body"] == ""
     assert len(device.messages) == 3
+
+
+@pytest.mark.slow
+async def test_a_message_is_sent_when_it_reaches_a_long_list(node, service, monkeypatch):
+    monkeypatch.setattr(list_commands, "LONG_LIST_MIN", 1)
+    ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
+    await bob.follow(ada)
+    await bob.call("POST", f"/v1/users/{ada.id}/messages", json={"text": "Hello"})
+    device = await subscribed(bob, service)
+    await node.settled()
+    # The announcement of the message may arrive before the list has moved, and then has no effect.
+    monkeypatch.setattr(sender, "ConversationKey", lambda _: ConversationKey(0))
+    await ada.call("POST", f"/v1/users/{bob.id}/messages", json={"text": "Hi"})
+    assert (await wait_for(device, title="ada"))["body"] == "Hi"
 
 
 @pytest.mark.slow
