@@ -28,9 +28,9 @@ from msgspec import Meta
 from cluster.partition.commands import Refused
 from node.features.imports import actions
 from node.features.imports.actions import ImportedPost
-from node.features.imports.formats.documents import ALBUMS, DOCUMENTS, OTHER_SERVICES, Document
+from node.features.imports.api_parts import ALBUM_BODY
+from node.features.imports.formats.documents import ALBUM_DOCUMENT, DOCUMENTS, OTHER_SERVICES, Document
 from node.features.imports.planning import ImportPlan, Visibility, plan_import
-from node.features.imports.restore_api import ALBUM_BODY
 from node.http.callers import caller_of
 from node.http.problems import Body, refusal
 from node.http.request import Request, Response, render
@@ -89,7 +89,7 @@ def documents(node: Node) -> Response:
 )  # fmt: skip
 async def plan(node: Node, viewer: int, body: ImportedItems) -> Response:
     bytes_max = node.settings.http.json_bytes_max  # Other documents take far longer to plan than albums.
-    if not ALBUMS.fits(body.path) and len(msgspec.json.encode(body.items)) > bytes_max:
+    if not ALBUM_DOCUMENT.fits(body.path) and len(msgspec.json.encode(body.items)) > bytes_max:
         raise Problem("too_large", f"the items have more than {bytes_max} bytes; send fewer")
     return render(
         await trio.to_thread.run_sync(

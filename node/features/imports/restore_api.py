@@ -1,19 +1,17 @@
 """Takes settings, albums, highlights and pins over from an archive. The bodies are parts of its plan."""
 
-from typing import Final, Literal
+from typing import Literal
 
 import msgspec
 
 from node.features.checks.publishing import CHECKED
 from node.features.imports import restore_actions
+from node.features.imports.api_parts import ALBUM_BODY
 from node.features.imports.formats.planned import PlannedCollection, PlannedSettings, SkippedItem
-from node.http.bodies import LargeBody
 from node.http.callers import caller_of
 from node.http.request import Request, Response, render
 from node.http.routes import Routes
 from node.runtime.node import Node
-
-ALBUM_BODY: Final = LargeBody(5 << 20, "send fewer items")  # a full album, with the longest names of files
 
 routes = Routes("imports")
 

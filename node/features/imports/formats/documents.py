@@ -76,7 +76,7 @@ _INSTAGRAM_HTML: Final = (  # not posts.html, which describes the same posts aga
 _INSTAGRAM_PROFILE: Final = r"^(?!(.*/)?threads/[^/]*$)(.*/)?personal_information"
 _OLD_INSTAGRAM: Final = r"(^|/)media\.json$"
 _SETTINGS: Final = r"(^|/)data/(settings|account|reading|(account|tag|message)_settings)\.json$"
-ALBUMS: Final = Document(r"(^|/)data/albums\.json$", LIST)
+ALBUM_DOCUMENT: Final = Document(r"(^|/)data/albums\.json$", LIST)
 
 READERS: Final[dict[Document, Read]] = {
     Document(r"(^|/)heliograph\.json$", OBJECT, privacy_of=SOURCE): heliograph.index,
@@ -91,7 +91,7 @@ READERS: Final[dict[Document, Read]] = {
     Document(r"(^|/)data/post_switches\.json$", LIST): heliograph.switches,
     Document(r"(^|/)data/contest_entries\.json$", LIST): heliograph.entries,
     Document(r"(^|/)data/pinned\.json$", LIST): heliograph.pins,
-    ALBUMS: heliograph.albums,
+    ALBUM_DOCUMENT: heliograph.albums,
     Document(r"(^|/)data/highlights\.json$", LIST): heliograph.highlights,
     Document(_INSTAGRAM, LIST, single="label_values", singles=("label_values", "media")): instagram.posts,
     Document(_INSTAGRAM_HTML, LIST, is_text=True, separator=instagram_html.BOX): instagram_html.posts,
