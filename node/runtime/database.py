@@ -386,6 +386,8 @@ class Database:
         with parked(), trio.move_on_after(VISIBLE_TIMEOUT_S) as waiting:
             for message in messages:
                 await self.router.wait_for(message)
+                # A single node asks its relay, which may not yet know a message that reads show.
+                await self.router.engine.commits.delivered(message)
             if self.is_single_node:  # there, `require_current` waits only for results that were returned
                 await self.router.reached(destination, self.router.newest_index(destination))
         if waiting.cancelled_caught:

@@ -9,7 +9,7 @@ import trio.testing
 
 from cluster.replication.applier import ApplySettings
 from cluster.routing.router import Router
-from node.runtime.database import Database
+from node.runtime.database import Behind, Database
 from tests.cluster import single_engine
 from tests.cluster.bank_machine import BalanceKey, balance, encode
 from tests.cluster.cluster_fixture import SHARDS, WITHIN_S, formed
@@ -54,6 +54,19 @@ async def test_a_delivery_is_committed_before_it_is_read(tmp_path):
         await database.require_delivered(DESTINATION)
         with database.read() as rows:
             assert balance(rows, DESTINATION) == 7
+
+
+async def test_a_message_that_the_relay_does_not_know_yet_is_not_delivered(tmp_path, monkeypatch):
+    async with single_node(tmp_path) as database:
+        with monkeypatch.context() as held:
+            relay = database.router.engine.leader_tasks.outbox_relay
+            held.setattr(relay, "next_batch", lambda: None)
+            held.setattr(relay, "on_delivery", lambda *_: False)
+            held.setattr("node.runtime.database.VISIBLE_TIMEOUT_S", 0.05)
+            await database.router.execute(SOURCE, PAYMENT)
+            await database.visible(SOURCE)
+            with pytest.raises(Behind):
+                await database.require_delivered(DESTINATION)
 
 
 @pytest.mark.parametrize("started", [single_node, cluster_member])
