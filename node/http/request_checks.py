@@ -19,7 +19,7 @@ from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.runtime.site_settings import MEMBERS
 from node.runtime.tokens import Claims
-from node.social.api_keys import ApiKeyKey
+from node.social.keys import ApiKeyKey
 from node.social.people import session_keys
 from storage.ids import partition_of
 

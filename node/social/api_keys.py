@@ -16,7 +16,7 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social import guest_links
 from node.social.guest_links import MakeGuestLink
-from node.social.keys import USER_ROWS
+from node.social.keys import USER_ROWS, ApiKeyKey
 from node.social.session_details import PUSH_SUBSCRIPTIONS, PushSubscriptionKey
 from node.social.visibility import require_active_user
 from node.social.webhook_rows import end_with_keys
@@ -31,11 +31,6 @@ ALL: Final = "all"  # it can do what a session can, except for changing how the 
 SCOPES: Final = (TOPICS, ALL)
 APP: Final = "app "
 FOLLOW_PARTS: Final = ("follows", "blocks", "mutes")  # which the old scope `follow` reads and writes
-
-
-class ApiKeyKey(Key, kind=0x48, family=USER_ROWS):
-    user: Id
-    key: U64
 
 
 class ApiKey(msgspec.Struct, array_like=True, frozen=True):

@@ -18,7 +18,7 @@ from cluster.partition.commands import Refused
 from node.social.album_uses import is_album
 from node.social.entry_photos import require_unlocked
 from node.social.feature_levels import Level
-from node.social.keys import USER_ROWS
+from node.social.keys import USER_ROWS, ApiKeyKey
 from node.social.state_machine import encode
 from node.social.visibility import (
     GUESTS,
@@ -222,6 +222,8 @@ def find_link(rows: Reader, user: int, link: int, now: int) -> GuestLink | None:
     """Return the link, if guests can use it now."""
     row = GUEST_LINKS.get(rows, GuestLinkKey(user, link))
     if row is None or (row.expires_ms and row.expires_ms <= now):
+        return None
+    if row.api_key and rows.get(ApiKeyKey(user, row.api_key).encode()) is None:  # Work has yet to delete it.
         return None
     if row.post and not is_album(rows, row.post):
         return row if find_post(rows, row.post, GUESTS) is not None else None

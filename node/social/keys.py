@@ -257,6 +257,11 @@ class CommentPostKey(Key, kind=0x26):
     comment: Id
 
 
+class ApiKeyKey(Key, kind=0x48, family=USER_ROWS):
+    user: Id
+    key: U64
+
+
 class LikeGivenKey(Key, kind=0x30, family=USER_ROWS):
     viewer: Id
     post: U64

@@ -14,10 +14,11 @@ import msgspec
 
 from cluster.row_cache.exactness import exactness
 from node.social import visibility
-from node.social.api_keys import API_KEYS, APP, ApiKeyKey
+from node.social.api_keys import API_KEYS, APP
 from node.social.audiences import AUDIENCES, CLOSE, ME
 from node.social.audiences import FOLLOWERS as FOLLOWERS_ONLY
 from node.social.keys import (
+    ApiKeyKey,
     BlockKey,
     CloseFriendKey,
     CountsKey,

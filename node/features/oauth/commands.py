@@ -14,13 +14,12 @@ from node.social.api_keys import (
     APP_CODES,
     KEY_APPS,
     ApiKey,
-    ApiKeyKey,
     AppCode,
     AppCodeKey,
     KeyAppKey,
     Registration,
 )
-from node.social.keys import SessionKey
+from node.social.keys import ApiKeyKey, SessionKey
 from node.social.records import SESSIONS
 from node.social.visibility import require_active_user
 

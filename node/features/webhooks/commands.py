@@ -22,7 +22,8 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.social.api_keys import API_KEYS, ApiKeyKey
+from node.social.api_keys import API_KEYS
+from node.social.keys import ApiKeyKey
 from node.social.media import check_text
 from node.social.state_machine import encode
 from node.social.visibility import require_active_user

@@ -23,8 +23,8 @@ from node.features.webhooks.stream_watch import StreamWatch
 from node.runtime.database import Database
 from node.runtime.logs import get_logger
 from node.runtime.supervision import CATCH_UP_S, Skipped
-from node.social.api_keys import API_KEYS, ApiKeyKey
-from node.social.keys import UserKey
+from node.social.api_keys import API_KEYS
+from node.social.keys import ApiKeyKey, UserKey
 from node.social.records import USERS
 from node.social.visibility import is_paused
 from node.social.webhook_rows import Result, Webhook, WebhookState

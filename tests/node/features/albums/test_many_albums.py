@@ -23,7 +23,7 @@ from node.features.deletion.commands import DeleteAccount
 from node.social import guest_links
 from node.social.api_keys import DeleteApiKey, Made, MakeApiKey, MakeGuestLinkWithKey
 from node.social.feature_levels import Level
-from node.social.guest_links import MakeGuestLink, links_of, links_to
+from node.social.guest_links import MakeGuestLink, find_link, links_of, links_to
 from node.social.stored_notifications import STORED_NOTIFICATIONS
 from tests.node.features.albums.test_consent import Shared
 from tests.node.social.social_fixture import refused
@@ -86,9 +86,11 @@ def test_links_from_below_level_13_are_found_and_end(network, ann, monkeypatch):
     with_key = MakeGuestLinkWithKey(key, MakeGuestLink(ann, 0, 0, "", False, False, False))
     refused("conflict", network.run, ann, with_key)
     network.level = Level.VERSION_1_3
-    for _ in range(3):
-        network.run(ann, with_key)
+    oldest, _, _ = [network.run(ann, with_key) for _ in range(3)]
+    assert find_link(network.rows, ann, oldest, network.now)
     network.run(ann, DeleteApiKey(ann, key))
+    assert oldest in dict(links_of(network.rows, ann))
+    assert not find_link(network.rows, ann, oldest, network.now)
     network.settle()
     assert list(dict(links_of(network.rows, ann))) == list(dict(links_to(network.rows, ann, album_id)))
     assert list(dict(links_of(network.rows, ann))) == earlier[::-1]
