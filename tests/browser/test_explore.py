@@ -17,6 +17,25 @@ def look(page, name):
         page.screenshot(path=f"{PICTURES}/{name}.png")
 
 
+def test_a_search_keeps_its_year_while_typing(visit, people):
+    ada = people("ada")
+    for image, date in zip(photographs(), ("2019-07-12", "2024-07-12"), strict=False):
+        ada.post(image, caption=f"Schleuse {ada.name}", date=date)
+    with visit(PHONE) as browser:
+        page = browser.sign_in(ada)
+        page.get_by_role("navigation").get_by_role("link", name="Explore").click()
+        field, tiles = page.get_by_role("searchbox"), page.locator(".found a.tile")
+        field.fill(f"schleuse {ada.name}")
+        expect(tiles).to_have_count(2)
+        page.get_by_role("spinbutton").fill("2020")
+        page.get_by_role("spinbutton").press("Enter")
+        expect(tiles).to_have_count(1)
+        page.wait_for_load_state()
+        field.fill(f"{ada.name} schleuse")
+        expect(page.get_by_role("status")).to_have_text("1 result")
+        look(page, "search-year")
+
+
 @on_both_devices
 def test_results_appear_while_typing(visit, people, device):
     size = "phone" if device is PHONE else "desk"

@@ -67,6 +67,7 @@ class SearchResults(msgspec.Struct, frozen=True):
     pictures: tuple[PictureView, ...]  # by what they show
     picture_search: PictureOutcome | None  # None for other kinds
     next_cursor: str | None  # only of a search for one kind
+    unfinished: tuple[ResultKind, ...] = ()  # a search for one of these kinds may find more
 
 
 class Suggestions(msgspec.Struct, frozen=True):
@@ -103,7 +104,7 @@ async def search_all(
     order = Order.dated_before(year_end_ms(query.year)) if query.year else None
     results = await find(node, viewer, query.q, limits, after, resolved=resolved, order=order)
     shown: dict[str, Any] = {name: getattr(results, name) for name in MIXED}
-    shown["posts"] = [msgspec.Raw(post) for post in results.posts]
+    shown |= {"posts": [msgspec.Raw(post) for post in results.posts], "unfinished": results.unfinished}
     return render(
         {**shown, "pictures": (), "picture_search": None, "next_cursor": cursors.next(results.after)}
     )

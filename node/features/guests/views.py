@@ -112,7 +112,8 @@ def own_links(
     """Return a page of the user's links, and where the next one begins. The links to the post or album
     `first` are put before the others."""
     links, now = first_rows(guest_links.links_of(rows, user, after), PAGE_LINKS + 1), now_ms()
-    page = dict(guest_links.links_to(rows, user, first) if first else ()) | dict(links[:PAGE_LINKS])
+    page = dict(guest_links.links_to(rows, user, first) if first and not after else ())
+    page.update(links[:PAGE_LINKS])
     views = [_view(node, rows, base, user, link, row, now) for link, row in page.items()]
     return views, links[PAGE_LINKS - 1][0] if links[PAGE_LINKS:] else None
 

@@ -28,10 +28,10 @@ function eventView({ id, title, starts_at, place }) {
 }
 
 /** A card as the macro `album_cards` writes it. */
-function albumView({ id, title, owner, cover, photo_count }) {
+function albumView({ id, title, owner, cover, photo_count, date }) {
   const image = cover ? [h("img", { src: (cover.files[1] ?? cover.files[0]).webp, alt: "", loading: "lazy" })] : [];
   const picture = h("span", { class: cover?.sensitive ? "album-cover covered" : "album-cover" }, image);
-  const about = h("span", { class: "hint" }, h("bdi", {}, owner.display_name || owner.username), " · ", t("explore_album_photos", { count: photo_count }));
+  const about = h("span", { class: "hint" }, h("bdi", {}, owner.display_name || owner.username), " · ", t("explore_album_photos", { count: photo_count }), date ? ` · ${date.slice(0, 4)}` : "");
   return h("li", {}, h("a", { href: href(`/albums/${id}`) }, picture, h("strong", { dir: "auto" }, title), about));
 }
 
@@ -51,6 +51,7 @@ class SearchPage extends HTMLElement {
     this.field = this.querySelector("input");
     this.found = this.querySelector(".found");
     this.start = this.querySelector(".start");
+    this.jump = this.querySelector("[data-year]");
     this.field.addEventListener("input", () => {
       clearTimeout(this.timer);
       this.timer = setTimeout(() => this.search(), PAUSE_MS);
@@ -62,32 +63,39 @@ class SearchPage extends HTMLElement {
     const text = this.field.value.trim();
     this.running?.abort();
     this.running = new AbortController();
-    history.replaceState(history.state, "", text ? `?q=${quoted(text)}` : location.pathname);
+    const form = this.jump.firstElementChild;
+    for (const earlier of form.querySelectorAll("[type=hidden]")) earlier.remove();
+    form.prepend(h("input", { type: "hidden", name: "q", value: text }));
+    if (!text) form.year.value = "";
+    const year = form.year.validity.valid && form.year.valueAsNumber;
+    const query = `?q=${quoted(text)}${year ? `&year=${year}` : ""}`;
+    history.replaceState(history.state, "", text ? query : location.pathname);
     this.start.hidden = text !== "";
+    this.jump.hidden = !text;
     if (!text) return this.found.replaceChildren();
     try {
       const { signal } = this.running;
       const views = await import("./post_view.js"); // not with the page, because its photos come first
       signal.throwIfAborted();
-      this.show(text, await call("GET", `/v1/search?q=${quoted(text)}`, { signal }), views);
+      this.show(query, await call("GET", `/v1/search${query}`, { signal }), views);
     } catch (error) {
       if (error.name !== "AbortError") this.found.replaceChildren(h("p", { class: "empty-line" }, t("load_failed")));
     }
   }
 
-  show(text, results, views) {
+  show(query, results, views) {
     for (const kind in KINDS) results[kind] ??= []; // nodes of earlier versions lack some
     if (results.albums.length) this.albumStyles ??= this.appendChild(h("link", { rel: "stylesheet", href: this.dataset.albumStyles }));
     const sections = Object.entries(KINDS)
-      .filter(([kind]) => results[kind].length)
+      .filter(([kind]) => results[kind].length || results.unfinished?.includes(kind))
       .map(([kind, [heading, view]]) => {
-        const all = h("a", { class: "link", href: href(`/explore?q=${quoted(text)}&kind=${kind}`) }, t("explore_all"));
+        const all = h("a", { class: "link", href: href(`/explore${query}&kind=${kind}`) }, t("explore_all"));
         return h("section", {}, h("h2", {}, t(heading), " ", all), view(results[kind], views));
       });
     const count = Object.keys(KINDS).reduce((sum, kind) => sum + results[kind].length, 0);
     const none = t(this.querySelector("described-pictures") ? "explore_no_words" : "explore_none");
     this.querySelector("[role=status]").textContent = count ? t("explore_count", { count }) : none;
-    this.found.replaceChildren(...(count ? sections : [h("p", { class: "empty-line" }, none)]));
+    this.found.replaceChildren(...(sections.length ? sections : [h("p", { class: "empty-line" }, none)]));
   }
 
   /** Move the focus with the arrow keys; Escape leads back to the field. */
