@@ -98,6 +98,7 @@ BENCHMARKS: Final = (
     Benchmark("distributed-rows", "bench.cases.distributed_rows", 1500, needs_data=False),
     Benchmark("first-visits", "bench.cases.visits.first_visits", 5400, needs_data=False),
     Benchmark("contests", "bench.cases.visits.contests", 1800, needs_data=False),
+    Benchmark("old-site", "bench.cases.visits.old_site", 3600, needs_data=False),
     Benchmark("write-scaling", "bench.cases.writes.scaling", 7200, needs_data=False),
     Benchmark("steady-state", "bench.cases.writes.steady_state", 5400, needs_data=False),
     Benchmark("replication", "bench.cases.replication", 1200, needs_data=False),

@@ -163,6 +163,7 @@ class DataGenerator:
         partitions: int,
         words: Sequence[str] = WORDS,
         weights: Sequence[float] | None = None,
+        start_ms: int | None = None,
     ) -> None:
         """`words`: of the captions; `weights`: their frequencies, each added to those before it."""
         self._bulk = bulk
@@ -171,7 +172,7 @@ class DataGenerator:
         self._partitions = partitions
         self._words, self._weights = words, weights
         self._random = random.Random(SEED)
-        self._now = now_ms() - PERIOD_MS
+        self._now = start_ms or now_ms() - PERIOD_MS
         self.manifest = Manifest()
 
     async def stage(self, name: str, work: object) -> None:
@@ -196,7 +197,7 @@ class DataGenerator:
                 self.manifest.members.append(member)
 
             token = blake3(name.encode()).digest()
-            command = SignUp(name, f"Bench {number}", NO_PASSWORD, token, self._now + PERIOD_MS + SESSION_MS)
+            command = SignUp(name, f"Bench {number}", NO_PASSWORD, token, now_ms() + SESSION_MS)
             await self._bulk.propose(self._partition_of_name(name), command, on_result, self._now)
         await self._bulk.drain()
         self.manifest.members.sort(key=lambda member: member.username)

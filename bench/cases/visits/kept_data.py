@@ -3,6 +3,7 @@
 import shutil
 import subprocess
 import time
+from collections.abc import Callable
 from pathlib import Path
 from typing import Final
 
@@ -19,9 +20,14 @@ AGE_MAX_S: Final = 24 * 3600  # because Explore prefers recent posts
 
 def generate(folder: Path, scale: Scale) -> Path:
     """Create a data set in `folder`, unless it has a recent one. Returns the folder."""
+    return keep(folder, lambda node: trio.run(bench_data.generate, node, scale))
+
+
+def keep(folder: Path, fill: Callable[[Path], Manifest]) -> Path:
+    """Like `generate`, with any function that fills a data directory."""
     if not _is_recent(folder):
         _empty(folder)
-        _complete(folder, trio.run(bench_data.generate, folder / "node", scale))
+        _complete(folder, fill(folder / "node"))
     return folder
 
 

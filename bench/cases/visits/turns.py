@@ -139,10 +139,12 @@ def measure_sites(sites: Sequence[KeptSite], plan: Plan, *, only_first: bool = F
     return costs
 
 
-def start_sites(stack: ExitStack, sites: Sequence[KeptSite], plan: Plan) -> list[MeteredSite]:
+def start_sites(
+    stack: ExitStack, sites: Sequence[KeptSite], plan: Plan, flags: Sequence[str] = ()
+) -> list[MeteredSite]:
     seed = random.getrandbits(32)  # another one each time, because Explore stores what a member has seen
     metered = [
-        MeteredSite(stack.enter_context(site.running()), Visitors(manifest_of(site.data), seed), plan)
+        MeteredSite(stack.enter_context(site.running(flags)), Visitors(manifest_of(site.data), seed), plan)
         for site in sites
     ]
     for _ in range(IDLE_LAPS - 1):

@@ -81,13 +81,13 @@ class Visitors:
 
     def _visit(self, page: Page, member: Member, token: str) -> Visit:
         post, shown = self._random.choice(self._manifest.posts), self._random.choice(self._manifest.members)
-        path = page.path.format(post=post.post, username=shown.username)
-        bearer, cookie = (
-            ("authorization", f"Bearer {token}"),
-            ("cookie", f"__Host-heliograph-session={token}~"),
-        )
-        headers = [bearer if page.is_json else cookie, ("accept-encoding", "gzip")]
-        return Visit(page, member.username, request("GET", path, headers))
+        return visit_of(page, page.path.format(post=post.post, username=shown.username), member, token)
+
+
+def visit_of(page: Page, path: str, member: Member, token: str) -> Visit:
+    bearer, cookie = ("authorization", f"Bearer {token}"), ("cookie", f"__Host-heliograph-session={token}~")
+    headers = [bearer if page.is_json else cookie, ("accept-encoding", "gzip")]
+    return Visit(page, member.username, request("GET", path, headers))
 
 
 class Browsers:
