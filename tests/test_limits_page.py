@@ -38,6 +38,7 @@ def expected_figures():
         "your own albums": c("albums.commands", "OWN_ALBUMS_MAX"),
         "an album": c("albums.commands", "PHOTOS_MAX", "CONTRIBUTORS_MAX")
         + c("albums.upload_commands", "WAITING_MAX"),
+        "albums with photos of the same post or upload": c("albums.reads", "POST_ALBUMS_MAX"),
         "links for guests": c("social.guest_links", "ACCOUNT_LINKS_MAX", "LINKS_MAX"),
         "photos that a guest adds to a post at once": c("guests.pages", "AT_ONCE_MAX"),
         "people whom you follow, including requests": c("social.people", "FOLLOWS_MAX"),
@@ -91,6 +92,7 @@ def expected_figures():
         "comments below a post in the feed": c("comments.previews", "SHOWN", "READ_MAX"),
         "the search for a very common word": c("discovery.search", "CANDIDATES_MAX"),
         "a hashtag's most liked posts": c("discovery.tag_posts", "MOST_LIKED_OF"),
+        "an album's cover, unless you see the chosen one": c("albums.reads", "COVERS_READ_MAX"),
         "the picture of an event": c("booking.organiser_pages", "PHOTOS"),
     }
 

@@ -7,6 +7,8 @@ get an upload. They read the partitions of the albums; apply functions use `reac
 
 from collections.abc import Iterable, Iterator
 from functools import cache
+from itertools import groupby, islice
+from operator import attrgetter
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -117,14 +119,17 @@ def is_listed(rows: Reader, album_id: int, upload: AlbumPhoto) -> bool:
     return is_given or LISTINGS.has(rows, ListingKey(album_id, upload.by))
 
 
-def in_albums(rows: Reader, post_id: int, viewer: int, *only: int) -> Iterator[tuple[Listed, Shown]]:
+def in_albums(
+    rows: Reader, post_id: int, viewer: int, *only: int, limit_each: int | None = None
+) -> Iterator[tuple[Listed, Shown]]:
     """Yield the photos of a post that a member or visitor sees in albums, or `only` in one."""
     if viewer in (GUESTS, SERVERS):
         return
     for within, media in _uses(rows, post_id, *only):
-        shown = find_shown(rows, within, media, viewer) if may_see(rows, within[1], viewer) else None
-        if shown is not None and shown.post_id == post_id:
-            yield within, shown
+        if may_see(rows, within[1], viewer):
+            photos = (find_shown(rows, within, medium, viewer) for medium in media)
+            of_post = ((within, shown) for shown in photos if shown and shown.post_id == post_id)
+            yield from islice(of_post, limit_each)
 
 
 def listed_uploads(rows: Reader, post_ids: Iterable[int], viewer: int) -> Iterator[int]:
@@ -147,10 +152,12 @@ def listed_uploads(rows: Reader, post_ids: Iterable[int], viewer: int) -> Iterat
             yield post_id
 
 
-def _uses(rows: Reader, post_id: int, *only: int) -> Iterator[tuple[Listed, int]]:
-    for key, _ in list(ALBUM_USES.scan(rows, post_id, *only)):
-        if album := ALBUMS.get(rows, AlbumKey(key.album)):
-            yield (key.album, album), key.media
+def _uses(rows: Reader, post_id: int, *only: int) -> Iterator[tuple[Listed, list[int]]]:
+    """Yield the albums of a post, each with its media. `albums/actions.py` limits their number."""
+    keys = [key for key, _ in ALBUM_USES.scan(rows, post_id, *only)]
+    for album_id, uses in groupby(keys, attrgetter("album")):
+        if album := ALBUMS.get(rows, AlbumKey(album_id)):
+            yield (album_id, album), [use.media for use in uses]
 
 
 def album_partitions(rows: Reader, post_id: int) -> set[int]:
@@ -167,9 +174,9 @@ def is_guest_upload_in_review(rows: Reader, post_id: int) -> bool:
 def find_for_guests(rows: Reader, post_id: int, media_id: int, now_ms: int) -> Post | None:
     """Return a post whose photo a guest link shows in all sizes. Only pages of such links sign its URLs."""
     for (album_id, album), media in _uses(rows, post_id):
-        for link, _ in links_to(rows, album.owner, album_id) if media == media_id else ():
+        for link, _ in links_to(rows, album.owner, album_id) if media_id in media else ():
             if find_link(rows, album.owner, link, now_ms):
-                shown = find_shown(rows, (album_id, album), media, GUESTS, link)
+                shown = find_shown(rows, (album_id, album), media_id, GUESTS, link)
                 if shown is not None and shown.is_full_size:
                     return shown.post
     return None
@@ -181,6 +188,8 @@ def find_open_post(rows: Reader, post_id: int, viewer: int) -> Post | None:
     has only what the albums show, so it must never be stored."""
     if post := find_post(rows, post_id, viewer):
         return post
+    if (post := POSTS.get(rows, PostKey(post_id))) and not is_upload(post):
+        return None
     photos = []
     for _, shown in in_albums(rows, post_id, viewer):
         photos.append(shown)

@@ -1,7 +1,7 @@
 """What people do with albums. Each action returns when its result can be read, and raises Problem or
 Refused."""
 
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import msgspec
@@ -26,7 +26,7 @@ from node.features.albums.commands import (
     RemoveAlbumPhoto,
     SetContributor,
 )
-from node.features.albums.reads import own_albums, upload_details, uploads_of_others
+from node.features.albums.reads import own_albums, require_room_in_albums, upload_details, uploads_of_others
 from node.features.albums.upload_commands import AddAlbumUpload
 from node.features.albums.upload_types import VIDEO_REFUSALS
 from node.features.checks.publishing import allowed_text, use_allowance
@@ -152,9 +152,12 @@ def _video_details(post: Post) -> AlbumPhotoMore | None:
 
 
 async def add_photos(
-    caller: Caller, album_id: int, photos: Iterable[tuple[int, int, AlbumPhotoMore | None]]
+    caller: Caller, album_id: int, photos: Sequence[tuple[int, int, AlbumPhotoMore | None]]
 ) -> None:
     """Append photos of the caller, each with its post and medium. Below level 11, details are dropped."""
+    with caller.node.database.read() as rows:
+        for post_id in {post for post, _, _ in photos}:
+            require_room_in_albums(rows, post_id, album_id)
     keeps_details = caller.node.database.level >= Level.VERSION_1_1
     commands: list[AddAlbumPhotos | AddAlbumUpload] = []
     for post, media, more in photos:

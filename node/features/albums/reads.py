@@ -1,7 +1,7 @@
 """Reads albums and their photos for a viewer; pure."""
 
 from collections.abc import Container, Iterable, Iterator, Sequence
-from itertools import islice
+from itertools import chain, islice, takewhile
 from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
@@ -42,7 +42,8 @@ from storage.ids import partition_of
 from storage.rows import Reader
 
 PHOTOS_READ_MAX: Final = 1000  # for one page; then it ends short, with a cursor
-COVERS_READ_MAX: Final = 10  # photos among which a cover is looked for
+POST_ALBUMS_MAX: Final = 500  # with photos of one post, because opening it checks them all
+COVERS_READ_MAX: Final = 10  # first photos among which a cover is looked for, and as many across the rest
 
 WaitingCursor = tuple[int, int, int]  # the first medium of a photo's batch, its rank, and its medium
 PhotoCursor = tuple[int, int]  # the last photo passed, and its position, which counts if it was removed
@@ -96,6 +97,12 @@ def is_hidden_upload(rows: Reader, post_id: int, viewer: int) -> bool:
             if post.author == album.owner or includes(rows, consent, album.owner, viewer, 0):
                 return False
     return True
+
+
+def require_room_in_albums(rows: Reader, post_id: int, album_id: int) -> None:
+    """Raises Refused `conflict` if the post is in too many other albums."""
+    if len({use.album for use, _ in ALBUM_USES.scan(rows, post_id)} - {album_id}) >= POST_ALBUMS_MAX:
+        raise Refused("conflict", f"a photo can be in {POST_ALBUMS_MAX} albums; remove it from some first")
 
 
 def needs_consent(rows: Reader, post_id: int) -> bool:
@@ -217,10 +224,11 @@ def photo_with_neighbours(
 
 
 def find_cover(rows: Reader, listed: Listed, viewer: int) -> SeenPhoto | None:
-    """Return the chosen cover, or the first photo that the viewer may see."""
-    order, cover = shown_order(rows, listed), listed[1].cover
-    indexes = [*([order.index(cover)] if cover else []), *range(min(len(order), COVERS_READ_MAX))]
-    photos = _seen(rows, listed, order, indexes, viewer, 0)
+    """Return the chosen cover, or the first photo of a sample that the viewer may see."""
+    order, cover, guesses = shown_order(rows, listed), listed[1].cover, exactness.guesses
+    first, rest = range(len(order))[:COVERS_READ_MAX], range(COVERS_READ_MAX, len(order))
+    later = takewhile(lambda _: exactness.guesses == guesses, rest[:: -1 - len(rest) // COVERS_READ_MAX])
+    photos = _seen(rows, listed, order, chain([order.index(cover)] if cover else [], first, later), viewer, 0)
     return next((photo for photo in photos if photo.shown and photo.shown.medium.variants), None)
 
 

@@ -75,10 +75,10 @@ def render_post(node: ReadNode, rows: Reader, post_id: int, viewer: int) -> byte
 
 def view_albums_of(rows: Reader, post_id: int, viewer: int) -> tuple[PostAlbum, ...]:
     """Return the albums in which the viewer sees photos of the post."""
-    albums: dict[int, PostAlbum] = {}
-    for (album_id, album), shown in in_albums(rows, post_id, viewer):
-        albums.setdefault(album_id, PostAlbum(str(album_id), album.title, str(shown.medium.media)))
-    return tuple(albums.values())
+    return tuple(
+        PostAlbum(str(album_id), album.title, str(shown.medium.media))
+        for (album_id, album), shown in in_albums(rows, post_id, viewer, limit_each=1)
+    )
 
 
 def _render(

@@ -170,3 +170,16 @@ async def test_the_picker_finds_an_old_album_and_keeps_the_selection(node, monke
         assert "Große Fahrt" not in html and 'name="title"' in html
         html = (await browser.send(path, path, do="filter", title="GROSSE", **{chosen: "on"})).text
         assert "Große Fahrt</option>" in html and re.search(f'name="{chosen}"[^>]* checked', html)
+
+
+@pytest.mark.slow
+async def test_a_post_is_in_a_limited_number_of_albums(node, monkeypatch):
+    monkeypatch.setattr("node.features.albums.reads.POST_ALBUMS_MAX", 1)
+    ada = await node.sign_up("ada")
+    first, second, post = await new_album(ada), await new_album(ada), await ada.post_photo()
+    answers = [
+        await ada.ask("POST", f"{album}/photos", json={"post_ids": [post["id"]]})
+        for album in (first, first, second)
+    ]
+    assert [answer.is_success for answer in answers] == [True, True, False]
+    assert "can be in 1 albums" in answers[2].json()["detail"]

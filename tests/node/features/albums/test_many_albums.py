@@ -18,7 +18,9 @@ from node.features.albums.commands import (
     RemoveAlbumPhoto,
     SetContributor,
 )
+from node.features.albums.reads import COVERS_READ_MAX, find_cover
 from node.features.albums.upload_commands import AddAlbumUpload
+from node.features.blocks.commands import BlockUser
 from node.features.deletion.commands import DeleteAccount
 from node.social import guest_links
 from node.social.api_keys import DeleteApiKey, Made, MakeApiKey, MakeGuestLinkWithKey
@@ -31,6 +33,17 @@ from tests.node.social.social_fixture import refused
 
 def create(network, owner, **choices):
     return network.run(owner, CreateAlbum(owner, AlbumChoices("Walk", **choices)))
+
+
+def test_hidden_first_photos_leave_a_cover(network, ann, bob, cat):
+    album = Shared(network, ann, bob, "")
+    for _ in range(COVERS_READ_MAX + 2):
+        album.upload()
+    album.author = ann
+    visible = album.upload()
+    network.run(cat, BlockUser(cat, bob))
+    network.settle()
+    assert find_cover(network.rows, album.listed, cat).media == visible
 
 
 def test_hidden_albums_do_not_hide_an_upload_in_a_later_one(network, ann, bob):
