@@ -1,6 +1,6 @@
 """Reads events, their bookings, waiting lists and logs; pure."""
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from functools import cache, partial
 from itertools import islice, takewhile
 from typing import Final
@@ -72,6 +72,14 @@ def upcoming(
         if (after is None or position > after) and not listing.starts_ms < listing.over_ms <= now_ms
     )
     return _listed_page(rows, entries, viewer, limit)
+
+
+def coming_among(
+    rows: Reader, viewer: int, is_wanted: Callable[[AgendaEntry], bool], limit: int, now_ms: int
+) -> list[Found]:
+    """Return the next events like `upcoming`, but only those whose entries pass the test."""
+    entries = by_start(rows, agendas_of(rows, viewer), now_ms)
+    return _listed_page(rows, filter(is_wanted, entries), viewer, limit)[0]
 
 
 def past(

@@ -47,6 +47,7 @@ from node.social.text_links import Mention, find_links
 from storage.ids import time_of
 
 AROUND_MAX: Final = 100  # messages of a context, in each direction; opening the outermost one shows more
+PASSED_MAX: Final = 500  # likewise, with those that the reader does not see
 
 
 class Thread:
@@ -123,7 +124,12 @@ class Thread:
     def context(self, opened: Located) -> dict[str, list[Any]]:
         def around(are_later: bool) -> list[Status]:
             messages = readable_messages(self._rendering.rows, self._listed, opened.id, are_later=are_later)
-            return [self.status(located) for located in islice(messages, AROUND_MAX)]
+            statuses = []
+            for located in islice(messages, AROUND_MAX):
+                statuses.append(self.status(located))
+                if abs(located.message.number - opened.message.number) >= PASSED_MAX:
+                    break
+            return statuses
 
         if (post := opened.message.attachment) and (commented := self._commented(opened)):
             above = (self._rendering.comment(post.id, comment.status) for comment in commented[1:])

@@ -111,7 +111,7 @@ async def _directly_above(read: Read, after: int, before: int, count: int) -> li
     for _ in range(HALVING_READS_MAX):
         newest, last = await read(bounds[-1], count)
         if last is not None and last > after + 1:
-            bounds.append((after + last) // 2 + 1)
+            bounds += [last, (after + last) // 2 + 1]  # The slice above `last` needs only one more read.
             await trio.lowlevel.checkpoint()
             continue
         entries = [entry for entry in newest if entry[0] > after] + entries

@@ -21,7 +21,7 @@ from node.features.notifications.groups import entries, first_id, read_state
 from node.features.notifications.reads import Notification, is_announced
 from node.features.notifications.setting_commands import NotificationSettings
 from node.features.posts.reads import visible_users
-from node.social.conversation_rows import ACCEPTED, unread
+from node.social.conversation_rows import ACCEPTED, section_of, unread
 from node.social.keys import FollowingKey
 from node.social.people import NOBODY
 from node.social.records import FOLLOW_REQUEST_LIST, FOLLOWING
@@ -111,7 +111,7 @@ def due_ms(device: PushSubscription, news: Iterable[News]) -> int:
 def sent_messages(
     rows: Reader, user: int, device: PushSubscription, sent: Iterable[News]
 ) -> tuple[tuple[int, int], ...]:
-    """Return the new value of `PushSubscription.messages`: without conversations that were read since."""
+    """Return the new value of `PushSubscription.messages`: without read or declined conversations."""
     numbers = {
         **dict(device.messages),
         **{item.conversation: item.number for item in sent if item.conversation},
@@ -119,7 +119,7 @@ def sent_messages(
     return tuple(
         (listed.id, numbers[listed.id])
         for listed in conversations_with_ids(rows, user, numbers)
-        if unread(listed.conversation, listed.me)
+        if unread(listed.conversation, listed.me) and section_of(listed.conversation, listed.me) is not None
     )[:MESSAGES_MAX]
 
 

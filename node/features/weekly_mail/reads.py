@@ -9,8 +9,8 @@ from node.features.album_access.rows import ALBUMS
 from node.features.album_cards.reads import card_photos, is_for_feed, is_open, read_chunk, site_candidates
 from node.features.albums.card_commands import DAY_MS
 from node.features.albums.list_reads import AlbumCursor, Sieve, site_albums
-from node.features.booking.agenda_reads import EventCursor
-from node.features.booking.reads import upcoming
+from node.features.booking.agenda_reads import AgendaEntry
+from node.features.booking.reads import coming_among
 from node.features.booking.reminder_commands import REMINDER
 from node.features.notifications.groups import entries, first_id
 from node.features.notifications.reads import ABOUT_COMMENTS, Notification, is_announced
@@ -24,7 +24,6 @@ from storage.ids import ID_MAX, time_of
 from storage.rows import Reader
 
 SHOWN_MAX: Final = 10  # entries of a section; its link leads to the others
-EVENTS_AT_ONCE: Final = 300  # of the next events that the member may see
 # The text of a notification with one of these prefixes is a title.
 TITLED: Final = ("album_", "event_", "seats_", "draw_", "membership_")
 
@@ -115,10 +114,11 @@ def _grown_albums(rows: Reader, user: int, new_ids: range) -> Iterator[NewAlbum]
 
 def _events(rows: Reader, user: int, new_ids: range, now_ms: int) -> Iterator[NextEvent]:
     """An event is in at most two mails: when it is new, and in the week before its start."""
-    after: EventCursor | None = (now_ms, 0)
-    while after is not None:
-        events, after = upcoming(rows, user, after, EVENTS_AT_ONCE, now_ms)
-        for event_id, event, _sale in events:
-            terms = event.terms
-            if event.organiser != user and (event_id in new_ids or terms.starts_ms < now_ms + WEEK_MS):
-                yield NextEvent(event_id, terms.title, terms.place, terms.starts_ms)
+
+    def is_news(entry: AgendaEntry) -> bool:
+        (starts_ms, event_id), listing = entry
+        is_due = event_id in new_ids or starts_ms < now_ms + WEEK_MS
+        return is_due and starts_ms >= now_ms and listing.organiser != user
+
+    for event_id, event, _sale in coming_among(rows, user, is_news, SHOWN_MAX, now_ms):
+        yield NextEvent(event_id, event.terms.title, event.terms.place, event.terms.starts_ms)

@@ -131,3 +131,28 @@ async def test_strangers_do_not_crowd_out_followed_people(node, monkeypatch):
     assert [one["id"] for one in await ada.call("GET", "/api/v1/accounts/search?q=kim&following=true")] == [
         friend.id
     ]
+
+
+async def test_min_id_finds_an_entry_behind_many_steps_without_any():
+    events = [1000 + number * 2**30 for number in range(200, 0, -1)]
+
+    async def read(before, count):
+        step = [event for event in events if event < before][:5]
+        mentions = [(id, "mention") for id in step if id == events[0]]
+        return paging.Slice(mentions, step[4] if step[4:] else None)
+
+    page = await paging.read_page(paging.Paging(min_id="1000"), read, 40)
+    assert page.entries == [(events[0], "mention")]
+
+
+async def test_a_context_of_messages_ends_after_many_hidden_ones(node, monkeypatch):
+    monkeypatch.setattr("node.features.mastodon.direct_statuses.PASSED_MAX", 2)
+    ada, bob, cat = await friends(node, "ada", "bob", "cat")
+    group = await ada.call("POST", "/v1/conversations", json={"user_ids": [bob.id, cat.id]})
+    path = f"/v1/conversations/{group['id']}/messages"
+    sent = [(await user.call("POST", path, json={"text": "Hi"}))["id"] for user in (bob, cat, cat, bob, bob)]
+    await ada.call("POST", f"/api/v1/accounts/{cat.id}/block")
+    await node.settled()
+    for opened, following in ((0, 3), (3, 4)):
+        context = await ada.call("GET", f"{STATUSES}/{sent[opened]}/context")
+        assert [status["id"] for status in context["descendants"]] == [sent[following]]

@@ -1,5 +1,6 @@
 """Long lists of conversations give the answers of short ones, without reading all conversations."""
 
+import msgspec
 import pytest
 
 from cluster.partition.commands import Deliver
@@ -135,6 +136,17 @@ def test_muted_conversations_do_not_crowd_out_a_push(network, ann, bob, monkeypa
         send(network, bob, group)
     [news] = pushed(network, ann, device)
     assert push_news.sent_messages(network.rows, ann, device, [news]) == ((groups[0], news.number),)
+
+
+def test_a_declined_request_takes_no_place_among_the_pushed_ones(network, ann):
+    eve = network.sign_up("eve")
+    request = network.run(eve, OpenConversation(eve, ann, 0), int)
+    network.settle()
+    send(network, eve, request)
+    network.run(request, ArrangeConversation(ann, request, accepts=False))
+    send(network, eve, request)
+    device = msgspec.structs.replace(new_device(network), messages=((request, 1),))
+    assert push_news.sent_messages(network.rows, ann, device, []) == ()
 
 
 def test_the_group_of_some_people_is_found_without_reading_the_others(network, ann, bob, cat, low_bounds):

@@ -63,7 +63,7 @@ def test_private_texts_are_not_quoted(network, ann, kind):
 
 
 def test_a_new_event_is_listed_behind_any_number_of_known_ones(network, ann, bob, monkeypatch):
-    monkeypatch.setattr(reads, "EVENTS_AT_ONCE", 2)
+    monkeypatch.setattr(reads, "SHOWN_MAX", 2)
     for _ in range(3):
         Box(network, bob, starts_ms=network.now + 5 * WEEK_MS)
     network.now += 2 * WEEK_MS
