@@ -17,6 +17,7 @@ def look(page, name):
         page.screenshot(path=f"{PICTURES}/{name}.png")
 
 
+@pytest.mark.release
 def test_a_search_keeps_its_year_while_typing(visit, people):
     ada = people("ada")
     for image, date in zip(photographs(), ("2019-07-12", "2024-07-12"), strict=False):
