@@ -20,6 +20,7 @@ from storage.ids import partition_of
 AUTHORS_AT_ONCE: Final = 200  # two changes each
 POSTS_MAX: Final = 100  # of one author, among which an upload is looked for
 QUIET_MS: Final = 3600 * 1000  # inviting a whole class notifies each author once
+ALBUMS_AT_ONCE: Final = 500  # no fewer than an account has below level 13
 
 
 class RequestConsent(msgspec.Struct, array_like=True, frozen=True, tag=2842):
@@ -63,9 +64,10 @@ def account_opened(apply: Apply, work: AccountOpened) -> None:
 
 
 def request_further_consent(apply: Apply, work: RequestFurtherConsent) -> RequestFurtherConsent | None:
-    for album_id, album in sorted(own_albums(apply, work.user)):
-        if album_id >= work.first and album.audience in (EVERYONE, FOLLOWERS):
-            if not apply.has_room(2):
+    albums = sorted(listed for listed in own_albums(apply, work.user) if listed[0] >= work.first)
+    for count, (album_id, album) in enumerate(albums):
+        if album.audience in (EVERYONE, FOLLOWERS):
+            if count >= ALBUMS_AT_ONCE or not apply.has_room(2):
                 return RequestFurtherConsent(work.user, album_id)
             request_consent(apply, album_id)
     return None

@@ -7,7 +7,7 @@ import pytest
 from node.features.accounts.commands import UpdateProfile
 from node.features.album_access.reads import find_open_post
 from node.features.album_access.rows import AlbumPhotoMore, stored_order
-from node.features.albums import commands, export
+from node.features.albums import commands, consent_request_commands, export
 from node.features.albums.batch_rows import BATCH_PHOTOS
 from node.features.albums.commands import (
     AddAlbumPhotos,
@@ -33,6 +33,17 @@ from tests.node.social.social_fixture import refused
 
 def create(network, owner, **choices):
     return network.run(owner, CreateAlbum(owner, AlbumChoices("Walk", **choices)))
+
+
+def test_an_opened_account_requests_consent_in_steps(network, ann, bob, monkeypatch):
+    monkeypatch.setattr(consent_request_commands, "ALBUMS_AT_ONCE", 1)
+    network.run(ann, UpdateProfile(ann, private=True))
+    albums = [Shared(network, ann, bob, "") for _ in range(3)]
+    for album in albums:
+        album.upload()
+    albums[0].run(UpdateProfile(ann, private=False))
+    news = [row for _, row in STORED_NOTIFICATIONS.scan(network.rows, bob)]
+    assert {row.subject for row in news if row.kind == "album_consent"} == {album.id for album in albums}
 
 
 def test_hidden_first_photos_leave_a_cover(network, ann, bob, cat):
