@@ -15,6 +15,8 @@ from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
 from cluster.row_cache.exactness import exactness
+from cluster.row_cache.read_ahead import first_rows
+from node.features.messages import list_commands
 from node.social.checked_media import listed_category
 from node.social.conversation_rows import (
     ACCEPTED,
@@ -146,9 +148,15 @@ class ConversationList:
 
     def __init__(self, rows: Reader, user: int) -> None:
         self._rows, self._user = rows, user
-        stored = LONG_LISTS.get(rows, LongListKey(user))
-        self._is_stored = stored is not None and stored.is_complete
-        if self._is_stored:
+        first = first_rows(MEMBERSHIPS.scan(rows, user), list_commands.LONG_LIST_MIN)
+        is_short = len(first) < list_commands.LONG_LIST_MIN
+        # Most lists are short, and proving that a row is absent is dear. On other nodes, both share a round.
+        stored = LONG_LISTS.get(rows, LongListKey(user)) if exactness.attempt or not is_short else None
+        self._is_stored = not is_short and stored is not None and stored.is_complete
+        if is_short:
+            ids = [key.conversation for key, member in first if not member.left]
+            self._unsorted = conversations_with_ids(rows, user, ids) if ids else []
+        elif self._is_stored:
             unsorted = [id for _, id in LIST_ENTRIES.scan(rows, user, UNSORTED)]
             self._unsorted = conversations_with_ids(rows, user, unsorted)
         else:
