@@ -59,6 +59,7 @@ class UserMore(_More, frozen=True):
     # The identity provider has not confirmed its owner in time, who therefore has no access. Others see the
     # account as before. Only from level 12 on.
     paused: bool = False
+    retired: bool = False  # by an admin: as `paused`, until an admin reinstates it. Only from level 13 on
 
 
 class User(_Record, frozen=True):

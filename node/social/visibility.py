@@ -101,6 +101,15 @@ def is_paused(account: User | None) -> bool:
     return account is not None and account.more is not None and account.more.paused
 
 
+def is_retired(account: User | None) -> bool:
+    return account is not None and account.more is not None and account.more.retired
+
+
+def has_left(account: User | None) -> bool:
+    """Return whether the owner cannot act: the account is retired, paused, suspended or deleted."""
+    return account is None or account.state != "active" or is_paused(account) or is_retired(account)
+
+
 def is_members_only(user: User) -> bool:
     """Return whether the account does not exist for visitors and other servers."""
     return user.more is not None and bool(user.more.members_only)
