@@ -22,7 +22,7 @@ from node.runtime.tokens import Claims, Expired, NotYetValid, TokenError, Unknow
 from node.social.keys import UserKey
 from node.social.people import Signed
 from node.social.records import USERS
-from node.social.visibility import is_paused
+from node.social.visibility import RETIRED, is_paused, is_retired
 
 SIGNED_OUT: Final = ("unauthenticated", "suspended")  # codes of a session that is not valid any more
 
@@ -84,6 +84,8 @@ def find_session(node: ReadNode, claims: Claims, *, is_current: bool) -> Signed:
     if not is_current:
         wait = {"Retry-After": MAJORITY_RETRY_AFTER_S}
         raise Problem("unavailable", "this node does not know this session, and no leader is reachable", wait)
+    if is_retired(account):
+        raise Problem("unauthenticated", RETIRED)
     if is_paused(account):
         raise Problem("unauthenticated", "this account is paused; sign in at the site's identity provider")
     raise Problem("unauthenticated", "this session or API key has ended; sign in again")

@@ -39,6 +39,7 @@ CODES: Final[dict[str, Kind]] = {
     "wrong_code": Kind(401, "Wrong code"),
     "forbidden": Kind(403, "Forbidden"),
     "suspended": Kind(403, "Account suspended"),
+    "retired": Kind(403, "Account retired"),
     "invalid_signature": Kind(403, "Invalid signature"),
     "session_too_old": Kind(403, "Recent sign-in required"),
     "admin_second_factor": Kind(403, "Second factor required for admins"),

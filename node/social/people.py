@@ -56,7 +56,7 @@ from node.social.visibility import (
     STRANGERS,
     existing,
     is_closed,
-    is_paused,
+    is_locked_out,
     is_remote,
     listed,
     user_not_found,
@@ -144,8 +144,8 @@ def rfc3339(at_ms: int) -> str:
 
 # --- signing in ----------------------------------------------------------------------------------------
 def check_session(rows: Reader, user: int, session: int, now: int) -> Signed | None:
-    """Return the user of the session or API key, or None if it ended or the account is paused or not active.
-    Two rows in one read for a session."""
+    """Return the user of the session or API key, or None if it ended or the account is locked out or not
+    active. Two rows in one read for a session."""
     keys = session_keys(user, session)
     values = rows.get_many(keys)
     if len(values) != 2:
@@ -162,10 +162,10 @@ def read_session(
     values: Mapping[bytes, bytes], keys: tuple[bytes, bytes], user: int, session: int, now: int
 ) -> tuple[Signed | None, int]:
     """Return the session in these two rows, and when it expires; None if it has, or if the account is
-    paused or not active."""
+    locked out or not active."""
     held = SESSIONS.codec.decode(keys[0], values[keys[0]])
     account = USERS.codec.decode(keys[1], values[keys[1]])
-    if held.expires_ms <= now or account.state != "active" or is_paused(account):
+    if held.expires_ms <= now or account.state != "active" or is_locked_out(account):
         return None, 0
     accepted = account.more.accepted_terms if account.more else 0
     return Signed(user, session, account.role, held.opened_ms, accepted), held.expires_ms
@@ -173,7 +173,7 @@ def read_session(
 
 def check_api_key(rows: Reader, user: int, key: int) -> Signed | None:
     api_key, account = API_KEYS.get(rows, ApiKeyKey(user, key)), USERS.get(rows, UserKey(user))
-    if api_key is None or account is None or account.state != "active" or is_paused(account):
+    if api_key is None or account is None or account.state != "active" or is_locked_out(account):
         return None
     # It never counts as a recent sign-in, which admins and changes of the sign-in need.
     accepted = account.more.accepted_terms if account.more else 0

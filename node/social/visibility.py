@@ -96,6 +96,9 @@ def is_remote(user: User) -> bool:
     return user.more is not None and bool(user.more.actor)
 
 
+RETIRED: Final = "this account is retired; only an admin can reinstate it"
+
+
 def is_paused(account: User | None) -> bool:
     """Return whether the owner has no access until they sign in at the identity provider."""
     return account is not None and account.more is not None and account.more.paused
@@ -105,9 +108,14 @@ def is_retired(account: User | None) -> bool:
     return account is not None and account.more is not None and account.more.retired
 
 
+def is_locked_out(account: User | None) -> bool:
+    """Return whether the account is paused or retired. Others see it, but nothing acts in its name."""
+    return account is not None and account.more is not None and (account.more.paused or account.more.retired)
+
+
 def has_left(account: User | None) -> bool:
     """Return whether the owner cannot act: the account is retired, paused, suspended or deleted."""
-    return account is None or account.state != "active" or is_paused(account) or is_retired(account)
+    return account is None or account.state != "active" or is_locked_out(account)
 
 
 def is_members_only(user: User) -> bool:

@@ -30,7 +30,7 @@ from node.social.records import (
     Session,
     User,
 )
-from node.social.visibility import is_paused, require_active_user
+from node.social.visibility import RETIRED, is_paused, is_retired, require_active_user
 
 SESSIONS_PER_USER_MAX: Final = 50  # more devices than anybody has; the oldest session ends
 KNOWN_ADDRESSES_MAX: Final = 8  # per user: home, work, a few others; the oldest is deleted
@@ -156,13 +156,20 @@ def check_unchanged(apply: Apply, user: int, changed_ms: int) -> None:
 
 
 def check_may_sign_in(apply: Apply, user: int) -> None:
-    """Raises Refused `unauthenticated`, `forbidden`."""
+    """Raises Refused `unauthenticated`, `forbidden`, `retired`."""
     account = USERS.get(apply, UserKey(user))
     if account is None:
         raise Refused("unauthenticated", "username or password is wrong")
     if account.state != "active":
         raise Refused("forbidden", "this account is suspended")
+    check_not_retired(account)
     _check_not_paused(account)
+
+
+def check_not_retired(account: User | None) -> None:
+    """Raises Refused `retired`."""
+    if is_retired(account):
+        raise Refused("retired", RETIRED)
 
 
 def _check_not_paused(account: User) -> None:
@@ -187,7 +194,10 @@ def begin(apply: Apply, user: int, refresh_hash: bytes, expires_ms: int, client:
 
 
 def refresh_session(apply: Apply, command: RefreshSession) -> Refreshed:
-    _check_not_paused(require_active_user(apply, command.user))
+    account = require_active_user(apply, command.user)
+    if is_retired(account):  # Clients know this code as the end of their session.
+        raise Refused("unauthenticated", RETIRED)
+    _check_not_paused(account)
     key = SessionKey(command.user, command.session)
     session = SESSIONS.get(apply, key)
     if session is None or session.expires_ms <= apply.now:

@@ -13,7 +13,7 @@ from node.social import media
 from node.social.held_uploads import is_held_medium
 from node.social.keys import CommentKey, CommentPostKey, UserKey
 from node.social.records import COMMENT_POSTS, COMMENTS, USERS, PostMedia, ShownMore
-from node.social.visibility import NOBODY, SERVERS, is_paused, shows_comment
+from node.social.visibility import NOBODY, SERVERS, is_locked_out, shows_comment
 from storage.ids import partition_of
 
 
@@ -40,7 +40,7 @@ def _find(node: Node, post_id: int, media_id: int, viewer: int) -> ShownMedium |
     with node.database.read() as rows:
         if viewer not in (NOBODY, SERVERS):
             account = USERS.get(rows, UserKey(viewer))
-            if account is None or account.state != "active" or is_paused(account):
+            if account is None or account.state != "active" or is_locked_out(account):
                 return None
         upload = media.get(rows, viewer, media_id) if post_id == NO_POST else None
         if upload is not None and is_held_medium(rows, media_id, upload):

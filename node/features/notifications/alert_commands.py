@@ -16,7 +16,7 @@ from node.social.keys import UserKey
 from node.social.moderator_news import PAUSE_MS, URGENT
 from node.social.records import USERS
 from node.social.stored_notifications import STORED_NOTIFICATIONS, TEXT_MAX, Notify, notified
-from node.social.visibility import is_paused
+from node.social.visibility import is_locked_out
 from storage.ids import time_of
 
 # A cause that lasts is reported again after this time: several times before a certificate expires.
@@ -47,7 +47,7 @@ class AlertModerator(msgspec.Struct, array_like=True, frozen=True, tag=2802):
 def alert_admin(apply: Apply, command: AlertAdmin) -> bool:
     user = command.user
     account = USERS.get(apply, UserKey(user))
-    if account is None or (account.role, account.state) != ("admin", "active") or is_paused(account):
+    if account is None or (account.role, account.state) != ("admin", "active") or is_locked_out(account):
         return False
     if any(
         (stored.kind, stored.subject) == (command.kind, command.cause)
@@ -64,7 +64,7 @@ def alert_admin(apply: Apply, command: AlertAdmin) -> bool:
 def alert_moderator(apply: Apply, command: AlertModerator) -> None:
     user, kind = command.user, command.kind
     account = USERS.get(apply, UserKey(user))
-    if account is None or account.role == "user" or account.state != "active" or is_paused(account):
+    if account is None or account.role == "user" or account.state != "active" or is_locked_out(account):
         return
     for key, stored in STORED_NOTIFICATIONS.scan(apply, user):
         is_recent = kind != URGENT and time_of(key.notification) > apply.now - PAUSE_MS + CLOCK_SLACK_MS

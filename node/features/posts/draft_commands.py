@@ -17,7 +17,7 @@ from node.social.keys import DraftKey, PostKey, UserKey
 from node.social.media import MEDIA_PER_PIECE, has_room
 from node.social.publication import NO_POST_MORE, is_draft, release, schedule
 from node.social.records import DRAFTS, POSTS, SCHEDULED, USERS, Post, PostMore
-from node.social.visibility import require_active_user
+from node.social.visibility import is_retired, require_active_user
 from storage.rows import Reader
 
 PAST_MS: Final = 60_000  # a time that passed while the request was on its way is accepted
@@ -70,10 +70,10 @@ def publish_scheduled(apply: Apply, _: PublishScheduled) -> int:
         if not has_room(apply):
             return number
         user = USERS.get(apply, UserKey(post.author))
-        if user is not None and user.state == "active":
+        if user is not None and user.state == "active" and not is_retired(user):
             release(apply, user, post_id, post)
             continue
-        # A suspended author cannot post. The draft stays.
+        # A suspended or retired author cannot post. The draft stays, without a time.
         more = post.more or NO_POST_MORE
         kept = replace(more, publish_at_ms=0)
         schedule(apply, post_id, more, kept)

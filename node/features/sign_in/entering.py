@@ -28,7 +28,7 @@ EXPLAINED: Final = (
     "wrong_credentials", "username_taken", "invalid_password", "invalid_field", "rate_limited", "suspended",
     "unavailable", "outcome_unknown", "sign_up_closed", "invitation_needed", "invitation_unknown",
     "invitation_expired", "invitation_used", "answer_needed", "waiting", "application_rejected",
-    "texts_not_accepted", "wrong_code", "text_not_allowed", "provider_needed",
+    "texts_not_accepted", "wrong_code", "text_not_allowed", "provider_needed", "retired",
 )  # fmt: skip
 SHORT_WAIT_S: Final = 30  # a longer one is shown in minutes
 

@@ -74,7 +74,7 @@ class ImportedAccount(msgspec.Struct, array_like=True, frozen=True):
 
 class ClaimAccount(msgspec.Struct, array_like=True, frozen=True, tag=376):
     """Sent when the owner has chosen a password. Returns `SignedUp`. Refused `invitation_used`,
-    `invitation_expired`."""
+    `invitation_expired`, `retired`."""
 
     user: int
     password_hash: str
@@ -130,6 +130,7 @@ def claim_account(apply: Apply, command: ClaimAccount) -> SignedUp:
     if waiting is None or waiting.kind != waiting_account_commands.IMPORTED:
         raise Refused("invitation_used", "this account has a password already")
     account = accounts.require_account(apply, user)
+    session_commands.check_not_retired(account)
     if account.state != "waiting" or waiting.until_ms <= apply.now:
         raise Refused("invitation_expired", "this invitation has expired")
     waiting_account_commands.end(apply, user)

@@ -20,7 +20,7 @@ from node.runtime.node import ReadNode
 from node.runtime.tokens import TokenError
 from node.social.keys import UserKey
 from node.social.records import USERS, User
-from node.social.visibility import is_paused
+from node.social.visibility import is_locked_out
 from storage.ids import partition_of, time_of
 from storage.rows import Reader
 
@@ -65,7 +65,7 @@ def read_invitation(node: ReadNode, rows: Reader, link: str) -> FoundInvitation:
     if row is None:
         return msgspec.structs.replace(UNKNOWN, id=id)
     maker = USERS.get(rows, UserKey(row.by)) if row.by else None
-    is_barred = maker is not None and (maker.state == "suspended" or is_paused(maker))
+    is_barred = maker is not None and (maker.state == "suspended" or is_locked_out(maker))
     ended = invitation_commands.why_ended(row, now_ms()) or (UNKNOWN.ended if is_barred else "")
     return FoundInvitation(ended, id, row)
 

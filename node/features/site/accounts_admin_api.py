@@ -7,7 +7,7 @@ import msgspec
 from node.features.accounts.members_only_commands import AdminStep
 from node.features.moderation import suspension_actions
 from node.features.moderation.decision_messages import REASON_MAX
-from node.features.site import account_actions, roster
+from node.features.site import account_actions, retirement_actions, roster
 from node.features.site.roster import Role
 from node.features.site.views import Account, read_account
 from node.http.admin_routes import AdminRoutes
@@ -126,6 +126,24 @@ async def suspend(node: Node, request: Request, caller: Caller, user_id: int) ->
 )  # fmt: skip
 async def unsuspend(node: Node, caller: Caller, user_id: int) -> Response:
     await suspension_actions.unsuspend_account(caller, user_id)
+    return await show(node, user_id)
+
+
+@routes.add(
+    "POST", "/v1/admin/accounts/<id:user_id>/retire", "Stop the owner's access; posts and albums stay",
+    answers={200: Account}, problems=("not_found", "conflict", "invalid_field"),
+)  # fmt: skip
+async def retire(node: Node, caller: Caller, user_id: int) -> Response:
+    await retirement_actions.retire(caller, [user_id])
+    return await show(node, user_id)
+
+
+@routes.add(
+    "POST", "/v1/admin/accounts/<id:user_id>/reinstate", "Give a retired account its access back",
+    answers={200: Account}, problems=("not_found", "invalid_field"),
+)  # fmt: skip
+async def reinstate(node: Node, caller: Caller, user_id: int) -> Response:
+    await retirement_actions.reinstate(caller, [user_id])
     return await show(node, user_id)
 
 

@@ -18,7 +18,7 @@ from node.social.keys import SITE_PARTITION, TimelineHeadKey, UserKey
 from node.social.people import rfc3339, usernames
 from node.social.records import SESSIONS, TIMELINE_HEADS, USERS
 from node.social.site_texts import SiteText
-from node.social.visibility import is_limited, is_members_only, user_not_found
+from node.social.visibility import is_limited, is_members_only, is_retired, user_not_found
 from storage.ids import IdError, parse_id
 from storage.rows import Reader
 
@@ -82,6 +82,7 @@ class Account(msgspec.Struct, frozen=True):
     suspension_reason: str = ""  # empty if it is not suspended, or none was given
     members_only: bool = False  # it does not exist for visitors and other servers
     members_only_locked: bool = False  # its owner cannot change that
+    retired: bool = False  # its owner has no access, whatever the `state`
 
 
 def read_text(rows: Reader, name: str) -> SiteTextView:
@@ -168,4 +169,5 @@ def read_account(rows: Reader, user: int) -> Account:
         suspension_reason=shown_reason(suspension[1].reason) if suspension else "",
         members_only=is_members_only(account),
         members_only_locked=account.more is not None and account.more.members_only == LOCKED,
+        retired=is_retired(account),
     )

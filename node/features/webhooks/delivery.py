@@ -26,7 +26,7 @@ from node.runtime.supervision import CATCH_UP_S, Skipped
 from node.social.api_keys import API_KEYS
 from node.social.keys import ApiKeyKey, UserKey
 from node.social.records import USERS
-from node.social.visibility import is_paused
+from node.social.visibility import is_locked_out
 from node.social.webhook_rows import Result, Webhook, WebhookState
 from storage.ids import partition_of
 
@@ -136,7 +136,7 @@ class Delivery:
         """Return the topic, or None if the owner may not read it any more, or if it does not exist."""
         with self._database.read() as rows:
             owner = USERS.get(rows, UserKey(self.owner))
-            if owner is None or owner.state != "active" or is_paused(owner):
+            if owner is None or owner.state != "active" or is_locked_out(owner):
                 return None
             if self._webhook.api_key and not API_KEYS.has(rows, ApiKeyKey(self.owner, self._webhook.api_key)):
                 return None

@@ -27,7 +27,7 @@ from node.runtime.backoff import Backoff
 from node.runtime.node import Node
 from node.social.keys import UserKey
 from node.social.records import USERS
-from node.social.visibility import is_paused
+from node.social.visibility import is_locked_out
 from storage.ids import partition_of
 from storage.rows import Reader
 
@@ -81,7 +81,7 @@ class WeeklySender:
         """Return None if nothing happened, or if the user gets no mail."""
         subscription, address = find_subscription(rows, user), address_commands.read(rows, user)
         account = USERS.get(rows, UserKey(user))
-        if subscription is None or address.confirmed is None or account is None or is_paused(account):
+        if subscription is None or address.confirmed is None or account is None or is_locked_out(account):
             return None
         content = weekly_content(rows, self._partitions, user, now)
         if not any(content):
