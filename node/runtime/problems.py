@@ -60,6 +60,7 @@ CODES: Final[dict[str, Kind]] = {
     "not_found": Kind(404, "Not found"),
     "method_not_allowed": Kind(405, "Method not allowed"),
     "too_slow": Kind(408, "Request timeout"),
+    "recipient_retired": Kind(409, "Recipient retired"),
     "conflict": Kind(409, "Conflict"),
     "in_review": Kind(409, "Waits for a moderator"),
     "edit_locked": Kind(409, "Cannot be edited now"),

@@ -58,6 +58,7 @@ from node.social.visibility import (
     is_closed,
     is_locked_out,
     is_remote,
+    is_retired,
     listed,
     user_not_found,
 )
@@ -228,7 +229,13 @@ def user_view(rows: Reader, user: int, viewer: int, avatar_url: AvatarUrl) -> Us
 
 
 def user_views(
-    rows: Reader, users: Iterable[int], viewer: int, avatar_url: AvatarUrl, *, lists: bool = True
+    rows: Reader,
+    users: Iterable[int],
+    viewer: int,
+    avatar_url: AvatarUrl,
+    *,
+    lists: bool = True,
+    with_retired: bool = True,
 ) -> list[UserView]:
     """Users who are visible to the viewer, in the given order; five or six bulk reads. `lists`: without
     limited accounts, unless the viewer follows them."""
@@ -236,7 +243,7 @@ def user_views(
     by_key = USERS.get_many(rows, [UserKey(user) for user in users])  # any order: shard by shard
     accounts = {key.user: account for key, account in by_key.items()}
     shown = listed(rows, accounts, viewer) if lists else existing(accounts, viewer)
-    alive = [user for user in users if user in shown]
+    alive = [user for user in users if user in shown and (with_retired or not is_retired(accounts[user]))]
     blocked: set[int] = set()
     mine: dict[FollowingKey, FollowingEdge] = {}
     to_me: set[int] = set()

@@ -108,6 +108,12 @@ def is_retired(account: User | None) -> bool:
     return account is not None and account.more is not None and account.more.retired
 
 
+def retired_among(rows: Reader, users: Iterable[int]) -> set[int]:
+    """Return those of the users whom pickers and suggestions leave out."""
+    accounts = USERS.get_many(rows, map(UserKey, users))
+    return {key.user for key, account in accounts.items() if is_retired(account)}
+
+
 def is_locked_out(account: User | None) -> bool:
     """Return whether the account is paused or retired. Others see it, but nothing acts in its name."""
     return account is not None and account.more is not None and (account.more.paused or account.more.retired)

@@ -14,7 +14,7 @@ from node.runtime.node import ReadNode
 from node.social.keys import UserKey
 from node.social.people import NOBODY, PeoplePage, UserView, user_views
 from node.social.records import USERS
-from node.social.visibility import is_closed
+from node.social.visibility import is_closed, retired_among
 from storage.rows import Reader
 
 SEARCH_MAX: Final = 60  # characters; the longest names have as many
@@ -81,12 +81,15 @@ def find_people(
 def find_followed(node: ReadNode, rows: Reader, viewer: int, search: str, limit: int) -> list[UserView]:
     """Return people whom the viewer follows and in whose names `search` occurs, the latest follows first."""
     part = listings.plain_name(search.strip().removeprefix("@"))
-    latest = listings.following(rows, viewer, viewer, None, listings.LIMIT_MAX, node.avatar_url)
+    size = listings.LIMIT_MAX if part else limit
+    latest = listings.following(rows, viewer, viewer, None, size, node.avatar_url, with_retired=False)
     users = list(latest.users)
     if part and latest.after is not None:
         earlier = set(following_index.read(rows, viewer)) - {int(user.id) for user in users}
         named = node.get(AccountIndex).named_among(part, sorted(earlier))
-        users += user_views(rows, named[:limit], viewer, node.avatar_url)
+        retired = retired_among(rows, named)
+        present = [user for user in named if user not in retired]
+        users += user_views(rows, present[:limit], viewer, node.avatar_url)
     names = [listings.plain_name(f"{user.username}\n{user.display_name}") for user in users]
     return [user for user, name in zip(users, names, strict=True) if part in name][:limit]
 

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from node.features.accounts import held_text_rows
+from node.features.accounts.last_sign_in_rows import LAST_SIGN_INS, last_sign_in_ms
 from node.features.accounts.members_only_commands import LOCKED
 from node.features.accounts.mention_rows import MENTION_TIMES, NAME_TIMES
 from node.features.accounts.opening_rows import OPENINGS
@@ -26,7 +27,7 @@ def held_profile(rows: Reader, user: int) -> Iterator[Any]:
         yield {"display_name": held.display_name, "bio": held.bio}
 
 
-@section("account", records.USERS, records.COUNTS, records.CREDENTIALS)
+@section("account", records.USERS, records.COUNTS, records.CREDENTIALS, LAST_SIGN_INS)
 def account(rows: Reader, user: int) -> Iterator[Any]:
     row = records.USERS.get(rows, UserKey(user))
     counts = records.COUNTS.get(rows, CountsKey(user))
@@ -34,12 +35,14 @@ def account(rows: Reader, user: int) -> Iterator[Any]:
     if row is None:
         return
     more = row.more or records.UserMore()
+    signed_in_ms = last_sign_in_ms(rows, user)
     changed_at = rfc3339(credential.changed_ms) if credential and credential.password_hash else None
     yield {
         "id": str(user),
         "username": row.username,
         "role": row.role,
         "state": row.state,
+        "retired": more.retired,
         "limited": more.limited,
         "invited_by": username_of(rows, more.invited_by) if more.invited_by else "",
         "downloads": more.downloads,
@@ -50,6 +53,7 @@ def account(rows: Reader, user: int) -> Iterator[Any]:
         "accepted_terms": more.accepted_terms,
         "created_at": rfc3339(row.created_ms),
         "password_changed_at": changed_at,
+        "last_sign_in_at": rfc3339(signed_in_ms) if signed_in_ms else None,
         "original_bytes": counts.uploads if counts else 0,
     }
 

@@ -16,7 +16,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.features.accounts import push_subscription_commands, second_factor_commands
+from node.features.accounts import last_sign_in_rows, push_subscription_commands, second_factor_commands
 from node.features.mail import address_commands
 from node.social import api_keys, session_details
 from node.social.keys import CredentialKey, KnownAddressesKey, SessionKey, UserKey
@@ -228,6 +228,7 @@ def end_session(apply: Apply, command: EndSession) -> None:
 
 
 def _delete(apply: Apply, key: SessionKey) -> None:
+    last_sign_in_rows.note_ending(apply, key)
     SESSIONS.delete(apply, key)
     session_details.clear(apply, key.user, key.session)
     push_subscription_commands.clear(apply, key.user, key.session)
@@ -245,6 +246,12 @@ def end_all(apply: Apply, user: int, *, but: int = 0) -> None:
     for key in [key for key, _ in SESSIONS.scan(apply, user)]:
         if key.session != but:
             _delete(apply, key)
+
+
+def clear(apply: Apply, user: int) -> None:
+    """Delete the sessions and keys of a deleted account, and the time of its last sign-in."""
+    end_all(apply, user)
+    last_sign_in_rows.clear(apply, user)
 
 
 def change_password(apply: Apply, command: ChangePassword) -> None:

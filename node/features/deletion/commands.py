@@ -148,7 +148,7 @@ def delete_account(apply: Apply, command: DeleteAccount) -> None:
     accounts.put(apply, user, account, User("", "", "", None, True, "user", "deleted", account.created_ms))
     CREDENTIALS.delete(apply, CredentialKey(user))
     KNOWN_ADDRESSES.delete(apply, KnownAddressesKey(user))
-    session_commands.end_all(apply, user)
+    session_commands.clear(apply, user)
     second_factor_commands.clear(apply, user)
     recovery_commands.clear(apply, user)
     address_commands.clear(apply, user)

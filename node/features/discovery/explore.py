@@ -38,7 +38,15 @@ from node.social.records import (
     USERS,
     Post,
 )
-from node.social.visibility import ANY_MEMBER, NOBODY, find_posts, hidden_between, is_remote, remote_among
+from node.social.visibility import (
+    ANY_MEMBER,
+    NOBODY,
+    find_posts,
+    hidden_between,
+    is_remote,
+    is_retired,
+    remote_among,
+)
 from storage.keys import after
 from storage.rows import Reader
 
@@ -345,7 +353,7 @@ def choose_people(
 def _photos(user: int, stranger: int, rows: Reader) -> list[tuple[int, tuple[str, ...]]]:
     """Return the newest posts of a local account that are public and not sensitive, with their hashtags."""
     account = USERS.get(rows, UserKey(user))
-    if account is not None and is_remote(account):
+    if account is not None and (is_remote(account) or is_retired(account)):
         return []
     newest = [post for _, post in islice(grids.profile_places(rows, user, grids.TOP, own=False), PHOTOS_READ)]
     posts = find_posts(rows, newest, stranger)

@@ -96,6 +96,7 @@ class _Visible:
         self._viewer = viewer
         self._viewed: dict[tuple[Kind, Rank], Any] = {}  # None: hidden
         self._named = named
+        self._suggests = suggests
         self._rules = tag_rule_commands.all_rules(rows)
         self._unsuggested = self._rules.keys() - {tag_rule_commands.tag_named(text)} if suggests else set()
         query_terms = terms(text)
@@ -129,6 +130,9 @@ class _Visible:
         views = people.user_views(self._rows, user_ids, self._viewer, avatar_url)
         if self._named in user_ids and self._named not in {int(view.id) for view in views}:
             views += people.user_views(self._rows, [self._named], self._viewer, avatar_url, lists=False)
+        if self._suggests:
+            retired = visibility.retired_among(self._rows, [int(view.id) for view in views])
+            views = [view for view in views if int(view.id) not in retired]
         muted = visibility.muted(self._rows, self._viewer, [int(view.id) for view in views])
         always = (self._named, self._viewer)
         if self._viewer == NOBODY:  # only members browse the accounts of other servers
@@ -285,8 +289,8 @@ async def find(
     order: Order | None = None,
 ) -> Found:
     """Return the results that the viewer may see, up to the limit of each kind. `suggests`: hashtags with a
-    rule are only there if the text is exactly their name. `order` replaces the ranking of the kinds that have
-    dates. Raises Problem unavailable."""
+    rule are only there if the text is exactly their name, and retired people never. `order` replaces the
+    ranking of the kinds that have dates. Raises Problem unavailable."""
     with node.database.read() as rows:
         groups = joined_or_requested(rows, viewer)  # The rows decide later, so requests do no harm.
     index = node.get(SiteIndex)

@@ -102,12 +102,20 @@ def followers(
 
 
 def following(
-    rows: Reader, owner: int, viewer: int, after: int | None, limit: int, avatar_url: AvatarUrl
+    rows: Reader,
+    owner: int,
+    viewer: int,
+    after: int | None,
+    limit: int,
+    avatar_url: AvatarUrl,
+    *,
+    with_retired: bool = True,
 ) -> PeoplePage:
     """Raises Refused `not_found` or `forbidden` as `visibility.require_access` does."""
     require_access(rows, owner, viewer)
     beyond = None if after is None else FollowingListKey(owner, after)
-    return _page(rows, _entries(rows, FOLLOWING_LIST, owner, beyond), viewer, limit, avatar_url)
+    entries = _entries(rows, FOLLOWING_LIST, owner, beyond)
+    return _page(rows, entries, viewer, limit, avatar_url, with_retired=with_retired)
 
 
 def follow_requests(
@@ -168,22 +176,24 @@ def directory(
     search: Search | None = None,
     head: Sequence[int] = (),
 ) -> PeoplePage:
-    """Public accounts of all `partitions`, newest first, without muted ones; with a search only the matching
-    ones. `head` is the result of `directory_head`, if the caller has it."""
+    """Public accounts of all `partitions`, newest first, without muted and retired ones; with a search only
+    the matching ones. `head` is the result of `directory_head`, if the caller has it."""
     known = [user for user in head if after is None or user < after]
     further = _directory(rows, partitions, known[-1] if known else after)
     is_whole = 0 < len(head) < HEAD_MAX
     entries: Iterator[_Entry] = chain((_Entry(user, user) for user in known), () if is_whole else further)
     if search is None:
-        return _page(rows, entries, viewer, limit, avatar_url, with_muted=False)
-    first = user_views(rows, [search.exact], viewer, avatar_url) if search.exact and after is None else []
+        return _page(rows, entries, viewer, limit, avatar_url, with_muted=False, with_retired=False)
+    exact = [search.exact] if search.exact and after is None else []
+    first = user_views(rows, exact, viewer, avatar_url, with_retired=False) if exact else []
     if len(first) >= limit:
         return PeoplePage(tuple(first), NEWEST)
     end = 0
     if search.candidates is not None:  # They may lack the newest accounts.
         users, end = search.candidates
         entries = (_Entry(user, user) for user in sorted({*known, *users}, reverse=True) if user >= end)
-    page = _page(rows, entries, viewer, limit - len(first), avatar_url, search.finds, with_muted=False)
+    rest = limit - len(first)
+    page = _page(rows, entries, viewer, rest, avatar_url, search.finds, with_muted=False, with_retired=False)
     return PeoplePage((*first, *page.users), page.after or end or None)
 
 
@@ -250,6 +260,7 @@ def _page(
     *,
     lists: bool = True,
     with_muted: bool = True,
+    with_retired: bool = True,
 ) -> PeoplePage:
     """Look users up a page at a time, until the page is full or the list ends."""
     limit = max(1, min(limit, LIMIT_MAX))
@@ -261,7 +272,7 @@ def _page(
         user_ids = [entry.user for entry in batch]
         if finds is not None:
             user_ids = list(finds(rows, user_ids))
-        batch_views = user_views(rows, user_ids, viewer, avatar_url, lists=lists)
+        batch_views = user_views(rows, user_ids, viewer, avatar_url, lists=lists, with_retired=with_retired)
         views = {view.id: view for view in batch_views if with_muted or not view.muted_by_me}
         for entry in batch:
             if len(users) == limit:

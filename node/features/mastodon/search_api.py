@@ -121,8 +121,9 @@ async def _matches(
         if only in ("", name)
     }
     words = f"@{user_at(text, base)}" if user_at(text, base) != text else text
+    suggests = query.exclude_unreviewed or (only == "accounts" and not query.resolve)  # apps complete a name
     matches = await find(
-        node, request.viewer, words[:QUERY_MAX], limits, suggests=query.exclude_unreviewed, resolved=resolved,
+        node, request.viewer, words[:QUERY_MAX], limits, suggests=suggests, resolved=resolved,
         with_uploads=False, order=Order("status", (bounds.before, 0), author) if is_ordered else None,
     )  # fmt: skip
     posts = [msgspec.json.decode(post, type=_Post) for post in matches.posts]
@@ -286,6 +287,7 @@ def public_accounts(node: Node, rows: Reader, request: Request, parameters: Dire
         users += directory(rows, node.partitions, viewer, page.after, missing, node.avatar_url).users
     if parameters.order == "active":  # accounts without posts come last
         authors = latest_authors(node, rows, RESULTS_MAX, for_visitors=request.viewer == NOBODY)
-        active = [user for user in user_views(rows, authors, viewer, node.avatar_url) if not user.muted_by_me]
+        views = user_views(rows, authors, viewer, node.avatar_url, with_retired=False)
+        active = [user for user in views if not user.muted_by_me]
         users = active + [user for user in users if int(user.id) not in authors]
     return render([rendering.account(user) for user in users[part]])

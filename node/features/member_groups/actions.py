@@ -162,6 +162,18 @@ async def remove_member(caller: Caller, group_id: int, user: int) -> None:
         await _audit_members(caller, "remove_group_member", group, [user])
 
 
+async def remove_members(caller: Caller, group_id: int, user_ids: Sequence[int]) -> None:
+    """Remove those of the users who are members, or have requested to join."""
+    actor, group = await _require_leader(caller, group_id)
+    with caller.node.database.read() as rows:
+        members = [user for user in user_ids if group_id in joined_or_requested(rows, user)]
+    for user in members:
+        command = RemoveFromMemberGroup(actor, group_id, user)
+        await _send(caller, command, grows=False, step=f"remove {group_id} {user}")
+        if actor == ADMIN:
+            await _audit_members(caller, "remove_group_member", group, [user])
+
+
 async def before_sharing(caller: Caller, group_id: int) -> None:
     """Call this before an album or event of the caller is given to a group."""
     command, database = SendRoll(caller.user, group_id), caller.node.database

@@ -74,6 +74,13 @@ def site_groups(
     return page, (page[-1][0], page[-1][1].folded_name) if ids[limit:] else None
 
 
+def all_groups(rows: Reader) -> list[ListedGroup]:
+    """Return the groups by name, then the archived ones; at most GROUPS_MAX."""
+    ids = [group_id for _, group_id in NAMED_GROUPS.scan(rows, SITE)]
+    ids += (key.group for key, _ in ARCHIVED_GROUPS.scan(rows, SITE))
+    return [(group_id, require_group(rows, group_id)) for group_id in ids]
+
+
 def people_page(
     rows: Reader, group_id: int, after: int | None, limit: int, *, requests: bool = False
 ) -> tuple[dict[int, int], int | None]:

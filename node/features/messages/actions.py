@@ -6,6 +6,7 @@ from typing import NamedTuple
 import trio
 
 from cluster.clock import now_ms
+from cluster.partition.commands import Refused
 from node.features.media.actions import wait_for_media
 from node.features.messages.commands import (
     ArrangeConversation,
@@ -44,9 +45,11 @@ from node.social.conversation_rows import (
     find_member,
     pair_id,
 )
+from node.social.keys import UserKey
 from node.social.newcomers import DAY_MS
+from node.social.records import USERS
 from node.social.validation import is_blank
-from node.social.visibility import find_post, require_local, user_not_found
+from node.social.visibility import account_access, find_post, is_retired, require_local, user_not_found
 from storage.ids import partition_of
 
 
@@ -82,7 +85,7 @@ async def send_to_users(caller: Caller, users: Sequence[int], content: Content) 
 async def send_message(caller: Caller, conversation_id: int, content: Content) -> int:
     """Send a message to a conversation, and return its id when it can be read."""
     _check_content(caller, content)
-    _require_opt_in(caller, conversation_id)
+    _check_partner(caller, conversation_id)
     if content.photos:
         _check_photos(caller, content.photos)
         await wait_for_media(caller.node, caller.user, content.photos)
@@ -115,15 +118,27 @@ async def _wait_for_members(caller: Caller, conversation_id: int) -> None:
     await database.relayed(partition_of(conversation_id), homes)
 
 
-def _require_opt_in(caller: Caller, conversation_id: int) -> None:
-    if caller.node.site.view().federation == OFF or partition_of(conversation_id) >= caller.node.partitions:
+def _check_partner(caller: Caller, conversation_id: int) -> None:
+    """Check the other of two members. A group goes on if some of its members are retired."""
+    if partition_of(conversation_id) >= caller.node.partitions:
         return
     with caller.node.database.read() as rows:
         conversation = CONVERSATIONS.get(rows, ConversationKey(conversation_id))
     members = [member.user for member in conversation.members] if conversation else []
-    if len(members) == 2 and caller.user in members:
+    if conversation and len(members) == 2 and caller.user in members:
         members.remove(caller.user)
-        require_opt_in(caller, user=members[0])
+        if not conversation.is_group:
+            _require_not_retired(caller, members)
+        if caller.node.site.view().federation != OFF:
+            require_opt_in(caller, user=members[0])
+
+
+def _require_not_retired(caller: Caller, users: Sequence[int]) -> None:
+    """Raises Refused `recipient_retired`, but not for an account that is hidden from the caller."""
+    with caller.node.database.read() as rows:
+        for key, account in USERS.get_many(rows, map(UserKey, users)).items():
+            if is_retired(account) and account_access(rows, key.user, caller.user).account:
+                raise Refused("recipient_retired", f"@{account.username} has left, and gets no messages")
 
 
 def _check_content(caller: Caller, content: Content) -> None:
@@ -224,6 +239,7 @@ async def open_pair(caller: Caller, other: int, *, for_comment: bool = False) ->
     """Return the id of the conversation with somebody else, which is created if there is none."""
     conversation_id = pair_id(caller.user, other)
     await _require_visible(caller, [other])
+    _require_not_retired(caller, [other])
     with caller.node.database.read() as rows:
         if is_member(rows, conversation_id, caller.user):
             return conversation_id
@@ -255,6 +271,7 @@ async def create_group(caller: Caller, others: Sequence[int], name: str) -> int:
     """Create a group and return its id."""
     caller.require_accepted_texts()
     await _require_members(caller, others)
+    _require_not_retired(caller, others)
     await _require_room(caller, [caller.user, *others], is_group=True)
     command = CreateGroup(caller.user, tuple(others), name.strip(), _new_ms(caller), notifies=True)
     return await caller.do(caller.home, command, int, delivered_to=caller.home)
@@ -276,6 +293,7 @@ async def add_members(caller: Caller, conversation_id: int, others: Sequence[int
     if len(group.members) + len(new) > MEMBERS_MAX:
         raise Problem("conflict", f"a group has at most {MEMBERS_MAX} members")
     await _require_members(caller, others)
+    _require_not_retired(caller, new)
     await _require_room(caller, new, is_group=True)
     command = AddMembers(
         caller.user, conversation_id, tuple(others), _new_ms(caller), tuple(dict.fromkeys(new))

@@ -78,7 +78,7 @@ async def mark_conversation_read(caller: Caller, body: ReadUpTo, conversation_id
 
 # --- sending -------------------------------------------------------------------------------------------
 SENDING: Final = (
-    "not_found", "invalid_field", "conflict", "text_not_allowed", "new_account_limit",
+    "not_found", "invalid_field", "conflict", "text_not_allowed", "new_account_limit", "recipient_retired",
 )  # fmt: skip
 
 

@@ -80,7 +80,7 @@ def conversation(node: ReadNode, rows: Reader, viewer: int, conversation_id: int
 @routes.add(
     "POST", "/v1/conversations", "Begin a conversation with one person, or make a group",
     body=NewConversation, answers={201: ConversationView},
-    problems=("not_found", "invalid_field", "forbidden", "conflict", *CHECKED),
+    problems=("not_found", "invalid_field", "forbidden", "conflict", "recipient_retired", *CHECKED),
     idempotent_by_key=True,
 )  # fmt: skip
 async def begin_conversation(caller: Caller, body: NewConversation) -> Response:
@@ -131,7 +131,9 @@ async def clear_conversation(caller: Caller, conversation_id: int) -> Response:
 @routes.add(
     "POST", "/v1/conversations/<id:conversation_id>/members", "Add people to a group", body=NewMembers,
     answers={200: ConversationView},
-    problems=("not_found", "invalid_field", "forbidden", "new_account_limit", "conflict"),
+    problems=(
+        "not_found", "invalid_field", "forbidden", "new_account_limit", "conflict", "recipient_retired",
+    ),
     idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def add_members(caller: Caller, body: NewMembers, conversation_id: int) -> Response:

@@ -10,7 +10,6 @@ from typing import Any, Final
 from cluster.partition.commands import Refused
 from node.features.accounts.directory import SEARCH_MAX, find_followed, find_people
 from node.features.checks.texts import MESSAGE
-from node.features.follows import reads as listings
 from node.features.messages import actions
 from node.features.messages.actions import Content
 from node.features.messages.attachments import view_attachment
@@ -35,7 +34,7 @@ from node.social.conversation_rows import (
 )
 from node.social.people import UserView
 from node.social.validation import HANDLE_MAX
-from node.social.visibility import require_published_post
+from node.social.visibility import require_published_post, retired_among
 from node.web.lists import list_of, user_named
 from node.web.shell import Web
 from storage.ids import IdError, parse_id, partition_of
@@ -47,7 +46,7 @@ REQUESTS: Final = "/messages/requests"
 # Errors that the page explains next to what was typed.
 EXPLAINED: Final = (
     "not_found", "invalid_field", "forbidden", "conflict", "new_account_limit", "rate_limited",
-    "text_not_allowed",
+    "text_not_allowed", "recipient_retired",
 )  # fmt: skip
 
 routes = Routes(WEB)
@@ -174,6 +173,8 @@ def explain(web: Web, request: Request, refusal: Refused | Problem) -> str:
             return t("messages_wait")
         case "text_not_allowed":
             return t("text_not_allowed") if refusal.detail == MESSAGE else refusal.detail
+        case "recipient_retired":
+            return t("messages_retired")
         case "not_found":
             return t("messages_nobody")
     return t("messages_invalid")
@@ -239,8 +240,10 @@ def choose_talk(
         except Problem:
             error = web.words(request)("messages_nobody")
     talks = read_list(node, rows, viewer).conversations
-    known = {talk.members[0].user.id for talk in talks if talk.members and not talk.is_group}
-    followed = listings.following(rows, viewer, viewer, None, PAGE_LIMIT, node.avatar_url).users
+    known = {talk.members[0].user.id: talk.id for talk in talks if talk.members and not talk.is_group}
+    ended = {known[str(user)] for user in retired_among(rows, map(int, known))}
+    talks = tuple(talk for talk in talks if talk.id not in ended)
+    followed = find_followed(node, rows, viewer, "", PAGE_LIMIT)
     return web.page(
         request, "send_post.html", 422 if error else 200, rows=rows, talks=talks, post_id=post_id, to=name,
         people=[user for user in followed if user.id not in known], error=error, name_max=HANDLE_MAX + 1,

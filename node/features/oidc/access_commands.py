@@ -23,6 +23,7 @@ from node.features.mail.queue_commands import Letter
 from node.features.oidc.rows import ACCESS_DEADLINES, PAUSE, REMINDER, DeadlineKey
 from node.social import session_details, stored_notifications
 from node.social.records import SESSIONS
+from node.social.visibility import is_retired
 from storage.rows import PRESENT, Reader
 
 PAUSED_AT_ONCE: Final = 100  # accounts; a few changes each
@@ -129,7 +130,7 @@ def remind_to_renew(apply: Apply, command: RemindToRenew) -> None:
     if link is None or not ACCESS_DEADLINES.has(apply, key):
         return
     ACCESS_DEADLINES.delete(apply, key)
-    if accounts.require_account(apply, user).state != "active":
+    if (account := accounts.require_account(apply, user)).state != "active" or is_retired(account):
         return
     stored_notifications.notify(apply, user, "access_ending", by=0)
     confirmed = address_commands.read(apply, user).confirmed

@@ -9,7 +9,7 @@ from blake3 import blake3
 from cluster.clock import now_ms, now_s
 from node.features.accounts import second_factor_commands
 from node.features.accounts.provider_rows import require_link
-from node.features.accounts.session_commands import OpenSession
+from node.features.accounts.session_commands import OpenSession, check_not_retired
 from node.features.mail.mailer import Mailer
 from node.features.member_groups.commands import JOINED_MAX
 from node.features.oidc.access_commands import Confirmation, RenewAccess, WithdrawAccess
@@ -41,6 +41,8 @@ from node.runtime.refresh_tokens import SECRET_BYTES, RefreshToken
 from node.runtime.settings import Oidc
 from node.social import people
 from node.social.feature_levels import Level
+from node.social.keys import UserKey
+from node.social.records import USERS
 from storage.ids import partition_of
 
 # Every request has a `max_age`, because only then must the provider say when it checked the person.
@@ -178,12 +180,14 @@ async def renew(caller: Caller, user: int, admitted: Admitted, session: int = 0)
 
 
 async def welcome(caller: Caller, user: int, admitted: Admitted) -> None:
-    """Give a new or renewed account its groups. Raises Problem waiting, application_rejected."""
+    """Give a new or renewed account its groups. Raises Problem waiting, application_rejected, and Refused
+    `retired`."""
     node = caller.node
     await node.database.require_visible(partition_of(user))
     with node.database.read() as rows:
-        may_appeal = people.is_suspended(rows, user)
+        may_appeal, account = people.is_suspended(rows, user), USERS.get(rows, UserKey(user))
     if not may_appeal:
+        check_not_retired(account)
         check_not_waiting(node, user)
     await set_memberships(caller, user, admitted.group_ids)
     if admitted.confirmation.role == "admin":

@@ -68,7 +68,7 @@ class NewPassword(Body, frozen=True):
 @routes.add(
     "POST", "/v1/sessions/second-step", "Sign in, the second step: a code or a passkey", body=NextStep,
     answers={201: SignedIn}, sign_in="ignored", limit="sign_in",
-    problems=("unauthenticated", "wrong_code", "suspended", "provider_needed"),
+    problems=("unauthenticated", "wrong_code", "suspended", "provider_needed", "retired"),
 )  # fmt: skip
 async def second_step(
     node: Node,
@@ -100,7 +100,7 @@ def ask_for_passkey(node: Node, request: Request, second_steps: SecondSteps) -> 
 @routes.add(
     "POST", "/v1/sessions/passkey", "Sign in with a passkey instead of a password", body=PasskeySignIn,
     answers={201: SignedIn}, sign_in="ignored", limit="sign_in",
-    problems=("unauthenticated", "wrong_code", "suspended", "conflict", "provider_needed"),
+    problems=("unauthenticated", "wrong_code", "suspended", "conflict", "provider_needed", "retired"),
 )  # fmt: skip
 async def passkey_sign_in(
     node: Node,
@@ -152,7 +152,7 @@ async def confirm_address(caller: Caller, recovery: AccountRecovery, body: Confi
     limit="sign_in",
     problems=(
         "wrong_credentials", "suspended", "waiting", "application_rejected", "password_needed",
-        "provider_needed",
+        "provider_needed", "retired",
     ),
 )  # fmt: skip
 async def sign_in(node: Node, request: Request, caller: Caller, sessions: Sessions, body: SignIn) -> Response:

@@ -5,6 +5,7 @@ from typing import Final
 import msgspec
 
 from node.features.accounts.provider_rows import current_link, find_link
+from node.features.accounts.session_commands import check_not_retired
 from node.features.sign_in.sealed_values import seal
 from node.runtime.node import ReadNode
 from node.runtime.problems import Problem
@@ -53,10 +54,13 @@ def check_may_set_password(node: ReadNode, user: int) -> None:
 
 def check_local_sign_in(node: ReadNode, user: int) -> None:
     """Reject the password or passkey of an account that must use its link. Call it only after either was
-    verified. Suspended people pass, to read why. Raises Problem provider_needed."""
+    verified. Suspended people pass, to read why. Raises Problem provider_needed, Refused `retired`."""
     is_required = needs_provider(node, user)
     with node.database.read() as rows:
         account = USERS.get(rows, UserKey(user))
         is_refused = is_paused(account) or (is_required and current_link(rows, user) is not None)
-    if is_refused and account is not None and account.state == "active":
+    if account is None or account.state != "active":
+        return
+    check_not_retired(account)
+    if is_refused:
         raise Problem("provider_needed", "sign in at this site's identity provider, with a browser")

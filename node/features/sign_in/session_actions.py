@@ -43,7 +43,7 @@ from node.social.keys import KnownAddressesKey, SessionKey, UserKey
 from node.social.people import UserView, is_suspended, rfc3339
 from node.social.records import KNOWN_ADDRESSES, SESSIONS, USERS
 from node.social.validation import folded
-from node.social.visibility import is_paused
+from node.social.visibility import is_paused, is_retired
 from storage.ids import partition_of
 
 NAME_CHARACTERS_MAX: Final = 64  # of a typed username, in the keys of rate limits
@@ -324,7 +324,8 @@ class Sessions:
         """Replace a token; the old one works once more for a short time. Raises Problem unauthenticated,
         suspended, provider_needed."""
         with self._node.database.read() as rows:
-            must_wait = is_paused(USERS.get(rows, UserKey(token.user)))
+            account = USERS.get(rows, UserKey(token.user))
+        must_wait = is_paused(account) and not is_retired(account)
         if must_wait and self.is_renewable(token):  # after a 401, clients would delete the token
             raise Problem(
                 "provider_needed", "this account is paused; sign in at the site's identity provider"

@@ -8,6 +8,7 @@ from node.features.accounts import waiting_account_commands
 from node.runtime.tokens import Signer
 from node.social.keys import UserKey
 from node.social.records import USERS
+from node.social.visibility import is_retired
 from storage.ids import ID_MAX, time_of
 from storage.rows import Reader
 
@@ -24,7 +25,8 @@ def why_claimed(rows: Reader, account: int) -> str:
     waiting = waiting_account_commands.find(rows, account)
     if waiting is None or waiting.kind != waiting_account_commands.IMPORTED:
         return "invitation_used"
-    return "" if waiting.until_ms > now_ms() else "invitation_expired"
+    has_ended = waiting.until_ms <= now_ms() or is_retired(USERS.get(rows, UserKey(account)))
+    return "invitation_expired" if has_ended else ""
 
 
 def personal_token(signer: Signer, rows: Reader, account: int) -> str:

@@ -23,6 +23,7 @@ from node.social import site_texts, validation
 from node.social.keys import USER_ROWS, CredentialKey, NameKey
 from node.social.media import check_text
 from node.social.records import CREDENTIALS, NAMES, Credential, UserMore, Waiting
+from node.social.visibility import is_retired
 from storage.keys import Id, Key
 from storage.records import Codec
 from storage.rows import Reader, Table
@@ -74,7 +75,7 @@ class ImportedAccount(msgspec.Struct, array_like=True, frozen=True):
 
 class ClaimAccount(msgspec.Struct, array_like=True, frozen=True, tag=376):
     """Sent when the owner has chosen a password. Returns `SignedUp`. Refused `invitation_used`,
-    `invitation_expired`, `retired`."""
+    `invitation_expired`."""
 
     user: int
     password_hash: str
@@ -130,8 +131,7 @@ def claim_account(apply: Apply, command: ClaimAccount) -> SignedUp:
     if waiting is None or waiting.kind != waiting_account_commands.IMPORTED:
         raise Refused("invitation_used", "this account has a password already")
     account = accounts.require_account(apply, user)
-    session_commands.check_not_retired(account)
-    if account.state != "waiting" or waiting.until_ms <= apply.now:
+    if account.state != "waiting" or waiting.until_ms <= apply.now or is_retired(account):
         raise Refused("invitation_expired", "this invitation has expired")
     waiting_account_commands.end(apply, user)
     CREDENTIALS.put(apply, CredentialKey(user), Credential(command.password_hash, apply.now))

@@ -1,19 +1,21 @@
-"""Accounts for admins: create, show, suspend and delete them, and set passwords and roles."""
+"""Accounts for admins: create, show, suspend, retire and delete them, and set passwords and roles."""
 
 from typing import Annotated, Final, Literal
 
 import msgspec
 
+from node.features.accounts import retirement_actions
 from node.features.accounts.members_only_commands import AdminStep
+from node.features.accounts.retirement_actions import Retirement
 from node.features.moderation import suspension_actions
 from node.features.moderation.decision_messages import REASON_MAX
-from node.features.site import account_actions, retirement_actions, roster
+from node.features.site import account_actions, roster
 from node.features.site.roster import Role
 from node.features.site.views import Account, read_account
 from node.http.admin_routes import AdminRoutes
 from node.http.bodies import read_whole
 from node.http.pagination import Limit
-from node.http.problems import Body, parse
+from node.http.problems import Body, checked_id, parse
 from node.http.request import Request, Response, empty, render
 from node.runtime.caller import Caller
 from node.runtime.node import Node
@@ -23,6 +25,7 @@ from storage.ids import partition_of
 from storage.rows import Reader
 
 ACCOUNTS_PAGE: Final = 50
+RETIRED_AT_ONCE_MAX: Final = 1000  # accounts of one request: more than leave a school in a year
 
 routes = AdminRoutes("admin_accounts")
 
@@ -54,10 +57,21 @@ class GivenMembersOnly(Body, frozen=True):
     action: AdminStep = "set"  # "lock" also sets it; "unlock" leaves it set
 
 
+class Leavers(Body, frozen=True):
+    user_ids: Annotated[list[str], msgspec.Meta(min_length=1, max_length=RETIRED_AT_ONCE_MAX)]
+    preview: bool = False  # changes nothing
+
+
+class Retirements(msgspec.Struct, frozen=True):
+    accounts: tuple[Retirement, ...]  # as they were before
+
+
 class AccountsQuery(Body, frozen=True):
     name: str = ""  # occurs in the username or display name
     role: Literal["", "user", "moderator", "admin"] = ""
-    state: Literal["", "active", "waiting", "suspended", "deleted"] = ""
+    state: Literal["", "active", "waiting", "suspended", "deleted", "retired"] = ""
+    group_id: str = ""
+    absent_since: str = ""  # a date such as 2030-01-31, from which on no sign-in is known
     after: str = ""  # the `next` of the previous page
     limit: Limit = ACCOUNTS_PAGE
 
@@ -84,9 +98,12 @@ async def make_account(node: Node, caller: Caller, body: NewAccount) -> Response
 )  # fmt: skip
 async def list_accounts(node: Node, query: AccountsQuery) -> Response:
     after = validation.folded(query.after)
-    page = await roster.find_accounts(
-        node, after, query.limit, name=query.name, role=query.role, state=query.state
-    )
+    chosen = roster.AccountFilter(
+        name=query.name, role=query.role, state=query.state,
+        group_id=checked_id("group_id", query.group_id) if query.group_id else 0,
+        absent_since_ms=roster.day_ms("absent_since", query.absent_since),
+    )  # fmt: skip
+    page = await roster.find_accounts(node, after, query.limit, chosen)
     return render(AccountList(await node.database.with_rows(page.read), page.after))
 
 
@@ -136,6 +153,19 @@ async def unsuspend(node: Node, caller: Caller, user_id: int) -> Response:
 async def retire(node: Node, caller: Caller, user_id: int) -> Response:
     await retirement_actions.retire(caller, [user_id])
     return await show(node, user_id)
+
+
+@routes.add(
+    "POST", "/v1/admin/accounts/retire", "Retire several accounts, or show what that would stop",
+    body=Leavers, answers={200: Retirements}, problems=("not_found", "conflict", "invalid_field"),
+)  # fmt: skip
+async def retire_accounts(caller: Caller, body: Leavers) -> Response:
+    users = [checked_id("user_ids", text) for text in body.user_ids]
+    before = await retirement_actions.preview(caller, users)
+    if not body.preview:
+        await retirement_actions.retire(caller, users)
+    caller.note.is_change = False  # a preview is not logged, and the action logs each account
+    return render(Retirements(tuple(before)))
 
 
 @routes.add(

@@ -4,20 +4,26 @@ It reads the rows, because the search index knows neither roles nor suspended ac
 """
 
 import heapq
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
+from datetime import UTC, datetime
 from functools import partial
 from itertools import chain, islice
 from typing import Final, Literal, NamedTuple
 
+import msgspec
 import trio
 
+from node.features.accounts.last_sign_in_rows import last_sign_in_ms
 from node.features.discovery.scope import ALL, Scope
 from node.features.discovery.site_index import SiteIndex, index_query
+from node.features.member_groups.rows import is_member
 from node.features.site.views import Account, read_account
 from node.runtime.node import Node
+from node.runtime.problems import Problem
 from node.social.feature_levels import Level
 from node.social.keys import NameKey, UserKey
 from node.social.records import NAMES, USERS, User
+from node.social.visibility import is_retired
 from storage.rows import Reader
 
 NAMES_READ_MAX: Final = 200  # in one step; requests wait meanwhile
@@ -40,29 +46,45 @@ class RosterPage(NamedTuple):
         return tuple(read_account(rows, user) for user in self.users if UserKey(user) in stored)
 
 
-def matching(name: str, role: str, state: str) -> Callable[[User], bool]:
-    """Return the filter for `accounts`. `name` occurs in the username or display name; empty values match
-    everybody."""
-    name = name.casefold()
-    return lambda user: (
-        role in ("", user.role)
-        and state in ("", user.state)
-        and (name in user.username.casefold() or name in user.display_name.casefold())
-    )
+class AccountFilter(msgspec.Struct, frozen=True):
+    """Empty values match everybody."""
+
+    name: str = ""  # occurs in the username or display name
+    role: str = ""
+    state: str = ""  # or "retired"; such an account is not "active"
+    group_id: int = 0
+    absent_since_ms: int | None = None  # no sign-in is known from then on
+
+    def matches(self, rows: Reader, user: int, account: User) -> bool:
+        name = self.name.casefold()
+        states = {account.state, "retired"} - {"active"} if is_retired(account) else {account.state}
+        return (
+            self.role in ("", account.role)
+            and self.state in ("", *states)
+            and (name in account.username.casefold() or name in account.display_name.casefold())
+            and (not self.group_id or is_member(rows, self.group_id, user))
+            and (self.absent_since_ms is None or last_sign_in_ms(rows, user) < self.absent_since_ms)
+        )
 
 
-async def find_accounts(
-    node: Node, after: str, limit: int, *, name: str, role: str, state: str
-) -> RosterPage:
-    """Return a page of `matching` accounts, which is full unless it is the last. Raises NoHolder."""
-    first = await node.database.with_rows(
-        lambda rows: accounts(rows, node.partitions, after, limit, matching(name, role, state))
-    )
+def day_ms(field: str, text: str) -> int | None:
+    """Return when a day such as 2030-01-31 begins in UTC; None for no text. Raises Problem invalid_field."""
+    if not text:
+        return None
+    try:
+        return int(datetime.strptime(text, "%Y-%m-%d").replace(tzinfo=UTC).timestamp()) * 1000
+    except ValueError:
+        raise Problem("invalid_field", f"{field}: want a date such as 2030-01-31") from None
+
+
+async def find_accounts(node: Node, after: str, limit: int, chosen: AccountFilter) -> RosterPage:
+    """Return a page of matching accounts, which is full unless it is the last. Raises NoHolder."""
+    first = await node.database.with_rows(lambda rows: accounts(rows, node.partitions, after, limit, chosen))
     missing = limit - len(first.users)
     if first.after is None or not missing:
         return first
     index = node.get(SiteIndex)
-    query = partial(_further, after=first.after, limit=missing + 1, name=name, role=role, state=state)
+    query = partial(_further, after=first.after, limit=missing + 1, chosen=chosen)
     is_known = index.answers_from(Level.VERSION_1_3)
     further = sorted(chain(*await index.gather_slowly(query))) if is_known else await query(node)
     users = (*first.users, *(user for _, user in further[:missing]))
@@ -71,17 +93,21 @@ async def find_accounts(
 
 @index_query("roster")
 async def _further(
-    node: Node, after: str, limit: int, name: str, role: str, state: str, scope: Scope = ALL
+    node: Node, after: str, limit: int, chosen: AccountFilter, scope: Scope = ALL
 ) -> list[Listed]:
     """Return the first matches of the partitions. Reading one after another is quicker than merging them."""
-    matches, best = matching(name, role, state), list[Listed]()
+    best = list[Listed]()
 
     def step(start: NameKey, rows: Reader) -> tuple[list[Listed], NameKey | None]:
         names = list(islice(NAMES.scan(rows, start.partition, beyond=start), NAMES_READ_MAX))
         if len(best) == limit:
             names = [(key, row) for key, row in names if key.name < best[-1].name]
         stored = USERS.get_many(rows, [UserKey(row.user) for _, row in names if row.user])
-        named = {Listed(user.username.lower(), key.user) for key, user in stored.items() if matches(user)}
+        named = {
+            Listed(account.username.lower(), key.user)
+            for key, account in stored.items()
+            if chosen.matches(rows, key.user, account)
+        }
         current = [Listed(key.name, row.user) for key, row in names if (key.name, row.user) in named]
         return current, names[-1][0] if len(names) == NAMES_READ_MAX else None
 
@@ -94,10 +120,8 @@ async def _further(
     return best
 
 
-def accounts(
-    rows: Reader, partitions: int, after: str, limit: int, matches: Callable[[User], bool]
-) -> RosterPage:
-    """Up to `limit` accounts after the name `after` that are `matches`, among the names of one step."""
+def accounts(rows: Reader, partitions: int, after: str, limit: int, chosen: AccountFilter) -> RosterPage:
+    """Up to `limit` matching accounts after the name `after`, among the names of one step."""
     users: list[int] = []
     names_read, last = 0, after
     for name, user in _names(rows, partitions, after):
@@ -105,7 +129,8 @@ def accounts(
             return RosterPage(tuple(users), last)
         names_read, last = names_read + 1, name
         account = USERS.get(rows, UserKey(user))
-        if account is not None and account.username.lower() == name and matches(account):  # not a former name
+        # The name may be a former one.
+        if account is not None and account.username.lower() == name and chosen.matches(rows, user, account):
             users.append(user)
     return RosterPage(tuple(users), None)
 

@@ -5,6 +5,7 @@ from typing import Final, Literal
 import msgspec
 
 from cluster.clock import now_ms
+from node.features.accounts.last_sign_in_rows import last_sign_in_ms
 from node.features.accounts.members_only_commands import LOCKED
 from node.features.moderation.decision_messages import shown_reason
 from node.features.moderation.suspension_commands import find_suspension
@@ -83,6 +84,7 @@ class Account(msgspec.Struct, frozen=True):
     members_only: bool = False  # it does not exist for visitors and other servers
     members_only_locked: bool = False  # its owner cannot change that
     retired: bool = False  # its owner has no access, whatever the `state`
+    last_sign_in_at: str | None = None  # or renewal of a session; None if none is known
 
 
 def read_text(rows: Reader, name: str) -> SiteTextView:
@@ -148,7 +150,7 @@ def read_account(rows: Reader, user: int) -> Account:
         raise user_not_found(user)
     counts = people.counts(rows, user)
     head = TIMELINE_HEADS.get(rows, TimelineHeadKey(user))
-    suspension = find_suspension(rows, user)
+    suspension, signed_in_ms = find_suspension(rows, user), last_sign_in_ms(rows, user)
     return Account(
         id=str(user),
         username=account.username,
@@ -170,4 +172,5 @@ def read_account(rows: Reader, user: int) -> Account:
         members_only=is_members_only(account),
         members_only_locked=account.more is not None and account.more.members_only == LOCKED,
         retired=is_retired(account),
+        last_sign_in_at=rfc3339(signed_in_ms) if signed_in_ms else None,
     )

@@ -16,6 +16,7 @@ const TEXTS = {
   admin_second_factor: "admin_needs_factor",
   not_found: "not_found_more",
   conflict: "problem_conflict",
+  recipient_retired: "messages_retired",
   too_large: "problem_too_large",
   unsupported_media: "problem_no_picture",
   type_mismatch: "problem_no_picture",

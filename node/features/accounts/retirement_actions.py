@@ -11,17 +11,16 @@ import trio
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.features.accounts.pause_commands import RetireAccount
-from node.features.site import roster
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.social.guest_links import find_link, links_of
-from node.social.keys import UserKey
-from node.social.records import USERS, User
+from node.social.keys import NameKey, UserKey
+from node.social.records import NAMES, USERS, User
 from node.social.visibility import has_left, is_retired, require_local, user_not_found
 from storage.ids import partition_of
 from storage.rows import Reader
 
-LINKS_AT_ONCE: Final = 200  # checked between two pauses for requests
+READ_AT_ONCE: Final = 200  # links or names, between two pauses for requests
 LAST_ADMIN: Final = "the last admin cannot be retired; make somebody else an admin first"
 
 
@@ -72,7 +71,7 @@ async def retire(caller: Caller, users: Sequence[int]) -> None:
 async def reinstate(caller: Caller, users: Sequence[int]) -> None:
     """Raises Refused `not_found`, `invalid_field`."""
     caller.require_admin()
-    for user, account in (await require_accounts(caller.node, users)).items():
+    for user, account in (await _require_accounts(caller.node, users)).items():
         if is_retired(account):
             await _mark(caller, user, is_retired=False)
             await caller.audit("reinstate", account.username)
@@ -85,7 +84,7 @@ async def _mark(caller: Caller, user: int, *, is_retired: bool) -> None:
     await caller.node.database.require_visible(partition_of(user))
 
 
-async def require_accounts(node: Node, users: Sequence[int]) -> dict[int, User]:
+async def _require_accounts(node: Node, users: Sequence[int]) -> dict[int, User]:
     """Return the accounts in the given order. Raises Refused `not_found`, `invalid_field`."""
     await node.database.require_current(*set(map(partition_of, users)) & set(range(node.partitions)))
     with node.database.read() as rows:
@@ -98,7 +97,7 @@ async def require_accounts(node: Node, users: Sequence[int]) -> dict[int, User]:
 
 
 async def _require_retirable(node: Node, users: Sequence[int]) -> dict[int, User]:
-    accounts = await require_accounts(node, users)
+    accounts = await _require_accounts(node, users)
     if any(account.role == "admin" and not is_retired(account) for account in accounts.values()):
         await _require_other_admin(node, accounts)
     return accounts
@@ -107,14 +106,21 @@ async def _require_retirable(node: Node, users: Sequence[int]) -> dict[int, User
 async def _require_other_admin(node: Node, leavers: Collection[int]) -> None:
     """Require an admin who can sign in. Raises Refused `conflict`."""
     await node.database.require_current(*range(node.partitions))
-    after: str | None = ""
-    while after is not None:
-        page = await roster.find_accounts(node, after, roster.NAMES_READ_MAX, name="", role="admin", state="")
-        with node.database.read() as rows:
-            admins = USERS.get_many(rows, [UserKey(user) for user in page.users if user not in leavers])
-        if not all(map(has_left, admins.values())):
-            return
-        after = page.after
+
+    def step(start: NameKey, rows: Reader) -> tuple[bool, NameKey | None]:
+        names = list(islice(NAMES.scan(rows, start.partition, beyond=start), READ_AT_ONCE))
+        others = [UserKey(name.user) for _, name in names if name.user and name.user not in leavers]
+        accounts = USERS.get_many(rows, others).values()
+        has_admin = any(account.role == "admin" and not has_left(account) for account in accounts)
+        return has_admin, names[-1][0] if len(names) == READ_AT_ONCE else None
+
+    for partition in range(node.partitions):  # No table lists the admins.
+        start: NameKey | None = NameKey(partition, "")
+        while start is not None:
+            has_admin, start = await node.database.with_rows(partial(step, start))
+            if has_admin:
+                return
+            await trio.lowlevel.checkpoint()
     raise Refused("conflict", LAST_ADMIN)
 
 
@@ -122,9 +128,9 @@ async def count_guest_links(node: Node, user: int) -> int:
     """Return the number of the user's links that guests can use now."""
 
     def step(after: int | None, rows: Reader) -> tuple[int, int | None]:
-        links = [link for link, _ in islice(links_of(rows, user, after), LINKS_AT_ONCE)]
+        links = [link for link, _ in islice(links_of(rows, user, after), READ_AT_ONCE)]
         working = sum(find_link(rows, user, link, now_ms()) is not None for link in links)
-        return working, links[-1] if len(links) == LINKS_AT_ONCE else None
+        return working, links[-1] if len(links) == READ_AT_ONCE else None
 
     count, after = await node.database.with_rows(partial(step, None))
     while after is not None:
