@@ -63,7 +63,7 @@ SECTIONS: Final[dict[str, dict[str, tuple[str, str]]]] = {
         "site": ("cli.admin.site:site", "Show or change the site's name, rules and sign-up mode."),
         "account": (
             "cli.admin.account_import:account",
-            "Create, import, list, export, suspend and delete accounts.",
+            "Create, import, list, export, suspend, retire and delete accounts.",
         ),
         "oidc": ("cli.admin.oidc:oidc", "Check the identity provider, and manage linked accounts."),
         "group": ("cli.admin.member_groups:group", "Make groups, such as classes, and change their members."),

@@ -1,19 +1,27 @@
 """`heliograph account import`, `applications` and `origin`: how accounts come about."""
 
+import sys
 from pathlib import Path
 from typing import Any, Final
 from urllib.parse import urlencode
 
 import click
 
-from cli.admin.account_export import account
+from cli.admin.account_retirement import account, counted, links_stop
 from cli.admin.accounts import find, named
+from cli.admin.member_groups import group_id_of
 from cli.client.admin_client import AdminClient, Target, admin, target_options
 from cli.client.output import Failure, json_option, note, print_fields, print_json, print_table
 
 IMPORT: Final = "/v1/admin/accounts/import"
 APPLICATIONS: Final = "/v1/admin/applications"
 PAGE_MAX: Final = 100  # applications per page of the API
+EXEMPTIONS: Final = {
+    "admin": "is an admin",
+    "moderator": "is a moderator",
+    "leader": "leads a group",
+    "uncertain": "may be the person of a line",
+}
 
 
 # --- lists of people -----------------------------------------------------------------------------------
@@ -42,12 +50,26 @@ PAGE_MAX: Final = 100  # applications per page of the API
     is_flag=True,
     help="Confirm all matches with accounts of earlier imports whose name no other account or line has.",
 )
+@click.option(
+    "--missing",
+    type=click.Choice(("retire", "remove")),
+    help="Retire the members of --missing-from who are not in the list, or remove them from those groups.",
+)
+@click.option(
+    "--missing-from", multiple=True, metavar="GROUP", help="A group that the list covers. Can be repeated."
+)
+@click.option(
+    "--confirm-missing",
+    default="",
+    metavar="CODE",
+    help="Confirm the missing people with the code of the preview. Otherwise, --create asks.",
+)
 @target_options
 @json_option
 def import_list(
     target: Target, file: Path, create: bool, days: int, table: Path | None, members_only: str | None,
     group_column: str | None, split_groups: bool, confirm: tuple[str, ...], confirm_imported: bool,
-    as_json: bool,
+    missing: str | None, missing_from: tuple[str, ...], confirm_missing: str, as_json: bool,
 ) -> None:  # fmt: skip
     """Create accounts for the people of a CSV file, with a link and a one-time password for each.
 
@@ -58,23 +80,74 @@ def import_list(
         raise click.UsageError("--table requires --create")
     if split_groups and not group_column:
         raise click.UsageError("--split-groups requires --group-column")
+    if bool(missing) != bool(missing_from) or (confirm_missing and not missing):
+        raise click.UsageError("give both --missing and --missing-from")
     try:
         data = file.read_bytes()
     except OSError as error:
         raise Failure(f"{file} cannot be read: {error.strerror}") from None
     with admin(target) as client:
-        query = f"?create={'true' if create else 'false'}&days={days}"
         choices = {"members_only": members_only, "group_column": group_column, "confirm": ",".join(confirm)}
         choices["confirm_imported"] = "true" if confirm_imported else None
         choices["split_groups"] = "true" if split_groups else None
-        query += "".join(f"&{urlencode({name: value})}" for name, value in choices.items() if value)
-        report: dict[str, Any] = client.send("POST", IMPORT + query, dict, data, "text/csv")
+        choices |= {"days": str(days), "missing": missing}
+        choices["missing_from"] = ",".join(group_id_of(client, name) for name in missing_from)
+        if create and missing and not confirm_missing:
+            confirm_missing = _ask_about_missing(_send(client, data, choices))
+        choices |= {"create": "true" if create else "false", "confirm_missing": confirm_missing}
+        report = _send(client, data, choices)
     if table is not None:
         _write(table, report["people"])
     if as_json:
         print_json(report)
     else:
         _print_report(report, group_column or "")
+
+
+def _send(client: AdminClient, data: bytes, choices: dict[str, str | None]) -> dict[str, Any]:
+    query = urlencode({name: value for name, value in choices.items() if value})
+    return client.send("POST", f"{IMPORT}?{query}", dict, data, "text/csv")
+
+
+def _ask_about_missing(preview: dict[str, Any]) -> str:
+    """Return the confirmation, if one is needed. Exits if the answer is no."""
+    if (missing := preview.get("missing")) is None:
+        raise Failure("nothing was imported: this node runs an older version, which has no --missing")
+    if missing["unreadable_lines"] or not missing["people"]:
+        return ""  # The node names an unreadable line.
+    _note_missing(missing)
+    if not sys.stdin.isatty():
+        code = missing["confirmation"]
+        raise click.UsageError(f"there is no terminal for the confirmation; use --confirm-missing {code}")
+    click.confirm(f"{missing['action'].capitalize()} {_whom(missing)}?", abort=True, err=True)
+    return str(missing["confirmation"])
+
+
+def _whom(missing: dict[str, Any]) -> str:
+    accounts = counted(len(missing["people"]), "account")
+    return accounts if missing["action"] == "retire" else f"{accounts} from these groups"
+
+
+def _note_missing(missing: dict[str, Any]) -> None:
+    for person in (*missing["exempt"], *missing["people"]):
+        who = f"{person['display_name']} ({person['username']}; {', '.join(person['groups'])})"
+        if person["exemption"]:
+            note(f"unchanged: {who} {EXEMPTIONS[person['exemption']]}")
+        else:
+            note(f"missing: {who}" + (f"; {links_stop(links)}" if (links := person["guest_links"]) else ""))
+
+
+def _print_missing(missing: dict[str, Any], *, is_done: bool) -> None:
+    if is_done:
+        note(f"{missing['action']}d: {_whom(missing)}")
+        return
+    _note_missing(missing)
+    if lines := ", ".join(map(str, missing["unreadable_lines"])):
+        note(f"nothing can be imported with --missing until these lines are corrected or deleted: {lines}")
+    elif missing["people"]:
+        note(f"--create --confirm-missing {missing['confirmation']} {missing['action']}s {_whom(missing)}")
+    else:
+        note(f"nobody will be {missing['action']}d")
 
 
 def _print_report(report: dict[str, Any], group_column: str) -> None:
@@ -96,6 +169,8 @@ def _print_report(report: dict[str, Any], group_column: str) -> None:
     columns = ("username", "name", "group", "account", *(("one-time password", "link") if create else ()))
     print_table(columns, rows, empty="nobody was found")
     _print_choices(report)
+    if missing := report.get("missing"):
+        _print_missing(missing, is_done=create)
     new = sum(person["state"] == "new" for person in report["people"])
     if create:
         note(f"{new} accounts were created, {len(rows) - new} exist already")

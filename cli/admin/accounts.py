@@ -9,20 +9,21 @@ from typing import Any
 
 import click
 
+from cli.admin.member_groups import group_id_of
 from cli.client.admin_client import AdminClient, Target, admin, target_options
 from cli.client.output import called, json_option, note, print_fields, print_json, print_table
 from cli.client.output import size as size_of
 from cli.client.secret_input import ask_password
 
 ROLES = ("user", "moderator", "admin")
-STATES = ("active", "waiting", "suspended", "deleted")
+STATES = ("active", "waiting", "suspended", "retired", "deleted")
 PATH = "/v1/admin/accounts"
 PAGE_MAX = 100  # accounts per page of the API
 
 
 @click.group()
 def account() -> None:
-    """Create, import, list, show, export, suspend and delete accounts."""
+    """Create, import, list, show, export, suspend, retire and delete accounts."""
 
 
 def named(command: Any) -> Any:
@@ -101,6 +102,8 @@ def show(target: Target, username: str | None, user_id: str | None, as_json: boo
 @click.option("--name", default="", help="Only accounts whose names contain this.")
 @click.option("--role", type=click.Choice(ROLES), help="Only accounts with this role.")
 @click.option("--state", type=click.Choice(STATES), help="Only accounts in this state.")
+@click.option("--group", metavar="GROUP", help="Only members of the group with this name or id.")
+@click.option("--absent-since", metavar="YYYY-MM-DD", help="Only accounts with no known sign-in since then.")
 @click.option("--limit", type=click.IntRange(min=1), default=100, show_default=True, help="Maximum number.")
 @click.option(
     "--after",
@@ -116,6 +119,8 @@ def list_accounts(
     name: str,
     role: str | None,
     state: str | None,
+    group: str | None,
+    absent_since: str | None,
     limit: int,
     after: str,
     everybody: bool,
@@ -125,10 +130,11 @@ def list_accounts(
     accounts: list[dict[str, Any]] = []
     following: str | None = after
     with admin(target) as client:
+        filters = {"group_id": group and group_id_of(client, group), "absent_since": absent_since}
         while following is not None and (everybody or len(accounts) < limit):
             size = PAGE_MAX if everybody else min(PAGE_MAX, limit - len(accounts))
             query = {"name": name, "role": role, "state": state, "after": following, "limit": size}
-            page: dict[str, Any] = client.get(PATH, dict, **query)
+            page: dict[str, Any] = client.get(PATH, dict, **query, **filters)
             accounts += page["accounts"]
             following = page["next"]
     if as_json:
@@ -136,16 +142,24 @@ def list_accounts(
         return
     rows = [
         (
-            *(account["username"], account["display_name"], account["role"], account["state"]),
+            *(account["username"], account["display_name"], account["role"], _state(account)),
             *("yes" if account["private"] else "no", account["posts"], size_of(account["original_bytes"])),
-            *(account["created_at"][:10], account["id"]),
+            *(account["created_at"][:10], (account.get("last_sign_in_at") or "")[:10], account["id"]),
         )
         for account in accounts
     ]
-    columns = ("username", "name", "role", "state", "private", "posts", "originals", "since", "id")
+    columns = (
+        "username", "name", "role", "state", "private", "posts", "originals", "since", "signed in", "id",
+    )  # fmt: skip
     print_table(columns, rows, empty="no account matches")
     if following is not None:
         note(f"there are more; continue with --after {following}, or use --all")
+
+
+def _state(account: dict[str, Any]) -> str:
+    if not account.get("retired"):
+        return str(account["state"])
+    return "retired" if account["state"] == "active" else f"{account['state']}, retired"
 
 
 @account.command("suspend")

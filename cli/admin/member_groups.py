@@ -162,14 +162,18 @@ def _change(target: Target, name: str, fields: dict[str, Any], outcome: str) -> 
 
 
 def _path(client: AdminClient, name: str, *, only_archived: bool = False) -> str:
-    """Return the path of a group. A name means an archived group only if no current one has it."""
+    return f"{GROUPS}/{group_id_of(client, name, only_archived=only_archived)}"
+
+
+def group_id_of(client: AdminClient, name: str, *, only_archived: bool = False) -> str:
+    """Return the id of a group. A name means an archived group only if no current one has it."""
     for kind in ("archived",) if only_archived else ("current", "archived"):
         groups = _entries(client, GROUPS, "groups", list=kind)
         ids = [entry["id"] for entry in groups if _folded(name) in (entry["id"], _folded(entry["name"]))]
         if len(ids) > 1:
             fail(f"several {kind} groups match {name}; use an id: {', '.join(ids)}")
         if ids:
-            return f"{GROUPS}/{ids[0]}"
+            return str(ids[0])
     fail(f"there is no {'archived ' if only_archived else ''}group {name}", NOT_FOUND)
 
 

@@ -21,6 +21,7 @@ from node.features.accounts.members_only_commands import AdminStep, SetMembersOn
 from node.features.media.actions import limit_downloads
 from node.features.sign_up import imported_account_commands
 from node.features.sign_up.imported_account_commands import (
+    IMPORTED,
     JOINED,
     NEW,
     PERSON_BYTES,
@@ -28,6 +29,7 @@ from node.features.sign_up.imported_account_commands import (
     ImportAccount,
     Imported,
     ImportedAccount,
+    ImportedKey,
     ImportMembersOnlyAccount,
 )
 from node.features.sign_up.lists.reading import (
@@ -54,6 +56,8 @@ AT_ONCE_MAX: Final = 8  # commands under way
 PLANNED_AT_ONCE: Final = 50  # people looked up between two pauses
 NAMES_TRIED_MAX: Final = 200
 
+ImportedNames = dict[bytes, set[str]]  # the folded usernames of imported accounts, by `Imported.person`
+
 
 class Planned(msgspec.Struct, frozen=True):
     """A person and their account. `user` is 0 for one that does not exist yet."""
@@ -78,15 +82,32 @@ async def read_list(data: bytes, group_column: str) -> PeopleList:
 async def plan_accounts(node: Node, listed: PeopleList) -> list[Planned]:
     """Find the account of each person, or a free username."""
     await node.database.require_current(*range(node.partitions))
-    planned = await _plan_others(node, listed.people, {})
+    imported = await _imported_names(node)
+    planned = await _plan_others(node, listed.people, {}, imported)
     if listed.earlier_people:
-        found = await _find_by_both_readings(node, listed, planned)
-        settled = found | {plan.person.line: plan for plan in await _plan_others(node, listed.people, found)}
+        found = await _find_by_both_readings(node, listed, planned, imported)
+        others = await _plan_others(node, listed.people, found, imported)
+        settled = found | {plan.person.line: plan for plan in others}
         planned = [settled[person.line] for person in listed.people]
     return await _with_namesakes(node, planned, {plan.user for plan in planned})
 
 
-async def _plan_others(node: Node, persons: Sequence[Person], found: dict[int, Planned]) -> list[Planned]:
+async def _imported_names(node: Node) -> ImportedNames:
+    imported: ImportedNames = {}
+    for partition in range(node.partitions):
+        with node.database.read() as rows:
+            names = [(key.name, name.user) for key, name in NAMES.scan(rows, partition) if name.user]
+            records = IMPORTED.get_many(rows, {ImportedKey(user) for _, user in names})
+        for username, user in names:
+            if record := records.get(ImportedKey(user)):
+                imported.setdefault(record.person, set()).add(username)
+        await trio.lowlevel.checkpoint()
+    return imported
+
+
+async def _plan_others(
+    node: Node, persons: Sequence[Person], found: dict[int, Planned], imported: ImportedNames
+) -> list[Planned]:
     """Plan the people whose lines are not in `found`."""
     planned: list[Planned] = []
     taken = {folded(person.username) for person in persons if person.username}
@@ -95,7 +116,7 @@ async def _plan_others(node: Node, persons: Sequence[Person], found: dict[int, P
     while batch := list(islice(remaining, PLANNED_AT_ONCE)):
         with node.database.read() as rows:
             for person in batch:
-                planned.append(_plan_one(node, rows, person, taken, matched_users))
+                planned.append(_plan_one(node, rows, person, taken, matched_users, imported))
                 taken.add(folded(planned[-1].username))
                 matched_users.add(planned[-1].user)
         await trio.lowlevel.checkpoint()
@@ -103,7 +124,7 @@ async def _plan_others(node: Node, persons: Sequence[Person], found: dict[int, P
 
 
 async def _find_by_both_readings(
-    node: Node, listed: PeopleList, planned: list[Planned]
+    node: Node, listed: PeopleList, planned: list[Planned], imported: ImportedNames
 ) -> dict[int, Planned]:
     """Return by line the plans that make no account: those of `planned` that have one, and those whose
     account version 1.2 made of the same line, with another name, username or identity."""
@@ -118,7 +139,7 @@ async def _find_by_both_readings(
         and (plan.account_name == plan.person.display_name or plan.account_name not in earlier_names)
     }
     owners: dict[tuple[str, str], str] = {}  # usernames, by the earlier identity and the present name
-    for plan in await _plan_others(node, earlier, found):
+    for plan in await _plan_others(node, earlier, found, imported):
         person = persons[plan.person.line]
         key = plan.person.identity, person.display_name.casefold()
         if plan.user:
@@ -160,10 +181,13 @@ def _compared(name: str) -> str:
     )
 
 
-def _plan_one(node: Node, rows: Reader, person: Person, taken: set[str], matched_users: set[int]) -> Planned:
+def _plan_one(
+    node: Node, rows: Reader, person: Person, taken: set[str], matched_users: set[int],
+    imported: ImportedNames,
+) -> Planned:  # fmt: skip
     """`taken` and `matched_users`: usernames and accounts of others in the same list. An empty username means
     that none is free."""
-    identities = _identities(node, person)
+    identities = identities_of(node, person)
     digest = next(iter(identities))
     namesake, candidates = "", dict[str, int]()
     names = (
@@ -171,7 +195,14 @@ def _plan_one(node: Node, rows: Reader, person: Person, taken: set[str], matched
         if person.username
         else islice(proposals(person.first, person.last), NAMES_TRIED_MAX)
     )
+    # A deleted namesake leaves a free name before that of the person's account.
+    own_names, free_name = {name for identity in identities for name in imported.get(identity, ())}, ""
     for username in names:
+        if free_name and not own_names:
+            break
+        if free_name and folded(username) not in own_names:
+            continue
+        own_names.discard(folded(username))
         home = node.partition_of_name(username)
         user = people.user_named(rows, home, username)
         if user is not None:
@@ -191,8 +222,8 @@ def _plan_one(node: Node, rows: Reader, person: Person, taken: set[str], matched
             continue
         is_resting = NAMES.has(rows, NameKey(home, folded(username)))
         if not is_resting and (person.username or folded(username) not in taken):
-            return Planned(person, username, NEW, digest, namesake=namesake, candidates=candidates)
-    return Planned(person, "", NEW, digest, candidates=candidates)
+            free_name = free_name or username
+    return Planned(person, free_name, NEW, digest, namesake=free_name and namesake, candidates=candidates)
 
 
 async def create_accounts(caller: Caller, planned: list[Planned], days: int) -> list[Planned]:
@@ -250,7 +281,7 @@ def _digest(node: Node, identity: str) -> bytes:
     return node.signer.secret("imported person", identity)[:PERSON_BYTES]
 
 
-def _identities(node: Node, person: Person) -> dict[bytes, str]:
+def identities_of(node: Node, person: Person) -> dict[bytes, str]:
     """Return the person's identities by their digests: the one to store, then those of earlier lists. The
     digests are keyed, because lists have numbers and addresses."""
     identities = (person.identity, *person.other_identities)

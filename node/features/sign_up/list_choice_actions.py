@@ -33,12 +33,20 @@ from node.features.sign_up.imported_account_commands import JOINED, WAITING
 from node.features.sign_up.list_actions import PLANNED_AT_ONCE, Planned, create_accounts, plan_accounts
 from node.features.sign_up.lists.errors import Finding
 from node.features.sign_up.lists.reading import LOST, PLACEHOLDER, PeopleList, is_only_a_name
+from node.features.sign_up.missing_people_actions import (
+    MissingAction,
+    MissingPeople,
+    check_confirmed,
+    end_missing,
+    plan_missing,
+)
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.site_settings import EVERYONE, MEMBERS_ONLY, OFF
 from node.social.feature_levels import Level
 from node.social.people import usernames
+from node.social.visibility import retired_among
 from storage.rows import Reader
 
 Hiding = Literal["", "set", "lock"]
@@ -60,6 +68,8 @@ class ListChoices(NamedTuple):
     confirmed: frozenset[str] = frozenset()  # each is "LINE:USERNAME", in lower case
     confirm_imported: bool = False  # confirms all matches that are `unambiguous`
     split_groups: bool = False  # reads a cell such as "7a, Choir" as several groups
+    missing: MissingAction = ""  # for the members of `missing_from` who are not in the list
+    missing_from: tuple[int, ...] = ()  # groups
 
 
 class NameMatch(msgspec.Struct, frozen=True):
@@ -91,10 +101,13 @@ class ListPlan(NamedTuple):
     findings: list[Finding]  # about groups
     public_names: int  # people whom visitors or other servers see once they have signed in
     wrong_confirmations: list[Finding]  # a plan that has any must not be carried out
+    missing: MissingPeople | None = None
+    retired_lines: frozenset[int] = frozenset()  # whose accounts are retired, and stay so
 
 
 async def plan_list(node: Node, listed: PeopleList, choices: ListChoices) -> ListPlan:
-    """Return what an import would do. Raises Refused `conflict` if the choices need a later feature level."""
+    """Return what an import would do. Raises Refused `conflict` if the choices need a later feature level,
+    and `not_found` for a group."""
     if choices.members_only or choices.group_column:
         node.database.require_level(Level.VERSION_1_2)
     if choices.split_groups:
@@ -124,11 +137,17 @@ async def plan_list(node: Node, listed: PeopleList, choices: ListChoices) -> Lis
                 public_names += bool(plan.username and not is_hidden)
         await trio.lowlevel.checkpoint()
     with node.database.read() as rows:
-        entries = list(_plan_groups(rows, people))
+        retired = retired_among(rows, {plan.user for plan in people if plan.user})
+    missing = None
+    if choices.missing:
+        missing = await plan_missing(node, listed, people, choices.missing, choices.missing_from)
+    with node.database.read() as rows:
+        entries = list(_plan_groups(rows, people, missing))
     return ListPlan(
         people, matches, [entry for entry in entries if isinstance(entry, ImportedGroup)],
         [entry for entry in entries if isinstance(entry, Finding)],
         public_names if site.readers == EVERYONE or site.federation != OFF else 0, wrong_confirmations,
+        missing, frozenset(plan.person.line for plan in people if plan.user in retired),
     )  # fmt: skip
 
 
@@ -261,7 +280,10 @@ def _joiners(rows: Reader, group_id: int | None, people: list[Planned]) -> list[
     return [plan for plan in certain if not (group_id and is_member(rows, group_id, plan.user))]
 
 
-def _plan_groups(rows: Reader, people: list[Planned]) -> Iterator[ImportedGroup | Finding]:
+def _plan_groups(
+    rows: Reader, people: list[Planned], missing: MissingPeople | None
+) -> Iterator[ImportedGroup | Finding]:
+    leavers = {int(person.id) for person in missing.people} if missing else set()
     for name, listed in _by_group(people).values():
         line = listed[0].person.line
         try:
@@ -284,7 +306,10 @@ def _plan_groups(rows: Reader, people: list[Planned]) -> Iterator[ImportedGroup 
         expected = {plan.user for plan in listed}.union(
             group.leaders, *(plan.candidates.values() for plan in listed if not plan.username)
         )
-        if unlisted := set(member_ids(rows, group_id)) - expected:
+        if missing and (missing.action == "retire" or str(group_id) in missing.group_ids):
+            expected |= leavers
+        unlisted = set(member_ids(rows, group_id)) - expected
+        if unlisted := unlisted - retired_among(rows, unlisted):
             yield Finding(line, "unlisted_members", {"name": group.name, "count": str(len(unlisted))})
         if group.members + added > MEMBERS_MAX:
             yield Finding(line, "full_group", {"name": group.name, "most": str(MEMBERS_MAX)})
@@ -295,8 +320,13 @@ def _plan_groups(rows: Reader, people: list[Planned]) -> Iterator[ImportedGroup 
         )  # fmt: skip
 
 
-async def carry_out(caller: Caller, plan: ListPlan, days: int) -> ListPlan:
-    """Create the accounts, fill the groups, and return what was done."""
+async def carry_out(caller: Caller, plan: ListPlan, days: int, confirmation: str = "") -> ListPlan:
+    """Deal with missing people, create the accounts, fill the groups, and return what was done. Raises
+    Problem conflict, before any change, without the `confirmation` of the missing people."""
+    caller.require_admin()
+    if plan.missing:
+        check_confirmed(plan.missing, confirmation)
+        await end_missing(caller, plan.missing)  # first, so that they never share a group with newcomers
     people = await create_accounts(caller, plan.people, days)
     by_group, groups, findings = _by_group(people), list[ImportedGroup](), list(plan.findings)
     for group in plan.groups:

@@ -15,9 +15,11 @@ from node.features.sign_up.list_actions import PLANNED_AT_ONCE, Planned
 from node.features.sign_up.list_choice_actions import ImportedGroup, ListPlan, NameMatch
 from node.features.sign_up.lists.errors import Finding
 from node.features.sign_up.lists.reading import PeopleList, Person
+from node.features.sign_up.missing_people_actions import MissingPeople
 from node.runtime.node import Node
 from node.social.keys import UserKey
 from node.social.records import USERS
+from node.social.visibility import retired_among
 from node.web.i18n import Catalogue, Words
 from storage.rows import Reader
 
@@ -54,6 +56,7 @@ class ImportResult(msgspec.Struct, frozen=True):
     groups: tuple[ImportedGroup, ...]
     matches: tuple[NameMatch, ...]  # `confirm` accepts them
     public_names: int  # people whom visitors or other servers see once they have signed in
+    missing: MissingPeople | None  # only if `missing` was chosen
 
 
 async def import_result(node: Node, listed: PeopleList, planned: ListPlan, *, created: bool) -> ImportResult:
@@ -71,6 +74,7 @@ async def import_result(node: Node, listed: PeopleList, planned: ListPlan, *, cr
         groups=tuple(planned.groups),
         matches=tuple(planned.matches),
         public_names=planned.public_names,
+        missing=planned.missing,
     )
 
 
@@ -81,6 +85,9 @@ def findings_of(listed: PeopleList, planned: ListPlan) -> list[Finding]:
     matched_lines = {match.line for match in planned.matches}
     for plan in planned.people:
         person = plan.person
+        if person.line in planned.retired_lines:
+            values = {"name": person.display_name, "username": plan.username}
+            findings.append(Finding(person.line, "retired", values))
         if not plan.username and plan.namesake:
             values = {"name": person.display_name, "username": plan.namesake}
             findings.append(Finding(person.line, "namesake_left_out", values, is_skipped=True))
@@ -95,11 +102,13 @@ def findings_of(listed: PeopleList, planned: ListPlan) -> list[Finding]:
 
 
 def users_not_joined(node: Node, rows: Reader) -> list[int]:
-    """Everybody from a list who has not chosen a password yet."""
+    """Everybody from a list who has not chosen a password yet, and is not retired."""
     partitions = range(node.partitions)
-    return [
+    users = [
         user for partition in partitions for user, _ in waiting_account_commands.imported(rows, partition)
     ]
+    retired = retired_among(rows, users)
+    return [user for user in users if user not in retired]
 
 
 async def not_joined(node: Node, base: str) -> list[ImportedPerson]:
@@ -136,7 +145,7 @@ async def _views(node: Node, base: str, planned: list[Planned]) -> list[Imported
 
 def _view(node: Node, rows: Reader, base: str, planned: Planned) -> ImportedPerson:
     person, url, password = planned.person, "", ""
-    if planned.user and planned.state != JOINED:
+    if planned.user and planned.state != JOINED and not retired_among(rows, [planned.user]):
         url = f"{base}/join/{personal_token(node.signer, rows, planned.user)}"
         password = one_time_password(node.signer, rows, planned.user)
     return ImportedPerson(

@@ -18,9 +18,10 @@ from node.features.sign_up.list_views import (
 )
 from node.features.sign_up.lists.errors import NotAList
 from node.features.sign_up.lists.reading import BYTES_MAX, CELL_MAX
+from node.features.sign_up.missing_people_actions import MissingAction
 from node.http.admin_routes import AdminRoutes
 from node.http.bodies import read_whole
-from node.http.problems import Body
+from node.http.problems import Body, checked_id
 from node.http.request import Request, Response, render
 from node.runtime.caller import Caller
 from node.runtime.node import Node
@@ -40,6 +41,9 @@ class ImportQuery(Body, frozen=True):
     confirm: Annotated[str, Meta(max_length=CONFIRM_MAX)] = ""  # of the `matches`: LINE:USERNAME,…
     confirm_imported: bool = False  # confirms all `matches` that are `unambiguous`
     split_groups: bool = False  # reads a cell of `group_column` such as "7a, Choir" as several groups
+    missing: MissingAction = ""  # for the members of `missing_from` who are not in the list
+    missing_from: Annotated[str, Meta(max_length=CONFIRM_MAX)] = ""  # ids of groups, with commas
+    confirm_missing: Annotated[str, Meta(max_length=CELL_MAX)] = ""  # `missing.confirmation` of the preview
 
 
 class NotJoined(msgspec.Struct, frozen=True):
@@ -49,7 +53,7 @@ class NotJoined(msgspec.Struct, frozen=True):
 @routes.add(
     "POST", "/v1/admin/accounts/import", "Create accounts for the people of a CSV file", upload="text/csv",
     query=ImportQuery, answers={200: ImportResult},
-    problems=("invalid_field", "conflict", "unsupported_media"),
+    problems=("invalid_field", "conflict", "not_found", "unsupported_media"),
 )  # fmt: skip
 async def import_accounts(node: Node, request: Request, caller: Caller, query: ImportQuery) -> Response:
     try:
@@ -63,14 +67,19 @@ async def import_accounts(node: Node, request: Request, caller: Caller, query: I
         raise Problem("invalid_field", f"confirm: want LINE:USERNAME, such as 2:anna, not {wrong[0][:40]!r}")
     if query.split_groups and not query.group_column:
         raise Problem("invalid_field", "split_groups: name the column with the groups in group_column")
+    named_groups = query.missing_from.replace(",", " ").split()
+    group_ids = tuple(checked_id("missing_from", text) for text in named_groups)
+    if bool(query.missing) != bool(group_ids):
+        raise Problem("invalid_field", "missing_from: name the groups for `missing`, or send neither")
     choices = ListChoices(
-        query.members_only, query.group_column, confirmed, query.confirm_imported, query.split_groups
-    )
+        query.members_only, query.group_column, confirmed, query.confirm_imported, query.split_groups,
+        query.missing, group_ids,
+    )  # fmt: skip
     planned = await plan_list(node, listed, choices)
     if planned.wrong_confirmations:
         raise Problem("invalid_field", f"confirm: {explain(planned.wrong_confirmations[0], english())}")
     if query.create:
-        planned = await carry_out(caller, planned, query.days)
+        planned = await carry_out(caller, planned, query.days, query.confirm_missing)
     caller.note.is_change = False  # a preview is not logged, and the action logs an import
     return render(await import_result(node, listed, planned, created=query.create))
 

@@ -9,6 +9,8 @@ import trio
 from blake3 import blake3
 
 from cluster.partition.commands import Refused
+from node.features.member_groups.commands import GROUPS_MAX
+from node.features.member_groups.reads import all_groups
 from node.features.sign_up.imported_account_commands import JOINED, NEW
 from node.features.sign_up.list_actions import DAYS, read_list
 from node.features.sign_up.list_choice_actions import Hiding, ListChoices, ListPlan, carry_out, plan_list
@@ -20,9 +22,11 @@ from node.features.sign_up.list_views import (
     users_not_joined,
 )
 from node.features.sign_up.lists.errors import Finding, NotAList
-from node.features.sign_up.lists.reading import BYTES_MAX, PEOPLE_MAX
+from node.features.sign_up.lists.reading import BYTES_MAX, LINES_NAMED_MAX, PEOPLE_MAX
 from node.features.sign_up.lists.writing import write_table
+from node.features.sign_up.missing_people_actions import MissingAction, is_confirmed
 from node.http.bodies import FORM_PARTS_MAX
+from node.http.problems import checked_id
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
@@ -62,7 +66,7 @@ def choice_page(node: Node, web: Web, request: Request, wrong: Finding | None = 
 async def import_list(node: Node, web: Web, request: Request, caller: Caller) -> Response:
     fields, files = await session_upload(
         web, request, *STALE, files=("list",), bytes_max=FORM_BYTES_MAX + BYTES_MAX,
-        parts_max=FORM_PARTS_MAX + PEOPLE_MAX,
+        parts_max=FORM_PARTS_MAX + PEOPLE_MAX + GROUPS_MAX,
     )  # fmt: skip
     choices, t = _choices(fields), web.words(request)
     try:
@@ -75,18 +79,27 @@ async def import_list(node: Node, web: Web, request: Request, caller: Caller) ->
             raise
         return choice_page(node, web, request, Finding(0, "needs_upgrade"))
     mistake = explain(planned.wrong_confirmations[0], t) if planned.wrong_confirmations else ""
+    confirmation, missing = fields.get("missing_confirmed", ""), planned.missing
+    if missing and not missing.group_ids:
+        mistake = t("import_missing_no_groups")
+    elif missing and missing.unreadable_lines:
+        lines = missing.unreadable_lines[:LINES_NAMED_MAX]
+        mistake = t("import_missing_unreadable", lines=", ".join(map(str, lines)))
     previewed, creates = _version(planned, choices), fields.get("do") == "create" and not mistake
-    if creates and fields.get("previewed", "") == previewed:
-        done = await carry_out(caller, planned, DAYS)
+    is_current = fields.get("previewed", "") == previewed
+    if creates and is_current and (missing is None or is_confirmed(missing, confirmation)):
+        done = await carry_out(caller, planned, DAYS, confirmation)
         if remarks := [explain(found, t) for found in done.findings if found.code != "unlisted_members"]:
             return admin_page(web, request, "admin_import_unfilled.html", remarks=remarks)
         return web.redirect(LINKS)
     findings = findings_of(listed, planned)
     named = [plan for plan in planned.people if plan.username]
+    with node.database.read() as rows:
+        site_groups = all_groups(rows)
     return admin_page(
         web, request, "admin_import_preview.html", mistake, people=named, headings=listed.headings,
         encoding=fields.get("encoding", listed.encoding), text=listed.text,
-        plan=planned, choices=choices, previewed=previewed, is_outdated=creates,
+        plan=planned, choices=choices, previewed=previewed, is_outdated=creates, site_groups=site_groups,
         left_out=[(finding.line, explain(finding, t)) for finding in findings if finding.is_skipped],
         remarks=[(finding.line, explain(finding, t)) for finding in findings if not finding.is_skipped],
         new=sum(plan.state == NEW for plan in named), joined=sum(plan.state == JOINED for plan in named),
@@ -100,9 +113,13 @@ def _choices(fields: dict[str, str]) -> ListChoices:
         for name, username in fields.items()
         if name.startswith("confirm_")
     )
+    actions: tuple[MissingAction, ...] = get_args(MissingAction)
+    missing: MissingAction = next((known for known in actions if known == fields.get("missing")), "")
+    ticked = (value for name, value in fields.items() if name.startswith("missing_from_"))
     return ListChoices(
-        hiding, fields.get("group_column", ""), confirmed, "all_imported" in fields, "split_groups" in fields
-    )
+        hiding, fields.get("group_column", ""), confirmed, "all_imported" in fields, "split_groups" in fields,
+        missing, tuple(checked_id("missing_from", text) for text in ticked),
+    )  # fmt: skip
 
 
 def _version(plan: ListPlan, choices: ListChoices) -> str:

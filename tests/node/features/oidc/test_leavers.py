@@ -79,3 +79,15 @@ async def test_the_provider_ends_sessions_by_sid_or_sub_and_replays_do_not(site)
     assert await log_out(token := token_for(sub="ada")) == (200, "x")
     browsers["a"] = await returning(site, "ada")
     assert await log_out(token) == (400, "ax")
+
+
+@pytest.mark.slow
+async def test_the_provider_does_not_reinstate_a_retired_account(site):
+    ada = await site.sign_up("ada")
+    account = f"/v1/admin/accounts/{ada.id}"
+    await link(site, ada.id, "1")
+    await site.admin.post(f"{account}/retire")
+    browser = Browser(site)
+    assert "is retired" in (await browser.through_provider("1")).text and not await browser.me()
+    assert (await site.admin.delete(f"{account}/oidc")).is_success
+    assert (await site.admin.get(account)).json()["retired"]
