@@ -10,8 +10,9 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.social.keys import POST_ROWS
-from node.social.records import Media
+from node.social.feature_levels import Level
+from node.social.keys import POST_ROWS, UserKey
+from node.social.records import USERS, Media
 from node.social.state_machine import encode
 from storage.ids import partition_of
 from storage.keys import Id, Key
@@ -82,9 +83,15 @@ def reported_texts(rows: Reader, post_id: int) -> EntryTexts | None:
     return reported.texts if reported else None
 
 
+def _is_leaving(apply: Apply, author: int) -> bool:
+    account = USERS.get(apply, UserKey(author)) if apply.level >= Level.VERSION_1_3 else None
+    return account is not None and account.state == "deleted"
+
+
 def forget_post(apply: Apply, author: int, post_id: int) -> None:
-    """Withdraw the entry of a deleted post."""
-    if contest := entered_in(apply, post_id):
+    """Withdraw the entry of a deleted post. The seasons of a deleted account remove its entries themselves,
+    because they keep its places."""
+    if (contest := entered_in(apply, post_id)) and not _is_leaving(apply, author):
         apply.send(partition_of(contest), encode(EntryPhotoGone(contest, author, post_id)))
     if is_locked(apply, post_id):
         ENTERED_POSTS.delete(apply, EnteredPostKey(post_id))

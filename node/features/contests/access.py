@@ -4,7 +4,7 @@ Until the results are published, the choice of entries ignores blocks, mutes and
 Otherwise, a voter could block somebody and watch which entry disappears.
 """
 
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import NamedTuple
 
 from msgspec.structs import replace
@@ -20,16 +20,19 @@ from node.features.contests.rows import (
     ContestKey,
     ElectorateKey,
     Judge,
+    Restrictions,
     Season,
     SeasonKey,
     entries_with_ids,
+    has_entries_of_others,
     published_placings,
 )
-from node.features.member_groups.rows import ROLL_PARTS, is_member
+from node.features.member_groups.rows import GROUP_PEOPLE, ROLL_PARTS, GroupPersonKey, is_member
 from node.social.audiences import group_of
+from node.social.feature_levels import Level
 from node.social.keys import BlockKey, PostKey, UserKey
-from node.social.records import BLOCKS, POSTS, USERS
-from node.social.visibility import NOBODY, is_gone, listed
+from node.social.records import BLOCKS, POSTS, USERS, User
+from node.social.visibility import NOBODY, has_left, hidden_between, is_gone, listed
 from storage.ids import partition_of, time_of
 from storage.rows import Reader
 
@@ -46,6 +49,12 @@ class ContestAccess(NamedTuple):
     @property
     def is_organiser(self) -> bool:
         return self.user in self.season.organisers
+
+
+class Host(NamedTuple):
+    user: int
+    account: User
+    is_inside: bool  # of the season's audience; the blocks of somebody outside hide nothing
 
 
 class ShownEntry(NamedTuple):
@@ -68,18 +77,107 @@ def is_in_audience(rows: Reader, audience: str, viewer: int) -> bool:
     return not audience or is_member(rows, group_of(audience), viewer)
 
 
+def organisers_in_charge(rows: Reader, season: Season) -> set[int]:
+    """Return the organisers who can act. Apply functions know only the accounts of their partition, and count
+    all others."""
+    users = {user for user in season.organisers if is_in_audience(rows, season.audience, user)}
+    known = [UserKey(user) for user in season.organisers if user in users and _is_readable(rows, user)]
+    accounts = USERS.get_many(rows, known)
+    return users - {key.user for key in known if has_left(accounts.get(key))}
+
+
+def _is_readable(rows: Reader, user: int) -> bool:
+    return not isinstance(rows, Apply) or rows.partition == partition_of(user)
+
+
+def host_of(rows: Reader, season: Season) -> Host | None:
+    """Return the organiser on whose account the season's readers depend: the first active one, preferably of
+    the audience, or else a suspended one."""
+    inside = [user for user in season.organisers if is_in_audience(rows, season.audience, user)]
+    suspended = None
+    for user in dict.fromkeys((*inside, *season.organisers)):
+        account = USERS.get(rows, UserKey(user))
+        if account is not None and account.state == "active":
+            return Host(user, account, user in inside)
+        if account is not None and account.state == "suspended":
+            suspended = suspended or Host(user, account, user in inside)
+    return suspended
+
+
 def sees_season(rows: Reader, season: Season, viewer: int) -> bool:
-    """Apply functions read only the organisers in their partition, so actions check, too."""
+    """Apply functions read only the accounts in their partition, so actions check, too."""
+    if isinstance(rows, Apply) and rows.level < Level.VERSION_1_3:
+        return _saw_season(rows, season, viewer)
+    return _meets(rows, season, _admission(rows, season, viewer))
+
+
+def season_filter(rows: Reader, viewer: int) -> Callable[[Season], bool]:
+    """Return `sees_season` for a list. It checks equal audiences and organisers once."""
+    admissions: dict[tuple[str, tuple[int, ...], Restrictions], bool | Host] = {}
+
+    def sees(season: Season) -> bool:
+        key = season.audience, season.organisers, season.restrictions
+        if key not in admissions:
+            admissions[key] = _admission(rows, season, viewer)
+        return _meets(rows, season, admissions[key])
+
+    return sees
+
+
+def _meets(rows: Reader, season: Season, admission: bool | Host) -> bool:
+    return admission if isinstance(admission, bool) else has_entries_of_others(rows, season, admission.user)
+
+
+def _admission(rows: Reader, season: Season, viewer: int) -> bool | Host:
+    """Return whether the viewer sees the season, or its suspended host if only the entries of other people
+    would keep it visible."""
     if not is_in_audience(rows, season.audience, viewer):
         return False
     if viewer in season.organisers:
         return True
+    if _is_kept_out(rows, season, viewer):
+        return False
+    if not season.organisers or (isinstance(rows, Apply) and not _knows_host(rows, season)):
+        return True
+    host = host_of(rows, season)
+    if host is None or (host.is_inside and hidden_between(rows, host.user, viewer)):
+        return False
+    if host.account.state == "active":
+        return bool(listed(rows, {host.user: host.account}, viewer))
+    return bool(listed(rows, {host.user: replace(host.account, state="active")}, viewer)) and host
+
+
+def _knows_host(apply: Apply, season: Season) -> bool:
+    first = season.organisers[0]
+    is_candidate = _is_readable(apply, first) and is_in_audience(apply, season.audience, first)
+    if is_candidate and active_people(apply, {first}):
+        return True
+    return all(_is_readable(apply, user) for user in season.organisers)
+
+
+def _is_kept_out(rows: Reader, season: Season, viewer: int) -> bool:
+    restrictions = season.restrictions
+    if restrictions.readers == "organisers" or (restrictions.readers == "members" and viewer == NOBODY):
+        return True
+    until_ms = {
+        BlockKey(user, viewer): time_ms
+        for user, time_ms in restrictions.blockers
+        if viewer and _is_readable(rows, user) and is_in_audience(rows, season.audience, user)
+    }
+    blocks = BLOCKS.get_many(rows, list(until_ms)) if until_ms else {}
+    return any(block.since_ms <= until_ms[key] for key, block in blocks.items())
+
+
+def _saw_season(apply: Apply, season: Season, viewer: int) -> bool:
+    """The rule of commands below level 13."""
+    if not is_in_audience(apply, season.audience, viewer):
+        return False
+    if viewer in season.organisers:
+        return True
     for host in season.organisers:
-        if isinstance(rows, Apply) and rows.partition != partition_of(host):
+        if not _is_readable(apply, host) or visible_people(apply, {host}, viewer):
             return True
-        if visible_people(rows, {host}, viewer):
-            return True
-        if active_people(rows, {host}):
+        if active_people(apply, {host}):
             break
     return False
 
@@ -124,8 +222,37 @@ def require_judge(rows: Reader, contest_id: int, link: int) -> ContestAccess:
     if access and link and access.contest.state != "published":
         for judge in access.contest.judges:
             if judge.link == link:
+                is_old_command = isinstance(rows, Apply) and rows.level < Level.VERSION_1_3
+                if not is_old_command and is_link_stopped(rows, access, judge):
+                    raise Refused("link_ended", "this link's organiser has left; another one can renew it")
                 return access._replace(judge=judge)
     raise Refused("link_ended", "this link was revoked, or the results are published")
+
+
+def link_makers(contest: Contest, judge: Judge) -> set[int]:
+    """Return who may have made a judge's link. Below level 13, that is anybody who has organised."""
+    return {judge.maker} if judge.maker else {*contest.insiders}
+
+
+def is_link_stopped(rows: Reader, access: ContestAccess, judge: Judge) -> bool:
+    """Return whether the link's maker is not in charge, or has been outside of the group since."""
+    makers = link_makers(access.contest, judge)
+    if judge.is_stopped or not makers or not makers <= organisers_in_charge(rows, access.season):
+        return True
+    group_id = group_of(access.season.audience)
+    if not group_id or isinstance(rows, Apply):  # A roll has no times.
+        return False
+    people = GROUP_PEOPLE.get_many(rows, [GroupPersonKey(group_id, user) for user in makers])
+    return any(person.since_ms > (judge.made_ms or time_of(judge.link)) for person in people.values())
+
+
+def shown_description(rows: Reader, access: ContestAccess) -> str:
+    """Only organisers see the description of a suspended account."""
+    contest = access.contest
+    if not contest.terms.description or access.is_organiser:
+        return contest.terms.description
+    writers = {contest.writer} if contest.writer else {*contest.insiders}
+    return contest.terms.description if active_people(rows, writers) else ""
 
 
 def is_voter(rows: Reader, access: ContestAccess) -> bool:

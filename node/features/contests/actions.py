@@ -5,14 +5,23 @@ from collections.abc import Mapping, Sequence
 from typing import Any, TypeVar
 
 import msgspec
-from msgspec.structs import replace
+from msgspec.structs import asdict, replace
 
 from cluster.partition.commands import Refused
-from node.features.contests.access import ContestAccess, require_contest, require_season, visible_people
+from node.features.contests.access import (
+    ContestAccess,
+    is_in_audience,
+    organisers_in_charge,
+    require_contest,
+    require_season,
+    visible_people,
+)
 from node.features.contests.commands import ChangeContest, CloseContest, CreateContest
 from node.features.contests.deletion_commands import MODERATOR, DeleteContest, DeleteSeason
 from node.features.contests.entry_commands import DecideEntry, KeepPriorities
-from node.features.contests.judge_commands import AddJudge, ChangeJudge, JudgeChange
+from node.features.contests.handover_commands import HandOverSeason, LiftRestrictions, NameOrganiser
+from node.features.contests.judge_commands import AddJudge, ChangeJudge, JudgeChange, KeepJudgeLink
+from node.features.contests.leaving_reads import leads_group_of, left_by_host
 from node.features.contests.reads import suspended_voters, withheld_entries
 from node.features.contests.refusals import check_range, refusal
 from node.features.contests.result_commands import EndMarking, PublishResults
@@ -21,21 +30,29 @@ from node.features.contests.rows import (
     NOTE_MAX,
     PARTICIPANTS,
     RULES_MAX,
+    SEASONS,
     TITLE_MAX,
     ContestTerms,
     Season,
+    SeasonKey,
     SeasonTerms,
     named_classes,
 )
 from node.features.contests.season_commands import AssignClass, ChangeSeason, CreateSeason
+from node.features.contests.views import season_name
 from node.features.member_groups.actions import chosen_audience
 from node.runtime.caller import Caller, is_moderator
 from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.problems import Problem
 from node.runtime.text_input import cleaned, cleaned_name
 from node.social.audiences import EVERYONE, group_of
-from node.social.visibility import remote_among
+from node.social.feature_levels import Level
+from node.social.keys import SITE_PARTITION, UserKey
+from node.social.people import usernames
+from node.social.records import USERS
+from node.social.visibility import has_left, is_remote, remote_among
 from storage.ids import partition_of
+from storage.rows import Reader
 
 Terms = TypeVar("Terms", ContestTerms, SeasonTerms)
 
@@ -134,6 +151,10 @@ async def change_judge(caller: Caller, contest_id: int, judge_id: int, change: J
     await send(caller, contest_id, ChangeJudge(caller.user, contest_id, judge_id, change), grows=False)
 
 
+async def keep_judge_link(caller: Caller, contest_id: int, judge_id: int) -> None:
+    await send(caller, contest_id, KeepJudgeLink(caller.user, contest_id, judge_id))
+
+
 async def end_marking(caller: Caller, contest_id: int, *, publishes: bool = False) -> None:
     """Moderated entries and the ballots of suspended accounts do not count."""
     access, database = await current_contest(caller, contest_id, organised=True), caller.node.database
@@ -163,11 +184,72 @@ async def change_season(
     caller: Caller, season_id: int, changes: Mapping[str, Any], *,
     classes: Sequence[str] | None = None, organisers: tuple[int, ...] | None = None,
 ) -> None:  # fmt: skip
-    before = (await _organised_season(caller, season_id, organisers or ())).terms
-    terms = _changed(before, changes)
+    season, database = await _organised_season(caller, season_id, organisers or ()), caller.node.database
+    before, terms = season.terms, _changed(season.terms, changes)
     check_range("characters of title", len(terms.title), 1 if before.title else 0, TITLE_MAX)
     command = ChangeSeason(caller.user, season_id, terms, _class_names(classes), organisers)
+    if organisers and {*organisers} != {*season.organisers}:
+        await database.require_current(*map(partition_of, season.organisers))
+        with database.read() as rows:
+            _require_able(rows, season, {*organisers} - {*season.organisers})
+            readers, blocker = left_by_host(rows, season, organisers)
+        if (readers != "all" or blocker) and database.level >= Level.VERSION_1_3:
+            command = HandOverSeason(**asdict(command), readers=readers, blocker=blocker)
     await send(caller, season_id, command, checked=before)
+
+
+async def take_over_season(caller: Caller, season_id: int) -> None:
+    """Make a leader of the season's group its organiser."""
+    season = await _current_season(caller, season_id, caller.user)
+    with caller.node.database.read() as rows:
+        if not leads_group_of(rows, season, caller.user):
+            require_season(rows, season_id, caller.user)
+            raise Refused("forbidden", "only the leaders of a season's group can take it over")
+    await _name_organiser(caller, season_id, season, caller.user, "take_over_season")
+
+
+async def name_organiser(caller: Caller, season_id: int, user: int) -> None:
+    caller.require_admin()
+    season = await _current_season(caller, season_id, user)
+    await _name_organiser(caller, season_id, season, user, "name_season_organiser")
+
+
+async def _current_season(caller: Caller, season_id: int, user: int) -> Season:
+    """Return a season whose organisers and group can be read, as can the user. Nobody's access is checked."""
+    database = caller.node.database
+    await database.require_current(partition_of(season_id))
+    season = await database.with_rows(lambda rows: SEASONS.get(rows, SeasonKey(season_id)))
+    if season is None:
+        raise Refused("not_found", f"there is no season {season_id}")
+    await database.require_current(SITE_PARTITION, *map(partition_of, (user, *season.organisers)))
+    return season
+
+
+async def _name_organiser(caller: Caller, season_id: int, season: Season, user: int, event: str) -> None:
+    """Naming the only organiser again succeeds, so that a request can be repeated."""
+    with caller.node.database.read() as rows:
+        if in_charge := organisers_in_charge(rows, season):
+            if in_charge == {user}:
+                return
+            raise refusal("organised")
+        _require_able(rows, season, {user})
+        command = NameOrganiser(season_id, user, season.organisers, *left_by_host(rows, season, ()))
+        subject, username = f"{season_id} {season_name(rows, season)}", usernames(rows, {user})[user]
+    await send(caller, season_id, command)
+    await caller.audit(event, subject, username)
+
+
+def _require_able(rows: Reader, season: Season, users: set[int]) -> None:
+    """Require that the users could act as organisers."""
+    for user in users:
+        account = USERS.get(rows, UserKey(user))
+        is_outside = account is None or is_remote(account) or not is_in_audience(rows, season.audience, user)
+        if is_outside or has_left(account):
+            raise refusal("organiser")
+
+
+async def lift_restrictions(caller: Caller, season_id: int) -> None:
+    await send(caller, season_id, LiftRestrictions(caller.user, season_id))
 
 
 async def assign_class(caller: Caller, season_id: int, user: int, class_name: str) -> None:

@@ -8,7 +8,7 @@ from msgspec.structs import asdict
 from node.features.checks.publishing import CHECKED
 from node.features.contests import actions
 from node.features.contests.access import require_contest
-from node.features.contests.entry_views import NamedEntryList, results_page
+from node.features.contests.entry_views import NamedEntry, NamedEntryList, ResultGap, results_page
 from node.features.contests.fields import ClassName, ContestChanges, EntryDecision, KeptEntries, NewContest
 from node.features.contests.reads import contests_page
 from node.features.contests.requests import (
@@ -171,6 +171,15 @@ async def renew_judge_link(caller: Caller, contest_id: int, judge_id: int) -> Re
 
 
 @routes.add(
+    "PUT", f"{JUDGE_API}/link", "Let a link go on that stopped when its organiser left",
+    answers={200: JudgeView}, problems=ORGANISED,
+)  # fmt: skip
+async def keep_judge_link(caller: Caller, contest_id: int, judge_id: int) -> Response:
+    await actions.keep_judge_link(caller, contest_id, judge_id)
+    return _render_judge(caller, contest_id, judge_id, 200)
+
+
+@routes.add(
     "DELETE",
     f"{JUDGE_API}/link",
     "Revoke a judge's link; the marks stay",
@@ -209,7 +218,9 @@ def contest_results(
     node: Node, rows: Reader, request: Request, query: ResultsQuery, page: Page, contest_id: int
 ) -> Response:
     access, start = access_of(node, rows, request, contest_id), page.open(f"results/{contest_id}", int) or 0
-    entries, end = results_page(
+    lines, end = results_page(
         node, rows, access, start, page.limit, preview=query.preview, class_name=query.class_name
     )
-    return render(NamedEntryList(tuple(entries), page.seal(end)))
+    entries = tuple(line for line in lines if isinstance(line, NamedEntry))
+    gaps = tuple(line for line in lines if isinstance(line, ResultGap))
+    return render(NamedEntryList(entries, page.seal(end), gaps))

@@ -53,6 +53,7 @@ from node.features.contests.season_commands import ChangeSeason, CreateSeason, c
 from node.features.member_groups.rows import ROLL_PARTS, member_ids
 from node.social import newcomers
 from node.social.audiences import group_of
+from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION
 from node.social.media import check_text
 from node.social.people import TIME_MS_MAX
@@ -117,6 +118,8 @@ def create_contest(apply: Apply, command: CreateContest) -> int:
     if len(season.contests) >= CONTESTS_MAX:
         raise refusal("full")
     contest_id, contest = apply.mint(), Contest(season_id, terms, season.organisers)
+    if terms.description and apply.level >= Level.VERSION_1_3:
+        contest = replace(contest, describer=organiser)
     SEASONS.put(apply, SeasonKey(season_id), replace(season, contests=(*season.contests, contest_id)))
     put_contest(apply, ContestAccess(contest_id, contest, season, organiser), contest)
     return contest_id
@@ -174,6 +177,8 @@ def change_contest(apply: Apply, command: ChangeContest) -> None:
             raise refusal("deadline")
         RUNNING_ORDERS.put(apply, RunningOrderKey(access.id), entry_ids)
         contest = replace(contest, state="open", closed_ms=0)
+    if new.description != old.description and apply.level >= Level.VERSION_1_3:
+        contest = replace(contest, describer=command.organiser if new.description else 0)
     if command.classes is not None:
         change_season(apply, ChangeSeason(command.organiser, contest.season, classes=command.classes))
     put_contest(

@@ -77,9 +77,18 @@ class NamedEntry(AnonymousEntry, frozen=True):
     details: EntryDetails | None
 
 
-class NamedEntryList(msgspec.Struct, frozen=True):
+class ResultGap(msgspec.Struct, frozen=True):
+    """The place of a member whose account was deleted."""
+
+    class_name: str
+    award: Award
+    score: float | None
+
+
+class NamedEntryList(msgspec.Struct, frozen=True, omit_defaults=True):
     entries: tuple[NamedEntry, ...]
     next_cursor: str | None
+    gaps: tuple[ResultGap, ...] = ()  # only in results, among the entries of this page
 
 
 def anonymous_entries(
@@ -136,20 +145,21 @@ def named_entries(
         if line is not None and line.class_id != entries[entry_id].class_id:  # a correction is not published
             anonymous = replace(anonymous, class_name=class_names(access.season)[line.class_id])
         is_inside = access.is_organiser or author == access.user
-        score = (
-            score_of(access.contest.terms.judging, line.halves, line.marks) if line and line.marks else None
-        )
         views.append(
             NamedEntry(
                 **asdict(anonymous),
                 author=authors[author],
                 award=line.award if line else None,
-                score=None if score is None else rounded(score),
+                score=_score(access, line) if line else None,
                 mark_count=line.marks if line else None,
                 details=_details(rows, access, entry_id, shown[entry_id], line) if is_inside else None,
             )
         )
     return views
+
+
+def _score(access: ContestAccess, line: Placing) -> float | None:
+    return rounded(score_of(access.contest.terms.judging, line.halves, line.marks)) if line.marks else None
 
 
 def rounded(score: Fraction) -> float:
@@ -201,20 +211,29 @@ def entries_page(
 def results_page(
     node: ReadNode, rows: Reader, access: ContestAccess, start: int, limit: int, *,
     preview: bool = False, class_name: str | None = None,
-) -> tuple[list[NamedEntry], int | None]:  # fmt: skip
-    """Return entries by class, award and score, and where the next page starts. Raises Refused `forbidden`,
-    `conflict`."""
+) -> tuple[list[NamedEntry | ResultGap], int | None]:  # fmt: skip
+    """Return entries and gaps by class, award and score, and where the next page starts. Visitors get no
+    gaps. Raises Refused `forbidden`, `conflict`."""
     if not preview and access.contest.state != "published":
         raise Refused("conflict", "the results are not published yet")
-    class_ids = {key for key, name in class_names(access.season).items() if class_name in (None, name)}
+    names = class_names(access.season)
+    class_ids = {key for key, name in names.items() if class_name in (None, name)}
     placings = placings_of(node, rows, access, preview=preview)
     entry_ids = [entry_id for entry_id, line in placings.items() if line.class_id in class_ids]
     if access.user == NOBODY:
         entry_ids = list(filter(_public_ids(node, rows, access.id).__contains__, entry_ids))
     end = start + limit
-    return named_entries(node, rows, access, entry_ids[start:end], preview=preview), end if entry_ids[
-        end:
-    ] else None
+    lines = [placings[entry_id] for entry_id in entry_ids[start:end]]
+    existing = [line.entry for line in lines if not line.is_gap]
+    entries = {int(view.id): view for view in named_entries(node, rows, access, existing, preview=preview)}
+    page = [
+        ResultGap(names[line.class_id], line.award, _score(access, line))
+        if line.is_gap
+        else entries[line.entry]
+        for line in lines
+        if line.is_gap or line.entry in entries
+    ]
+    return page, end if entry_ids[end:] else None
 
 
 def _public_ids(node: ReadNode, rows: Reader, contest_id: int) -> set[int]:

@@ -1,9 +1,11 @@
 """Installs the routes and pages of contests, and closes contests at their deadlines."""
 
 from node.features.contests import (
+    admin_api,
     api,
     entries_api,
     entry_pages,
+    handover_pages,
     marking_api,
     marking_pages,
     night_api,
@@ -21,6 +23,7 @@ from node.features.installation import App
 def install(app: App) -> None:
     app.web.pages.environment.globals.update(points=points, by_class=by_class, league_cells=league_cells)
     app.serve(api.routes, pages.routes, organiser_pages.routes, seasons_api.routes, season_pages.routes)
+    app.serve(admin_api.routes, handover_pages.routes)
     app.serve(entries_api.routes, entry_pages.routes)
     app.serve(marking_api.routes, marking_pages.routes)
     app.serve(night_api.routes, night_pages.routes)

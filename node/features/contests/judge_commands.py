@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.features.contests.access import require_contest
+from node.features.contests.access import link_makers, require_contest
 from node.features.contests.refusals import refusal
 from node.features.contests.rows import (
     BALLOTS,
@@ -17,10 +17,12 @@ from node.features.contests.rows import (
     JUDGES_MAX,
     NAME_MAX,
     BallotKey,
+    Contest,
     ContestKey,
     Judge,
     JudgeCommentsKey,
 )
+from node.social.feature_levels import Level
 from node.social.media import check_text
 from node.social.published_texts import Published
 
@@ -45,6 +47,32 @@ class ChangeJudge(msgspec.Struct, array_like=True, frozen=True, tag=2936):
     change: JudgeChange
 
 
+class KeepJudgeLink(msgspec.Struct, array_like=True, frozen=True, tag=3063):
+    """The organiser becomes the link's maker, so that a stopped link works again. Refused `not_found`,
+    `forbidden`."""
+
+    organiser: int
+    contest: int
+    judge: int
+
+
+def _with_link(apply: Apply, judge: Judge, link: int, maker: int) -> Judge:
+    if link and apply.level >= Level.VERSION_1_3:
+        return Judge(judge.id, judge.name, link, maker, apply.now)
+    return Judge(judge.id, judge.name, link)
+
+
+def with_stopped_links(contest: Contest, leavers: set[int]) -> Contest:
+    """Stop the links of people who cease to be organisers, even if they return."""
+    judges = tuple(
+        Judge(judge.id, judge.name, judge.link, is_stopped=True)
+        if judge.link and leavers & link_makers(contest, judge)
+        else judge
+        for judge in contest.judges
+    )
+    return replace(contest, judges=judges)
+
+
 def add_judge(apply: Apply, command: AddJudge) -> int:
     contest = require_contest(apply, command.contest, command.organiser, organised=True).contest
     check_text("name", command.name, NAME_MAX)
@@ -55,7 +83,8 @@ def add_judge(apply: Apply, command: AddJudge) -> int:
     # Marks that were typed before there was a judge are this judge's. A second sheet would be added to them.
     others = contest.judges
     is_unnamed = len(others) == 1 and others[0] == Judge(others[0].id)
-    judge = Judge(others[0].id if is_unnamed else apply.mint(), command.name, link=apply.mint())
+    judge = Judge(others[0].id if is_unnamed else apply.mint(), command.name)
+    judge = _with_link(apply, judge, apply.mint(), command.organiser)
     judges = (judge,) if is_unnamed else (*others, judge)
     CONTESTS.put(apply, ContestKey(command.contest), replace(contest, judges=judges))
     return judge.id
@@ -73,7 +102,17 @@ def change_judge(apply: Apply, command: ChangeJudge) -> None:
             put_comments(apply, key, {**dict(comments), command.judge: ""})
     else:
         link = apply.mint() if command.change == "renew" else 0
-        judges[command.judge] = replace(judges[command.judge], link=link)
+        judges[command.judge] = _with_link(apply, judges[command.judge], link, command.organiser)
+    CONTESTS.put(apply, ContestKey(command.contest), replace(contest, judges=tuple(judges.values())))
+
+
+def keep_judge_link(apply: Apply, command: KeepJudgeLink) -> None:
+    contest = require_contest(apply, command.contest, command.organiser, organised=True).contest
+    judges = {judge.id: judge for judge in contest.judges}
+    judge = judges.get(command.judge)
+    if judge is None or not judge.link:
+        raise Refused("not_found", f"there is no link of judge {command.judge}")
+    judges[judge.id] = _with_link(apply, judge, judge.link, command.organiser)
     CONTESTS.put(apply, ContestKey(command.contest), replace(contest, judges=tuple(judges.values())))
 
 
@@ -85,4 +124,8 @@ def put_comments(apply: Apply, key: JudgeCommentsKey, comments: Mapping[int, str
         JUDGE_COMMENTS.delete(apply, key)
 
 
-COMMANDS: Final[dict[type, Callable[..., Any]]] = {AddJudge: add_judge, ChangeJudge: change_judge}
+COMMANDS: Final[dict[type, Callable[..., Any]]] = {
+    AddJudge: add_judge,
+    ChangeJudge: change_judge,
+    KeepJudgeLink: keep_judge_link,
+}

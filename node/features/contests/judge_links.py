@@ -3,12 +3,9 @@
 from typing import Final
 
 from cluster.partition.commands import Refused
-from node.features.contests.access import ContestAccess, require_judge, sees_season
+from node.features.contests.access import ContestAccess, require_judge
 from node.runtime.account_links import last_part
 from node.runtime.tokens import Signer, TokenError
-from node.social.keys import UserKey
-from node.social.records import USERS
-from node.social.visibility import is_paused
 from storage.ids import IdError, parse_id, time_of
 from storage.rows import Reader
 
@@ -20,17 +17,11 @@ def judge_token(signer: Signer, contest_id: int, link: int) -> str:
 
 
 def open_link(signer: Signer, rows: Reader, contest_id: int, token: str) -> ContestAccess:
-    """Return the contest as its judge. A link needs an organiser who can revoke it. Raises Refused
-    `link_ended`."""
+    """Return the contest as its judge. Raises Refused `link_ended`."""
     digits, _, signature = last_part(token).partition("-")
     try:
         link = parse_id(digits)
         signer.verify(_PURPOSE, (str(contest_id), digits), 0, signature, -1, time_of(link))
     except (TokenError, IdError):
         raise Refused("link_ended", "there is no such link") from None
-    access = require_judge(rows, contest_id, link)
-    users = [user for user in access.season.organisers if sees_season(rows, access.season, user)]
-    organisers = USERS.get_many(rows, map(UserKey, users)).values()
-    if not any(account.state == "active" and not is_paused(account) for account in organisers):
-        raise Refused("link_ended", "this contest has no active organiser")
-    return access
+    return require_judge(rows, contest_id, link)

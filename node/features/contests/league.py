@@ -23,7 +23,7 @@ class Round(NamedTuple):
 
 class Standing(NamedTuple):
     class_id: int
-    user: int
+    user: int  # negative for a deleted account
     total: Fraction
     top_marks: tuple[Fraction, ...]  # the counted scores, best first; they break ties
     rounds: tuple[Round, ...]  # best first
@@ -40,7 +40,7 @@ def league_table(rows: Reader, season_id: int) -> list[Standing]:
         scores: dict[tuple[int, int], list[tuple[Fraction, int]]] = defaultdict(list)
         for line in published_placings(rows, contest_id):
             score = score_of(contest.terms.judging, line.halves, line.marks)
-            scores[line.class_id, line.author].append((score, line.entry))
+            scores[line.class_id, line.author].append((score, abs(line.entry)))
         for member, entries in scores.items():
             entries.sort(reverse=True)
             counted = tuple(score for score, _ in entries[: season.terms.best_entries or None])

@@ -36,32 +36,42 @@ class LeagueLine(msgspec.Struct, frozen=True):
     contests: tuple[LeagueRound, ...]  # best first
 
 
-class LeaguePage(msgspec.Struct, frozen=True):
+class LeagueGap(msgspec.Struct, frozen=True):
+    """The rank of a member whose account was deleted."""
+
+    class_name: str
+    rank: int
+    total: float
+    contests: tuple[LeagueRound, ...]
+
+
+class LeaguePage(msgspec.Struct, frozen=True, omit_defaults=True):
     standings: tuple[LeagueLine, ...]
     next_cursor: str | None
+    gaps: tuple[LeagueGap, ...] = ()  # among the standings of this page
 
 
 def league_page(
     node: ReadNode, rows: Reader, season_id: int, viewer: int, start: int, limit: int, class_name: str | None
-) -> tuple[list[LeagueLine], int | None]:
-    """Return lines by class and rank, and where the next page starts. People whom the viewer cannot see leave
-    a gap. Raises Refused `not_found`."""
+) -> tuple[list[LeagueLine | LeagueGap], int | None]:
+    """Return lines by class and rank, and where the next page starts. People whom the viewer cannot see are
+    left out, and keep their ranks. Raises Refused `not_found`."""
     season = require_season(rows, season_id, viewer)
     names, end = class_names(season), start + limit
     table = node.hot.values_for(rows).get(
         rows, ("league", season_id), lambda rows: league_table(rows, season_id), size=_size
     )
     table = [standing for standing in table if class_name in (None, names[standing.class_id])]
-    members = {standing.user for standing in table[start:end]}
+    members = {standing.user for standing in table[start:end] if standing.user > 0}
     visible = members if viewer in season.organisers else visible_people(rows, members, viewer)
     users = short_users(rows, visible, node.avatar_url)
-    lines = [
-        LeagueLine(
-            names[line.class_id], line.rank, users[line.user], rounded(line.total), _rounds(season, line)
-        )
-        for line in table[start:end]
-        if line.user in users
-    ]
+    lines: list[LeagueLine | LeagueGap] = []
+    for line in table[start:end]:
+        name, total = names[line.class_id], rounded(line.total)
+        if line.user in users:
+            lines.append(LeagueLine(name, line.rank, users[line.user], total, _rounds(season, line)))
+        elif line.user < 0:
+            lines.append(LeagueGap(name, line.rank, total, _rounds(season, line)))
     return lines, end if table[end:] else None
 
 

@@ -6,7 +6,7 @@ from typing import Final
 import msgspec
 
 from cluster.partition.commands import Refused
-from node.features.contests.access import ContestAccess
+from node.features.contests.access import ContestAccess, shown_description
 from node.features.contests.marking_actions import save_marks
 from node.features.contests.marking_commands import (
     NO_MARK,
@@ -69,7 +69,8 @@ def _render(
     return private_page(
         web, request, "contest_marking.html", 422 if error else 200, rows=rows, error=error, typed=typed,
         entry=msgspec.to_builtins(entry), progress=sheet.progress(), show=request.query.get("show"),
-        is_saved="saved" in request.query, **sheet_values(web.node, sheet),
+        is_saved="saved" in request.query, description=shown_description(rows, access),
+        **sheet_values(web.node, sheet),
     )  # fmt: skip
 
 

@@ -150,6 +150,8 @@ async def send_contest_step(caller: Caller, web: Web, request: Request, contest_
                 await actions.keep_priorities(caller, contest_id, body_of(KeptEntries, form).entries_each)
             case "add_judge":
                 await actions.add_judge(caller, contest_id, form.get("name", ""))
+            case "go_on":
+                await actions.keep_judge_link(caller, contest_id, checked_id("judge", form.get("judge", "")))
             case "renew" | "revoke" | "remove":
                 judge_id = checked_id("judge", form.get("judge", ""))
                 await actions.change_judge(caller, contest_id, judge_id, step)

@@ -6,7 +6,13 @@ from msgspec.structs import asdict
 
 from cluster.partition.commands import Refused
 from node.features.contests import actions
-from node.features.contests.entry_views import NamedEntry, results_page, view_entry, view_own_entries
+from node.features.contests.entry_views import (
+    NamedEntry,
+    ResultGap,
+    results_page,
+    view_entry,
+    view_own_entries,
+)
 from node.features.contests.fields import EntryDecision
 from node.features.contests.forms import LIMITS, body_of, organiser_form
 from node.features.contests.page_parts import explain_refusal
@@ -46,7 +52,7 @@ def contest_list_page(node: Node, web: Web, request: Request, rows: Reader, view
 def contest_page(node: Node, web: Web, request: Request, rows: Reader, contest_id: int) -> Response:
     access, class_name = access_of(node, rows, request, contest_id), request.query.get("class")
     cursors, start = list_of(node, request, f"results/{contest_id}", int)
-    results, end = list[NamedEntry](), None
+    results, end = list[NamedEntry | ResultGap](), None
     if access.contest.state == "published":
         results, end = results_page(node, rows, access, start or 0, PAGE_LIMIT, class_name=class_name)
     return web.page(

@@ -12,6 +12,7 @@ from node.features.contests.access import (
     ContestAccess,
     active_people,
     is_in_audience,
+    season_filter,
     sees_season,
     unchecked_contest,
 )
@@ -30,10 +31,10 @@ from node.features.contests.rows import (
     all_entries,
     published_placings,
 )
-from node.social.keys import PostKey
+from node.social.keys import PostKey, UserKey
 from node.social.people import rfc3339
-from node.social.records import POSTS
-from node.social.visibility import muted
+from node.social.records import POSTS, USERS
+from node.social.visibility import NOBODY, muted
 from storage.rows import Reader
 
 BATCH_GROWTH: Final = 4  # so that the contests of hidden organisers cost few rounds
@@ -69,14 +70,19 @@ def current_contests(rows: Reader, viewer: int, now_ms: int) -> tuple[ContestTea
         return ()
     is_for_viewer = cache(partial(is_in_audience, rows, viewer=viewer))
     contests = _visible(rows, [key.contest for key, audience in current if is_for_viewer(audience)], viewer)
-    silent = muted(rows, viewer, {access.season.organisers[0] for access in contests})
+    firsts = {access.id: _first_organiser(rows, access.season) for access in contests}
+    silent = muted(rows, viewer, {*firsts.values()} - {NOBODY})
     by_state: dict[ContestState, list[ContestAccess]] = {"open": [], "judging": [], "published": []}
     for access in contests:
-        if access.contest.state in by_state and access.season.organisers[0] not in silent:
+        if access.contest.state in by_state and firsts[access.id] not in silent:
             by_state[access.contest.state].append(access)
     by_state["published"].reverse()
     in_turns = chain.from_iterable(zip_longest(*by_state.values()))
     return tuple(map(_teaser, islice(filter(None, in_turns), CURRENT_SHOWN_MAX)))
+
+
+def _first_organiser(rows: Reader, season: Season) -> int:
+    return next((user for user in season.organisers if is_in_audience(rows, season.audience, user)), NOBODY)
 
 
 def _teaser(access: ContestAccess) -> ContestTeaser:
@@ -92,9 +98,8 @@ def _visible(rows: Reader, contest_ids: Iterable[int], viewer: int) -> list[Cont
         if (access := unchecked_contest(rows, contest_id, viewer))
         and (viewer or access.contest.state == "published")
     ]
-    samples = {(access.season.audience, access.season.organisers): access.season for access in contests}
-    seen = {key for key, season in samples.items() if sees_season(rows, season, viewer)}
-    return [access for access in contests if (access.season.audience, access.season.organisers) in seen]
+    sees = season_filter(rows, viewer)
+    return [access for access in contests if sees(access.season)]
 
 
 def own_seasons(rows: Reader, user: int) -> dict[int, Season]:
@@ -122,12 +127,17 @@ def organised_seasons(rows: Reader, user: int) -> dict[int, Season]:
 
 def withheld_entries(rows: Reader, access: ContestAccess) -> tuple[int, ...]:
     """Return the entries that cannot compete, because moderators have hidden them or suspended their authors.
-    A suspension does not cost a result that is already published."""
+    Neither a suspension nor the deletion of an account costs a result that is already published."""
     entries = all_entries(rows, access.id)
     posts = POSTS.get_many(rows, [PostKey(entry.photo.post) for entry in entries.values()])
     shown = {key.post for key, post in posts.items() if post.published and not post.deleting}
     authors = active_people(rows, {entry.author for entry in entries.values()})
-    authors.update(line.author for line in published_placings(rows, access.id))
+    placings = [line for line in published_placings(rows, access.id) if not line.is_gap]
+    authors.update(line.author for line in placings)
+    accounts = USERS.get_many(rows, [UserKey(user) for user in {line.author for line in placings}])
+    remaining = {key.user for key, account in accounts.items() if account.state != "deleted"}
+    placed = {line.entry for line in placings if line.author not in remaining}  # They become gaps soon.
+    shown.update(entry.photo.post for key, entry in entries.items() if key in placed)
     return tuple(
         key for key, entry in entries.items() if entry.photo.post not in shown or entry.author not in authors
     )

@@ -25,6 +25,8 @@ REFUSALS: Final = {
     "judge": ("invalid_field", "judge_id: want one of the contest's judges"),
     "reason": ("invalid_field", "reason: say why the entry is disqualified"),
     "member": ("invalid_field", "want members of this site who can see the season"),
+    "organiser": ("invalid_field", "want an active member of the season's audience as its organiser"),
+    "organised": ("conflict", "the season has an organiser, who can add others"),
 }
 
 

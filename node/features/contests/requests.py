@@ -19,6 +19,7 @@ from storage.rows import Reader
 CONTEST_API: Final = "/v1/contests/<id:contest_id>"
 ENTRY_API: Final = f"{CONTEST_API}/entries/<id:entry_id>"
 CONTEST_PAGE: Final = "/contests/<id:contest_id>"
+SEASON_PAGE: Final = "/contests/seasons/<id:season_id>"
 ORGANISED: Final = ("not_found", "forbidden", "invalid_field", "conflict")  # problems of organisers' routes
 
 JudgeToken = Annotated[str, Meta(max_length=200, description="From a judge's link, in place of a session")]

@@ -72,7 +72,7 @@ def publish_results(apply: Apply, command: PublishResults) -> None:
     if is_correction := access.contest.state == "published":
         if placings == before:
             return
-        entrants = sorted({line.author for line in {*placings} ^ {*before}})
+        entrants = sorted({line.author for line in {*placings} ^ {*before} if not line.is_gap})
         put_contest(apply, access, replace(access.contest, corrected_ms=apply.now))
     else:
         for voters, _ in list(ELECTORATES.scan(apply, access.id)):

@@ -37,6 +37,7 @@ Judging = Literal["judges", "members"]
 Reentry = Literal["never", "unless_awarded", "freely"]
 Award = Literal["first", "second", "third", "highly_commended", "commended", "none"]
 EntryStatus = Literal["entered", "dropped", "disqualified"]
+Readers = Literal["all", "members", "organisers"]  # the widest first
 AWARDS: Final[tuple[Award, ...]] = get_args(Award)
 
 
@@ -119,6 +120,12 @@ class CurrentContestKey(Key, kind=0x0D, family=CONTEST_ROWS):
     contest: U64
 
 
+class GapsKey(Key, kind=0x0E, family=CONTEST_ROWS):
+    """The entries of deleted accounts that keep their places when the results are published again."""
+
+    contest: Id
+
+
 class ContestDeadlineKey(Key, kind=0x7C):
     partition: U16
     deadline_ms: U64
@@ -130,6 +137,12 @@ class UserSeasonKey(Key, kind=0x2F, family=USER_ROWS):
 
     user: Id
     season: Descending
+
+
+class LeaverKey(Key, kind=0x3E, family=USER_ROWS):
+    """Who could see an account that is being deleted, until its seasons know."""
+
+    user: Id
 
 
 class SeasonTerms(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -145,12 +158,23 @@ class EntryClass(msgspec.Struct, frozen=True, omit_defaults=True):
     is_used: bool = False
 
 
+class Restrictions(msgspec.Struct, frozen=True, omit_defaults=True):
+    """What former hosts kept from whom. It holds until an organiser lifts it."""
+
+    readers: Readers = "all"  # of the audience; "members" leaves out visitors
+    blockers: tuple[tuple[int, int], ...] = ()  # former hosts, each with the time until which blocks count
+
+
+UNRESTRICTED: Final = Restrictions()
+
+
 class Season(msgspec.Struct, frozen=True, omit_defaults=True):
     terms: SeasonTerms
     audience: str  # a group, or EVERYONE for all members. It never changes
-    organisers: tuple[int, ...]  # blocks and moderation of the first active one apply to the season
+    organisers: tuple[int, ...]  # one of them is the host (`access.host_of`); empty after a deletion
     classes: tuple[EntryClass, ...]
     contests: tuple[int, ...] = ()
+    restrictions: Restrictions = UNRESTRICTED
 
 
 class Participant(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -175,7 +199,10 @@ class ContestTerms(msgspec.Struct, frozen=True, omit_defaults=True):
 class Judge(msgspec.Struct, frozen=True, omit_defaults=True):
     id: int
     name: str = ""
-    link: int = 0  # the id of the valid link; 0: none
+    link: int = 0  # the id of the link; 0: none
+    maker: int = 0  # the organiser who made the link or let it go on; unknown below level 13
+    made_ms: int = 0
+    is_stopped: bool = False  # its maker is no longer among the organisers
 
 
 class Contest(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -188,6 +215,12 @@ class Contest(msgspec.Struct, frozen=True, omit_defaults=True):
     closed_ms: int = 0
     published_ms: int = 0
     corrected_ms: int = 0
+    describer: int = 0  # who last changed the description; not stored below level 13
+
+    @property
+    def writer(self) -> int:
+        """Who wrote the description; 0 if that is unknown."""
+        return self.describer or (self.insiders[0] if len(self.insiders) == 1 else 0)
 
 
 class EntryPhoto(msgspec.Struct, array_like=True, frozen=True):
@@ -238,12 +271,26 @@ class Tally(msgspec.Struct, frozen=True, omit_defaults=True):
 class Placing(msgspec.Struct, array_like=True, frozen=True):
     """One line of the results."""
 
-    entry: int
-    author: int
+    entry: int  # negative for a deleted account
+    author: int  # for a deleted account, a negative number that is the same throughout the season
     class_id: int
     halves: int
     marks: int
     award: Award
+
+    @property
+    def is_gap(self) -> bool:
+        return self.author < 0
+
+
+class Gap(msgspec.Struct, array_like=True, frozen=True):
+    """What counting needs of a deleted account's entry."""
+
+    number: int
+    entry: int  # as in `Placing`, like the next field
+    author: int
+    class_id: int
+    award: Award | None  # as in `ContestEntry`
 
 
 class ContestListing(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -262,10 +309,12 @@ JUDGE_COMMENTS: Final = Table(JudgeCommentsKey, Codec(tuple[tuple[int, str], ...
 ELECTORATES: Final = Table(ElectorateKey, Codec(tuple[int, ...]))
 TALLIES: Final = Table(TallyKey, Codec(Tally))
 PLACINGS: Final = Table(PlacingsKey, Codec(tuple[Placing, ...]))
+GAPS: Final = Table(GapsKey, Codec(tuple[Gap, ...]))
 LISTED_CONTESTS: Final = Table(ListedContestKey, Codec(ContestListing))
 CURRENT_CONTESTS: Final = Table(CurrentContestKey, Codec(str))
 CONTEST_DEADLINES: Final = Table(ContestDeadlineKey, Codec(Present))
 USER_SEASONS: Final = Table(UserSeasonKey, Codec(Present))
+LEAVERS: Final = Table(LeaverKey, Codec(Restrictions))
 
 
 def running_order(rows: Reader, contest_id: int) -> tuple[int, ...]:
@@ -309,6 +358,14 @@ def comments_on(rows: Reader, contest_id: int, entry_id: int) -> dict[int, str]:
 
 def published_placings(rows: Reader, contest_id: int) -> list[Placing]:
     return [placing for _, part in PLACINGS.scan(rows, contest_id) for placing in part]
+
+
+def gaps_of(rows: Reader, contest_id: int) -> tuple[Gap, ...]:
+    return GAPS.get(rows, GapsKey(contest_id)) or ()
+
+
+def has_entries_of_others(rows: Reader, season: Season, user: int) -> bool:
+    return any(key.user != user for contest in season.contests for key, _ in ENTRANTS.scan(rows, contest))
 
 
 def contests_of(rows: Reader, season: Season) -> dict[int, Contest]:

@@ -8,12 +8,14 @@ from typing import Final
 
 from babel.numbers import format_decimal
 
-from node.features.contests.entry_views import NamedEntry
-from node.features.contests.league_views import LeagueLine
+from node.features.contests.entry_views import NamedEntry, ResultGap
+from node.features.contests.league_views import LeagueGap, LeagueLine
 from node.features.contests.views import ContestSummary
 from node.web.locales import locale_of
 
 FORMATTED_MAX: Final = 8192  # scores; a table repeats few different ones
+
+Line = NamedEntry | ResultGap | LeagueLine | LeagueGap
 
 
 @lru_cache(FORMATTED_MAX)
@@ -21,15 +23,13 @@ def points(score: float, language: str) -> str:
     return format_decimal(score, locale=locale_of(language), group_separator=False)
 
 
-def by_class(
-    lines: Iterable[NamedEntry | LeagueLine],
-) -> Iterator[tuple[str, Iterator[NamedEntry | LeagueLine]]]:
+def by_class(lines: Iterable[Line]) -> Iterator[tuple[str, Iterator[Line]]]:
     """Unlike Jinja's `groupby`, this keeps the order of the classes."""
     return groupby(lines, attrgetter("class_name"))
 
 
 def league_cells(
-    line: LeagueLine, contests: Iterable[ContestSummary], language: str
+    line: LeagueLine | LeagueGap, contests: Iterable[ContestSummary], language: str
 ) -> Iterator[tuple[str, str]]:
     """Yield each contest's total and the scores that it adds. Those that do not count are in brackets."""
     rounds = {played.contest_id: played for played in line.contests}

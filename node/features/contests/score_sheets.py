@@ -14,7 +14,7 @@ from unicodedata import normalize
 from blake3 import blake3
 
 from node.features.booking.guest_list import Form, plain, usual_form, write_guest_list
-from node.features.contests.entry_views import NamedEntry
+from node.features.contests.entry_views import NamedEntry, ResultGap
 from node.features.contests.marking_commands import MarkChange, scale_halves
 from node.features.contests.marking_views import MarkedEntry, MarkSheet
 from node.features.contests.rows import ENTRIES_MAX, NOTE_MAX, TITLE_MAX
@@ -83,16 +83,19 @@ def set_in_version(version: str) -> tuple[bool, bool, bool]:
     return bool(bits & 1), bool(bits & 2), bool(bits & 4)
 
 
-def write_results(entries: Iterable[NamedEntry], t: Words, form: Form) -> bytes:
+def write_results(entries: Iterable[NamedEntry | ResultGap], t: Words, form: Form) -> bytes:
     lines = []
     for entry in entries:
         award = "" if entry.award == "none" else t(f"contests_award_{entry.award}")
+        score = _decimal(entry.score, t, form)
+        if isinstance(entry, ResultGap):
+            lines.append((entry.class_name, award, score, "", "", t("contests_former_member"), "", ""))
+            continue
         comments = " / ".join(
             f"{comment.judge}: {comment.text}" if comment.judge else comment.text
             for comment in (entry.details.comments if entry.details else ())
         )
         names = entry.author.display_name or entry.author.username, entry.author.username
-        score = _decimal(entry.score, t, form)
         lines.append((entry.class_name, award, score, str(entry.number), entry.title, *names, comments))
     return _table(
         ["class", "award", "score", "number", "title", "author", "username", "comment"], lines, t, form

@@ -17,11 +17,13 @@ from node.features.contests.rows import (
     Award,
     ContestEntry,
     ContestTerms,
+    Gap,
     Judging,
     Placing,
     Tally,
     TallyKey,
     all_entries,
+    gaps_of,
     running_order,
 )
 from storage.rows import Reader
@@ -70,8 +72,8 @@ def valid_ballots(
 
 
 def present_placings(rows: Reader, access: ContestAccess, withheld: Collection[int]) -> list[Placing]:
-    """Return the results as they would be published now: by class, award and score. Raises Refused
-    `conflict` before the closing, and during a members' vote."""
+    """Return the results as they would be published now: by class, award and score. The gaps of deleted
+    accounts still compete. Raises Refused `conflict` before the closing, and during a members' vote."""
     if access.contest.state == "open":
         raise refusal("open")
     order, judging = running_order(rows, access.id), access.contest.terms.judging
@@ -81,7 +83,10 @@ def present_placings(rows: Reader, access: ContestAccess, withheld: Collection[i
         tally = counted
     else:
         raise refusal("voting")
-    entries = competing_entries(rows, access.id, withheld)
+    gaps = {gap.number: gap for gap in gaps_of(rows, access.id)}
+    order = tuple(gaps[number].entry if number in gaps else key for number, key in enumerate(order, 1))
+    entries: dict[int, ContestEntry | Gap] = {gap.entry: gap for gap in gaps.values()}
+    entries.update(competing_entries(rows, access.id, withheld))
     by_class: dict[int, list[Placing]] = {entry_class.id: [] for entry_class in access.season.classes}
     for entry_id, halves, marks in zip(order, tally.halves, tally.marks, strict=False):
         if entry := entries.get(entry_id):

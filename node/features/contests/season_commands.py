@@ -10,6 +10,7 @@ from msgspec.structs import replace
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.contests.access import require_season, sees_season
+from node.features.contests.judge_commands import with_stopped_links
 from node.features.contests.refusals import check_range, refusal
 from node.features.contests.rows import (
     CLASSES_MAX,
@@ -22,6 +23,7 @@ from node.features.contests.rows import (
     PARTICIPANTS,
     SEASONS,
     TITLE_MAX,
+    UNRESTRICTED,
     USER_SEASONS,
     ContestEntryKey,
     ContestKey,
@@ -152,24 +154,32 @@ def change_season(apply: Apply, command: ChangeSeason) -> None:
     if command.classes is not None:
         season = replace(season, classes=_renamed(season.classes, command.classes))
     if command.organisers is not None:
-        season = _with_organisers(apply, command, season, command.organisers)
+        check_range("organiser_ids", len({*command.organisers}), 1, ORGANISERS_MAX)
+        unrestricted = replace(season, restrictions=UNRESTRICTED)
+        added = (user for user in command.organisers if user not in season.organisers)
+        if not all(sees_season(apply, unrestricted, user) for user in added):
+            raise refusal("member")
+        season = with_organisers(apply, command.season, season, command.organisers)
     SEASONS.put(apply, SeasonKey(command.season), season)
 
 
-def _with_organisers(apply: Apply, command: ChangeSeason, season: Season, users: tuple[int, ...]) -> Season:
-    """Organisers keep their order."""
-    check_range("organiser_ids", len({*users}), 1, ORGANISERS_MAX)
+def with_organisers(apply: Apply, season_id: int, season: Season, users: tuple[int, ...]) -> Season:
+    """Organisers keep their order. New ones will know the authors, so their ballots no longer count."""
     added = [user for user in dict.fromkeys(users) if user not in season.organisers]
     for user in added:
-        if not sees_season(apply, season, user):
-            raise refusal("member")
-        note_participant(apply, command.season, user)
-    for contest_id, contest in contests_of(apply, season).items() if added else ():
-        if contest.state in ("open", "judging"):
-            insiders = tuple(dict.fromkeys((*contest.insiders, *added)))
-            if len(insiders) > INSIDERS_MAX:
+        note_participant(apply, season_id, user)
+    for contest_id, before in contests_of(apply, season).items():
+        contest, is_joined = before, added and before.state in ("open", "judging")
+        if apply.level >= Level.VERSION_1_3:
+            contest = with_stopped_links(contest, {*season.organisers} - {*users})
+            if is_joined and contest.terms.description:
+                contest = replace(contest, describer=contest.writer)
+        if is_joined:
+            contest = replace(contest, insiders=tuple(dict.fromkeys((*contest.insiders, *added))))
+            if len(contest.insiders) > INSIDERS_MAX:
                 raise refusal("full")
-            CONTESTS.put(apply, ContestKey(contest_id), replace(contest, insiders=insiders))
+        if is_joined or contest != before:
+            CONTESTS.put(apply, ContestKey(contest_id), contest)
     return replace(season, organisers=(*(user for user in season.organisers if user in users), *added))
 
 

@@ -6,12 +6,14 @@ from typing import Final
 
 from cluster.partition.commands import Refused
 from node.features.contests import actions
-from node.features.contests.access import require_season
+from node.features.contests.access import require_season, sees_season
 from node.features.contests.fields import NewSeason, SeasonFields
 from node.features.contests.forms import LIMITS, body_of, form_of, organiser_form
 from node.features.contests.league_views import league_page
+from node.features.contests.leaving_reads import season_to_take_over
 from node.features.contests.page_parts import explain_refusal
 from node.features.contests.refusals import check_range, refusal
+from node.features.contests.requests import SEASON_PAGE
 from node.features.contests.rows import SeasonTerms
 from node.features.contests.views import AssignedClass, assigned_classes, view_season
 from node.features.member_groups.audience_views import group_choices, parse_group_id
@@ -30,7 +32,6 @@ from storage.rows import Reader
 
 NAMED_MAX: Final = 100  # members in one form
 NEW_SEASON: Final = "/contests/seasons/new"
-SEASON_PAGE: Final = "/contests/seasons/<id:season_id>"
 
 routes = Routes(WEB)
 
@@ -39,6 +40,8 @@ routes = Routes(WEB)
 def season_page(
     node: Node, web: Web, request: Request, rows: Reader, viewer: int, season_id: int
 ) -> Response:
+    if (waiting := season_to_take_over(rows, season_id, viewer)) and not sees_season(rows, waiting, viewer):
+        return web.redirect(f"{request.path}/take-over")
     cursors, start = list_of(node, request, f"league/{season_id}", int)
     class_name = request.query.get("class")
     lines, end = league_page(node, rows, season_id, viewer, start or 0, PAGE_LIMIT, class_name)
@@ -100,6 +103,9 @@ async def send_season_changes(
         if form.get("do") == "delete":
             await actions.delete_season(caller, season_id)
             return web.redirect("/contests")
+        if form.get("do") == "lift":
+            await actions.lift_restrictions(caller, season_id)
+            return web.redirect(f"/contests/seasons/{season_id}")
         if form.get("do") == "assign":
             for user in _users_named(node, form.get("members", "")):
                 await actions.assign_class(caller, season_id, user, form.get("class_name", ""))
@@ -110,7 +116,7 @@ async def send_season_changes(
         )
     except (Refused, Problem) as error:
         return _form_page(node, web, request, season_id, form, explain_refusal(web, request, error))
-    return web.redirect(f"/contests/seasons/{season_id}")
+    return web.redirect(f"/contests/seasons/{season_id}" if caller.user in organisers else "/contests")
 
 
 def _users_named(node: Node, text: str) -> tuple[int, ...]:

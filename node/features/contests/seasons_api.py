@@ -8,7 +8,7 @@ from msgspec import Meta
 from node.features.checks.publishing import CHECKED
 from node.features.contests import actions
 from node.features.contests.fields import ClassName, NewSeason, RowId, SeasonFields
-from node.features.contests.league_views import LeaguePage, league_page
+from node.features.contests.league_views import LeagueGap, LeagueLine, LeaguePage, league_page
 from node.features.contests.reads import own_seasons
 from node.features.contests.requests import ORGANISED
 from node.features.contests.rows import ORGANISERS_MAX
@@ -90,6 +90,25 @@ async def change_season(caller: Caller, body: SeasonChanges, season_id: int) -> 
     return empty()
 
 
+@routes.add(
+    "POST", f"{SEASON_API}/take-over", "As a group's leader, organise its season that has no organiser",
+    answers={200: SeasonView}, problems=ORGANISED, idempotent_by_key=True,
+)  # fmt: skip
+async def take_over_season(node: Node, caller: Caller, season_id: int) -> Response:
+    await actions.take_over_season(caller, season_id)
+    with node.database.read() as rows:
+        return render(view_season(node, rows, season_id, caller.user))
+
+
+@routes.add(
+    "DELETE", f"{SEASON_API}/restrictions", "Show a season to those who could not see a former organiser",
+    answers={204: None}, problems=ORGANISED,
+)  # fmt: skip
+async def lift_season_restrictions(caller: Caller, season_id: int) -> Response:
+    await actions.lift_restrictions(caller, season_id)
+    return empty()
+
+
 @routes.add("DELETE", SEASON_API, "Delete a season without contests", answers={204: None}, problems=ORGANISED)
 async def delete_season(caller: Caller, season_id: int) -> Response:
     await actions.delete_season(caller, season_id)
@@ -126,4 +145,6 @@ def season_table(
 ) -> Response:
     start = page.open(f"league/{season_id}", int) or 0
     lines, end = league_page(node, rows, season_id, viewer, start, page.limit, query.class_name)
-    return render(LeaguePage(tuple(lines), page.seal(end)))
+    standings = tuple(line for line in lines if isinstance(line, LeagueLine))
+    gaps = tuple(line for line in lines if isinstance(line, LeagueGap))
+    return render(LeaguePage(standings, page.seal(end), gaps))

@@ -5,15 +5,28 @@ from itertools import islice
 import msgspec
 from msgspec.structs import asdict
 
-from node.features.contests.access import ContestAccess, is_voter, require_season, visible_people
+from node.features.contests.access import (
+    ContestAccess,
+    is_link_stopped,
+    is_voter,
+    organisers_in_charge,
+    require_season,
+    shown_description,
+    visible_people,
+)
 from node.features.contests.judge_links import judge_token
+from node.features.contests.leaving_reads import leads_group_of
 from node.features.contests.rows import (
+    CONTESTS,
     PARTICIPANTS,
+    UNRESTRICTED,
+    ContestKey,
     ContestState,
     Judging,
     Participant,
     ParticipantKey,
     Reentry,
+    Season,
     ballot_of,
     class_names,
     contests_of,
@@ -23,6 +36,7 @@ from node.features.contests.rows import (
 from node.features.member_groups.audience_views import group_fields
 from node.runtime.node import ReadNode
 from node.social.people import ShortUser, rfc3339, short_users
+from node.social.visibility import ANY_MEMBER
 from storage.rows import Reader
 
 
@@ -41,9 +55,10 @@ class ContestSummary(msgspec.Struct, frozen=True, kw_only=True):
 class JudgeView(msgspec.Struct, frozen=True):
     id: str
     name: str
-    token: str | None  # None: the link was revoked, or the results are published
+    token: str | None  # None: the link was revoked or has stopped, or the results are published
     path: str | None  # of the judge's page, with the token; it follows the site's address
     mark_count: int
+    link_stopped: bool  # because its organiser has left; it can go on, or be replaced
 
 
 class ContestView(ContestSummary, frozen=True, kw_only=True):
@@ -83,6 +98,19 @@ class SeasonView(msgspec.Struct, frozen=True):
     organisers: tuple[ShortUser, ...]
     organised_by_me: bool
     contests: tuple[ContestSummary, ...]
+    needs_organiser: bool
+    can_take_over: bool
+    restricted: bool | None  # for organisers: it is still hidden from those who could not see a former one
+    group_id: str | None = None
+    group_name: str | None = None
+
+
+class WaitingSeason(msgspec.Struct, frozen=True):
+    """A season without an organiser in charge. It tells nothing about entrants."""
+
+    id: str
+    title: str  # for a single contest, its theme
+    contest_count: int
     group_id: str | None = None
     group_name: str | None = None
 
@@ -107,6 +135,7 @@ def view_contest(node: ReadNode, rows: Reader, access: ContestAccess) -> Contest
     member = PARTICIPANTS.get(rows, ParticipantKey(contest.season, access.user)) or Participant()
     terms = asdict(contest.terms) | asdict(summarise_contest(rows, access))
     del terms["deadline_ms"]
+    terms["description"] = shown_description(rows, access)
     has_count = access.is_organiser or (contest.state != "open" and (access.user or access.judge))
     return ContestView(
         **terms,
@@ -127,13 +156,14 @@ def view_contest(node: ReadNode, rows: Reader, access: ContestAccess) -> Contest
 def view_judges(node: ReadNode, rows: Reader, access: ContestAccess) -> tuple[JudgeView, ...]:
     judges = []
     for judge in access.contest.judges:
-        is_valid, marks = (
-            judge.link and access.contest.state != "published",
-            ballot_of(rows, access.id, judge.id).marks,
-        )
-        token = judge_token(node.signer, access.id, judge.link) if is_valid else None
+        has_link = bool(judge.link) and access.contest.state != "published"
+        is_stopped = has_link and is_link_stopped(rows, access, judge)
+        marks = ballot_of(rows, access.id, judge.id).marks
+        token = judge_token(node.signer, access.id, judge.link) if has_link and not is_stopped else None
         path = token and f"/contests/{access.id}/marking?judge_token={token}"
-        judges.append(JudgeView(str(judge.id), judge.name, token, path, len(marks) - marks.count(0)))
+        judges.append(
+            JudgeView(str(judge.id), judge.name, token, path, len(marks) - marks.count(0), is_stopped)
+        )
     return tuple(judges)
 
 
@@ -148,15 +178,32 @@ def view_season(node: ReadNode, rows: Reader, season_id: int, viewer: int) -> Se
         summarise_contest(rows, ContestAccess(contest_id, contest, season, viewer))
         for contest_id, contest in contests_of(rows, season).items()
     ]
+    needs_organiser = not organisers_in_charge(rows, season)
     return SeasonView(
         id=str(season_id),
         classes=named_classes(season),
         organisers=tuple(users[user] for user in season.organisers if user in users),
         organised_by_me=is_organiser,
         contests=tuple(sorted(contests, key=lambda contest: contest.deadline)),
+        needs_organiser=needs_organiser,
+        can_take_over=needs_organiser and leads_group_of(rows, season, viewer),
+        restricted=season.restrictions != UNRESTRICTED if is_organiser else None,
         **asdict(season.terms),
         **group_fields(rows, season.audience, viewer),
     )
+
+
+def season_name(rows: Reader, season: Season) -> str:
+    """Return the title, or the theme of a single contest."""
+    if season.terms.title or not season.contests:
+        return season.terms.title
+    contest = CONTESTS.get(rows, ContestKey(season.contests[0]))
+    return contest.terms.theme if contest else ""
+
+
+def view_waiting_season(rows: Reader, season_id: int, season: Season) -> WaitingSeason:
+    group = group_fields(rows, season.audience, ANY_MEMBER)
+    return WaitingSeason(str(season_id), season_name(rows, season), len(season.contests), **group)
 
 
 def assigned_classes(

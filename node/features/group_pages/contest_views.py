@@ -3,7 +3,8 @@
 from collections.abc import Mapping, Sequence
 from heapq import nlargest
 
-from node.features.contests.access import ContestAccess, sees_season
+from node.features.contests.access import ContestAccess, season_filter
+from node.features.contests.leaving_reads import seasons_without_organiser
 from node.features.contests.rows import (
     CONTESTS,
     CURRENT_CONTESTS,
@@ -14,7 +15,7 @@ from node.features.contests.rows import (
     Season,
     SeasonKey,
 )
-from node.features.contests.views import ContestSummary, summarise_contest
+from node.features.contests.views import ContestSummary, season_name, summarise_contest
 from node.features.member_groups.rows import GROUP_SEASONS, is_member
 from storage.rows import Reader
 
@@ -26,10 +27,8 @@ def group_seasons(rows: Reader, group_id: int, viewer: int) -> dict[int, Season]
         return {}
     keys = [SeasonKey(key.season) for key, _ in GROUP_SEASONS.scan(rows, group_id)]
     seasons = SEASONS.get_many(rows, keys)
-    # All have the same audience, so only their organisers decide.
-    samples = {season.organisers: season for season in seasons.values()}
-    visible = {organisers for organisers, season in samples.items() if sees_season(rows, season, viewer)}
-    return {key.season: seasons[key] for key in keys if key in seasons and seasons[key].organisers in visible}
+    sees = season_filter(rows, viewer)
+    return {key.season: seasons[key] for key in keys if key in seasons and sees(seasons[key])}
 
 
 def season_titles(seasons: Mapping[int, Season]) -> list[tuple[int, str]]:
@@ -75,4 +74,13 @@ def _contests(
         ContestAccess(contest_id, contest, seasons[contest.season], viewer)
         for contest_id in contest_ids
         if (contest := contests.get(ContestKey(contest_id)))
+    ]
+
+
+def seasons_to_take_over(rows: Reader, group_id: int) -> list[tuple[str, str, str]]:
+    """Return the page, the kind and the title of each season without an organiser."""
+    seasons = SEASONS.get_many(rows, map(SeasonKey, seasons_without_organiser(rows, group_id)))
+    return [
+        (f"/contests/seasons/{key.season}/take-over", "contest", season_name(rows, season))
+        for key, season in sorted(seasons.items(), reverse=True)
     ]

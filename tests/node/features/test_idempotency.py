@@ -10,6 +10,7 @@ import pytest
 
 from node.features.archives.builder import ArchiveBuilder
 from tests.node.features.contests.clubs import enter, in_days, new_contest
+from tests.node.features.member_groups.groups import new_group
 from tests.node.features.stories.test_api import post_story, uploaded
 from tests.node.node_fixture import PASSWORD, picture
 
@@ -142,6 +143,13 @@ class Requests:
             self.fields["season_id"] = (await ada.call("POST", "/v1/contests/seasons", json={"title": "A"}))[
                 "id"
             ]
+        if path.endswith("/take-over"):
+            group = await new_group(self.node, ada, other, name=f"Club {self.users}")
+            season = await other.call(
+                "POST", "/v1/contests/seasons", json={"title": "B", "group_id": group.id}
+            )
+            await ada.call("DELETE", f"{group.path}/members/{other.id}")
+            self.fields["season_id"] = season["id"]
         if "{contest_id}" not in path:
             return
         contest = await new_contest(ada)

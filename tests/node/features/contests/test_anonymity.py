@@ -13,8 +13,10 @@ from node.social.media import blob_visibility
 from node.social.records import MEDIA
 from storage.ids import partition_of
 from tests.node.all_routes import API, WEB_APP
-from tests.node.features.contests.clubs import enter, new_contest
+from tests.node.features.contests.clubs import enter, mark, new_contest
 from tests.node.features.contests.entrants import CREATOR, archive_file, club, credited, moderate, uploads_of
+from tests.node.features.member_groups.groups import new_group, page_of
+from tests.node.features.site.test_admin_api import admin_of
 from tests.node.web.visitors import Visitor
 
 pytestmark = pytest.mark.slow
@@ -24,7 +26,7 @@ OWN_PAGES = ("/", "/notifications", "/v1/notifications", "/v1/reports", "/settin
 FILE_NAME = "DSC_zebra"
 
 
-async def enter_authors(node, contest, bystanders):
+async def enter_authors(node, contest, bystanders, group=None):
     """Return two authors and their entries: an upload, and the copy of a public post with credits."""
     authors, taken = [], {partition_of(int(user.id)) for user in bystanders}
     for number in range(100):  # tokens may name the partitions of the bystanders
@@ -33,6 +35,8 @@ async def enter_authors(node, contest, bystanders):
         if len(authors) == 2:
             break
     for author in authors:
+        if group:
+            await author.call("PUT", f"{group.path}/membership")
         await author.call("PATCH", "/v1/users/me", json={"display_name": CREATOR})
         await author.call("PATCH", "/v1/users/me/preferences", json={"keep_credits": True})
     post, files = await authors[1].post_photo(credited("navy")), {"photo": (f"{FILE_NAME}.jpg", credited())}
@@ -158,6 +162,41 @@ async def test_no_response_identifies_an_author(started_nodes, node, judging):
             {CREATOR, authors[0].id},
         )
         assert {text for text, _, _ in leaks(answers, identifiers(started_nodes[0], authors))} > names
+
+
+@pytest.mark.parametrize("judging", ["judges", "members"])
+@pytest.mark.parametrize("departure", ["retire", "delete"])
+async def test_a_change_of_organisers_identifies_no_author(started_nodes, node, judging, departure):
+    host, voter, heir = [await node.sign_up(name) for name in ("host", "voter", "heir")]
+    admin, group = await admin_of(node), await new_group(node, heir, host, voter, joining="open")
+    contest = await new_contest(host, judging=judging, group_id=group.id)
+    ids = {
+        "contest_id": contest.rpartition("/")[2],
+        "season_id": (await host.call("GET", contest))["season_id"],
+    }
+    authors, entries = await enter_authors(node, contest, (host, voter, heir, admin), group)
+    judge = await host.call("POST", f"{contest}/judges", json={"name": "Jo"}) if judging == "judges" else {}
+    await host.call("POST", f"{contest}/close")
+    if not judge:
+        await mark(heir, contest, {entry["id"]: 20 for entry in entries})
+    await admin.call("POST", f"/v1/admin/accounts/{host.id}/{departure}")
+    await node.settled()
+    async with Visitor(node) as browser, Visitor(node) as leader:
+        await leader.sign_in("heir")
+        await browser.sign_in("voter")
+        walks = [await walk(user, ids, entries, writes=False) for user in (leader, browser)]
+        answers = [await admin.ask("GET", "/v1/admin/seasons"), await page_of(admin, "/admin/seasons")]
+        await heir.call("POST", f"/v1/contests/seasons/{ids['season_id']}/take-over")
+        answers += [await admin.ask("GET", path) for path in (contest, f"{contest}/entries")]
+        if judge:
+            await heir.call("PUT", f"{contest}/judges/{judge['id']}/link")
+        walks += [await walk(browser, ids, entries, writes=False, token=judge.get("token"))]
+        answers += [answer for responses in walks for answer in responses.values()]
+        await check_anonymous(node, started_nodes[0], authors, answers)
+    assert not (await heir.call("GET", contest))["can_vote"]
+    await heir.call("POST", f"{contest}/end-marking")
+    results = (await heir.call("GET", f"{contest}/results?preview=true"))["entries"]
+    assert [entry["mark_count"] for entry in results] == [0, 0]
 
 
 async def test_an_entry_changes_nothing_that_a_follower_sees_of_its_author(node):

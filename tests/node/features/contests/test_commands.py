@@ -234,7 +234,8 @@ def test_nobody_votes_who_has_seen_the_authors_or_joined_late(network, ann, bob)
     assert not ballot_of(network.rows, show.id, cyd).marks and show.publish()[entry].halves == 18
 
 
-def test_a_season_outlasts_its_maker_but_not_its_last_organiser(network, ann, bob):
+def test_a_season_ended_with_its_last_organiser_below_level_13(network, ann, bob):
+    network.level = Level.VERSION_1_2
     show = Show(network, ann)
     network.run(ann, ChangeSeason(ann, show.season, organisers=(ann, bob)))
     show.judge({show.enter(ann): 20, (kept := show.enter(bob)): 19})

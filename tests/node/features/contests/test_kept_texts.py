@@ -5,7 +5,6 @@ import pytest
 from node.features.contests.deletion_commands import DeleteContest
 from node.features.contests.entry_commands import DecideEntry, EntryFields, PutEntry
 from node.features.contests.rows import NOTE_MAX, TITLE_MAX, EntryPhoto, all_entries
-from node.features.deletion.commands import DeleteAccount
 from node.social.feature_levels import Level
 from tests.node.features.contests.clubs import enter, send_entry
 from tests.node.features.contests.entrants import club, moderate, uploads_of
@@ -28,13 +27,13 @@ def test_the_longest_texts_stay_whole_once_all_nodes_are_upgraded(network, ann, 
     assert network.row(post).caption == (f"{title}\n\n{description}" if level == Level.VERSION_1_3 else "")
 
 
-def test_the_texts_follow_a_caption_and_outlast_the_last_organiser(network, ann, bob):
+def test_the_texts_follow_a_caption_and_outlast_the_contest(network, ann, bob):
     show, post = Show(network, ann), network.post(bob, "Mine")
     medium = network.row(post).media[0]
     photo = EntryPhoto(post, medium.media, medium.original)
     entry = show.do(PutEntry, 0, EntryFields("Swan", "swan"), photo, by=bob)
     show.do(DecideEntry, entry, status="dropped")
-    network.run(ann, DeleteAccount(ann))
+    show.do(DeleteContest)
     network.settle()
     assert network.row(post).caption == "Mine\n\nSwan"
 
