@@ -3,7 +3,7 @@
 from node.features.accounts import username_commands
 from node.features.accounts.username_commands import PERIOD_DAYS, TakeUsername
 from node.features.deletion.commands import NAME_RESTS_MS, DeleteAccount
-from node.features.site.roster import accounts
+from node.features.site.roster import AccountFilter, accounts
 from node.social.people import user_named, usernames
 from storage.ids import PARTITIONS_MAX
 from tests.node.node_fixture import PASSWORD
@@ -26,7 +26,7 @@ def test_nobody_else_gets_a_former_name(network, ann, bob):
     refused("username_taken", network.sign_up, "ann", 3)
     refused("username_taken", network.run_in, 3, TakeUsername(bob, "ANN"))
     refused("invalid_field", rename, network, bob, "bob.")
-    assert accounts(network.rows, PARTITIONS_MAX, "", 9, lambda _: True).users == (ann, bob)
+    assert accounts(network.rows, PARTITIONS_MAX, "", 9, AccountFilter()).users == (ann, bob)
     assert rename(network, ann, "ann", partition=3) == "ann"
 
 
