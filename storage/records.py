@@ -115,16 +115,27 @@ class GrownCodec(Codec[T]):
     """A codec for records whose last field was added later. While it has its default value, it is not
     written. So versions of the program without the field write the same bytes, and can read them."""
 
-    def __init__(self, type_: type[T]) -> None:
+    def __init__(self, type_: type[T], *, times: int = 1) -> None:
+        """`times`: how many of the last fields were added later."""
         super().__init__(type_)
         fields = msgspec.structs.fields(cast(type[msgspec.Struct], type_))
-        name, default, count = fields[-1].name, fields[-1].default, len(fields)
+        self.times = times
+        for count in range(len(fields), len(fields) - times, -1):
+            self._leave_out(fields[count - 1].name, fields[count - 1].default, count)
+
+    def _leave_out(self, name: str, default: object, count: int) -> None:
+        """Drop a field that has its default value, if it is the last of `count` that are written."""
         encode, end = self._encode, len(msgspec.msgpack.encode(default))
-        start, shorter = len(_array_head(count)), _array_head(count - 1)
+        head, shorter = _array_head(count), _array_head(count - 1)
+        start = len(head)
 
         def encode_short(value: Any) -> bytes:
             body: bytes = encode(value)
-            return body if getattr(value, name) != default else shorter + body[start:-end]
+            return (
+                body
+                if getattr(value, name) != default or body[:start] != head
+                else shorter + body[start:-end]
+            )
 
         self._encode = encode_short
 

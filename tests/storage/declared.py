@@ -150,10 +150,10 @@ def table_examples():
     for name, table in TABLES.items():
         version, record = f"{name}@{table.codec.version}", record_example(table.codec._type)
         if isinstance(table.codec, GrownCodec):
-            added = msgspec.structs.fields(type(record))[-1]
-            more = getattr(record, added.name)
-            found[f"{version}+{_field_count(more)}"] = table, record
-            record = msgspec.structs.replace(record, **{added.name: added.default})
+            fields = msgspec.structs.fields(type(record))
+            for added in fields[: -1 - table.codec.times : -1]:
+                found[f"{version}+{_field_count(getattr(record, added.name))}"] = table, record
+                record = msgspec.structs.replace(record, **{added.name: added.default})
         elif isinstance(record, msgspec.Struct) and not record.__struct_config__.array_like:
             version += f"+{map_field_count(record)}"
         found[version] = table, record
