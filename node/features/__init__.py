@@ -34,6 +34,7 @@ FEATURES: Final = (
     "kafka",
     "scores",
     "booking",
+    "hand_over",
     "discovery",
     "picture_search",
     "community",

@@ -20,6 +20,7 @@ from msgspec.structs import replace
 from cluster.partition.apply import Apply
 from node.social.album_uses import is_upload
 from node.social.audiences import ME, audience_of
+from node.social.custody import with_held
 from node.social.feature_levels import Level
 from node.social.keys import USER_ROWS, CountsKey, GridKey, GridStartKey, TimelineKey, UnfinishedKey
 from node.social.records import (
@@ -175,6 +176,11 @@ def places(rows: Reader, author: int, beyond: Place, *, own: bool) -> Iterator[t
 
 
 def upload_places(rows: Reader, author: int, beyond: Place) -> Iterator[tuple[Place, int]]:
+    """Return the user's uploads, with the photos of guests that custodians store for the user."""
+    return merge(*(_uploads(rows, account, beyond) for account in with_held(rows, author)), reverse=True)
+
+
+def _uploads(rows: Reader, author: int, beyond: Place) -> Iterator[tuple[Place, int]]:
     for key, _ in UPLOAD_GRIDS.scan(rows, author, beyond=UploadGridKey(author, *beyond)):
         yield Place(key.at_ms, key.post), key.post
 

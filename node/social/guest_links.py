@@ -8,7 +8,9 @@ Guests can add photos to a post if its link allows it (`guest_photos.py`).
 """
 
 from collections.abc import Callable, Iterator
+from heapq import merge
 from itertools import islice
+from operator import itemgetter
 from typing import Any, Final
 
 import msgspec
@@ -16,15 +18,18 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social.album_uses import is_album
+from node.social.custody import MOVED, MovedKey, holder_of, is_custodian, with_held
 from node.social.entry_photos import require_unlocked
 from node.social.feature_levels import Level
-from node.social.keys import USER_ROWS, ApiKeyKey
+from node.social.keys import USER_ROWS, ApiKeyKey, UserKey
+from node.social.records import USERS
 from node.social.state_machine import encode
 from node.social.visibility import (
     GUESTS,
     account_access,
     find_post,
     is_addressed,
+    is_retired,
     require_active_user,
     require_own_post,
 )
@@ -36,6 +41,7 @@ from storage.rows import Reader, Table
 LINKS_MAX: Final = 100  # to one post, album or profile, whose deletion removes them at once
 ACCOUNT_LINKS_MAX: Final = 20_000  # two for each album; below level 13, an account has LINKS_MAX
 ENDED_AT_ONCE: Final = 50  # links of deleted keys or accounts; two changes each
+STOPPED: Final = 0  # only links to albums, from level 13 on
 
 
 class GuestLinkKey(Key, kind=0x58, family=USER_ROWS):
@@ -58,7 +64,7 @@ class LinkCountKey(Key, kind=0x3B, family=USER_ROWS):
 
 class GuestLink(msgspec.Struct, array_like=True, frozen=True):
     post: int  # or an album; 0: the profile
-    made_ms: int
+    made_ms: int  # STOPPED while it waits to be renewed
     expires_ms: int  # 0: never
     password_hash: str  # Argon2id; "" without a password
     may_add: bool  # guests may add photos to the post or album
@@ -157,6 +163,8 @@ def _delete_expired(apply: Apply, user: int, shared_id: int) -> None:
 def _delete(apply: Apply, user: int, links: list[tuple[int, GuestLink]]) -> None:
     for link, _ in links:
         GUEST_LINKS.delete(apply, GuestLinkKey(user, link))
+        if MOVED.get(apply, MovedKey(link)) == user:
+            MOVED.delete(apply, MovedKey(link))
     if not links or (count := LINK_COUNTS.get(apply, LinkCountKey(user))) is None:
         return
     deleted = dict(links)
@@ -179,6 +187,19 @@ def revoke_guest_link(apply: Apply, command: RevokeGuestLink) -> None:
 def forget_post(apply: Apply, user: int, post: int) -> None:
     """Delete the links to a deleted post or album."""
     _delete(apply, user, links_to(apply, user, post))
+
+
+def stop_links(apply: Apply, user: int, album_id: int, custodian: int) -> None:
+    """Stop the user's links to an album. They move to `custodian`, unless that is the user."""
+    links = dict(links_to(apply, user, album_id))
+    if links and custodian != user:
+        _delete(apply, user, list(links.items()))
+        LINKS_TO.put(apply, LinksToKey(custodian, album_id), tuple(links))
+        LINK_COUNTS.put(apply, LinkCountKey(custodian), len(links))
+        for link in links:
+            MOVED.put(apply, MovedKey(link), custodian)
+    for link, row in links.items():
+        GUEST_LINKS.put(apply, GuestLinkKey(custodian, link), msgspec.structs.replace(row, made_ms=STOPPED))
 
 
 def end_with_keys(apply: Apply, user: int, api_keys: tuple[int, ...] | None) -> None:
@@ -218,10 +239,32 @@ def links_to(rows: Reader, user: int, shared_id: int) -> list[tuple[int, GuestLi
     ]
 
 
+def find_own_link(rows: Reader, user: int, link: int) -> tuple[int, GuestLink] | None:
+    """Return the link after the account that holds it."""
+    if row := GUEST_LINKS.get(rows, GuestLinkKey(user, link)):
+        return user, row
+    custodian = MOVED.get(rows, MovedKey(link))
+    row = GUEST_LINKS.get(rows, GuestLinkKey(custodian, link)) if custodian else None
+    return (custodian, row) if custodian and row and holder_of(rows, custodian) == user else None
+
+
+def all_own_links(rows: Reader, user: int, after: int | None = None) -> Iterator[tuple[int, GuestLink]]:
+    """Yield the links of the user and of their custodians, newest first."""
+    lists = [links_of(rows, holder, after) for holder in with_held(rows, user)]
+    return merge(*lists, key=itemgetter(0), reverse=True)
+
+
+def own_links_to(rows: Reader, user: int, shared_id: int) -> list[tuple[int, GuestLink]]:
+    return links_to(rows, shared_id if holder_of(rows, shared_id) == user else user, shared_id)
+
+
 def find_link(rows: Reader, user: int, link: int, now: int) -> GuestLink | None:
-    """Return the link, if guests can use it now."""
+    """Return the link, if guests can use it now. For an album, call `find_album_link`."""
     row = GUEST_LINKS.get(rows, GuestLinkKey(user, link))
-    if row is None or (row.expires_ms and row.expires_ms <= now):
+    if row is None or row.made_ms == STOPPED or (row.expires_ms and row.expires_ms <= now):
+        return None
+    account = USERS.get(rows, UserKey(user))
+    if is_retired(account) and not is_custodian(account):
         return None
     if row.api_key and rows.get(ApiKeyKey(user, row.api_key).encode()) is None:  # Work has yet to delete it.
         return None

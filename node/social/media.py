@@ -19,6 +19,7 @@ from cluster.partition.commands import Refused
 from node.social import checked_media, legal_copies, space_claims
 from node.social.audiences import audience_of
 from node.social.blob_references import send_drop, send_keep
+from node.social.custody import MOVED, MovedKey, send_size
 from node.social.encodings import end_encoding, video_blobs
 from node.social.entry_photos import require_unlocked_medium
 from node.social.feature_levels import Level
@@ -327,9 +328,10 @@ def _send(
 
 def continue_telling(apply: Apply, work: TellBlobs) -> None:
     """The medium may have changed since, and have sent later messages. So only its present row counts."""
-    media = get(apply, work.owner, work.media)
+    owner = MOVED.get(apply, MovedKey(work.media)) or work.owner
+    media = get(apply, owner, work.media)
     uses = blob_visibility(media) if media else {}
-    _send(apply, work.owner, work.media, work.blobs, uses, work.provisional)
+    _send(apply, owner, work.media, work.blobs, uses, work.provisional)
 
 
 def delete_medium(apply: Apply, owner: int, media_id: int, media: Media) -> None:
@@ -349,6 +351,8 @@ def delete_medium(apply: Apply, owner: int, media_id: int, media: Media) -> None
     elif media.state == FAILED and FAILED_JOBS.has(apply, FailedJobKey(apply.partition, media_id)):
         FAILED_JOBS.delete(apply, FailedJobKey(apply.partition, media_id))
     end_encoding(apply, media_id)
+    if MOVED.has(apply, MovedKey(media_id)):
+        MOVED.delete(apply, MovedKey(media_id))
     checked_media.forget(apply, media_id)
     delete_vector(apply, owner, media_id, media.posts)
     if media.original:
@@ -366,6 +370,8 @@ def add_bytes(apply: Apply, owner: int, size: int) -> None:
     counts = COUNTS.get(apply, CountsKey(owner))
     if counts is not None:
         COUNTS.put(apply, CountsKey(owner), replace(counts, uploads=counts.uploads + size))
+        if counts.more and counts.more.holder:
+            send_size(apply, owner, counts.more.holder, counts.uploads + size)
 
 
 def remove_post_from_media(apply: Apply, owner: int, post: int, media_ids: list[int]) -> None:

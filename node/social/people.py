@@ -243,6 +243,7 @@ def user_views(
     by_key = USERS.get_many(rows, [UserKey(user) for user in users])  # any order: shard by shard
     accounts = {key.user: account for key, account in by_key.items()}
     shown = listed(rows, accounts, viewer) if lists else existing(accounts, viewer)
+    shown = {user for user in shown if accounts[user].username}  # Custodians have no profile.
     alive = [user for user in users if user in shown and (with_retired or not is_retired(accounts[user]))]
     blocked: set[int] = set()
     mine: dict[FollowingKey, FollowingEdge] = {}

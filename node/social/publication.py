@@ -52,6 +52,7 @@ from node.social.records import (
     Post,
     PostMedia,
     PostMore,
+    PostOf,
     ShownMore,
     TimelineEntry,
     TimelineHead,
@@ -338,6 +339,25 @@ def change_audience(apply: Apply, post_id: int, before: Post, after: Post) -> No
     old, new = audience_of(before), audience_of(after)
     if AUDIENCES.index(new) > AUDIENCES.index(old):
         announce(apply, AudienceNarrowed(after.author, post_id, old))
+
+
+def change_author(apply: Apply, post_id: int, post: Post, author: int) -> None:
+    """Give an upload that only albums show to another account of this partition. The caller moves its
+    media."""
+    assert post.more is not None
+    after = replace(post, author=author)
+    POSTS.put(apply, PostKey(post_id), after)
+    IMPORTS.delete(apply, ImportKey(post.author, post.more.imported))
+    IMPORTS.put(apply, ImportKey(author, post.more.imported), PostOf(post_id))
+    grids.remove(apply, post_id, post)
+    grids.add(apply, post_id, after)
+    if post.published:
+        _count(apply, post, -1)
+        _count(apply, after, 1)
+        announce(apply, Edited(author, post_id))
+    else:
+        UNFINISHED.delete(apply, UnfinishedKey(post.author, post_id))
+        UNFINISHED.put(apply, UnfinishedKey(author, post_id), PRESENT)
 
 
 def _count(apply: Apply, post: Post, change: int) -> None:

@@ -60,6 +60,7 @@ class UserMore(_More, frozen=True):
     # account as before. Only from level 12 on.
     paused: bool = False
     retired: bool = False  # by an admin: as `paused`, until an admin reinstates it. Only from level 13 on
+    is_custodian: bool = False  # see `custody.py`. Only from level 13 on
 
 
 class User(_Record, frozen=True):
@@ -83,6 +84,7 @@ class CountsMore(_More, frozen=True):
     for_author: int = 0
     mutes: int = 0  # by this user: with 0, a feed page skips the check
     album_only: int = 0  # of `for_author`: published rows of `grids.UPLOAD_GRIDS`. Only from level 11 on
+    holder: int = 0  # of a custodian (`custody.py`). Only from level 13 on
 
 
 NO_COUNTS_MORE: Final = CountsMore()

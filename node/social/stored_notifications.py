@@ -64,7 +64,9 @@ StoredKind = Literal[
     LaterKind,
     NewsKind,  # only from Level.VERSION_1_2 on
     Version12Kind,
-    "cluster_failed",  # only from Level.VERSION_1_3 on
+    "cluster_failed",  # only from Level.VERSION_1_3 on, like the next
+    "album_offered", "event_offered", "album_accepted", "event_accepted", "album_taken_over",
+    "event_taken_over",
 ]  # fmt: skip
 # Nobody is named as having acted: `by` is stored as 0, after blocks and mutes were checked.
 IMPERSONAL: Final = (
@@ -75,7 +77,7 @@ IMPERSONAL: Final = (
     *("original_ready", "site_is_copy", "album_guest_photos", "seats_booked", "seats_returned", "draw_lost"),
     *get_args(NewsKind),
     *get_args(Version12Kind),
-    "cluster_failed",
+    *("cluster_failed", "album_taken_over", "event_taken_over"),
 )
 # A new one replaces that of the same kind, person and subject.
 REPLACING: Final = frozenset(

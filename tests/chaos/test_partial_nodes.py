@@ -22,6 +22,7 @@ from tests.chaos.distributed import PARTITIONS, get, holders, place_rows, small_
 from tests.chaos.processes import free_port, heliograph
 from tests.node.features.albums.test_uploads import new_album
 from tests.node.features.archives.test_api import made, opened
+from tests.node.features.hand_over.test_access_matrix import check_hand_over_matrix
 from tests.node.features.kafka.clients import Confluent, Site
 from tests.node.features.member_groups.groups import new_group
 from tests.node.features.member_groups.test_access_matrix import check_group_matrix
@@ -341,6 +342,7 @@ async def all_rows_return_to_every_node(site):
 STEPS = (
     check_matrix,  # first, because it expects no other people
     check_group_matrix,
+    check_hand_over_matrix,
     leavers_lose_access_everywhere,
     visitors_lose_an_account_for_members_everywhere,
     people_see_their_own_writes,

@@ -13,7 +13,8 @@ from cluster.partition.commands import Refused
 from node.features.accounts.pause_commands import RetireAccount
 from node.runtime.caller import Caller
 from node.runtime.node import Node
-from node.social.guest_links import find_link, links_of
+from node.social.custody import MOVED, MovedKey, is_custodian
+from node.social.guest_links import all_own_links, find_link
 from node.social.keys import NameKey, UserKey
 from node.social.records import NAMES, USERS, User
 from node.social.visibility import has_left, is_retired, require_local, user_not_found
@@ -91,7 +92,11 @@ async def _require_accounts(node: Node, users: Sequence[int]) -> dict[int, User]
         stored = USERS.get_many(rows, map(UserKey, users))
         require_local(rows, users, "retired")
     for user in users:
-        if UserKey(user) not in stored or stored[UserKey(user)].state == "deleted":
+        if (
+            (account := stored.get(UserKey(user))) is None
+            or account.state == "deleted"
+            or is_custodian(account)
+        ):
             raise user_not_found(user)
     return {user: stored[UserKey(user)] for user in users}
 
@@ -128,8 +133,9 @@ async def count_guest_links(node: Node, user: int) -> int:
     """Return the number of the user's links that guests can use now."""
 
     def step(after: int | None, rows: Reader) -> tuple[int, int | None]:
-        links = [link for link, _ in islice(links_of(rows, user, after), READ_AT_ONCE)]
-        working = sum(find_link(rows, user, link, now_ms()) is not None for link in links)
+        links = [link for link, _ in islice(all_own_links(rows, user, after), READ_AT_ONCE)]
+        holders = {link: MOVED.get(rows, MovedKey(link)) or user for link in links}
+        working = sum(find_link(rows, holder, link, now_ms()) is not None for link, holder in holders.items())
         return working, links[-1] if len(links) == READ_AT_ONCE else None
 
     count, after = await node.database.with_rows(partial(step, None))

@@ -2,17 +2,22 @@
 
 A *reach* is who sees an album at one moment. Each photo that somebody else adds keeps the reach of that
 moment, and its author can *agree* to a later one. The album shows the photo to those who are in both this
-reach and the present one. All rows are in the owner's partition, so their ids and those of follows and links
-are in order.
+reach and the present one. All rows are in the first owner's partition, so their ids and those of follows and
+links are in order.
+
+A reach is one of the owner at its time. After a hand-over, the photos of owners need consent, too: the former
+one's were added for that one's audience, and the new one's maybe for an earlier reach.
 """
 
+from bisect import bisect
 from typing import Final
 
 import msgspec
 from blake3 import blake3
 
 from node.features.accounts.opening_rows import last_opening
-from node.features.album_access.rows import Album
+from node.features.album_access.rows import Album, album_links
+from node.features.member_groups.custody_reads import is_outside
 from node.features.member_groups.reads import belongs_to
 from node.social.album_uses import ALBUM_ROWS
 from node.social.audiences import (
@@ -23,13 +28,14 @@ from node.social.audiences import (
     is_wider,
     without_group,
 )
-from node.social.guest_links import links_to
+from node.social.custody import former_owner_at, is_elsewhere
 from node.social.keys import FollowerKey, UserKey
 from node.social.records import FOLLOWERS as FOLLOWER_EDGES
 from node.social.records import USERS
 from node.social.visibility import (
     GUESTS,
     NOBODY,
+    is_members_only,
     was_members_only,
 )
 from storage.keys import U64, Id, Key
@@ -88,9 +94,17 @@ LISTINGS: Final = Table(ListingKey, Codec(int))  # the day of the agreement, and
 
 def reach_of(rows: Reader, album_id: int, album: Album) -> Reach:
     """Return who sees the album now."""
-    owner = USERS.get(rows, UserKey(album.owner))
-    links = [link for link, _ in links_to(rows, album.owner, album_id)]
-    return Reach(album.audience, owner is None or owner.private, album.contributors, max(links, default=0))
+    if album.custody and is_elsewhere(rows, album.owner):
+        is_private = album.custody.is_private
+    else:
+        is_private = (owner := USERS.get(rows, UserKey(album.owner))) is None or owner.private
+    links = [link for link, _ in album_links(rows, album_id, album)]
+    return Reach(album.audience, is_private, album.contributors, max(links, default=0))
+
+
+def is_bound(album_id: int, album: Album, author: int) -> bool:
+    """Return whether the author's uploads keep the reach to which the author has agreed."""
+    return author != (album_id if album.custody else album.owner)
 
 
 def version_of(reach: Reach) -> str:
@@ -103,7 +117,7 @@ def earlier_consent(rows: Reader, album_id: int, album: Album) -> Consent:
     widened yet; but the owner may have opened their account, which changes no album."""
     if noted := GIVEN.get(rows, GivenKey(album_id, EARLIER)):
         return noted
-    reach, opening = reach_of(rows, album_id, album), last_opening(rows, album.owner)
+    reach, opening = reach_of(rows, album_id, album), _last_opening(rows, album.owner)
     if opening > album_id:
         return Consent(opening - 1, msgspec.structs.replace(reach, is_private=True))
     return Consent(max(album_id, reach.newest_link), reach)
@@ -121,15 +135,19 @@ def is_public(reach: Reach) -> bool:
     return reach.audience == EVERYONE and not reach.is_private
 
 
-def includes(rows: Reader, consent: Consent, owner: int, viewer: int, link: int) -> bool:
+def includes(rows: Reader, consent: Consent, album: Album, viewer: int, link: int) -> bool:
     """Return whether the consent covers the viewer. `link` is that of a guest."""
-    reach = consent.reach
-    if viewer == NOBODY and _is_for_members(rows, consent, owner):
+    reach, former = consent.reach, former_owner_at(album.custody, consent.id)
+    owner = former.user if former else album.owner
+    if viewer == NOBODY and was_for_members(rows, album, consent.id):
         return False
     if is_public(reach) or (viewer == owner and not group_of(reach.audience)) or viewer in reach.contributors:
         return True
-    if viewer in (GUESTS, NOBODY):
-        return 0 < link <= reach.newest_link
+    if viewer in (
+        GUESTS,
+        NOBODY,
+    ):  # An owner who has left the group may have given the album another audience.
+        return 0 < link <= reach.newest_link and not is_outside(rows, reach.audience, album.owner)
     if not belongs_to(rows, _audience(reach), owner, viewer):
         return False
     if not reach.is_private or group_of(reach.audience) or last_opening(rows, owner) < consent.id:
@@ -139,22 +157,35 @@ def includes(rows: Reader, consent: Consent, owner: int, viewer: int, link: int)
     return edge is not None and edge.version < consent.id
 
 
-def is_narrower(rows: Reader, consent: Consent, owner: int, present: Reach) -> bool:
+def is_narrower(rows: Reader, consent: Consent, album: Album, present: Reach) -> bool:
     """Return whether somebody in the present reach may be outside of the consent."""
-    given = consent.reach
+    given, former = consent.reach, former_owner_at(album.custody, consent.id)
     if is_public(given):
-        return is_public(present) and _is_for_members(rows, consent, owner)
-    if present.newest_link > given.newest_link or not {*present.contributors} <= {*given.contributors}:
+        return is_public(present) and was_for_members(rows, album, consent.id)
+    known = {*given.contributors, *([former.user] if former and not group_of(given.audience) else [])}
+    if present.newest_link > given.newest_link or not {*present.contributors} <= known:
         return True
     if is_public(present) or is_wider(_audience(present), _audience(given)):
         return True
     is_for_followers = without_group(present.audience) != ME
-    return given.is_private and is_for_followers and last_opening(rows, owner) > consent.id
+    if former:  # Those are other people now.
+        return is_for_followers
+    return given.is_private and is_for_followers and _last_opening(rows, album.owner) > consent.id
 
 
-def _is_for_members(rows: Reader, consent: Consent, owner: int) -> bool:
-    """Return whether the owner's account was for members only at the time, and is not any more."""
-    return was_members_only(USERS.get(rows, UserKey(owner)), consent.id)
+def _last_opening(rows: Reader, owner: int) -> int:
+    return 0 if is_elsewhere(rows, owner) else last_opening(rows, owner)
+
+
+def was_for_members(rows: Reader, album: Album, minted: int) -> bool:
+    """Return whether the album's owner was for members only when an id was minted, and the present one is
+    not."""
+    owner = None if is_elsewhere(rows, album.owner) else USERS.get(rows, UserKey(album.owner))
+    if former := former_owner_at(album.custody, minted):
+        return bisect(former.members_only_switches, minted) % 2 == 1 and not (
+            owner and is_members_only(owner)
+        )
+    return was_members_only(owner, minted)
 
 
 def _audience(reach: Reach) -> str:

@@ -31,10 +31,10 @@ NOTICED_UPLOADS: Final = Table(NoticedUploadsKey, Codec(tuple[int, ...]))  # the
 
 
 def require_upload(apply: Apply, post_id: int, user: int, album: InAlbum) -> Post:
-    """Return an upload that the user sees in the album. If the album is in another partition, only the
-    proposer could check its audience. Raises Refused `not_found`."""
+    """Return an upload that the user sees in the album. If the album is in another partition, or was handed
+    over, only the proposer could check its audience. Raises Refused `not_found`."""
     post = POSTS.get(apply, PostKey(post_id))
-    if partition_of(album.id) == apply.partition:
+    if partition_of(album.id) == apply.partition and not _has_custody(apply, album.id):
         is_there = any(in_albums(apply, post_id, user, album.id))
     else:
         is_there = any(ALBUM_USES.scan(apply, post_id, album.id))
@@ -43,16 +43,21 @@ def require_upload(apply: Apply, post_id: int, user: int, album: InAlbum) -> Pos
     return post
 
 
+def _has_custody(rows: Reader, album_id: int) -> bool:
+    album = ALBUMS.get(rows, AlbumKey(album_id))
+    return album is not None and album.custody is not None
+
+
 def owns_album(rows: Reader, user: int, album_id: int) -> bool:
-    """Reads the user's partition only, which has all albums of the user."""
-    album = ALBUMS.get(rows, AlbumKey(album_id)) if partition_of(album_id) == partition_of(user) else None
+    album = ALBUMS.get(rows, AlbumKey(album_id))
     return album is not None and album.owner == user
 
 
 def may_own_album(apply: Apply, user: int, album_id: int) -> bool:
-    """If the user and the album share another partition, only the proposer could check the owner."""
-    is_elsewhere = partition_of(user) == partition_of(album_id) != apply.partition
-    return is_elsewhere or owns_album(apply, user, album_id)
+    """If the album is in another partition, only the proposer could check the owner."""
+    if partition_of(album_id) == apply.partition:
+        return owns_album(apply, user, album_id)
+    return apply.level >= Level.VERSION_1_3 or partition_of(user) == partition_of(album_id)
 
 
 def album_of_comment(rows: Reader, post_id: int, comment_id: int) -> InAlbum | None:

@@ -21,6 +21,8 @@ from node.features.album_access.consent_rows import (
     ListingKey,
     consent_for,
     includes,
+    is_bound,
+    was_for_members,
 )
 from node.features.album_access.rows import (
     ALBUM_PHOTOS,
@@ -28,6 +30,8 @@ from node.features.album_access.rows import (
     Album,
     AlbumPhoto,
     AlbumPhotoKey,
+    album_links,
+    find_album_link,
     may_see,
 )
 from node.features.member_groups.reads import belongs_to
@@ -35,7 +39,7 @@ from node.social.album_uses import ALBUM_USES, AlbumKey, AlbumUseKey, guest_of, 
 from node.social.audiences import (
     COMMENT_AUDIENCES,
 )
-from node.social.guest_links import find_link, links_to
+from node.social.custody import former_owner_at, has_inherited_block, is_custodian
 from node.social.hiding import REVIEW
 from node.social.keys import CommentAudienceKey, CommentKey, PostKey, UserKey
 from node.social.records import COMMENTS, POSTS, USERS, Comment, Post, PostMedia, PostMore, User
@@ -51,7 +55,6 @@ from node.social.visibility import (
     is_gone,
     is_limited,
     muted,
-    was_members_only,
     withheld_comments,
 )
 from storage.ids import partition_of
@@ -63,11 +66,12 @@ Listed = tuple[int, Album]
 class Shown(NamedTuple):
     post_id: int
     post: Post
-    author: User
+    author: User  # the account `credited`
     medium: PostMedia
     is_full_size: bool  # otherwise the viewer gets at most 1080 pixels, and no download
     photo: AlbumPhoto
     owner: int  # of the album
+    credited: int  # the post's author; in place of a custodian, the album's owner or whoever added it
 
 
 # --- photos --------------------------------------------------------------------------------------------
@@ -78,8 +82,16 @@ def find_shown(rows: Reader, within: Listed, media: int, viewer: int, link: int 
     photo = ALBUM_PHOTOS.get(rows, AlbumPhotoKey(album_id, media))
     if photo is None or hidden_between(rows, album.owner, photo.by):
         return None
-    post, author = POSTS.get(rows, PostKey(photo.post)), USERS.get(rows, UserKey(photo.by))
-    if post is None or author is None or post.author != photo.by or is_gone(post):
+    if album.custody and has_inherited_block(rows, album.custody, photo.by):
+        return None
+    credited = album.owner if photo.by == album_id else photo.by
+    post, author = POSTS.get(rows, PostKey(photo.post)), USERS.get(rows, UserKey(credited))
+    if post is None or author is None or is_gone(post):
+        return None
+    # A guest's photo may have passed on with another album.
+    if post.author != photo.by and not (
+        is_custodian(USERS.get(rows, UserKey(post.author))) and account_access(rows, credited, viewer).account
+    ):
         return None
     medium = next((entry for entry in post.media if entry.media == media), None)
     if medium is None:
@@ -87,16 +99,22 @@ def find_shown(rows: Reader, within: Listed, media: int, viewer: int, link: int 
     is_full_size = viewer != GUESTS or 0 < album.full_links_from <= link
     # A guest link opens only the posts of its maker.
     if not find_post(
-        rows, photo.post, ANY_MEMBER if viewer == GUESTS and photo.by != album.owner else viewer
+        rows, photo.post, ANY_MEMBER if viewer == GUESTS and not _speaks_for(album, photo, link) else viewer
     ):
         if not may_be_shown(rows, post, viewer):
             return None
-        if photo.by != album.owner:
+        if is_bound(album_id, album, photo.by):
             consent = consent_for(rows, album_id, album, media, photo.by)
-            if not includes(rows, consent, album.owner, viewer, link):
+            if not includes(rows, consent, album, viewer, link):
                 return None
         is_full_size = is_full_size and has_full_size(rows, album_id, photo)
-    return Shown(photo.post, post, author, medium, is_full_size, photo, album.owner)
+    return Shown(photo.post, post, author, medium, is_full_size, photo, album.owner, credited)
+
+
+def _speaks_for(album: Album, photo: AlbumPhoto, link: int) -> bool:
+    """Return whether the photo's author made the guest link."""
+    former = former_owner_at(album.custody, link)
+    return photo.by == (former.user if former else album.owner)
 
 
 def may_be_shown(rows: Reader, post: Post, viewer: int) -> bool:
@@ -174,8 +192,8 @@ def is_guest_upload_in_review(rows: Reader, post_id: int) -> bool:
 def find_for_guests(rows: Reader, post_id: int, media_id: int, now_ms: int) -> Post | None:
     """Return a post whose photo a guest link shows in all sizes. Only pages of such links sign its URLs."""
     for (album_id, album), media in _uses(rows, post_id):
-        for link, _ in links_to(rows, album.owner, album_id) if media_id in media else ():
-            if find_link(rows, album.owner, link, now_ms):
+        for link, _ in album_links(rows, album_id, album) if media_id in media else ():
+            if find_album_link(rows, album_id, album, link, now_ms):
                 shown = find_shown(rows, (album_id, album), media_id, GUESTS, link)
                 if shown is not None and shown.is_full_size:
                     return shown.post
@@ -251,8 +269,7 @@ def closed_comments(rows: Reader, post_id: int, comment_ids: Iterable[int], view
         if kept.writer == viewer or (
             kept.album
             and (album := albums.get(kept.album.id))
-            and (viewer in album.contributors or belongs_to(rows, kept.album.audience, album.owner, viewer))
-            and not (viewer == NOBODY and _was_among_members(rows, key.comment, kept.writer, album.owner))
+            and _was_written_for(rows, album, key.comment, kept.writer, kept.album.audience, viewer)
         ):
             withheld.remove(key.comment)
     if viewer == NOBODY:  # no album opens these
@@ -260,10 +277,17 @@ def closed_comments(rows: Reader, post_id: int, comment_ids: Iterable[int], view
     return withheld
 
 
-def _was_among_members(rows: Reader, comment_id: int, writer: int, owner: int) -> bool:
-    """Return whether somebody else wrote a comment while the album's owner was for members only. The ids are
-    from two partitions, so the period's ends are only as exact as their leaders' clocks."""
-    return writer != owner and was_members_only(USERS.get(rows, UserKey(owner)), comment_id)
+def _was_written_for(
+    rows: Reader, album: Album, comment_id: int, writer: int, audience: str, viewer: int
+) -> bool:
+    """Return whether the viewer is in the audience of the owner at that time. Visitors miss what others wrote
+    while the owner was for members only. The ids are from two partitions, so the ends of periods are only as
+    exact as their leaders' clocks."""
+    former = former_owner_at(album.custody, comment_id)
+    if viewer == NOBODY and (former or writer != album.owner) and was_for_members(rows, album, comment_id):
+        return False
+    owner = former.user if former else album.owner
+    return viewer in album.contributors or belongs_to(rows, audience, owner, viewer)
 
 
 def open_comment(rows: Reader, post_id: int, comment_id: int, viewer: int) -> Comment | None:

@@ -1,4 +1,4 @@
-"""The rows of albums, in the partition of their owner. Their photos belong to posts of the contributors."""
+"""The rows of albums, in the partition of their first owner. Their photos belong to contributors' posts."""
 
 import struct
 from collections.abc import Sequence
@@ -6,18 +6,27 @@ from typing import Final
 
 import msgspec
 
+from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.features.member_groups.custody_reads import custody_verdict, is_outside
 from node.features.member_groups.reads import is_shared_with
 from node.features.member_groups.rows import is_member
 from node.social.album_uses import ALBUM_ROWS, AlbumKey
 from node.social.audiences import EVERYONE, group_of
+from node.social.custody import Custody, is_elsewhere
+from node.social.feature_levels import Level
+from node.social.guest_links import GuestLink, find_link, links_to
+from node.social.keys import UserKey
 from node.social.people import rfc3339
 from node.social.published_texts import Published
-from node.social.visibility import NOBODY, account_access
+from node.social.records import USERS
+from node.social.visibility import NOBODY, account_access, has_left, is_limited
 from storage.ids import time_of
 from storage.keys import U16, U64, Descending, Id, Key
 from storage.records import Codec, GrownCodec
 from storage.rows import Present, Reader, Table
+
+OUTSIDE: Final = "you have left the group of this album, so you cannot show it to others"
 
 
 class AlbumOrderKey(Key, kind=0x02, family=ALBUM_ROWS):
@@ -51,7 +60,8 @@ class SiteAlbumKey(Key, kind=0xA3):
 
 
 class EventAlbumKey(Key, kind=0xA4):
-    """The album that a user made for an event. Only that of the organiser is ever read."""
+    """The album that a user made for an event. Only that of the organiser is ever read. After a hand-over of
+    either, the event's id stands for the user."""
 
     owner: Id
     event: U64
@@ -71,6 +81,7 @@ class Album(msgspec.Struct, frozen=True, omit_defaults=True):
     # Guest links from this id on show all sizes; 0: none does. Only from level 11 on.
     full_links_from: int = 0
     date: str = ""  # see `album_date`. Only from level 13 on
+    custody: Custody | None = None  # it has had another owner. Only from level 13 on
 
 
 class AlbumPhotoMore(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -143,6 +154,13 @@ def count_waiting(rows: Reader, album: int) -> int:
 
 def may_see(rows: Reader, album: Album, viewer: int) -> bool:
     """Return whether the viewer may open the album. Apply functions of its partition may call this."""
+    if album.custody:
+        is_invited = viewer in album.contributors
+        verdict = custody_verdict(
+            rows, album.custody, album.owner, album.audience, viewer, is_invited=is_invited
+        )
+        if verdict is not None:
+            return verdict
     access = account_access(rows, album.owner, viewer)
     if viewer in album.contributors:
         return access.account
@@ -151,9 +169,32 @@ def may_see(rows: Reader, album: Album, viewer: int) -> bool:
 
 def may_add(rows: Reader, album: Album, viewer: int) -> bool:
     """Return whether the viewer, who may see the album, may add photos."""
-    if group_id := group_of(album.audience):  # An owner who left could get new photos through a guest link.
-        return is_member(rows, group_id, album.owner)
+    if group_id := group_of(album.audience):
+        if isinstance(rows, Apply) and rows.level < Level.VERSION_1_3:
+            return is_member(rows, group_id, album.owner)
+        return viewer != album.owner or is_member(rows, group_id, viewer)
     return viewer == album.owner or viewer in album.contributors or (album.is_open and viewer != NOBODY)
+
+
+def link_holder(album_id: int, album: Album) -> int:
+    """Return the account that has the album's guest links, and stores the photos of guests."""
+    return album_id if album.custody else album.owner
+
+
+def album_links(rows: Reader, album_id: int, album: Album) -> list[tuple[int, GuestLink]]:
+    """Return the album's guest links, also those that have stopped or expired."""
+    return links_to(rows, link_holder(album_id, album), album_id)
+
+
+def find_album_link(rows: Reader, album_id: int, album: Album, link: int, now_ms: int) -> GuestLink | None:
+    """Return a link to the album, if guests can use it now."""
+    row = find_link(rows, link_holder(album_id, album), link, now_ms)
+    if row is None or is_outside(rows, album.audience, album.owner):
+        return None
+    if album.custody and not is_elsewhere(rows, album.owner):
+        owner = USERS.get(rows, UserKey(album.owner))
+        return None if owner is None or has_left(owner) or is_limited(owner) else row
+    return row
 
 
 def require_album(rows: Reader, album_id: int, viewer: int) -> Album:
@@ -170,6 +211,12 @@ def require_own_album(rows: Reader, album_id: int, user: int) -> Album:
     if album.owner != user:
         raise Refused("forbidden", f"album {album_id} is not yours")
     return album
+
+
+def require_in_charge(apply: Apply, album: Album) -> None:
+    """Raise Refused `forbidden` if the owner has left the album's group, and so may show it to nobody."""
+    if apply.level >= Level.VERSION_1_3 and is_outside(apply, album.audience, album.owner):
+        raise Refused("forbidden", OUTSIDE)
 
 
 def require_open_album(rows: Reader, album_id: int, user: int) -> Album:

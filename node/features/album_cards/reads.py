@@ -72,7 +72,7 @@ def is_open(rows: Reader, card: SiteCard, viewer: int) -> bool:
         CARDS.has(rows, CardKey(card.album, card.day))
         _expect_relations(rows, {card.owner}, viewer)
     album = ALBUMS.get(rows, AlbumKey(card.album))
-    return not muted(rows, viewer, [card.owner]) and album is not None and may_see(rows, album, viewer)
+    return album is not None and not muted(rows, viewer, [album.owner]) and may_see(rows, album, viewer)
 
 
 def _expect_relations(rows: Reader, users: set[int], viewer: int) -> None:

@@ -6,18 +6,24 @@ from typing import Any
 
 import msgspec
 
+from cluster.partition.commands import Refused
 from node.features.album_access.consent_rows import is_public, reach_of
 from node.features.album_access.rows import (
+    ALBUMS,
     Album,
     AlbumPhotoMore,
     album_not_found,
+    has_photos,
+    may_see,
     require_open_album,
     require_own_album,
 )
 from node.features.albums.commands import (
     ADDED_MAX,
+    LIMITED,
     PHOTOS_MAX,
     AddAlbumPhotos,
+    AgreeToReach,
     AlbumChoices,
     ChangeAlbum,
     CreateAlbum,
@@ -26,6 +32,7 @@ from node.features.albums.commands import (
     RemoveAlbumPhoto,
     SetContributor,
 )
+from node.features.albums.consent_request_commands import NoteOwnerPrivacy
 from node.features.albums.reads import own_albums, require_room_in_albums, upload_details, uploads_of_others
 from node.features.albums.upload_commands import AddAlbumUpload
 from node.features.albums.upload_types import VIDEO_REFUSALS
@@ -37,7 +44,7 @@ from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import newcomers
-from node.social.album_uses import is_upload
+from node.social.album_uses import AlbumKey, is_upload
 from node.social.audiences import (
     AUDIENCES,
     EVERYONE,
@@ -47,7 +54,7 @@ from node.social.entry_photos import require_unlocked
 from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION, UserKey
 from node.social.records import USERS, Post
-from node.social.visibility import account_access, require_local, require_own_post, user_not_found
+from node.social.visibility import account_access, is_limited, require_local, require_own_post, user_not_found
 from storage.ids import partition_of
 
 
@@ -68,11 +75,13 @@ async def change_album(
     """`group_id` is 0 for no group. With None, a group's album stays with its group."""
     caller.require_accepted_texts()
     _require_known_fields(caller, choices)
+    if choices.event and partition_of(choices.event) >= caller.node.partitions:
+        raise Problem("invalid_field", f"event_id: there is no event {choices.event}")
     if choices.audience is not None or group_id is not None:
-        await caller.node.database.require_current(caller.home)
+        await caller.node.database.require_current(home := partition_of(album_id))
         with caller.node.database.read() as rows:
             present = require_own_album(rows, album_id, caller.user).audience
-        audience = await chosen_audience(caller, choices.audience, group_id, present)
+        audience = await chosen_audience(caller, choices.audience, group_id, present, home=home)
         choices = msgspec.structs.replace(choices, audience=audience)
     narrower = AUDIENCES[AUDIENCES.index(choices.audience) + 1 :] if choices.audience in AUDIENCES else ()
     await before_widening(caller, album_id, lambda album: album.audience in narrower)
@@ -95,7 +104,10 @@ async def delete_album(caller: Caller, album_id: int) -> None:
 async def take_down_album(caller: Caller, album_id: int) -> None:
     """Delete anybody's album. The posts stay."""
     caller.require_admin(moderators=True)
-    await send_to_album(caller, album_id, DeleteAlbum(caller.user, album_id, as_moderator=True), grows=False)
+    await caller.do(
+        partition_of(album_id), DeleteAlbum(caller.user, album_id, as_moderator=True), grows=False
+    )
+    await caller.node.database.require_visible(partition_of(album_id))
     await caller.audit("take_down_album", str(album_id))
 
 
@@ -109,6 +121,11 @@ async def invite(caller: Caller, album_id: int, user: int) -> None:
         if not account_access(rows, user, caller.user).account:
             raise user_not_found(user)
         require_local(rows, [user], "invited to an album")
+        account = USERS.get(rows, UserKey(caller.user))
+        # The album's partition may be unable to check this.
+        if account and is_limited(account) and partition_of(album_id) != caller.home:
+            require_own_album(rows, album_id, caller.user)
+            raise Refused("forbidden", LIMITED)
     await before_widening(caller, album_id, lambda album: user not in (album.owner, *album.contributors))
     await use_allowance(caller, newcomers.FOLLOWS)
     command = SetContributor(caller.user, album_id, user, True)
@@ -231,5 +248,30 @@ async def send_to_album(caller: Caller, album_id: int, command: msgspec.Struct, 
     home = partition_of(album_id)
     if home >= caller.node.partitions:
         raise album_not_found(album_id)
+    await check_with_owner(
+        caller, album_id, must_see=isinstance(command, AddAlbumPhotos | AddAlbumUpload | AgreeToReach)
+    )
     await caller.do(home, command, **options)
     await caller.node.database.require_visible(home)
+
+
+async def check_with_owner(caller: Caller, album_id: int, *, must_see: bool = False) -> None:
+    """Before a command for an album that was handed over, check what its partition may lack: the owner's
+    followers, blocks and privacy. Former contributors can still decide about their photos."""
+    database, home = caller.node.database, partition_of(album_id)
+    if database.level < Level.VERSION_1_3 or home >= caller.node.partitions:
+        return
+    await database.require_current(home)
+    with database.read() as rows:
+        album = ALBUMS.get(rows, AlbumKey(album_id))
+    if album is None or album.custody is None:
+        return
+    await database.require_current(partition_of(album.owner))
+    with database.read() as rows:
+        if not may_see(rows, album, caller.user) and (
+            must_see or not has_photos(rows, album_id, caller.user)
+        ):
+            raise album_not_found(album_id)
+        is_private = reach_of(rows, album_id, album).is_private
+    if is_private != album.custody.is_private:
+        await caller.do(home, NoteOwnerPrivacy(album_id, album.owner, is_private), retry=None, grows=False)

@@ -69,7 +69,7 @@ def remove_from_cards(apply: Apply, album_id: int, photos: dict[AlbumPhotoKey, A
     days = {
         day
         for key, photo in photos.items()
-        if (day := _day_of(apply, album_id, photo)) and (card := CARDS.get(apply, CardKey(album_id, day)))
+        if (day := day_of(apply, album_id, photo)) and (card := CARDS.get(apply, CardKey(album_id, day)))
         if CardPhoto(key.media, photo.post, photo.by) in card.photos
     }
     if days:
@@ -79,7 +79,7 @@ def remove_from_cards(apply: Apply, album_id: int, photos: dict[AlbumPhotoKey, A
 def refill_cards(apply: Apply, work: RefillCards) -> None:
     by_day: dict[int, list[CardPhoto]] = {day: [] for day in work.days}
     for key, photo in list(ALBUM_PHOTOS.scan(apply, work.album)):
-        if (day := _day_of(apply, work.album, photo)) in by_day:
+        if (day := day_of(apply, work.album, photo)) in by_day:
             by_day[day].append(CardPhoto(key.media, photo.post, photo.by))
     for day, photos in by_day.items():
         _put_card(apply, CardKey(work.album, day), photos)
@@ -94,7 +94,7 @@ def delete_cards_piece(apply: Apply, album_id: int) -> bool:
     return not keys
 
 
-def _day_of(rows: Reader, album_id: int, photo: AlbumPhoto) -> int:
+def day_of(rows: Reader, album_id: int, photo: AlbumPhoto) -> int:
     """Return the day of a photo's card, or 0."""
     return (photo.more.day if photo.more else 0) or LISTINGS.get(rows, ListingKey(album_id, photo.by)) or 0
 

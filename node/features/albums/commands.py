@@ -25,6 +25,7 @@ from node.features.album_access.consent_rows import (
     GivenKey,
     ListingKey,
     earlier_consent,
+    is_bound,
     reach_of,
     version_of,
 )
@@ -48,8 +49,10 @@ from node.features.album_access.rows import (
     WaitingPhotoKey,
     album_not_found,
     has_photos,
+    link_holder,
     pack_order,
     require_album,
+    require_in_charge,
     require_open_album,
     require_own_album,
     stored_order,
@@ -72,6 +75,16 @@ from node.social.audiences import (
     is_wider,
     without_group,
 )
+from node.social.custody import (
+    MOVED,
+    MovedKey,
+    end_custodian,
+    end_offer,
+    forget_news,
+    holder_of,
+    is_elsewhere,
+    owner_blocks,
+)
 from node.social.entry_photos import is_locked
 from node.social.feature_levels import Level
 from node.social.keys import CountsKey, ImportKey, PostKey
@@ -80,9 +93,9 @@ from node.social.published_texts import PublishedProse
 from node.social.records import COUNTS, IMPORTS, POSTS, PhotoEdit, PostMore, PostOf
 from node.social.space_sums import outdate_sums
 from node.social.state_machine import encode
-from node.social.stored_notifications import Retract, forget, notify, retracted
+from node.social.stored_notifications import Retract, forget, notify, retract, retracted, withdraw
 from node.social.validation import has_control, is_blank, is_day
-from node.social.visibility import hidden_between, is_gone, is_limited, require_active_user, user_not_found
+from node.social.visibility import is_gone, is_limited, require_active_user, user_not_found
 from storage.ids import partition_of
 from storage.keys import after
 from storage.rows import PRESENT
@@ -96,6 +109,7 @@ DELETED_AT_ONCE: Final = 300  # photos of one piece of work; up to five changes 
 TITLE_MAX: Final = 120  # characters
 TEXT_MAX: Final = 2000
 MARK_BYTES: Final = 16
+LIMITED: Final = "your account is limited, so you cannot invite people"
 
 replace = msgspec.structs.replace
 
@@ -244,6 +258,14 @@ class ContributorGone(msgspec.Struct, array_like=True, frozen=True, tag=1403):
     user: int
 
 
+class EventAlbumSet(msgspec.Struct, array_like=True, frozen=True, tag=3082):
+    """Sent to an event's partition, if the album or the event was handed over. `booking/` receives it."""
+
+    event: int
+    album: int
+    owner: int  # who must be the event's organiser; 0: that is known
+
+
 class EmptyAlbum(msgspec.Struct, array_like=True, frozen=True, tag=1400):
     """Work: delete the photos' rows of a deleted album, and the uploads that waited for it."""
 
@@ -282,12 +304,17 @@ def _change(apply: Apply, album_id: int, before: Album, choices: AlbumChoices) -
     checked_audience(without_group(album.audience) if apply.level >= Level.VERSION_1_2 else album.audience)
     if album.audience != before.audience:
         note_audience(apply, "album", album_id, album.owner, before.audience, album.audience)
-        _keep_earlier_consent(apply, album_id, before)
+        keep_earlier_consent(apply, album_id, before)
         if group_of(album.audience) or is_wider(album.audience, before.audience):
             request_consent(apply, album_id)
+    if album.custody and choices.audience is not None:
+        album = replace(album, custody=replace(album.custody, inherited=()))
+        _agree_as_owner(apply, album_id, album)
     if choices.cover and not ALBUM_PHOTOS.has(apply, AlbumPhotoKey(album_id, choices.cover)):
         raise Refused("invalid_field", f"cover_id: the album has no photo {choices.cover}")
-    if album.event != before.event:
+    if album.custody and album.event not in (0, before.event):
+        apply.send(partition_of(album.event), encode(EventAlbumSet(album.event, album_id, album.owner)))
+    elif not album.custody and album.event != before.event:
         if before.event:
             EVENT_ALBUMS.delete(apply, EventAlbumKey(album.owner, before.event))
         if album.event:
@@ -309,24 +336,31 @@ def delete_album(apply: Apply, command: DeleteAlbum) -> None:
         notify(apply, album.owner, "album_taken_down", by=0, text=album.title)
     else:
         raise album_not_found(album_id)
-    _end(apply, album_id, album)
+    end_album(apply, album_id, album)
 
 
-def _end(apply: Apply, album_id: int, album: Album) -> None:
+def end_album(apply: Apply, album_id: int, album: Album) -> None:
     ALBUMS.delete(apply, AlbumKey(album_id))
     send_label(apply, album_id)
     note_audience(apply, "album", album_id, album.owner, album.audience, ME)
     forget_mentions(apply, album_id)
     ALBUM_ORDERS.delete(apply, AlbumOrderKey(album_id))
-    USER_ALBUMS.delete(apply, UserAlbumKey(album.owner, album_id))
     SITE_ALBUMS.delete(apply, SiteAlbumKey(apply.partition, album_id))
-    if album.event:
-        EVENT_ALBUMS.delete(apply, EventAlbumKey(album.owner, album.event))
-    guest_links.forget_post(apply, album.owner, album_id)
-    forget(apply, album.owner, ("album_photos",), album_id)
+    guest_links.forget_post(apply, link_holder(album_id, album), album_id)
+    end_offer(apply, "album_offered", album_id, album.owner)
+    if album.custody:
+        apply.send(partition_of(album.owner), encode(AlbumJoined(album.owner, album_id, False)))
+        withdraw(apply, album.owner, album_id)
+        if album.owner == album_id:
+            end_custodian(apply, album_id, album_id)
+    else:
+        USER_ALBUMS.delete(apply, UserAlbumKey(album.owner, album_id))
+        if album.event:
+            EVENT_ALBUMS.delete(apply, EventAlbumKey(album.owner, album.event))
+        forget(apply, album.owner, ("album_photos",), album_id)
     for user in album.contributors:
         apply.send(partition_of(user), encode(AlbumJoined(user, album_id, False)))
-        if not hidden_between(apply, album.owner, user):
+        if not owner_blocks(apply, album.owner, user):
             notify(apply, user, "album_deleted", by=album.owner, text=album.title)
     apply.add_work(encode(EmptyAlbum(album_id)))
 
@@ -369,12 +403,18 @@ def make_album_link(
 ) -> int:
     if partition_of(command.album) != apply.partition:
         raise album_not_found(command.album)
-    _keep_earlier_consent(apply, command.album, require_own_album(apply, command.album, command.owner))
+    album = require_own_album(apply, command.album, command.owner)
+    require_in_charge(apply, album)
+    keep_earlier_consent(apply, command.album, album)
     request_consent(apply, command.album)
     link = guest_links.GuestLink(
         command.album, apply.now, command.expires_ms, command.password_hash, may_add, may_download, may_add
     )
-    return guest_links.add_link(apply, command.owner, link)
+    link_id = guest_links.add_link(apply, link_holder(command.album, album), link)
+    if album.custody:
+        MOVED.put(apply, MovedKey(link_id), command.album)
+    _agree_as_owner(apply, command.album, album)
+    return link_id
 
 
 def make_full_album_link(apply: Apply, command: MakeFullAlbumLink) -> int:
@@ -394,17 +434,19 @@ def set_contributor(apply: Apply, command: SetContributor) -> None:
         return
     contributors = tuple(other for other in album.contributors if other != user)
     if command.contributes:
-        if hidden_between(apply, album.owner, user):
+        if owner_blocks(apply, album.owner, user):
             raise user_not_found(user)
-        if is_limited(require_active_user(apply, album.owner)):
-            raise Refused("forbidden", "your account is limited, so you cannot invite people")
+        require_in_charge(apply, album)
+        if not is_elsewhere(apply, album.owner) and is_limited(require_active_user(apply, album.owner)):
+            raise Refused("forbidden", LIMITED)
         if len(contributors) >= CONTRIBUTORS_MAX:
             raise Refused("conflict", f"an album has at most {CONTRIBUTORS_MAX} contributors")
-        _keep_earlier_consent(apply, album_id, album)
+        keep_earlier_consent(apply, album_id, album)
         request_consent(apply, album_id)
         contributors += (user,)
+        _agree_as_owner(apply, album_id, replace(album, contributors=contributors))
         notify(apply, user, "album_invited", by=album.owner, subject=album_id, text=album.title)
-    elif not leaves and not hidden_between(apply, album.owner, user):
+    elif not leaves and not owner_blocks(apply, album.owner, user):
         notify(apply, user, "album_uninvited", by=album.owner, subject=album_id, text=album.title)
     ALBUMS.put(apply, AlbumKey(album_id), replace(album, contributors=contributors))
     send_label(apply, album_id)
@@ -420,14 +462,6 @@ def album_joined(apply: Apply, _: int, message: AlbumJoined) -> None:
         USER_ALBUMS.put(apply, key, PRESENT)
     else:
         apply.send(partition_of(message.album), encode(ContributorGone(message.album, message.user)))
-
-
-def contributor_gone(apply: Apply, _: int, message: ContributorGone) -> None:
-    album = ALBUMS.get(apply, AlbumKey(message.album))
-    if album is not None:
-        rest = tuple(user for user in album.contributors if user != message.user)
-        ALBUMS.put(apply, AlbumKey(message.album), replace(album, contributors=rest))
-        send_label(apply, message.album)
 
 
 # --- photos --------------------------------------------------------------------------------------------
@@ -495,7 +529,7 @@ def add_album_photos(apply: Apply, command: AddAlbumPhotos) -> None:
 
 def new_consent(apply: Apply, album_id: int, album: Album, user: int) -> Consent | None:
     """Return what the user agrees to by adding photos now."""
-    needs_consent = user != album.owner and apply.level >= Level.CONSENT
+    needs_consent = is_bound(album_id, album, user) and apply.level >= Level.CONSENT
     return Consent(apply.mint(), reach_of(apply, album_id, album)) if needs_consent else None
 
 
@@ -529,7 +563,8 @@ def _end_waiting(apply: Apply, key: WaitingPhotoKey, photo: AlbumPhoto) -> None:
     WAITING_PHOTOS.delete(apply, key)
     outdate_sums(apply, photo.by, [key.media])
     if not any(WAITING_PHOTOS.scan(apply, key.album)):
-        forget(apply, photo.by, ("album_guest_photos",), key.album)
+        owner = holder_of(apply, photo.by) or photo.by
+        forget_news(apply, owner, ("album_guest_photos",), key.album)
 
 
 def check_count(order: list[int]) -> None:
@@ -555,7 +590,11 @@ def remove_photos(
     for key, photo in photos.items():
         _tell_post(apply, key, photo, is_used=False)
     for author in authors:
-        if author != user and author not in notified and not hidden_between(apply, user, author):
+        if (
+            author not in (user, album_id)
+            and author not in notified
+            and not owner_blocks(apply, user, author)
+        ):
             notify(apply, author, "album_photo_removed", by=0, subject=album_id, text=album.title)
     return authors
 
@@ -604,7 +643,10 @@ def _remove(apply: Apply, album_id: int, album: Album, photos: dict[AlbumPhotoKe
         if GIVEN.has(apply, GivenKey(album_id, key.media)):
             GIVEN.delete(apply, GivenKey(album_id, key.media))
     for author in sorted({photo.by for photo in photos.values()}):
-        retracted(apply, apply.partition, Retract(album.owner, "album_photos", author, album_id))
+        if is_elsewhere(apply, album.owner):
+            retract(apply, album.owner, "album_photos", by=author, subject=album_id)
+        else:
+            retracted(apply, apply.partition, Retract(album.owner, "album_photos", author, album_id))
         for kind in (AgreedKey, FullSizeKey, ListingKey):
             agreement = kind(album_id, author).encode()
             if apply.get(agreement) is not None and not has_photos(apply, album_id, author):
@@ -630,35 +672,25 @@ def agree_to_reach(apply: Apply, command: AgreeToReach) -> None:
     reach = reach_of(apply, album_id, album)
     if command.version not in ("", version_of(reach)):
         raise Refused("conflict", "who sees the album has changed again; look at it before you agree")
-    if user != album.owner and has_photos(apply, album_id, user):
+    if is_bound(album_id, album, user) and has_photos(apply, album_id, user):
         AGREED.put(apply, AgreedKey(album_id, user), Consent(apply.mint(), reach))
         end_request(apply, album_id, user)
 
 
-def _keep_earlier_consent(apply: Apply, album_id: int, album: Album) -> None:
+def _agree_as_owner(apply: Apply, album_id: int, album: Album) -> None:
+    """Let the photos of an owner who took the album over follow a choice of that owner."""
+    if album.custody and has_photos(apply, album_id, album.owner):
+        consent = Consent(apply.mint(), reach_of(apply, album_id, album))
+        AGREED.put(apply, AgreedKey(album_id, album.owner), consent)
+
+
+def keep_earlier_consent(apply: Apply, album_id: int, album: Album) -> None:
     """Call this before an album gets wider."""
     key = GivenKey(album_id, EARLIER)
     if apply.level >= Level.CONSENT and album.photos and not GIVEN.has(apply, key):
         consent = earlier_consent(apply, album_id, album)
         is_opened = consent.reach != reach_of(apply, album_id, album)
         GIVEN.put(apply, key, consent if is_opened else replace(consent, id=apply.mint()))
-
-
-# --- deleted accounts ----------------------------------------------------------------------------------
-def leave_albums_piece(apply: Apply, user: int) -> bool:
-    """Delete or leave one album of a deleted account. Returns whether there was none, so that this apply has
-    room for something else. The user's photos leave other albums with their posts."""
-    first = next(USER_ALBUMS.scan(apply, user), None)
-    if first is None:
-        return True
-    key = first[0]
-    album = ALBUMS.get(apply, AlbumKey(key.album)) if partition_of(key.album) == apply.partition else None
-    if album is not None and album.owner == user:
-        _end(apply, key.album, album)
-    else:
-        USER_ALBUMS.delete(apply, key)
-        apply.send(partition_of(key.album), encode(ContributorGone(key.album, user)))
-    return False
 
 
 _Functions = dict[type, Callable[..., Any]]
@@ -679,6 +711,5 @@ MESSAGES: Final[_Functions] = {
     AlbumPhotoGone: album_photo_gone,
     AlbumPhotoUsed: album_photo_used,
     AlbumJoined: album_joined,
-    ContributorGone: contributor_gone,
 }
 WORK: Final[_Functions] = {EmptyAlbum: empty_album}

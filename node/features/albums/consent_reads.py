@@ -11,6 +11,7 @@ from node.features.album_access.consent_rows import (
     GivenKey,
     consent_for,
     includes,
+    is_bound,
     is_narrower,
     is_public,
     reach_of,
@@ -19,6 +20,7 @@ from node.features.album_access.reads import Listed, may_be_shown
 from node.features.album_access.rows import ALBUM_PHOTOS, AlbumPhoto
 from node.features.albums.photographer_reads import Contribution
 from node.features.albums.reads import needs_consent
+from node.social.custody import has_inherited_block
 from node.social.keys import PostKey, UserKey
 from node.social.records import POSTS, USERS
 from node.social.visibility import (
@@ -35,41 +37,43 @@ def with_narrower_consent(rows: Reader, listed: Listed) -> Iterator[AlbumPhoto]:
     """Yield the photos that others added for fewer people than see the album now, also those from posts.
     Reads the owner's rows only."""
     if was_widened(rows, listed):
-        owner, present = listed[1].owner, reach_of(rows, *listed)
-        yield from _of_others(rows, listed, lambda consent: is_narrower(rows, consent, owner, present))
+        present = reach_of(rows, *listed)
+        yield from _of_others(rows, listed, lambda consent: is_narrower(rows, consent, listed[1], present))
 
 
 def awaits_consent(rows: Reader, listed: Listed, viewer: int, link: int = 0) -> bool:
     """Return whether only a missing consent hides an upload from the viewer; for the owner, whether it may
     hide one from anybody. `link` is that of a guest."""
-    owner = listed[1].owner
+    album, owner = listed[1], listed[1].owner
     if viewer == owner:
-        return any(needs_consent(rows, photo.post) for photo in with_narrower_consent(rows, listed))
+        photos = with_narrower_consent(rows, listed)
+        return any(photo.by != owner and needs_consent(rows, photo.post) for photo in photos)
     if not was_widened(rows, listed):
         return False
     return any(
         (post := POSTS.get(rows, PostKey(photo.post)))
         and may_be_shown(rows, post, viewer)
         and not hidden_between(rows, owner, photo.by)
+        and not has_inherited_block(rows, album.custody, photo.by)
         and not find_post(rows, photo.post, ANY_MEMBER if viewer == GUESTS else viewer)
-        for photo in _of_others(rows, listed, lambda given: not includes(rows, given, owner, viewer, link))
+        for photo in _of_others(rows, listed, lambda given: not includes(rows, given, album, viewer, link))
     )
 
 
 def count_restricted(rows: Reader, listed: Listed) -> int:
     """Return how many uploads of others would need their authors' consent to be seen by more people."""
     photos = _of_others(rows, listed, lambda consent: not is_public(consent.reach))
-    return sum(needs_consent(rows, photo.post) for photo in photos)
+    return sum(photo.by != listed[1].owner and needs_consent(rows, photo.post) for photo in photos)
 
 
 def count_held_back(rows: Reader, listed: Listed, photos: Iterable[Contribution]) -> int:
     """Return how many of the photos are uploads that the album shows to fewer people than see it now."""
-    owner, present = listed[1].owner, reach_of(rows, *listed)
-    is_held_back = cache(lambda consent: is_narrower(rows, consent, owner, present))
+    present = reach_of(rows, *listed)
+    is_held_back = cache(lambda consent: is_narrower(rows, consent, listed[1], present))
     return sum(
         needs_consent(rows, photo.post)
         for photo in photos
-        if photo.by != owner and is_held_back(consent_for(rows, *listed, photo.media, photo.by))
+        if is_bound(*listed, photo.by) and is_held_back(consent_for(rows, *listed, photo.media, photo.by))
     )
 
 
@@ -85,15 +89,19 @@ def count_unlisted(rows: Reader, photos: Iterable[Contribution]) -> int:
 
 def was_widened(rows: Reader, listed: Listed) -> bool:
     """Return False if the album's reach has not grown since it got photos, which spares reading them."""
+    if listed[1].custody:
+        return True
     owner = listed[1].owner
     opening = max((last_opening(rows, owner), *members_only_switches(USERS.get(rows, UserKey(owner)))))
     return opening > listed[0] or GIVEN.has(rows, GivenKey(listed[0], EARLIER))
 
 
 def _of_others(rows: Reader, listed: Listed, is_meant: Callable[[Consent], bool]) -> Iterator[AlbumPhoto]:
-    """Yield the photos of anybody but the owner whose consent passes the test."""
+    """Yield the photos that need a consent, if it passes the test."""
     album_id, album = listed
     test = cache(is_meant)  # after an agreement, all photos of its author have the same
     for key, photo in list(ALBUM_PHOTOS.scan(rows, album_id)):
-        if photo.by != album.owner and test(consent_for(rows, album_id, album, key.media, photo.by)):
+        if is_bound(album_id, album, photo.by) and test(
+            consent_for(rows, album_id, album, key.media, photo.by)
+        ):
             yield photo

@@ -4,6 +4,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 import msgspec
+from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
 from node.features.accounts.opening_rows import AccountOpened
@@ -12,6 +13,7 @@ from node.features.albums.consent_reads import with_narrower_consent
 from node.features.albums.reads import needs_consent, own_albums
 from node.social.album_uses import AlbumKey
 from node.social.audiences import EVERYONE, FOLLOWERS
+from node.social.custody import custodians_of
 from node.social.feature_levels import Level
 from node.social.state_machine import encode
 from node.social.stored_notifications import has_unread, notify, retract
@@ -46,6 +48,28 @@ class ConsentRequested(msgspec.Struct, array_like=True, frozen=True, tag=2841):
     posts: tuple[int, ...]
 
 
+class NoteOwnerPrivacy(msgspec.Struct, array_like=True, frozen=True, tag=3080):
+    """Precedes a change of an album that was handed over, if `Custody.is_private` is outdated."""
+
+    album: int
+    owner: int
+    is_private: bool
+
+
+class TellOpened(msgspec.Struct, array_like=True, frozen=True, tag=3080):
+    """Work: send `OwnerOpened` for the albums above `after` that the user took over."""
+
+    user: int
+    after: int
+
+
+class OwnerOpened(msgspec.Struct, array_like=True, frozen=True, tag=3083):
+    """Sent to the album's partition."""
+
+    album: int
+    owner: int
+
+
 def request_consent(apply: Apply, album_id: int) -> None:
     """Call this when an album gets wider."""
     album = ALBUMS.get(apply, AlbumKey(album_id))
@@ -61,12 +85,35 @@ def end_request(apply: Apply, album_id: int, author: int) -> None:
 def account_opened(apply: Apply, work: AccountOpened) -> None:
     if rest := request_further_consent(apply, RequestFurtherConsent(work.user, 0)):
         apply.add_work(encode(rest))
+    if custodians_of(apply, work.user):
+        apply.add_work(encode(TellOpened(work.user, 0)))
+
+
+def tell_opened(apply: Apply, work: TellOpened) -> TellOpened | None:
+    album_ids = [album_id for album_id in custodians_of(apply, work.user) if album_id > work.after]
+    for album_id in album_ids[:ALBUMS_AT_ONCE]:
+        apply.send(partition_of(album_id), encode(OwnerOpened(album_id, work.user)))
+    return TellOpened(work.user, album_ids[ALBUMS_AT_ONCE - 1]) if album_ids[ALBUMS_AT_ONCE:] else None
+
+
+def owner_opened(apply: Apply, _: int, message: OwnerOpened) -> None:
+    album = ALBUMS.get(apply, AlbumKey(message.album))
+    if album is not None and album.owner == message.owner and album.audience in (EVERYONE, FOLLOWERS):
+        note_privacy(apply, NoteOwnerPrivacy(message.album, message.owner, is_private=False))
+        request_consent(apply, message.album)
+
+
+def note_privacy(apply: Apply, command: NoteOwnerPrivacy) -> None:
+    album = ALBUMS.get(apply, AlbumKey(command.album))
+    if album is not None and album.custody and album.owner == command.owner:
+        custody = replace(album.custody, is_private=command.is_private)
+        ALBUMS.put(apply, AlbumKey(command.album), replace(album, custody=custody))
 
 
 def request_further_consent(apply: Apply, work: RequestFurtherConsent) -> RequestFurtherConsent | None:
     albums = sorted(listed for listed in own_albums(apply, work.user) if listed[0] >= work.first)
     for count, (album_id, album) in enumerate(albums):
-        if album.audience in (EVERYONE, FOLLOWERS):
+        if album.audience in (EVERYONE, FOLLOWERS) and not album.custody:
             if count >= ALBUMS_AT_ONCE or not apply.has_room(2):
                 return RequestFurtherConsent(work.user, album_id)
             request_consent(apply, album_id)
@@ -98,9 +145,14 @@ def consent_requested(apply: Apply, _: int, message: ConsentRequested) -> None:
         notify(apply, author, "album_consent", by=0, subject=album_id, text=message.title)
 
 
-MESSAGES: Final[dict[type, Callable[..., Any]]] = {ConsentRequested: consent_requested}
+COMMANDS: Final[dict[type, Callable[..., Any]]] = {NoteOwnerPrivacy: note_privacy}
+MESSAGES: Final[dict[type, Callable[..., Any]]] = {
+    ConsentRequested: consent_requested,
+    OwnerOpened: owner_opened,
+}
 WORK: Final[dict[type, Callable[..., Any]]] = {
     AccountOpened: account_opened,
     RequestFurtherConsent: request_further_consent,
     RequestConsent: send_requests,
+    TellOpened: tell_opened,
 }

@@ -40,7 +40,7 @@ def sortable(rows: Reader, listed: Listed, media: int, by: SortedBy) -> Sortable
     name = natural_key(photo.more.name) if photo.more and photo.more.name else ()
     if by == "name":
         return Sortable(name) if name else None
-    post, medium = shown.post, media_rows.get(rows, photo.by, media)
+    post, medium = shown.post, media_rows.get(rows, shown.post.author, media)
     if medium and medium.more and medium.more.video and medium.more.video.taken:
         return _sortable_video(name, medium.more.video.taken)
     facts = (medium.more.facts if medium and medium.more else None) or PhotoFacts()

@@ -3,6 +3,7 @@
 from typing import Final
 
 from cluster.partition.commands import Refused
+from node.features.album_access.rows import OUTSIDE
 from node.features.member_groups.sharing_commands import ARCHIVED, NOT_A_MEMBER
 from node.http.request import Request
 from node.runtime.problems import Problem
@@ -26,6 +27,8 @@ def explain(web: Web, request: Request, refusal: Refused | Problem) -> str:
     """Raises the refusal if no form can explain it."""
     if refusal.detail in (ARCHIVED, NOT_A_MEMBER):
         return web.words(request)("groups_cannot_share")
+    if refusal.detail == OUTSIDE:
+        return web.words(request)("albums_outside_group")
     if refusal.code not in REFUSALS:
         raise refusal
     return web.words(request)(REFUSALS[refusal.code])

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
 from cluster.row_cache.exactness import exactness
-from node.features.album_access.consent_rows import consent_for, includes
+from node.features.album_access.consent_rows import consent_for, includes, is_bound
 from node.features.album_access.reads import Listed, Shown, find_shown
 from node.features.album_access.rows import (
     ALBUM_PHOTOS,
@@ -28,6 +28,7 @@ from node.features.album_access.rows import (
 from node.features.media.rights_commands import may_download
 from node.social.album_uses import ALBUM_USES, AlbumKey, guest_of, is_upload
 from node.social.audiences import ME, audience_of
+from node.social.custody import holder_of
 from node.social.keys import PostKey, UserKey
 from node.social.media import FAILED
 from node.social.records import POSTS, USERS, Post
@@ -57,7 +58,7 @@ class SeenPhoto(NamedTuple):
 
 # --- albums --------------------------------------------------------------------------------------------
 def own_albums(rows: Reader, user: int) -> list[Listed]:
-    """Return all albums that the user owns. Reads the user's partition only."""
+    """Return the user's albums in the user's partition: all but those that were taken over."""
     ids = [
         key.album for key, _ in USER_ALBUMS.scan(rows, user) if partition_of(key.album) == partition_of(user)
     ]
@@ -72,9 +73,11 @@ def own_album(rows: Reader, album_id: int, user: int) -> Listed | None:
 
 def event_album(rows: Reader, organiser: int, event: int, viewer: int) -> Listed | None:
     """Return the album of an event, if it has one that the viewer may see."""
-    of = EVENT_ALBUMS.get(rows, EventAlbumKey(organiser, event))
-    album = ALBUMS.get(rows, AlbumKey(of.album)) if of else None
-    return (of.album, album) if of and album and may_see(rows, album, viewer) else None
+    for maker in (organiser, event):
+        of = EVENT_ALBUMS.get(rows, EventAlbumKey(maker, event))
+        if of and (album := ALBUMS.get(rows, AlbumKey(of.album))) and album.event == event:
+            return (of.album, album) if may_see(rows, album, viewer) else None
+    return None
 
 
 # --- photos; callers check the access to the album -------------------------------------------------------
@@ -93,8 +96,10 @@ def is_hidden_upload(rows: Reader, post_id: int, viewer: int) -> bool:
         album = ALBUMS.get(rows, AlbumKey(key.album))
         waits = WAITING_PHOTOS.has(rows, WaitingPhotoKey(key.album, key.media))
         if album is not None and not waits and may_see(rows, album, viewer):
-            consent = consent_for(rows, key.album, album, key.media, post.author)
-            if post.author == album.owner or includes(rows, consent, album.owner, viewer, 0):
+            photo = ALBUM_PHOTOS.get(rows, AlbumPhotoKey(key.album, key.media))
+            by = photo.by if photo else post.author
+            consent = consent_for(rows, key.album, album, key.media, by)
+            if not is_bound(key.album, album, by) or includes(rows, consent, album, viewer, 0):
                 return False
     return True
 
@@ -127,7 +132,7 @@ def downloader(viewer: int, author: int, owner: int) -> int:
 
 def is_downloadable(rows: Reader, shown: Shown, viewer: int) -> bool:
     """Return whether the author lets the viewer download the photo. A guest's link must allow that too."""
-    author = shown.post.author
+    author = shown.credited
     reader = downloader(viewer, author, shown.owner)
     return viewer != NOBODY and shown.is_full_size and may_download(rows, author, reader, shown.post)
 
@@ -135,7 +140,7 @@ def is_downloadable(rows: Reader, shown: Shown, viewer: int) -> bool:
 def is_credited(shown: Shown, viewer: int) -> bool:
     """Return whether the viewer may learn the author of a photo. Guests learn of an account for members only
     just if it made their link, as the album's owner."""
-    return viewer != GUESTS or shown.post.author == shown.owner or not is_members_only(shown.author)
+    return viewer != GUESTS or shown.credited == shown.owner or not is_members_only(shown.author)
 
 
 def file_name(shown: Shown, viewer: int) -> str:
@@ -256,8 +261,9 @@ def acceptable_post(rows: Reader, photo: AlbumPhoto) -> Post | None:
 
 
 def _waiting(rows: Reader, media: int, photo: AlbumPhoto) -> Shown | None:
-    post, owner = acceptable_post(rows, photo), USERS.get(rows, UserKey(photo.by))
+    owner_id = holder_of(rows, photo.by) or photo.by
+    post, owner = acceptable_post(rows, photo), USERS.get(rows, UserKey(owner_id))
     medium = next((entry for entry in post.media if entry.media == media), None) if post else None
-    return (
-        Shown(photo.post, post, owner, medium, True, photo, photo.by) if post and owner and medium else None
-    )
+    if post is None or owner is None or medium is None:
+        return None
+    return Shown(photo.post, post, owner, medium, True, photo, owner_id, owner_id)

@@ -249,7 +249,9 @@ async def _create_post(caller: Caller, upload: Upload, mime: str) -> UploadPost:
 async def _create_guest_post(owner: Caller, upload: Upload, mime: str, guest: GuestSender) -> UploadPost:
     receiver = owner.node.get(UploadReceiver)
     with owner.node.database.read() as rows:  # a file that is stored in vain claims space for a day
-        require_room_for_guest(rows, owner.user, guest.link, now_ms())
+        _, album = require_room_for_guest(rows, owner.user, guest.link, now_ms())
+    if album.custody:  # The custodian's photos use the space of the album's owner.
+        await receiver.quota.check_room(album.owner, upload.file.size)
     blob = await receiver.store(upload.file, owner.user)
     more = replace(_details(owner, upload), guest=upload.guest_name)
     command = AddGuestUpload(

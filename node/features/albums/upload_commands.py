@@ -23,7 +23,7 @@ from node.features.album_access.rows import (
     WaitingPhotoKey,
     batch_of,
     count_waiting,
-    may_add,
+    find_album_link,
     rank_of,
     require_open_album,
     require_own_album,
@@ -44,6 +44,7 @@ from node.features.albums.commands import (
 from node.features.albums.reads import acceptable_post
 from node.features.posts.commands import CAPTION_MAX, begin_deletion
 from node.social.album_uses import ALBUM_USES, UPLOAD_GUESTS, AlbumKey, AlbumUseKey, UploadGuestKey
+from node.social.custody import is_elsewhere
 from node.social.entry_photos import ENTERED_POSTS, EnteredPostKey
 from node.social.feature_levels import Level
 from node.social.guest_links import find_link
@@ -95,7 +96,7 @@ class DeleteFailedUploads(msgspec.Struct, array_like=True, frozen=True, tag=2402
 
 
 class AddGuestUpload(CreateAlbumPost, frozen=True, tag=2451):
-    """Like `CreateAlbumPost`, for the maker of the link. Refused `link_ended`, `conflict`."""
+    """Like `CreateAlbumPost`, for the holder of the link. Refused `link_ended`, `conflict`."""
 
     link: int
     more: AlbumPhotoMore
@@ -129,10 +130,11 @@ def add_album_upload(apply: Apply, command: AddAlbumUpload) -> None:
     album, key = require_open_album(apply, album_id, user), AlbumPhotoKey(album_id, command.media)
     if ALBUM_PHOTOS.has(apply, key):
         return
+    is_news = user != album.owner and not _was_notified(apply, album.owner, user, album_id)
     _insert(apply, album_id, album, {command.media: AlbumPhoto(command.post, user, command.more)})
-    if user == album.owner and command.more.guest is not None:  # as after an import
+    if user == album.owner and command.more.guest is not None and not album.custody:  # as after an import
         _credit_guest(apply, command.post, command.more)
-    if user != album.owner and not _was_notified(apply, album.owner, user, album_id):
+    if is_news:
         notify(apply, album.owner, "album_photos", by=user, subject=album_id, text=album.title)
 
 
@@ -175,6 +177,11 @@ def _place(order: list[int], batch: list[tuple[int, int]], rank: int) -> int:
 
 def _was_notified(apply: Apply, owner: int, user: int, album_id: int) -> bool:
     since_ms = apply.now - QUIET_MS
+    if is_elsewhere(apply, owner):
+        photos = ALBUM_PHOTOS.scan(apply, album_id, reverse=True)
+        return any(
+            photo.by == user for _, photo in takewhile(lambda row: time_of(row[0].media) > since_ms, photos)
+        )
     recent = takewhile(
         lambda row: time_of(row[0].notification) > since_ms, STORED_NOTIFICATIONS.scan(apply, owner)
     )
@@ -185,7 +192,7 @@ def require_room_for_guest(rows: Reader, owner: int, link: int, now_ms: int) -> 
     """Return the album to which the link can add a photo. Raises Refused `link_ended`, `conflict`."""
     row = find_link(rows, owner, link, now_ms)
     album = ALBUMS.get(rows, AlbumKey(row.post)) if row and row.may_add else None
-    if row is None or album is None or not may_add(rows, album, owner):
+    if row is None or album is None or not find_album_link(rows, row.post, album, link, now_ms):
         raise Refused("link_ended", "nobody can add photos to an album with this link")
     if count_waiting(rows, row.post) >= min(WAITING_MAX, PHOTOS_MAX - album.photos):
         raise Refused("conflict", f"the album is full, or {WAITING_MAX} photos wait for its owner")
@@ -201,7 +208,7 @@ def add_guest_upload(apply: Apply, command: AddGuestUpload) -> tuple[int, int]:
     if not is_repeated and _credit_guest(apply, post, command.more):
         newest = next(WAITING_PHOTOS.scan(apply, album_id, reverse=True), None)
         if newest is None or time_of(newest[0].media) <= apply.now - QUIET_MS:
-            notify(apply, owner, "album_guest_photos", by=0, subject=album_id, text=album.title)
+            notify(apply, album.owner, "album_guest_photos", by=0, subject=album_id, text=album.title)
         WAITING_PHOTOS.put(apply, WaitingPhotoKey(album_id, media), AlbumPhoto(post, owner, command.more))
         outdate_sums(apply, owner, [media])  # the file may have been sent before
         ALBUM_USES.put(apply, AlbumUseKey(post, album_id, media), PRESENT)

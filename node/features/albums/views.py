@@ -10,7 +10,7 @@ from cluster.clock import now_ms
 from node.features.accounts import mention_reads
 from node.features.album_access.consent_rows import reach_of, version_of
 from node.features.album_access.reads import Listed, Shown
-from node.features.album_access.rows import album_date, count_waiting, may_add, require_album
+from node.features.album_access.rows import album_date, album_links, count_waiting, may_add, require_album
 from node.features.albums.consent_reads import count_held_back, count_reduced, count_unlisted
 from node.features.albums.photographers import media_by, own_photos
 from node.features.albums.reads import (
@@ -37,7 +37,7 @@ from node.social.audiences import (
     group_of,
     without_group,
 )
-from node.social.guest_links import links_to
+from node.social.guest_links import STOPPED
 from node.social.keys import LikeGivenKey
 from node.social.media import FAILED
 from node.social.people import ShortUser, rfc3339, short_users
@@ -105,7 +105,7 @@ class ReachView(msgspec.Struct, frozen=True):
 
 class AlbumView(msgspec.Struct, frozen=True):
     id: str
-    owner: ShortUser
+    owner: ShortUser  # without a `username` if the account was deleted
     title: str
     text: str
     audience: AudienceName | None  # only its owner knows; with "me", the owner and the contributors see it
@@ -123,6 +123,9 @@ class AlbumView(msgspec.Struct, frozen=True):
     waiting_count: int = 0  # uploads of guests; only for its owner, and not in lists
     group_id: str | None = None  # its members see the album and add photos; `audience` is then "me"
     group_name: str | None = None
+    # Only for its owner, and not in lists: it was taken over, and its audience was not chosen since.
+    inherited: bool = False
+    stopped_links: int = 0  # guest links that wait to be renewed; likewise
 
 
 class AlbumList(msgspec.Struct, frozen=True):
@@ -133,7 +136,7 @@ class AlbumList(msgspec.Struct, frozen=True):
 def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> AlbumPhotoView:
     if photo.shown is None:
         return AlbumPhotoView(str(photo.media), photo.position, "hidden")
-    post_id, post, author, medium, is_full_size, _, _ = photo.shown
+    post_id, post, author, medium, is_full_size, _, _, credited = photo.shown
     renderer, now = node.get(Renderer), now_ms()
     # Guests need signatures for everything, because others may not be able to read the site.
     signed = viewer == GUESTS or not is_public(post, author)
@@ -156,7 +159,7 @@ def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> A
         id=str(photo.media),
         position=photo.position,
         state="shown" if files else "failed" if post.status == FAILED else "processing",
-        user=renderer.short_user(post.author, author) if is_credited(photo.shown, viewer) else None,
+        user=renderer.short_user(credited, author) if is_credited(photo.shown, viewer) else None,
         post_id=str(post_id),
         opens_post=viewer != GUESTS and find_post(rows, post_id, viewer) is not None,
         caption=post.caption,
@@ -190,7 +193,7 @@ def view_thumbnail(
     )
     return AlbumPhotoView(
         str(photo.media), photo.position, "shown",
-        renderer.short_user(shown.post.author, shown.author) if is_credited(shown, viewer) else None,
+        renderer.short_user(shown.credited, shown.author) if is_credited(shown, viewer) else None,
         alt=shown.medium.alt, sensitive=_is_sensitive(rows, shown.post), files=files,
         name=file_name(shown, viewer),
     )  # fmt: skip
@@ -274,7 +277,8 @@ def _view(
 def view_album(node: ReadNode, rows: Reader, album_id: int, viewer: int) -> AlbumView:
     """Return an album with its contributors. Raises Refused `not_found`."""
     album = require_album(rows, album_id, viewer)
-    visible = [user for user in album.contributors if account_access(rows, user, viewer).account]
+    invited = (user for user in album.contributors if user != album.owner)
+    visible = [user for user in invited if account_access(rows, user, viewer).account]
     users = short_users(rows, visible, node.avatar_url)
     contributors = tuple(users[user] for user in visible)
     view = _view(node, rows, (album_id, album), viewer)
@@ -283,8 +287,15 @@ def view_album(node: ReadNode, rows: Reader, album_id: int, viewer: int) -> Albu
     if takes_part:
         read = partial(view_reach, node, listed=(album_id, album), viewer=viewer)
         reach = node.hot.values_for(rows).get(rows, ("album reach", album_id, viewer), read, stamp=album)
-    waiting = count_waiting(rows, album_id) if viewer == album.owner else 0
-    return msgspec.structs.replace(view, contributors=contributors, reach=reach, waiting_count=waiting)
+    view = msgspec.structs.replace(view, contributors=contributors, reach=reach)
+    if viewer != album.owner:
+        return view
+    links = album_links(rows, album_id, album) if reach and reach.guest_links else ()
+    return msgspec.structs.replace(
+        view, waiting_count=count_waiting(rows, album_id),
+        inherited=bool(album.custody and album.custody.inherited),
+        stopped_links=sum(row.made_ms == STOPPED for _, row in links),
+    )  # fmt: skip
 
 
 def view_reach(node: ReadNode, rows: Reader, listed: Listed, viewer: int) -> ReachView:
@@ -293,7 +304,7 @@ def view_reach(node: ReadNode, rows: Reader, listed: Listed, viewer: int) -> Rea
     own = own_photos(node, rows, listed[0], viewer)
     held_back = count_held_back(rows, listed, own)
     reduced, unlisted = count_reduced(rows, own), count_unlisted(rows, own)
-    downloads = any(row.may_download for _, row in links_to(rows, listed[1].owner, listed[0]))
+    downloads = any(row.may_download for _, row in album_links(rows, *listed))
     return ReachView(
         NAMES[audience], bool(reach.newest_link), version_of(reach), held_back, reduced, downloads, unlisted,
         group=bool(group_of(reach.audience)),

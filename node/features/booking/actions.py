@@ -62,14 +62,16 @@ async def block_seats(caller: Caller, event_id: int, seats: Seats | None) -> Non
 async def _change(
     caller: Caller, event_id: int, changes: Mapping[str, Any], seats: Seats | None, ends_ms: int | None
 ) -> None:
-    await caller.node.database.require_current(caller.home)  # The command replaces all terms.
+    home = partition_of(event_id)
+    await caller.node.database.require_current(home)  # The command replaces all terms.
     with caller.node.database.read() as rows:
         event, _ = find_own(rows, event_id, caller.user)
         plan = plan_rows(rows, event_id) if seats else ()
     stored = ChangeEvent(caller.user, event_id, event.terms, Seats(plan=plan))
     before, changes = event.terms, dict(changes)
     choice = changes.pop("audience", None), changes.pop("group_id", None)
-    if (audience := await chosen_audience(caller, *choice, before.audience, shown_as=CLOSE)) is not None:
+    audience = await chosen_audience(caller, *choice, before.audience, shown_as=CLOSE, home=home)
+    if audience is not None:
         changes["audience"] = audience
     terms = msgspec.structs.replace(before, **changes)
     if "closes_ms" not in changes and before.closes_ms == before.starts_ms:

@@ -23,6 +23,7 @@ from node.features.booking.rows import (
     EventListing,
     SaleKey,
     agenda_keys,
+    is_kept_from,
     listing_of,
 )
 from node.features.member_groups.rows import joined_or_requested
@@ -87,7 +88,7 @@ def by_start(rows: Reader, agendas: Collection[int], since_ms: int) -> list[Agen
 
 
 def first_shown(
-    rows: Reader, entries: Iterable[AgendaEntry], is_shown: IsShown, limit: int
+    rows: Reader, entries: Iterable[AgendaEntry], is_shown: IsShown, viewer: int, limit: int
 ) -> list[tuple[EventCursor, Event]]:
     """Return the first events that `is_shown` accepts. Listings lag, so the event's row is checked, too."""
     events: list[tuple[EventCursor, Event]] = []
@@ -95,7 +96,11 @@ def first_shown(
     for position, listing in entries:
         if is_shown(listing.organiser, listing.audience):
             event = BOOKING_EVENTS.get(rows, EventKey(position[1]))
-            if event and is_shown(event.organiser, event.terms.audience):
+            if (
+                event
+                and is_shown(event.organiser, event.terms.audience)
+                and not is_kept_from(rows, event, viewer)
+            ):
                 events.append((position, event))
         guessed += exactness.guesses > guesses
         if 0 < guessed <= GUESSED_PER_SHOWN * limit:  # The likely events share the round of the organisers.

@@ -44,12 +44,12 @@ from node.features.booking.rows import (
     SaleKey,
     event_not_found,
 )
+from node.social.custody import is_elsewhere, owner_blocks
 from node.social.feature_levels import Level
 from node.social.keys import CountsKey
 from node.social.records import COUNTS
 from node.social.state_machine import encode
 from node.social.stored_notifications import Notify, StoredKind, has_unread, notified, notify
-from node.social.visibility import hidden_between
 from storage.ids import partition_of
 from storage.rows import PRESENT, Reader
 
@@ -120,6 +120,15 @@ class EndReservations(msgspec.Struct, array_like=True, frozen=True, tag=972):
     notifies: bool = False  # older logs have commands that notified nobody
 
 
+class SeatsNews(msgspec.Struct, array_like=True, frozen=True, tag=3086):
+    """Sent to the partition of an organiser, if that is not the event's."""
+
+    organiser: int
+    kind: StoredKind
+    event: int
+    title: str
+
+
 # --- requests ------------------------------------------------------------------------------------------
 def ask_for_seats(apply: Apply, command: AskForSeats) -> int:
     key = SaleKey(command.event)
@@ -181,10 +190,18 @@ def _notify_organiser(apply: Apply, event_id: int, event: Event, kind: StoredKin
     """Renew the organiser's one notification of this kind about the event. It is in the event's partition,
     so a rush sends no messages, and writes nothing while the notification is recent and unread."""
     organiser = event.organiser
-    if apply.level < Level.VERSION_1_1 or guest == organiser or hidden_between(apply, organiser, guest):
+    if apply.level < Level.VERSION_1_1 or guest == organiser or owner_blocks(apply, organiser, guest):
         return
-    if not has_unread(apply, organiser, kind, event_id, apply.now - UNREAD_NOTICE_MS):
-        notified(apply, apply.partition, Notify(organiser, kind, 0, 0, event_id, event.terms.title))
+    news = SeatsNews(organiser, kind, event_id, event.terms.title)
+    if is_elsewhere(apply, organiser):  # It was handed over.
+        apply.send(partition_of(organiser), encode(news))
+    elif organiser != event_id:
+        seats_news(apply, apply.partition, news)
+
+
+def seats_news(apply: Apply, source: int, news: SeatsNews) -> None:
+    if not has_unread(apply, news.organiser, news.kind, news.event, apply.now - UNREAD_NOTICE_MS):
+        notified(apply, source, Notify(news.organiser, news.kind, 0, 0, news.event, news.title))
 
 
 def next_batch(rows: Reader, event: int) -> int | None:
@@ -226,7 +243,7 @@ def release_booking(apply: Apply, command: ReleaseBooking) -> None:
     if (
         command.notifies
         and command.user != booking.user
-        and not hidden_between(apply, command.user, booking.user)
+        and not owner_blocks(apply, command.user, booking.user)
     ):
         notify(
             apply,
@@ -288,7 +305,7 @@ def end_reservations(apply: Apply, command: EndReservations) -> int:
             booking = BOOKINGS.get(apply, BookingKey(event, number))
             assert booking is not None
             office.release(number, booking)
-            if command.notifies and not hidden_between(apply, office.event.organiser, booking.user):
+            if command.notifies and not owner_blocks(apply, office.event.organiser, booking.user):
                 notify(
                     apply, booking.user, "seats_expired", by=0, subject=event, text=office.event.terms.title
                 )
@@ -341,5 +358,5 @@ COMMANDS: Final[_Functions] = {
     CheckIn: check_in,
     EndReservations: end_reservations,
 }
-MESSAGES: Final[_Functions] = {Attending: attending, AttendeeGone: attendee_gone}
+MESSAGES: Final[_Functions] = {SeatsNews: seats_news, Attending: attending, AttendeeGone: attendee_gone}
 WORK: Final[_Functions] = {OfferSeats: offer_seats}

@@ -46,6 +46,7 @@ from node.features.booking.rows import (
 )
 from node.features.booking.seating import bits_of, choose
 from node.social import stored_notifications
+from node.social.audiences import ME
 from node.social.state_machine import encode
 from storage.ids import partition_of
 from storage.rows import PRESENT
@@ -302,7 +303,8 @@ class BoxOffice:
     def _offer(self, key: WaitingListKey, user: int) -> None:
         known = ATTENDEES.get(self._apply, AttendeeKey(self._id, user))
         assert known is not None
-        if not may_book(self._apply, self.event, user):
+        # An event is for its organiser alone only after a hand-over, until that one chooses an audience.
+        if not may_book(self._apply, self.event, user) and self.event.terms.audience != ME:
             ATTENDEES.put(self._apply, AttendeeKey(self._id, user), self.leave(known))
             return
         attendee = self._leave_line(known)

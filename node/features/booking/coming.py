@@ -37,7 +37,7 @@ def coming_in_feed(rows: Reader, viewer: int, now_ms: int) -> tuple[ComingEvent,
         return ()
     entries = _next_entries(rows, agendas_of(rows, viewer), now_ms)
     soon = takewhile(lambda entry: entry[0][0] < now_ms + SOON_MS, entries)
-    return first_events(rows, soon, partial(lists_events_of, rows, viewer=viewer))
+    return first_events(rows, soon, partial(lists_events_of, rows, viewer=viewer), viewer)
 
 
 def coming_of(rows: Reader, organiser: int, viewer: int, now_ms: int) -> tuple[ComingEvent, ...]:
@@ -45,7 +45,7 @@ def coming_of(rows: Reader, organiser: int, viewer: int, now_ms: int) -> tuple[C
     if not any(OWN_EVENTS.scan(rows, organiser)):
         return ()
     return first_events(
-        rows, _next_entries(rows, [organiser], now_ms), partial(is_offered_to, rows, user=viewer)
+        rows, _next_entries(rows, [organiser], now_ms), partial(is_offered_to, rows, user=viewer), viewer
     )
 
 
@@ -57,9 +57,11 @@ def _next_entries(rows: Reader, agendas: Collection[int], now_ms: int) -> Iterat
 
 
 def first_events(
-    rows: Reader, entries: Iterable[AgendaEntry], is_shown: IsShown, limit: int = SHOWN_MAX
+    rows: Reader, entries: Iterable[AgendaEntry], is_shown: IsShown, viewer: int, limit: int = SHOWN_MAX
 ) -> tuple[ComingEvent, ...]:
-    return tuple(short_event(id, event) for (_, id), event in first_shown(rows, entries, is_shown, limit))
+    return tuple(
+        short_event(id, event) for (_, id), event in first_shown(rows, entries, is_shown, viewer, limit)
+    )
 
 
 def short_event(event_id: int, event: Event) -> ComingEvent:

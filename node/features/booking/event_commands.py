@@ -14,6 +14,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts.mention_rows import bind_mentions, forget_mentions
+from node.features.album_access.rows import EVENT_ALBUMS, EventAlbumKey
 from node.features.booking.agenda_commands import AGENDA_FILL, request_listing, update_listing
 from node.features.booking.box_office import PER_ACCOUNT_MAX, BoxOffice, open_office
 from node.features.booking.rows import (
@@ -39,7 +40,6 @@ from node.features.booking.rows import (
     SALES,
     SCHEDULED_EVENTS,
     SEAT_PLANS,
-    SENT_LISTINGS,
     SITE,
     UPCOMING_EVENTS,
     WAITING_LIST,
@@ -62,7 +62,6 @@ from node.features.booking.rows import (
     ScheduledEventKey,
     SeatPlan,
     SeatPlanKey,
-    SentListingKey,
     Terms,
     UpcomingEventKey,
     event_not_found,
@@ -72,7 +71,8 @@ from node.features.booking.rows import (
 from node.features.booking.seating import PLACES_MAX, check_plan, place_count, unusable
 from node.features.member_groups.sharing_commands import note_audience
 from node.social import stored_notifications
-from node.social.audiences import AUDIENCES, ME, group_of
+from node.social.audiences import AUDIENCES, EVERYONE, ME, group_of
+from node.social.custody import end_custodian, end_offer, forget_news, is_elsewhere, owner_blocks
 from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION, CountsKey
 from node.social.people import TIME_MS_MAX
@@ -80,8 +80,7 @@ from node.social.published_texts import Published
 from node.social.records import COUNTS
 from node.social.state_machine import encode
 from node.social.validation import has_control
-from node.social.visibility import hidden_between
-from storage.ids import partition_of
+from storage.ids import compose, partition_of
 from storage.rows import PRESENT, Table
 
 EVENTS_MAX: Final = 200  # coming ones of an organiser; below level 13, with those that are over
@@ -158,6 +157,15 @@ class AttendeeGone(msgspec.Struct, array_like=True, frozen=True, tag=965):
     user: int
 
 
+class OrganiserChanged(msgspec.Struct, array_like=True, frozen=True, tag=3084):
+    """Sent to the partition of somebody who has taken an event over, or no longer organises it."""
+
+    user: int
+    event: int
+    organises: bool
+    has_successor: bool = False
+
+
 class DeleteEvent(msgspec.Struct, array_like=True, frozen=True, tag=963):
     """Work: delete what is left of an event, and tell the attendees if there is a title."""
 
@@ -228,7 +236,8 @@ def _require_room(apply: Apply, organiser: int) -> None:
 def change_event(apply: Apply, command: ChangeEvent) -> None:
     office = open_own(apply, command.organiser, command.event)
     event, terms = office.event, command.terms
-    _check(terms, apply.level)
+    is_narrowed = terms.audience == event.terms.audience == ME  # by a hand-over
+    _check(replace(terms, audience=EVERYONE) if is_narrowed else terms, apply.level)
     if terms.sale != event.terms.sale and (office.sale.entered or office.sale.next_booking > 1):
         raise Refused("conflict", "sale: people have booked already")
     if command.seats is not None:
@@ -236,6 +245,8 @@ def change_event(apply: Apply, command: ChangeEvent) -> None:
     if terms.per_account != event.terms.per_account:
         office.note_limit(terms.per_account)
     after = _changed(apply, event, terms, command.ends_ms)
+    if event.custody and terms.audience != event.terms.audience:
+        after = replace(after, custody=replace(event.custody, inherited=()))
     BOOKING_EVENTS.put(apply, EventKey(command.event), after)
     note_audience(apply, "event", command.event, event.organiser, event.terms.audience, terms.audience)
     bind_mentions(apply, command.event, event.terms.text, terms.text)
@@ -260,12 +271,10 @@ def _changed(apply: Apply, event: Event, terms: Terms, ends_ms: int | None) -> E
     _check_end(terms, ends_ms)
     after = replace(event, terms=terms, calendar=replace(event.calendar, ends_ms=ends_ms))
     is_reworded = (terms.title, terms.text) != (event.terms.title, event.terms.text)
-    return (
-        _revised(apply, after) if is_reworded or _time_and_place(after) != _time_and_place(event) else after
-    )
+    return revised(apply, after) if is_reworded or _time_and_place(after) != _time_and_place(event) else after
 
 
-def _revised(apply: Apply, event: Event) -> Event:
+def revised(apply: Apply, event: Event) -> Event:
     entry = event.calendar
     revised_ms = max(apply.now, entry.revised_ms)  # the clocks of nodes differ
     return replace(event, calendar=CalendarEntry(entry.ends_ms, entry.sequence + 1, revised_ms))
@@ -306,13 +315,16 @@ def end_event(apply: Apply, command: EndEvent) -> None:
         raise event_not_found(command.event)
     end(apply, command.event, event, command.message[:MESSAGE_MAX])
     if apply.level >= Level.VERSION_1_1 and apply.now < event.over_ms:
-        _forget_cancelled(apply, event.organiser, keep=CANCELLED_MAX - 1)
+        # Those of organisers in other partitions share one list.
+        is_shared = is_elsewhere(apply, event.organiser)
+        lister = compose(0, apply.partition, 0) if is_shared else event.organiser
+        forget_cancelled(apply, lister, keep=CANCELLED_MAX - 1)
         remains = replace(event, terms=replace(event.terms, title="", text="", place="", post=0))
-        CANCELLED_EVENTS.put(apply, CancelledEventKey(command.event), _revised(apply, remains))
-        OWN_CANCELLED_EVENTS.put(apply, OwnCancelledEventKey(event.organiser, command.event), PRESENT)
+        CANCELLED_EVENTS.put(apply, CancelledEventKey(command.event), revised(apply, remains))
+        OWN_CANCELLED_EVENTS.put(apply, OwnCancelledEventKey(lister, command.event), PRESENT)
 
 
-def _forget_cancelled(apply: Apply, organiser: int, *, keep: int) -> int:
+def forget_cancelled(apply: Apply, organiser: int, *, keep: int) -> int:
     """Delete the organiser's cancelled events except the newest ones, and return how many were deleted."""
     keys = [key for key, _ in OWN_CANCELLED_EVENTS.scan(apply, organiser)][keep:]
     for key in keys:
@@ -327,7 +339,15 @@ def end(apply: Apply, event_id: int, event: Event, message: str = "") -> None:
     BOOKING_EVENTS.delete(apply, EventKey(event_id))
     note_audience(apply, "event", event_id, event.organiser, event.terms.audience, ME)
     forget_mentions(apply, event_id)
-    OWN_EVENTS.delete(apply, OwnEventKey(event.organiser, event_id))
+    end_offer(apply, "event_offered", event_id, event.organiser)
+    if EVENT_ALBUMS.has(apply, EventAlbumKey(event_id, event_id)):
+        EVENT_ALBUMS.delete(apply, EventAlbumKey(event_id, event_id))
+    if event.organiser == event_id:
+        end_custodian(apply, event_id, event_id)
+    elif event.custody:
+        apply.send(partition_of(event.organiser), encode(OrganiserChanged(event.organiser, event_id, False)))
+    else:
+        OWN_EVENTS.delete(apply, OwnEventKey(event.organiser, event_id))
     _list(apply, event_id, event, None, is_drawn=is_drawn)
     _schedule(apply, event_id, None)
     is_over = apply.now >= event.over_ms
@@ -471,7 +491,7 @@ def tell_moved(apply: Apply, work: TellMoved) -> TellMoved | None:
 
 def delete_event(apply: Apply, work: DeleteEvent) -> DeleteEvent | None:
     home, event_id = apply.partition, work.event
-    stored_notifications.forget(apply, work.organiser, ("seats_booked", "seats_returned"), event_id)
+    forget_news(apply, work.organiser, ("seats_booked", "seats_returned"), event_id)
     for booked, booking in _left(apply, BOOKINGS, event_id):
         if booking.until_ms:
             BOOKINGS_DUE.delete(apply, BookingDueKey(home, booking.until_ms, event_id, booked.number))
@@ -483,7 +503,7 @@ def delete_event(apply: Apply, work: DeleteEvent) -> DeleteEvent | None:
         if remains and not takes_part(apply, remains, attendee, key.user):
             continue
         is_there = bool(attendee.seats or attendee.line or attendee.entered)
-        if work.title and is_there and not hidden_between(apply, work.organiser, key.user):
+        if work.title and is_there and not owner_blocks(apply, work.organiser, key.user):
             subject = event_id if find_cancelled(apply, event_id, key.user) else 0
             stored_notifications.notify(
                 apply, key.user, "event_cancelled", by=0, subject=subject, text=work.title
@@ -512,29 +532,6 @@ def _left(apply: Apply, table: Table[Any, Any], event_id: int) -> Iterator[tuple
 
 def _has_rows(apply: Apply, table: Table[Any, Any], event_id: int) -> bool:
     return next(table.scan(apply, event_id), None) is not None
-
-
-# --- deleted accounts ----------------------------------------------------------------------------------
-def leave_events_piece(apply: Apply, user: int, limit: int) -> bool:
-    """End the events of an account that is being deleted, and free its seats at others. Returns whether there
-    were none, so that this apply has room for something else."""
-    if _forget_cancelled(apply, user, keep=0):
-        return False
-    own = [key.event for key, _ in islice(OWN_EVENTS.scan(apply, user), limit)]
-    for event_id in own:
-        event = BOOKING_EVENTS.get(apply, EventKey(event_id))
-        assert event is not None
-        is_scheduled = SCHEDULED_EVENTS.has(apply, ScheduledEventKey(event_id))
-        if (is_scheduled or SENT_LISTINGS.has(apply, SentListingKey(event_id))) and not apply.has_room(
-            ENDED_ROWS
-        ):
-            return False
-        end(apply, event_id, event)
-    booked = [key for key, _ in islice(BOOKED_EVENTS.scan(apply, user), limit - len(own))]
-    for key in booked:
-        BOOKED_EVENTS.delete(apply, key)
-        apply.send(partition_of(key.event), encode(AttendeeGone(key.event, user)))
-    return not (own or booked)
 
 
 _Functions = dict[type, Callable[..., Any]]

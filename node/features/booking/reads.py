@@ -40,6 +40,7 @@ from node.features.booking.rows import (
     Waiting,
     WaitingListKey,
     event_not_found,
+    is_kept_from,
     is_offered_to,
     may_book,
     takes_part,
@@ -94,13 +95,14 @@ def past(
 def _listed_page(
     rows: Reader, entries: Iterable[AgendaEntry], viewer: int, limit: int
 ) -> tuple[list[Found], EventCursor | None]:
-    events = first_shown(rows, entries, partial(lists_events_of, rows, viewer=viewer), limit + 1)
+    events = first_shown(rows, entries, partial(lists_events_of, rows, viewer=viewer), viewer, limit + 1)
     page = [(id, event, sale) for (_, id), event in events[:limit] if (sale := SALES.get(rows, SaleKey(id)))]
     return page, events[limit - 1][0] if events[limit:] else None
 
 
 def is_listed(rows: Reader, event: Event, viewer: int) -> bool:
-    return lists_events_of(rows, event.organiser, event.terms.audience, viewer)
+    is_offered = lists_events_of(rows, event.organiser, event.terms.audience, viewer)
+    return is_offered and not is_kept_from(rows, event, viewer)
 
 
 def lists_events_of(rows: Reader, organiser: int, audience: str, viewer: int) -> bool:
@@ -129,6 +131,7 @@ def offered(
         key.event
         for key, _ in OWN_EVENTS.scan(rows, organiser, beyond=beyond)
         if (event := BOOKING_EVENTS.get(rows, EventKey(key.event))) and is_offered(event.terms.audience)
+        if event.organiser == organiser and not is_kept_from(rows, event, viewer)
     )
     return _page(rows, event_ids, limit)
 

@@ -26,9 +26,9 @@ from node.features.booking.rows import (
     RemindedEventKey,
     UpcomingEventKey,
 )
+from node.social.custody import owner_blocks
 from node.social.state_machine import encode
 from node.social.stored_notifications import Notify, notified
-from node.social.visibility import hidden_between
 from storage.ids import partition_of
 from storage.rows import Reader
 
@@ -78,7 +78,7 @@ def reminded_event(rows: Reader, event_id: int, user: int, day: int, now_ms: int
         return None
     bookings = (BOOKINGS.get(rows, BookingKey(event_id, number)) for number in attendee.bookings)
     is_booked = any(booking and booking.state == BOOKED for booking in bookings)
-    return event if is_booked and not hidden_between(rows, event.organiser, user) else None
+    return event if is_booked and not owner_blocks(rows, event.organiser, user) else None
 
 
 def start_reminders(apply: Apply, _: StartReminders) -> int:

@@ -1,8 +1,8 @@
 """The rows of booking: events and their seats, who has booked, who waits.
 
-All rows of an event are in the partition of its organiser, which is therefore the single writer: it gives
-each seat once, and knows who follows the organiser. Only `BookedEventKey` is in the partition of the person
-who books, so that the deletion of an account frees its seats.
+All rows of an event are in the partition of its first organiser, which is therefore the single writer: it
+gives each seat once, and knows who follows that organiser. Only `BookedEventKey` is in the partition of
+the person who books, so that the deletion of an account frees its seats.
 
 Seats are numbers from 0 on. In a plan, they follow from its rows; of an event with a count, people do not see
 them. A bitmap says which ones are taken.
@@ -14,11 +14,13 @@ from typing import Annotated, Final
 import msgspec
 
 from cluster.partition.commands import Refused
+from node.features.member_groups.custody_reads import custody_verdict
 from node.features.member_groups.reads import is_shared_with
 from node.social.audiences import group_of
+from node.social.custody import Custody, has_inherited_block, owner_blocks
 from node.social.keys import USER_ROWS
 from node.social.published_texts import Published, PublishedProse, TextMark
-from node.social.visibility import account_access, hidden_between
+from node.social.visibility import account_access
 from storage.keys import U16, U64, Descending, Id, Key
 from storage.records import Codec, GrownCodec
 from storage.rows import Present, Reader, Table
@@ -238,6 +240,7 @@ class Event(msgspec.Struct, array_like=True, frozen=True):
     nonce: bytes  # the secret of the draw follows from it and from the cluster's secret
     secret_hash: bytes  # SHA-256
     calendar: CalendarEntry = CalendarEntry()
+    custody: Custody | None = None  # it has had another organiser. Only from level 13 on
 
     @property
     def over_ms(self) -> int:
@@ -367,8 +370,8 @@ class Drawn(msgspec.Struct, array_like=True, frozen=True):
     entries: bytes  # 8 bytes each
 
 
-BOOKING_EVENTS: Final = Table(EventKey, GrownCodec(Event))
-CANCELLED_EVENTS: Final = Table(CancelledEventKey, Codec(Event))
+BOOKING_EVENTS: Final = Table(EventKey, GrownCodec(Event, times=2))
+CANCELLED_EVENTS: Final = Table(CancelledEventKey, GrownCodec(Event))
 OWN_CANCELLED_EVENTS: Final = Table(OwnCancelledEventKey, Codec(Present))
 REMINDED_EVENTS: Final = Table(RemindedEventKey, Codec(Reminded))
 LONG_EVENTS: Final = Table(LongEventKey, Codec(Present))
@@ -396,7 +399,16 @@ BOOKED_EVENTS: Final = Table(BookedEventKey, Codec(Present))
 # --- what follows from them ----------------------------------------------------------------------------
 def may_book(rows: Reader, event: Event, user: int) -> bool:
     """Return whether the user may see the event and book seats. Apply functions may call this."""
+    if event.custody:
+        verdict = custody_verdict(rows, event.custody, event.organiser, event.terms.audience, user)
+        if verdict is not None:
+            return verdict
     return is_offered_to(rows, event.organiser, event.terms.audience, user)
+
+
+def is_kept_from(rows: Reader, event: Event, user: int) -> bool:
+    """Return whether `may_book` refuses a user whom `is_offered_to` accepts. Lists use that one."""
+    return user != event.organiser and has_inherited_block(rows, event.custody, user)
 
 
 def is_offered_to(rows: Reader, organiser: int, audience: str, user: int) -> bool:
@@ -420,9 +432,9 @@ def agenda_keys(event_id: int, listing: EventListing) -> list[AgendaKey]:
 def takes_part(rows: Reader, event: Event, attendee: Attendee, user: int) -> bool:
     """Return whether the user has seats, or waits for some, and therefore sees the event, whatever its
     audience is now. A block ends that, and people outside of the event's group need seats."""
-    if not (attendee.seats or attendee.line or attendee.entered) or hidden_between(
-        rows, event.organiser, user
-    ):
+    if not (attendee.seats or attendee.line or attendee.entered) or owner_blocks(rows, event.organiser, user):
+        return False
+    if is_kept_from(rows, event, user):
         return False
     return bool(attendee.seats) or not group_of(event.terms.audience) or may_book(rows, event, user)
 

@@ -24,6 +24,7 @@ from node.features.booking.rows import (
     Outcome,
     Sale,
     event_not_found,
+    may_book,
 )
 from node.features.booking.rows import Request as SeatRequest
 from node.features.booking.service import BookingService
@@ -102,6 +103,9 @@ async def reserve_seats(caller: Caller, event_id: int, wish: Wish, end_turn: Cal
     now_us = now_ms() * 1000
     with node.database.read() as rows:
         event, sale = service.requests.find(rows, event_id)
+        # The event's partition may be unable to check this, and holders of tickets see it anyway.
+        if event.custody and not may_book(rows, event, user):
+            raise event_not_found(event_id)
         asked_us, token = _place_in_line(node, event_id, event, user, wish.token, now_us)
         mark = mark or asked_us
         repeated = _answer_early(node, rows, event_id, event, sale, user, wish, mark, token, now_us // 1000)
@@ -148,8 +152,8 @@ def _sees(node: Node, event_id: int, viewer: int) -> bool:
     """Return whether the event is visible to the user. Raises Refused `not_found` if there is none."""
     with node.database.read() as rows:
         event, _ = node.get(BookingService).requests.find(rows, event_id)
-        may_book = node.get(BookingService).open_events.may_book(rows, event_id, event, viewer)
-        return may_book or has_ticket(rows, event_id, event, viewer)
+        is_offered = node.get(BookingService).open_events.may_book(rows, event_id, event, viewer)
+        return is_offered or has_ticket(rows, event_id, event, viewer)
 
 
 def _place_in_line(

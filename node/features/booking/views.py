@@ -93,7 +93,7 @@ class EventView(msgspec.Struct, frozen=True):
     offer_s: int  # how long people from the waiting list have to confirm
     sale: SaleName
     draw: DrawView | None
-    audience: AudienceName
+    audience: AudienceName  # "me" after a hand-over, until the new organiser chooses another
     post_id: str | None
     photo_url: str | None  # of the post
     has_plan: bool

@@ -24,13 +24,14 @@ from node.features.accounts import (
     username_commands,
     waiting_account_commands,
 )
-from node.features.albums.commands import leave_albums_piece
+from node.features.album_access.rows import ALBUMS
+from node.features.albums.custody_commands import leave_albums_piece, lose_owner
 from node.features.announcements import commands as announcements
 from node.features.archives import commands as archives
 from node.features.blocks.commands import BlockGone
-from node.features.booking.event_commands import leave_events_piece
+from node.features.booking.custody_commands import leave_events_piece
 from node.features.comments.commands import delete_comment_likes_piece
-from node.features.contests.deletion_commands import leave_seasons_piece
+from node.features.contests.deletion_commands import leave_seasons_piece, note_leaver
 from node.features.discovery import followed_tag_commands, reader_commands
 from node.features.feeds import repost_commands
 from node.features.follows import following_index, mute_commands
@@ -56,6 +57,7 @@ from node.features.webhooks import commands as webhooks
 from node.features.weekly_mail import commands as weekly_mail
 from node.social import (
     changes,
+    custody,
     guest_links,
     media,
     newcomers,
@@ -64,6 +66,8 @@ from node.social import (
     stored_notifications,
     validation,
 )
+from node.social.album_uses import AlbumKey
+from node.social.feature_levels import Level
 from node.social.keys import (
     BlockKey,
     BlockListKey,
@@ -129,12 +133,25 @@ class Deleting(msgspec.Struct, array_like=True, frozen=True, tag=50):
 
 
 def delete_account(apply: Apply, command: DeleteAccount) -> None:
-    user = command.user
-    account = USERS.get(apply, UserKey(user))
-    if account is None or account.state == "deleted":
-        return
+    account = USERS.get(apply, UserKey(command.user))
+    if account is not None and account.state != "deleted" and not custody.is_custodian(account):
+        _delete(apply, command.user, account)
+
+
+def end_custodian(apply: Apply, _: int, message: custody.EndCustodian) -> None:
+    custodian, holder = message.custodian, message.holder
+    album = ALBUMS.get(apply, AlbumKey(custodian))
+    if album is not None and album.owner == holder != custodian:  # The deleted holder has yet to leave it.
+        lose_owner(apply, custodian, album)
+    if (account := USERS.get(apply, UserKey(custodian))) and custody.holder_of(apply, custodian) == holder:
+        _delete(apply, custodian, account)
+
+
+def _delete(apply: Apply, user: int, account: User) -> None:
     name = validation.folded(account.username)
-    if (
+    if custody.is_custodian(account):
+        custody.release_custodian(apply, user)
+    elif (
         waiting_account_commands.find(apply, user) is not None
     ):  # nobody has seen the account, so its name is free
         NAMES.delete(apply, NameKey(apply.partition, name))
@@ -145,6 +162,7 @@ def delete_account(apply: Apply, command: DeleteAccount) -> None:
             apply, user, account, TIME_MS_MAX if has_federated else apply.now + NAME_RESTS_MS
         )
         changes.announce(apply, changes.AccountDeleted(user))
+    note_leaver(apply, user, account)
     accounts.put(apply, user, account, User("", "", "", None, True, "user", "deleted", account.created_ms))
     CREDENTIALS.delete(apply, CredentialKey(user))
     KNOWN_ADDRESSES.delete(apply, KnownAddressesKey(user))
@@ -172,7 +190,8 @@ def delete_account(apply: Apply, command: DeleteAccount) -> None:
     imported_account_commands.forget(apply, user)
     site_texts.forget_acceptances(apply, user)
     invitation_commands.clear(apply, user)
-    guest_links.clear(apply, user)
+    if apply.level < Level.VERSION_1_3:  # otherwise after the albums, which may keep theirs
+        guest_links.clear(apply, user)
     announcements.clear(apply, user)
     conversations.clear(apply, user)
     stored_notifications.clear(apply, user)
@@ -250,6 +269,13 @@ def _blocks(apply: Apply, user: int, limit: int) -> bool:
     return len(blocked) < limit
 
 
+def _posts(apply: Apply, user: int, limit: int) -> bool:
+    """Albums come first, because those that stay keep the photos of guests."""
+    if apply.level >= Level.VERSION_1_3 and not leave_albums_piece(apply, user):
+        return False
+    return posts.delete_posts_piece(apply, user, limit)
+
+
 def _media(apply: Apply, user: int, limit: int) -> bool:
     """Conversations, events, archives, posts to be imported and unfinished uploads have no stage of their
     own, because older nodes would not know it."""
@@ -264,6 +290,7 @@ def _media(apply: Apply, user: int, limit: int) -> bool:
         and repost_commands.delete_reposts_piece(apply, user)
         and delete_tags_piece(apply, user, limit)
         and leave_albums_piece(apply, user)
+        and custody.end_custodians_piece(apply, user)
         and saved_posts.delete_saved_piece(apply, user, limit)
         and linked_post_commands.delete_linked_piece(apply, user, limit)
         and resumable_upload_commands.delete_uploads_piece(apply, user)
@@ -276,6 +303,8 @@ def _retry_results(apply: Apply, user: int, limit: int) -> bool:
 
 
 def _account(apply: Apply, user: int, limit: int) -> bool:
+    if any(guest_links.links_of(apply, user)):
+        guest_links.clear(apply, user)
     USERS.delete(apply, UserKey(user))
     return True
 
@@ -287,7 +316,7 @@ STAGES: Final[dict[str, Callable[[Apply, int, int], bool]]] = {
     "blocks": _blocks,
     "likes": like_commands.delete_likes_piece,
     "comments": comment_commands.delete_comments_piece,
-    "posts": posts.delete_posts_piece,
+    "posts": _posts,
     "media": _media,
     "remembered": _retry_results,
     "account": _account,
@@ -296,4 +325,5 @@ _FIRST: Final = next(iter(STAGES))
 _NEXT: Final = dict(zip(STAGES, [*list(STAGES)[1:], ""], strict=True))
 
 COMMANDS = {DeleteAccount: delete_account, SweepWaiting: sweep_waiting}
+MESSAGES = {custody.EndCustodian: end_custodian}
 WORK = {Deleting: continue_deletion}

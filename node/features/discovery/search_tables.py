@@ -25,6 +25,7 @@ from node.features.discovery.text import TYPO_LETTERS_MIN, WORD_MAX, folded, wor
 from node.features.follows.reads import plain_names
 from node.social.album_uses import AlbumKey, AlbumUseKey, is_upload
 from node.social.audiences import ME, audience_of, group_of
+from node.social.custody import is_custodian
 from node.social.grids import grid_key, is_album_only
 from node.social.keys import CommentKey, CommentPostKey, CountsKey, PostKey, RemoteObjectKey, UserKey
 from node.social.publication import is_imported
@@ -245,7 +246,7 @@ class _Update:
     # --- people ----------------------------------------------------------------------------------------
     def person(self, user: int) -> None:
         account = USERS.get(self._rows, UserKey(user))
-        is_active = account is not None and account.state == "active"
+        is_active = account is not None and account.state == "active" and not is_custodian(account)
         find = """
             SELECT closed, words FROM search_people JOIN search_people_words AS found ON found.rowid = id
             WHERE id = ?

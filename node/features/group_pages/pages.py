@@ -15,8 +15,10 @@ from node.features.group_pages.contest_views import (
     group_contests,
     group_seasons,
     season_titles,
+    seasons_to_take_over,
 )
 from node.features.group_pages.posts import members_posts
+from node.features.hand_over.reads import without_owner_page
 from node.features.member_groups.actions import maker_of
 from node.features.member_groups.commands import may_make
 from node.features.member_groups.reads import own_groups, site_groups
@@ -137,3 +139,17 @@ def group_contests_page(caller: Caller, web: Web, request: Request, rows: Reader
         request, "group_shared.html", rows=rows, group=group, contests=contests, year=year,
         seasons=[] if after else season_titles(seasons), cursor=cursors.next(last),
     )  # fmt: skip
+
+
+@routes.add("GET", f"{GROUP}/without-owner", "For leaders: what belongs to a group, and has lost its owner")
+def without_owner_list(caller: Caller, web: Web, request: Request, rows: Reader, group_id: int) -> Response:
+    group = view_group(rows, caller, (group_id, require_group(rows, group_id)))
+    if group.role != "leader":
+        raise Problem("forbidden", "only the leaders of a group can take over what belongs to it")
+    cursors, after = list_of(caller.node, request, f"without owner/{group_id}", int)
+    shared, last = without_owner_page(rows, group_id, after, PAGE_GROUPS)
+    items = [] if after else seasons_to_take_over(rows, group_id)
+    items += [(f"/{entry.kind}s/{entry.id}/hand-over", entry.kind, entry.title) for entry in shared]
+    return web.page(
+        request, "group_without_owner.html", rows=rows, group=group, items=items, cursor=cursors.next(last)
+    )

@@ -7,7 +7,7 @@ from cluster.row_cache.exactness import exactness
 from node.features.booking.agenda_reads import by_start
 from node.features.booking.coming import ComingEvent, first_events
 from node.features.booking.reads import Found, find_event
-from node.features.booking.rows import BOOKING_EVENTS, Event, EventKey, is_offered_to
+from node.features.booking.rows import BOOKING_EVENTS, Event, EventKey, is_kept_from, is_offered_to
 from node.features.member_groups.rows import (
     GROUP_EVENTS,
     GroupEventKey,
@@ -36,7 +36,7 @@ def group_events(
             (key.event, event)
             for key in keys
             if (event := events.get(key)) and group_of(event.terms.audience) == group_id
-            if is_offered(event.organiser, event.terms.audience)
+            if is_offered(event.organiser, event.terms.audience) and not is_kept_from(rows, event, viewer)
         ]
         size *= 4  # so that many hidden events cost few rounds
     return page[:limit], page[limit - 1][0] if page[limit:] else None
@@ -48,4 +48,4 @@ def with_sales(rows: Reader, events: list[tuple[int, Event]]) -> list[Found]:
 
 def next_events(rows: Reader, group_id: int, viewer: int, now_ms: int, limit: int) -> list[ComingEvent]:
     entries = by_start(rows, [group_id], now_ms) if is_member(rows, group_id, viewer) else ()
-    return list(first_events(rows, entries, partial(is_offered_to, rows, user=viewer), limit))
+    return list(first_events(rows, entries, partial(is_offered_to, rows, user=viewer), viewer, limit))

@@ -13,8 +13,9 @@ from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.blobs.receiver import Received, UploadReceiver
 from node.features.album_access.rows import AlbumPhotoMore, album_not_found
-from node.features.albums.actions import before_widening
+from node.features.albums.actions import before_widening, check_with_owner
 from node.features.albums.commands import MakeAlbumLink, MakeFullAlbumLink
+from node.features.albums.custody_commands import RenewAlbumLink, RevokeAlbumLink
 from node.features.albums.upload_actions import GuestSender, Upload, UploadPost, store_upload
 from node.features.albums.upload_commands import DECIDED_MAX, DecideGuestUploads
 from node.features.guests.commands import AddGuestPhoto
@@ -30,7 +31,7 @@ from node.runtime.rate_limits import refused
 from node.runtime.text_input import cut
 from node.social.api_keys import MakeGuestLinkWithKey
 from node.social.feature_levels import Level
-from node.social.guest_links import MakeGuestLink, RevokeGuestLink
+from node.social.guest_links import STOPPED, GuestLink, MakeGuestLink, RevokeGuestLink, find_own_link
 from node.social.guest_photos import NAME_MAX, AcceptGuestPhoto, RemoveGuestPhoto
 from node.social.newcomers import DAY_MS
 from node.social.validation import has_control
@@ -76,14 +77,38 @@ async def make_album_link(
     if may_add or may_download or caller.node.database.level >= Level.VERSION_1_1:
         caller.node.database.require_level(Level.VERSION_1_1)
         command = MakeFullAlbumLink(caller.user, album, expires_ms, password_hash, may_add, may_download)
-    link = await caller.do(caller.home, command, int)
-    await caller.node.database.require_visible(caller.home)
+    await check_with_owner(caller, album)
+    link = await caller.do(partition_of(album), command, int)
+    await caller.node.database.require_visible(partition_of(album))
     return link
 
 
 async def revoke_link(caller: Caller, link: int) -> None:
-    await caller.do(caller.home, RevokeGuestLink(caller.user, link), grows=False)
-    await caller.node.database.visible(caller.home)
+    holder, _ = await _own_link(caller, link) or (caller.user, None)
+    command = (
+        RevokeGuestLink(holder, link) if holder == caller.user else RevokeAlbumLink(caller.user, holder, link)
+    )
+    await caller.do(partition_of(holder), command, grows=False)
+    await caller.node.database.visible(partition_of(holder))
+
+
+async def renew_link(caller: Caller, link: int) -> None:
+    """Let a link to an album work again that a hand-over has stopped, or its owner's leaving the group."""
+    caller.require_session()
+    caller.require_accepted_texts()
+    if (own := await _own_link(caller, link)) is None:
+        raise Problem("not_found", "this link was revoked")
+    if own[1].made_ms == STOPPED:
+        await caller.do(partition_of(link), RenewAlbumLink(caller.user, own[1].post, link))
+        await caller.node.database.require_visible(partition_of(link))
+
+
+async def _own_link(caller: Caller, link: int) -> tuple[int, GuestLink] | None:
+    if partition_of(link) >= caller.node.partitions:
+        return None
+    await caller.node.database.require_current(partition_of(link))
+    with caller.node.database.read() as rows:
+        return find_own_link(rows, caller.user, link)
 
 
 async def accept_photo(caller: Caller, post: int, photo: int) -> None:
@@ -171,6 +196,7 @@ async def decide_uploads(caller: Caller, album: int, media: Sequence[int], *, ac
     home, rest = partition_of(album), tuple(media)
     if home >= caller.node.partitions:
         raise album_not_found(album)
+    await check_with_owner(caller, album)
     while rest:
         command = DecideGuestUploads(caller.user, album, rest[:DECIDED_MAX], accepts)
         rest = rest[await caller.do(home, command, int, grows=accepts, step=str(len(rest))) :]

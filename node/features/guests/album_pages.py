@@ -71,7 +71,7 @@ def _form_page(
 ) -> Response:
     with node.database.read() as rows:
         listed, album = shared_album(node, rows, guest)
-        album = msgspec.structs.replace(album, reach=view_reach(node, rows, listed, guest.user))
+        album = msgspec.structs.replace(album, reach=view_reach(node, rows, listed, guest.owner))
     return guest_page(
         web, request, "album_add.html", 422 if errors else 200, album=album, guest=guest, guest_name=name,
         errors=errors, added=added, name_max=NAME_MAX, posts=(), cursor=None,

@@ -7,15 +7,17 @@ from node.features.album_access.rows import WAITING_PHOTOS
 from node.social import guest_links
 from node.social.album_uses import UPLOAD_GUESTS, guest_of, is_album
 from node.social.grids import TOP, upload_places
+from node.social.guest_links import all_own_links
 from node.social.guest_photos import GUEST_PHOTOS
 from node.social.people import rfc3339
 from node.social.sections import exclude, link, section
+from storage.ids import time_of
 from storage.rows import Reader
 
 
 @section("guest_links", guest_links.GUEST_LINKS, own=True)
 def links_for_guests(rows: Reader, user: int) -> Iterator[Any]:
-    for _, guest_link in guest_links.links_of(rows, user):
+    for link_id, guest_link in all_own_links(rows, user):
         of_album = is_album(rows, guest_link.post)
         yield {
             "post": link(guest_link.post) if guest_link.post and not of_album else None,
@@ -23,7 +25,7 @@ def links_for_guests(rows: Reader, user: int) -> Iterator[Any]:
             "password": bool(guest_link.password_hash),
             "may_add": guest_link.may_add,
             "may_download": guest_link.may_download,
-            "made_at": rfc3339(guest_link.made_ms),
+            "made_at": rfc3339(guest_link.made_ms or time_of(link_id)),
             "expires_at": rfc3339(guest_link.expires_ms) if guest_link.expires_ms else None,
         }
 

@@ -9,17 +9,20 @@ from base64 import urlsafe_b64decode, urlsafe_b64encode
 from typing import Final, NamedTuple
 
 from cluster.clock import now_ms
+from node.features.album_access.rows import ALBUMS, find_album_link
 from node.runtime.account_links import last_part
 from node.runtime.database import Behind
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.tokens import Signer, TokenError
-from node.social.album_uses import is_album
+from node.social.album_uses import AlbumKey
+from node.social.custody import MOVED, MovedKey
 from node.social.guest_links import GuestLink, find_link
 from node.social.keys import UserKey
 from node.social.records import USERS, User
-from node.social.visibility import is_paused
+from node.social.visibility import is_locked_out
 from storage.ids import partition_of, time_of
+from storage.rows import Reader
 
 LINK_PATH: Final = "/p/shared"
 _PURPOSE: Final = "guest link"
@@ -31,11 +34,12 @@ class Guest(NamedTuple):
     """What somebody with a link may use."""
 
     token: str
-    user: int
+    user: int  # who holds the link
     id: int  # of the link
     link: GuestLink
-    account: User
+    account: User  # of `owner`
     is_album: bool  # `link.post` is an album
+    owner: int  # `user`, unless that is the custodian of an album
 
     @property
     def path(self) -> str:
@@ -70,11 +74,23 @@ async def find_guest(node: Node, token: str) -> Guest:
     if home < node.partitions:
         is_current = await node.database.catch_up(None, (home,))  # another node may have revoked it
         with node.database.read() as rows:
-            link = find_link(rows, user, link_id, now_ms())
-            account = USERS.get(rows, UserKey(user))
-            of_album = link is not None and is_album(rows, link.post)
-        if link is not None and account is not None and not is_paused(account):
-            return Guest(token, user, link_id, link, account, of_album)
+            guest = _guest(rows, token, user, link_id)
+        if guest is not None:
+            return guest
         if not is_current:
             raise Behind(home)
     raise Problem("link_ended", "this link has expired, or was revoked")
+
+
+def _guest(rows: Reader, token: str, user: int, link_id: int) -> Guest | None:
+    link = find_link(rows, user, link_id, now_ms())
+    if link is None and (custodian := MOVED.get(rows, MovedKey(link_id))):
+        user, link = custodian, find_link(rows, custodian, link_id, now_ms())
+    album = ALBUMS.get(rows, AlbumKey(link.post)) if link else None
+    if link is None or (album and not find_album_link(rows, link.post, album, link_id, now_ms())):
+        return None
+    owner = album.owner if album else user
+    account = USERS.get(rows, UserKey(owner))
+    if account is None or is_locked_out(account):
+        return None
+    return Guest(token, user, link_id, link, account, album is not None, owner)

@@ -83,3 +83,13 @@ async def add_link(node: Node, caller: Caller, body: NewGuestLink) -> Response:
 async def delete_link(caller: Caller, link_id: int) -> Response:
     await actions.revoke_link(caller, link_id)
     return empty()
+
+
+@routes.add(
+    "POST", "/v1/guest-links/<id:link_id>/renew", "Let a stopped link to your album work again",
+    answers={200: GuestLinkView}, problems=("not_found", "forbidden"), idempotent_by_key=True, publishes=True,
+    needs_session=True,
+)  # fmt: skip
+async def renew_guest_link(node: Node, caller: Caller, link_id: int) -> Response:
+    await actions.renew_link(caller, link_id)
+    return render(own_link(node, caller.user, node.urls.own, link_id))

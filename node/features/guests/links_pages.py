@@ -4,6 +4,7 @@ add."""
 from typing import Final
 
 from cluster.partition.commands import Refused
+from node.features.album_access.rows import OUTSIDE
 from node.features.albums.consent_reads import count_restricted
 from node.features.albums.reads import own_album
 from node.features.guests import actions
@@ -84,6 +85,8 @@ async def make_link(node: Node, web: Web, request: Request, caller: Caller) -> R
                 may_add="may_add" in fields, may_download="may_download" in fields, review="review" in fields,
             )  # fmt: skip
     except Refused as refusal:
+        if refusal.detail == OUTSIDE:
+            return show_links(node, web, request, post, fields, t("albums_outside_group"))
         if refusal.code != "conflict":
             raise
         return show_links(node, web, request, post, fields, t("guest_links_conflict"))
@@ -101,6 +104,19 @@ async def revoke_link(web: Web, request: Request, caller: Caller, link_id: int) 
     await web.session_form(request, *STALE)
     await actions.revoke_link(caller, link_id)
     return web.redirect(PAGE)
+
+
+@routes.add("POST", f"{PAGE}/<id:link_id>/renew", "Renew a stopped link", publishes=True)
+async def renew_link(node: Node, web: Web, request: Request, caller: Caller, link_id: int) -> Response:
+    await web.session_form(request, *STALE)
+    try:
+        await actions.renew_link(caller, link_id)
+    except Refused as refusal:
+        if refusal.detail != OUTSIDE:
+            raise
+        return show_links(node, web, request, "", {}, web.words(request)("albums_outside_group"))
+    album_id = own_link(node, caller.user, "", link_id).album_id
+    return web.redirect(f"{PAGE}?album={album_id}#made" if album_id else PAGE)
 
 
 @routes.add(

@@ -45,7 +45,7 @@ def guest_page(web: Web, request: Request, template: str, status: int = 200, **v
 
 def shared_album(node: Node, rows: Reader, guest: Guest) -> tuple[Listed, AlbumView]:
     """A link opens an album whatever its audience is. Raises Refused `not_found`."""
-    listed = guest.link.post, require_album(rows, guest.link.post, guest.user)
+    listed = guest.link.post, require_album(rows, guest.link.post, guest.owner)
     return listed, view_albums(node, rows, [listed], GUESTS)[0]
 
 

@@ -149,7 +149,7 @@ async def shared_slide(node: Node, web: Web, request: Request, token: str, media
     if not (guest.is_album and is_open(web, request, guest)):
         raise Problem("not_found")
     with node.database.read() as rows:
-        listed = guest.link.post, require_album(rows, guest.link.post, guest.user)
+        listed = guest.link.post, require_album(rows, guest.link.post, guest.owner)
         by = request.query.get("by", "")
         return render(view_slide(node, rows, listed, media_id, GUESTS, guest.id, by=by))
 
@@ -253,7 +253,7 @@ def _downloadable_album(node: Node, guest: Guest) -> Listed:
     if not (guest.is_album and guest.link.may_download):
         raise Problem("not_found")
     with node.database.read() as rows:
-        return guest.link.post, require_album(rows, guest.link.post, guest.user)
+        return guest.link.post, require_album(rows, guest.link.post, guest.owner)
 
 
 async def receive_guest_photos(node: Node, request: Request, caller: Caller, guest: Guest) -> Added:

@@ -6,7 +6,7 @@ import msgspec
 
 from cluster.clock import now_ms
 from cluster.row_cache.read_ahead import first_rows
-from node.features.album_access.rows import ALBUMS
+from node.features.album_access.rows import ALBUMS, find_album_link, link_holder
 from node.features.guests.links import LINK_PATH, token_of
 from node.features.posts.guest_consent_rows import is_given_for
 from node.features.posts.views import Renderer
@@ -15,14 +15,15 @@ from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.social import guest_links
 from node.social import media as media_rows
-from node.social.album_uses import AlbumKey, is_album
-from node.social.guest_links import GuestLink
+from node.social.album_uses import AlbumKey
+from node.social.guest_links import GuestLink, all_own_links, find_own_link, own_links_to
 from node.social.guest_photos import HELD, SHOWN, GuestPhoto, photos_of
 from node.social.keys import MediaKey, PostKey
 from node.social.people import rfc3339
 from node.social.records import MEDIA, POSTS, Media
 from node.social.visibility import GUESTS, find_post
 from node.web.rendering import shortened
+from storage.ids import time_of
 from storage.rows import Reader
 
 PAGE_LINKS: Final = 100
@@ -56,6 +57,7 @@ class GuestLinkView(msgspec.Struct, frozen=True):
     works: bool  # false once it has expired, and while the post is hidden
     album_id: str | None = None
     title: str = ""  # of the album, or the beginning of the post's caption
+    stopped: bool = False  # by a hand-over, or because its maker left the album's group; it can be renewed
 
 
 def view_guest_photos(
@@ -111,8 +113,8 @@ def own_links(
 ) -> tuple[list[GuestLinkView], int | None]:
     """Return a page of the user's links, and where the next one begins. The links to the post or album
     `first` are put before the others."""
-    links, now = first_rows(guest_links.links_of(rows, user, after), PAGE_LINKS + 1), now_ms()
-    page = dict(guest_links.links_to(rows, user, first) if first and not after else ())
+    links, now = first_rows(all_own_links(rows, user, after), PAGE_LINKS + 1), now_ms()
+    page = dict(own_links_to(rows, user, first) if first and not after else ())
     page.update(links[:PAGE_LINKS])
     views = [_view(node, rows, base, user, link, row, now) for link, row in page.items()]
     return views, links[PAGE_LINKS - 1][0] if links[PAGE_LINKS:] else None
@@ -121,10 +123,9 @@ def own_links(
 def own_link(node: Node, user: int, base: str, link: int) -> GuestLinkView:
     """Raises Problem not_found."""
     with node.database.read() as rows:
-        row = guest_links.GUEST_LINKS.get(rows, guest_links.GuestLinkKey(user, link))
-        if row is None:
+        if (own := find_own_link(rows, user, link)) is None:
             raise Problem("not_found", "this link was revoked")
-        return _view(node, rows, base, user, link, row, now_ms())
+        return _view(node, rows, base, user, link, own[1], now_ms())
 
 
 def _title(rows: Reader, user: int, shared_id: int) -> str:
@@ -138,18 +139,25 @@ def _title(rows: Reader, user: int, shared_id: int) -> str:
 def _view(
     node: Node, rows: Reader, base: str, user: int, link: int, row: GuestLink, now: int
 ) -> GuestLinkView:
-    of_album = is_album(rows, row.post)
+    album = ALBUMS.get(rows, AlbumKey(row.post))
+    of_album, holder = album is not None, link_holder(row.post, album) if album else user
+    usable = (
+        find_album_link(rows, row.post, album, link, now)
+        if album
+        else guest_links.find_link(rows, user, link, now)
+    )
     return GuestLinkView(
         id=str(link),
-        url=f"{base}{LINK_PATH}/{token_of(node.signer, user, link)}",
+        url=f"{base}{LINK_PATH}/{token_of(node.signer, holder, link)}",
         post_id=str(row.post) if row.post and not of_album else None,
         album_id=str(row.post) if of_album else None,
-        created_at=rfc3339(row.made_ms),
+        created_at=rfc3339(row.made_ms or time_of(link)),
         expires_at=rfc3339(row.expires_ms) if row.expires_ms else None,
         has_password=bool(row.password_hash),
         may_add=row.may_add,
         may_download=row.may_download,
         review=row.reviews,
-        works=guest_links.find_link(rows, user, link, now) is not None,
+        works=usable is not None,
+        stopped=row.made_ms == guest_links.STOPPED,
         title=_title(rows, user, row.post) if row.post else "",
     )

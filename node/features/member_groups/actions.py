@@ -28,7 +28,7 @@ from node.features.member_groups.rows import (
     joined_or_requested,
     require_group,
 )
-from node.features.member_groups.sharing_commands import SendRoll
+from node.features.member_groups.sharing_commands import SendRoll, SendRollTo
 from node.runtime.caller import Caller, is_admin, is_moderator
 from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.problems import Problem
@@ -174,11 +174,14 @@ async def remove_members(caller: Caller, group_id: int, user_ids: Sequence[int])
             await _audit_members(caller, "remove_group_member", group, [user])
 
 
-async def before_sharing(caller: Caller, group_id: int) -> None:
-    """Call this before an album or event of the caller is given to a group."""
-    command, database = SendRoll(caller.user, group_id), caller.node.database
+async def before_sharing(caller: Caller, group_id: int, home: int | None = None) -> None:
+    """Call this before an album or event of the caller is given to a group. `home` is its partition."""
+    database, home = caller.node.database, caller.home if home is None else home
+    command = (
+        SendRoll(caller.user, group_id) if home == caller.home else SendRollTo(caller.user, group_id, home)
+    )
     for _ in range(ROLL_ATTEMPTS):
-        sent = await database.do(SITE_PARTITION, command, by=caller.user, delivered_to=caller.home)
+        sent = await database.do(SITE_PARTITION, command, by=caller.user, delivered_to=home)
         if not sent.undelivered:
             await database.require_visible(SITE_PARTITION)
             return
@@ -186,7 +189,13 @@ async def before_sharing(caller: Caller, group_id: int) -> None:
 
 
 async def chosen_audience(
-    caller: Caller, audience: str | None, group_id: int | None, present: str = "", *, shown_as: str = ME
+    caller: Caller,
+    audience: str | None,
+    group_id: int | None,
+    present: str = "",
+    *,
+    shown_as: str = ME,
+    home: int | None = None,
 ) -> str | None:
     """Return the new audience of the caller's album or event, or None if it keeps the `present` one.
 
@@ -194,7 +203,7 @@ async def chosen_audience(
     `shown_as` another one, and may send that back."""
     if group_id:
         if group_id != group_of(present):
-            await before_sharing(caller, group_id)
+            await before_sharing(caller, group_id, home)
         return group_audience(group_id)
     if not group_of(present):
         return audience

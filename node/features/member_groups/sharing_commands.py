@@ -27,6 +27,7 @@ from node.features.member_groups.rows import (
     require_group,
 )
 from node.social.audiences import group_of
+from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION
 from node.social.state_machine import encode
 from storage.ids import partition_of
@@ -51,6 +52,20 @@ class SendRoll(msgspec.Struct, array_like=True, frozen=True, tag=2858):
 
     user: int
     group: int
+
+
+class SendRollTo(SendRoll, frozen=True, tag=3083):
+    """The same for an album or event that was handed over, and is in another partition than the user."""
+
+    partition: int
+
+
+class LeftGroup(msgspec.Struct, array_like=True, frozen=True, tag=3083):
+    """Work of `albums/`: stop the guest links to these users' albums for the group, below `after`."""
+
+    group: int
+    users: tuple[int, ...]
+    after: int = 0
 
 
 class RollChanged(msgspec.Struct, array_like=True, frozen=True, tag=2853):
@@ -82,7 +97,8 @@ def _require_member(apply: Apply, group_id: int, user: int) -> None:
 
 
 def send_roll(apply: Apply, command: SendRoll) -> None:
-    group_id, home = command.group, partition_of(command.user)
+    group_id = command.group
+    home = command.partition if isinstance(command, SendRollTo) else partition_of(command.user)
     group = require_group(apply, group_id)
     _require_member(apply, group_id, command.user)
     require_not_archived(group)
@@ -98,6 +114,12 @@ def send_roll(apply: Apply, command: SendRoll) -> None:
 def update_rolls(apply: Apply, group: MemberGroup, change: RollChanged) -> None:
     for partition in group.rolls:
         apply.send(partition, encode(change))
+    _note_leavers(apply, change)
+
+
+def _note_leavers(apply: Apply, change: RollChanged) -> None:
+    if change.left and apply.level >= Level.VERSION_1_3:
+        apply.add_work(encode(LeftGroup(change.group, change.left)))
 
 
 def roll_changed(apply: Apply, _: int, change: RollChanged) -> None:
@@ -111,6 +133,7 @@ def roll_changed(apply: Apply, _: int, change: RollChanged) -> None:
             ROLLS.put(apply, key, tuple(sorted(users)))
         else:
             ROLLS.delete(apply, key)
+    _note_leavers(apply, change)
 
 
 def note_audience(
@@ -132,7 +155,7 @@ def shared_with_group(apply: Apply, _: int, message: SharedWithGroup) -> None:
         table.put(apply, key(message.after, message.id), PRESENT)
 
 
-COMMANDS: Final[dict[type, Callable[..., Any]]] = {SendRoll: send_roll}
+COMMANDS: Final[dict[type, Callable[..., Any]]] = {SendRoll: send_roll, SendRollTo: send_roll}
 MESSAGES: Final[dict[type, Callable[..., Any]]] = {
     RollChanged: roll_changed,
     SharedWithGroup: shared_with_group,

@@ -252,6 +252,9 @@ async def _decide_account(
 
 async def _send(caller: Caller, user: int, decision: Decision) -> int:
     """Carry out a decision about one account and its content, and return its id."""
+    shared = (item.id for item in decision.items if item.kind in (ALBUM, EVENT))
+    if any(partition_of(shared_id) >= caller.node.partitions for shared_id in shared):
+        raise Refused("not_found", "items: a post is not by this account")
     command = Decide(user, decision, acts_as_admin(caller))
     decided = await caller.do(
         partition_of(user), command, Decided, grows=False, delivered_to=ALL_DESTINATIONS

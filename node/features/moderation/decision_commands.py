@@ -32,7 +32,7 @@ from node.features.moderation.decision_messages import (
     Unsentenced,
     check,
 )
-from node.features.moderation.endings import end_item, has_room_for
+from node.features.moderation.endings import EndShared, end_item, end_shared, has_room_for
 from node.features.moderation.message_report_commands import ModerateMessage
 from node.features.moderation.notices import (
     MARKED,
@@ -47,6 +47,7 @@ from node.features.posts.held_comment_commands import CommentHeld, DropComment, 
 from node.features.posts.warning_rows import note_moderators
 from node.social import changes, guest_photos, hiding, media, story_rows
 from node.social.conversation_rows import DELETED as MESSAGE_DELETED
+from node.social.custody import is_custodian
 from node.social.feature_levels import Level
 from node.social.findings import (
     ALBUM,
@@ -205,7 +206,9 @@ def decide(apply: Apply, command: Decide) -> Decided:
     check(content, apply.level)
     account = accounts.require_account(apply, user)
     check_rights(account, user, content.by, command.as_admin)
-    local_items = [item for item in content.items if item.kind in (POST, EVENT, ALBUM)]
+    # From level 13 on, an album or event may have been handed over from another partition.
+    local_kinds = (POST,) if apply.level >= Level.VERSION_1_3 else (POST, EVENT, ALBUM)
+    local_items = [item for item in content.items if item.kind in local_kinds]
     if any(partition_of(item.id) != apply.partition for item in local_items):
         raise Refused("not_found", "items: a post is not by this account")
     decision = apply.mint()
@@ -303,7 +306,7 @@ def _act(apply: Apply, work: CarryOut, item: Item) -> NoticeItem | None:
         send_cover(apply, item.kind, item.id, user, is_covered=True)
     if item.kind == POST:
         post = POSTS.get(apply, PostKey(item.id))
-        if post is not None and post.author == user and not post.deleting:
+        if post is not None and _answers_for(apply, user, post) and not post.deleting:
             text, before = post.caption[:TEXT_KEPT], _change_post(apply, item.id, post, actions)
     elif item.kind == GUEST_PHOTO:
         guest_photos.decide(apply, user, item.id, actions)
@@ -459,7 +462,7 @@ def _restore_item(
         send_cover(apply, item.kind, item.id, user, is_covered=False)
     if item.kind == POST:
         post = POSTS.get(apply, PostKey(item.id))
-        if post is None or post.author != user or post.deleting:
+        if post is None or not _answers_for(apply, user, post) or post.deleting:
             return
         if SENSITIVE in actions and item.before != MARKED and not others.marks(item.id):
             post = hiding.mark_sensitive(apply, item.id, post, False)
@@ -596,6 +599,11 @@ def sentence(apply: Apply, work: Sentence) -> CarryOut | None:
     return _begin(apply, decision, user, account, replace(content, items=own))
 
 
+def _answers_for(apply: Apply, user: int, post: Post) -> bool:
+    """A guest's upload may have passed to a custodian since it was reported."""
+    return post.author == user or is_custodian(USERS.get(apply, UserKey(post.author)))
+
+
 def _is_by(apply: Apply, user: int, item: Item) -> bool:
     """Return whether an item of a group is this account, or a post by it. Comments are in other
     partitions."""
@@ -674,6 +682,7 @@ COMMANDS: Final[_Functions] = {
     accounts.Unsuspend: unsuspend,
 }
 MESSAGES: Final[_Functions] = {
+    EndShared: end_shared,
     CommentHeld: comment_held,
     ItemReleased: item_released,
     Sentenced: sentenced,

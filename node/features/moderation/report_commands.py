@@ -19,6 +19,7 @@ from node.features.moderation.case_commands import ReportGone
 from node.social import changes, findings
 from node.social.album_uses import AlbumKey, is_upload
 from node.social.audiences import group_of
+from node.social.custody import is_elsewhere
 from node.social.feature_levels import Level
 from node.social.findings import (
     ALBUM,
@@ -239,6 +240,8 @@ def reportable_author(rows: Reader, kind: str, subject: int, by: int) -> int | N
 def _album_owner(rows: Reader, album_id: int, by: int) -> int | None:
     """Return the owner of an album that the reporter sees, or would see without blocking its owner."""
     album = ALBUMS.get(rows, AlbumKey(album_id))
+    if album is not None and is_elsewhere(rows, album.owner):  # The proposer has checked the rest.
+        return album.owner if album.owner != by else None
     owner = USERS.get(rows, UserKey(album.owner)) if album else None
     if album is None or owner is None or album.owner == by:
         return None

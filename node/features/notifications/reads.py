@@ -76,6 +76,11 @@ PAGES: Final = {
     **dict.fromkeys(("album_invited", "album_photos", "album_photo_removed", "album_consent"), "/albums/{}"),
     **dict.fromkeys(("first_message", "message_request", "group_added", PRIVATE_REPLY), "/messages/{}"),
     **dict.fromkeys(("contest_results", "contest_corrected", "contest_disqualified"), "/contests/{}"),
+    "album_accepted": "/albums/{}",
+    "event_accepted": "/events/{}",
+    "album_offered": "/albums/{}/hand-over",
+    "event_offered": "/events/{}/hand-over",
+    "album_deleted": "/settings/album-uploads?unused=true",
     "access_ending": "/settings/provider",
     "membership_granted": "/groups/{}",
     "membership_requested": "/groups/{}/members",
@@ -210,8 +215,10 @@ def is_shown(rows: Reader, user: int, notification: Notification) -> Notificatio
     more. The caller has checked the user who acted."""
     if notification.kind == "site_is_copy" and not is_copy(rows):
         return None
-    if notification.kind == "album_consent" and not ALBUMS.has(rows, AlbumKey(notification.subject)):
-        return None
+    if notification.kind == "album_consent":
+        album = ALBUMS.get(rows, AlbumKey(notification.subject))
+        if album is None or (album.custody and not may_see(rows, album, user)):
+            return None
     if notification.kind == "album_photo_removed":  # a former contributor may not learn a later title
         album = ALBUMS.get(rows, AlbumKey(notification.subject))
         if album is None or not may_see(rows, album, user):

@@ -127,7 +127,9 @@ class Census:
         """Return an album with only the fields that decide who sees it, and keep that until it changes."""
         if (album := ALBUMS.get(rows, AlbumKey(album_id))) is None:
             return None
-        sharing = Album(album.owner, "", audience=album.audience, contributors=album.contributors)
+        sharing = Album(
+            album.owner, "", audience=album.audience, contributors=album.contributors, custody=album.custody
+        )
         if exactness.is_exact and len(self.sharings) < SHARINGS_MAX:
             self.sharings[album_id] = sharing
         return sharing

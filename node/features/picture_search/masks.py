@@ -33,6 +33,7 @@ from node.features.picture_search.census import IN_ALBUM, Census, Gate, Tally
 from node.runtime.database import Database
 from node.social.album_uses import AlbumKey
 from node.social.audiences import EVERYONE, ME, group_of
+from node.social.custody import has_inherited_block
 from node.social.keys import UserKey
 from node.social.records import BLOCKS, USERS
 from node.social.visibility import (
@@ -201,11 +202,17 @@ def _open_album(viewer: int, rows: Reader, album_id: int) -> _OpenAlbum | None:
     if album is None or not may_see(rows, album, viewer):
         return None
     listed, withheld = (album_id, album), {key.media for key, _ in WAITING_PHOTOS.scan(rows, album_id)}
-    if viewer == album.owner and not may_add(rows, album, viewer):  # The owner has left the album's group.
-        authors = {
-            key.media: photo.by for key, photo in ALBUM_PHOTOS.scan(rows, album_id) if photo.by != viewer
-        }
-        withheld.update(media for media in authors if not _has_consent(viewer, listed, authors, rows, media))
+    # It was handed over, or its owner has left its group.
+    if album.custody or (viewer == album.owner and not may_add(rows, album, viewer)):
+        photos = ALBUM_PHOTOS.scan(rows, album_id)
+        authors = {key.media: photo.by for key, photo in photos if photo.by not in (viewer, album_id)}
+        blocked = {by for by in {*authors.values()} if has_inherited_block(rows, album.custody, by)}
+        withheld.update(
+            media
+            for media, by in authors.items()
+            if by in blocked or not _has_consent(viewer, listed, authors, rows, media)
+        )
+        return _OpenAlbum(album, b"", withheld)
     return _OpenAlbum(album, _version(rows, *listed) if was_widened(rows, listed) else b"", withheld)
 
 
@@ -223,4 +230,4 @@ def _narrower(listed: Listed, rows: Reader) -> dict[int, int]:
 
 
 def _has_consent(viewer: int, listed: Listed, authors: dict[int, int], rows: Reader, media: int) -> bool:
-    return includes(rows, consent_for(rows, *listed, media, authors[media]), listed[1].owner, viewer, link=0)
+    return includes(rows, consent_for(rows, *listed, media, authors[media]), listed[1], viewer, link=0)

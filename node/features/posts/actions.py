@@ -31,6 +31,7 @@ from node.features.posts.commands import (
     Created,
     CreatePhoto,
     CreatePost,
+    DeleteHeldPost,
     DeletePost,
     EditPost,
     PromisePost,
@@ -54,6 +55,7 @@ from node.runtime.remote_lookup import require_opt_in, resolve_mentions
 from node.social import media as media_rows
 from node.social import records
 from node.social.audiences import EVERYONE, ME, InAlbum
+from node.social.custody import acting_author
 from node.social.feature_levels import Level
 from node.social.hashtags import hashtags
 from node.social.hiding import REVIEW
@@ -242,7 +244,15 @@ async def _hides_typed_facts(caller: Caller, edit: EditPost) -> bool:
 
 async def delete_post(caller: Caller, post: int, *, keeps_media: bool = False) -> None:
     command = (RetractPost if keeps_media else DeletePost)(caller.user, post)
-    await caller.do(partition_of(post), command, grows=False)
+    try:
+        await caller.do(partition_of(post), command, grows=False)
+    except Refused as refusal:
+        if refusal.code != "not_found" or keeps_media or partition_of(post) >= caller.node.partitions:
+            raise
+        with caller.node.database.read() as rows:
+            if acting_author(rows, post, caller.user) == caller.user:
+                raise
+        await caller.do(partition_of(post), DeleteHeldPost(caller.user, post), grows=False)
 
 
 async def resend_post(caller: Caller, post: int) -> None:

@@ -2,7 +2,7 @@
 
 from typing import Literal, NamedTuple
 
-from node.features.album_access.consent_rows import Reach, consent_for, is_narrower, reach_of
+from node.features.album_access.consent_rows import Reach, consent_for, is_bound, is_narrower, reach_of
 from node.features.album_access.reads import Listed, find_shown
 from node.features.album_access.rows import (
     ALBUM_PHOTOS,
@@ -10,6 +10,8 @@ from node.features.album_access.rows import (
     WAITING_PHOTOS,
     AlbumPhotoKey,
     WaitingPhotoKey,
+    album_links,
+    find_album_link,
     may_see,
 )
 from node.features.member_groups.rows import find_group
@@ -23,7 +25,6 @@ from node.social.audiences import (
     is_wider,
     without_group,
 )
-from node.social.guest_links import find_link, links_to
 from node.social.keys import UserKey
 from node.social.records import USERS, Post
 from node.social.visibility import (
@@ -77,20 +78,20 @@ def _viewers(rows: Reader, listed: Listed, post_id: int, post: Post, media: int,
     if not (owner and author and post.published) or hidden_between(rows, album.owner, post.author):
         return AlbumViewers("nobody", album_id, album.title)
     has_guests = any(
-        find_link(rows, album.owner, link, now_ms) and find_shown(rows, listed, media, GUESTS, link)
-        for link, _ in links_to(rows, album.owner, album_id)
+        find_album_link(rows, *listed, link, now_ms) and find_shown(rows, listed, media, GUESTS, link)
+        for link, _ in album_links(rows, *listed)
     )
     entry = AlbumViewers("post", album_id, album.title, owner.display_name or owner.username, has_guests)
     if not is_upload(post):
         return entry
     present = reach_of(rows, album_id, album)
     audience = album.audience or (FOLLOWERS if is_closed(owner) else EVERYONE)
-    if post.author != album.owner and not find_post(rows, post_id, ANY_MEMBER):
+    if is_bound(*listed, post.author) and not find_post(rows, post_id, ANY_MEMBER):
         consent = consent_for(rows, album_id, album, media, post.author)
         given = _audience(consent.reach)
         # If the two only overlap, the one that the author chose is the limit.
         audience = given if is_wider(audience, given) else audience
-        entry = entry._replace(is_held_back=is_narrower(rows, consent, album.owner, present))
+        entry = entry._replace(is_held_back=is_narrower(rows, consent, album, present))
     if is_limited(author):
         return entry._replace(who="limited")
     if group_of(audience) and (group := find_group(rows, group_of(audience))):

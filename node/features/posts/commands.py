@@ -45,6 +45,7 @@ from node.social import (
 from node.social import findings as checks
 from node.social import media as media_rows
 from node.social.audiences import audience_of
+from node.social.custody import acting_author
 from node.social.feature_levels import Level
 from node.social.findings import Review
 from node.social.hashtags import HASHTAG_MAX, HASHTAGS_MAX
@@ -164,6 +165,10 @@ class DeletePost(msgspec.Struct, array_like=True, frozen=True, tag=104):
 
     actor: int
     post: int
+
+
+class DeleteHeldPost(DeletePost, frozen=True, tag=3088):
+    """Deletes a guest's upload that a custodian stores for the actor."""
 
 
 class RetractPost(msgspec.Struct, array_like=True, frozen=True, tag=2250):
@@ -375,6 +380,13 @@ def delete_post(apply: Apply, command: DeletePost) -> None:
     begin_deletion(apply, command.post, post)
 
 
+def delete_held_post(apply: Apply, command: DeleteHeldPost) -> None:
+    author = acting_author(apply, command.post, command.actor)
+    if author == command.actor:
+        raise Refused("not_found", f"there is no post {command.post}")
+    delete_post(apply, DeletePost(author, command.post))
+
+
 def retract_post(apply: Apply, command: RetractPost) -> None:
     post = require_own_post(apply, command.post, command.actor)
     entry_photos.require_unlocked(apply, command.post)
@@ -469,6 +481,7 @@ COMMANDS: Final[_Functions] = {
     CreatePhoto: create_photo,
     EditPost: edit_post,
     DeletePost: delete_post,
+    DeleteHeldPost: delete_held_post,
     RetractPost: retract_post,
 }
 WORK: Final[_Functions] = {EndPost: end_post}

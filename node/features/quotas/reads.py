@@ -11,6 +11,7 @@ from cluster.row_cache.read_ahead import first_rows
 from node.features.album_access.rows import ALBUMS, WAITING_PHOTOS, WaitingPhotoKey
 from node.social import media, space_sums
 from node.social.album_uses import ALBUM_USES, AlbumKey, guest_of
+from node.social.custody import CUSTODIANS
 from node.social.grids import is_album_only
 from node.social.guest_photos import GUEST_PHOTOS, SHOWN, WAITING, GuestPhoto, GuestPhotoKey
 from node.social.held_uploads import is_held_upload
@@ -124,7 +125,9 @@ def account_space(rows: Reader, user: int, tally: Tally, bytes_max: int, now_ms:
     """`bytes_max`: 0 for no limit. Only uploads that arrived during the tally are not itemized."""
     counts = COUNTS.get(rows, CountsKey(user))
     unfinished = unfinished_uploads(rows, user).size + claimed_bytes(rows, user, now_ms)
-    sizes = tally.sizes + Counter(unused=unfinished)
+    sizes = tally.sizes + Counter(
+        unused=unfinished, album_uploads=sum(size for _, size in CUSTODIANS.scan(rows, user))
+    )
     sizes["not_itemized"] = max(0, (counts.uploads if counts else 0) + unfinished - sizes.total())
     waiting = [
         WaitingSpace(album.title, f"/albums/{id}/waiting", len(photos), sum(photos), album_id=str(id))

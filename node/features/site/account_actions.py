@@ -22,6 +22,7 @@ from node.runtime.caller import Caller
 from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.problems import Problem
 from node.social import people, validation
+from node.social.custody import is_custodian
 from node.social.keys import UserKey
 from node.social.records import USERS, User
 from node.social.visibility import user_not_found
@@ -114,7 +115,7 @@ async def _require_account(caller: Caller, user: int) -> User:
     await caller.node.database.require_visible(partition_of(user))
     with caller.node.database.read() as rows:
         account = USERS.get(rows, UserKey(user))
-    if account is None:
+    if account is None or is_custodian(account):
         raise user_not_found(user)
     return account
 

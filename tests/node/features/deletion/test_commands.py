@@ -39,6 +39,7 @@ from node.features.follows.close_friend_commands import AddCloseFriend
 from node.features.follows.commands import Accept, Follow, Unfollow
 from node.features.follows.mute_commands import MuteUser
 from node.features.guests.commands import AddGuestPhoto
+from node.features.hand_over.commands import AcceptOffer, OfferShared
 from node.features.imports import linked_post_commands as linked_posts
 from node.features.mail.queue_commands import QueueMail
 from node.features.member_groups.commands import CreateMemberGroup, GroupChoices, JoinMemberGroup
@@ -85,6 +86,7 @@ from node.social import space_sums
 from node.social.api_keys import MakeApiKey, Registration
 from node.social.audiences import group_audience
 from node.social.blob_references import PROVISIONAL
+from node.social.custody import HandOver
 from node.social.feature_levels import Level
 from node.social.findings import PictureChecks, Review
 from node.social.guest_links import MakeGuestLink
@@ -207,6 +209,15 @@ def share_with_group(network, leader, applicant, new_event):
     network.run(leader, CreateAlbum(leader, AlbumChoices(title="Trip", audience=audience)))
     network.run(leader, replace(new_event, terms=terms(network.now, audience=audience)))
     hold_contests(network, leader, applicant, audience)
+
+
+def hand_album_over(network, owner, heir, other):
+    """Hand over an album with a link and a guest's photo, and leave an offer open."""
+    album = network.run(owner, CreateAlbum(owner, AlbumChoices(title="Passed on")))
+    offer(network, owner, network.run(owner, MakeFullAlbumLink(owner, album, 0, "", True, False)))
+    network.run(album, OfferShared(owner, "album", album, heir))
+    network.run(album, AcceptOffer("album", album, owner, HandOver(heir, False, True, ())))
+    network.run(album, OfferShared(heir, "album", album, other))
 
 
 def share_albums(network, owner, other):
@@ -423,6 +434,7 @@ def test_deleted_accounts_leave_no_rows(settled, monkeypatch):
         for partition in (0, 5, 6):
             network.run_in(partition, fill)
     create_every_kind_of_row(network, anna, carl)
+    hand_album_over(network, carl, anna, ben)
     network.run(dora, Follow(dora, anna))
     network.run(anna, BlockUser(anna, emil))
     network.run(emil, BlockUser(emil, anna))

@@ -178,7 +178,7 @@ async def test_an_owner_who_left_neither_sees_nor_adds_photos(node):
     await ada.call("DELETE", f"{group.path}/members/{bob.id}")
     assert [entry["state"] for entry in (await bob.call("GET", f"{album}/photos"))["photos"]] == ["hidden"]
     assert await code_of(bob, "GET", f"/v1/posts/{photo['post_id']}/comments") == "not_found"
-    assert "its owner has left" in (await page_of(bob, album.removeprefix("/v1"))).text
+    assert "You have left the group" in (await page_of(bob, album.removeprefix("/v1"))).text
     await send(bob, album, 2, status=403)
     await offer(node, link, 3, status=410)
 

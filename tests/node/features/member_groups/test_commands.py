@@ -112,8 +112,8 @@ def test_only_present_members_add_photos(network, owner, bob, cat):
     refused("not_found", album.upload)
     assert album.shows(media, cat) and not may_see(network.rows, album.listed[1], bob)
     run(network, RemoveFromMemberGroup(owner, group, owner))
-    for user in (owner, cat):
-        refused("forbidden", album.run, AddAlbumPhotos(user, album.id, ()))
+    refused("forbidden", album.run, AddAlbumPhotos(owner, album.id, ()))
+    album.run(AddAlbumPhotos(cat, album.id, ()))
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,268 @@
+"""Gives an album another owner, and decides what becomes of the albums of a deleted account.
+
+`hand_over/` decides who may do the first. `node/social/custody.py` explains custodians.
+"""
+
+from collections.abc import Callable, Iterator
+from itertools import islice
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from cluster.partition.apply import Apply
+from cluster.partition.commands import Refused
+from node.features.accounts.mention_rows import forget_mentions
+from node.features.album_access.consent_rows import AGREED, AgreedKey, Consent, reach_of
+from node.features.album_access.reads import has_full_size, is_listed
+from node.features.album_access.rows import (
+    ALBUM_PHOTOS,
+    ALBUMS,
+    EVENT_ALBUMS,
+    SITE_ALBUMS,
+    USER_ALBUMS,
+    WAITING_PHOTOS,
+    Album,
+    AlbumPhoto,
+    AlbumPhotoKey,
+    EventAlbumKey,
+    SiteAlbumKey,
+    UserAlbumKey,
+    WaitingPhotoKey,
+    has_photos,
+    link_holder,
+    require_in_charge,
+    require_own_album,
+)
+from node.features.albums.batch_rows import join_batch, leave_batch
+from node.features.albums.card_commands import day_of, remove_from_cards
+from node.features.albums.commands import (
+    CONTRIBUTORS_MAX,
+    AlbumJoined,
+    ContributorGone,
+    EventAlbumSet,
+    end_album,
+    keep_earlier_consent,
+)
+from node.features.albums.custody_uploads import make_custodian, pass_upload
+from node.features.albums.shelf_commands import send_label
+from node.features.member_groups.rows import is_member
+from node.features.member_groups.sharing_commands import LeftGroup
+from node.social import guest_links
+from node.social.album_uses import AlbumKey
+from node.social.audiences import EVERYONE, group_of
+from node.social.custody import HandOver, after_hand_over, end_offer, holder_of, without_owner
+from node.social.feature_levels import Level
+from node.social.guest_links import GUEST_LINKS, GuestLinkKey
+from node.social.media import has_room
+from node.social.state_machine import encode
+from node.social.stored_notifications import notify, withdraw
+from storage.ids import partition_of
+from storage.rows import Reader
+
+TOLD_AT_ONCE: Final = 400  # authors; two changes each
+GIVEN_ROWS: Final = 500  # changes of `give_album`, with 100 guest links
+READ_AT_ONCE: Final = 500  # albums of a partition
+
+
+class RenewAlbumLink(msgspec.Struct, array_like=True, frozen=True, tag=3081):
+    """Lets a stopped guest link work again. Refused `not_found`, `forbidden`."""
+
+    owner: int
+    album: int
+    link: int
+
+
+class RevokeAlbumLink(RenewAlbumLink, frozen=True, tag=3082):
+    """Deletes a guest link to an album that was handed over. Refused `not_found`, `forbidden`."""
+
+
+class PassGuestPhotos(msgspec.Struct, array_like=True, frozen=True, tag=3081):
+    """Work: give the photos of guests that are stored as the first owner's to the album's custodian."""
+
+    album: int
+    first_owner: int
+
+
+class TellAuthors(msgspec.Struct, array_like=True, frozen=True, tag=3082):
+    """Work: notify the authors above `after` that the album goes, unless they are its contributors."""
+
+    album: int
+    row: Album
+    after: int = 0
+
+
+# --- another owner -------------------------------------------------------------------------------------
+def give_album(apply: Apply, album_id: int, album: Album, change: HandOver, *, stays_invited: bool) -> None:
+    """`stays_invited`: the former owner goes on seeing the album, unless it is for a group."""
+    former, contributors = album.owner, album.contributors
+    keep_earlier_consent(apply, album_id, album)
+    if not album.custody:
+        apply.add_work(encode(PassGuestPhotos(album_id, former)))
+        if album.event:
+            move_event_album(apply, former, album.event, is_organiser=False)
+        if not change.is_deletion and has_photos(apply, album_id, former):
+            consent = Consent(apply.mint(), reach_of(apply, album_id, album))
+            AGREED.put(apply, AgreedKey(album_id, former), consent)
+    if change.is_deletion:
+        contributors = tuple(user for user in contributors if user != former)
+    elif stays_invited and not group_of(album.audience) and len(contributors) < CONTRIBUTORS_MAX:
+        contributors = tuple(dict.fromkeys((*contributors, former)))
+    if former not in contributors:
+        apply.send(partition_of(former), encode(AlbumJoined(former, album_id, False)))
+    if not change.is_deletion:
+        apply.send(partition_of(change.to), encode(AlbumJoined(change.to, album_id, True)))
+    end_offer(apply, "album_offered", album_id, former)
+    withdraw(apply, former, album_id)
+    make_custodian(apply, album_id, former, change.to)
+    guest_links.stop_links(apply, link_holder(album_id, album), album_id, album_id)
+    custody, audience = after_hand_over(apply, album_id, album.custody, former, album.audience, change)
+    album = replace(album, owner=change.to, audience=audience, contributors=contributors, custody=custody)
+    ALBUMS.put(apply, AlbumKey(album_id), album)
+    send_label(apply, album_id)
+
+
+def move_event_album(apply: Apply, user: int, event: int, *, is_organiser: bool) -> None:
+    """Let the event's partition name the album that the user, who gives one of the two away, made for it."""
+    if of := EVENT_ALBUMS.get(apply, EventAlbumKey(user, event)):
+        EVENT_ALBUMS.delete(apply, EventAlbumKey(user, event))
+        apply.send(partition_of(event), encode(EventAlbumSet(event, of.album, 0 if is_organiser else user)))
+
+
+def _all_photos(rows: Reader, album_id: int) -> Iterator[tuple[AlbumPhotoKey | WaitingPhotoKey, AlbumPhoto]]:
+    yield from ALBUM_PHOTOS.scan(rows, album_id)
+    yield from WAITING_PHOTOS.scan(rows, album_id)
+
+
+def pass_guest_photos(apply: Apply, work: PassGuestPhotos) -> PassGuestPhotos | None:
+    album_id, passed, rest = work.album, dict[AlbumPhotoKey, AlbumPhoto](), None
+    if not holder_of(apply, album_id):  # The custodian was deleted meanwhile.
+        return None
+    for key, photo in list(_all_photos(apply, album_id)):
+        if photo.by != work.first_owner or photo.guest is None:
+            continue
+        if not has_room(apply):
+            rest = work
+            break
+        if not pass_upload(apply, photo.post, work.first_owner, album_id):
+            continue
+        if isinstance(key, WaitingPhotoKey):
+            WAITING_PHOTOS.put(apply, key, replace(photo, by=album_id))
+            continue
+        assert photo.more is not None
+        more = replace(
+            photo.more, is_full_size=has_full_size(apply, album_id, photo),
+            is_listed=is_listed(apply, album_id, photo), day=day_of(apply, album_id, photo),
+        )  # fmt: skip
+        leave_batch(apply, key, photo)
+        ALBUM_PHOTOS.put(apply, key, after := AlbumPhoto(photo.post, album_id, more))
+        join_batch(apply, key, after)
+        passed[key] = photo
+    remove_from_cards(apply, album_id, passed)
+    return rest
+
+
+# --- guest links ---------------------------------------------------------------------------------------
+def renew_album_link(apply: Apply, command: RenewAlbumLink) -> None:
+    album = require_own_album(apply, command.album, command.owner)
+    require_in_charge(apply, album)
+    key = GuestLinkKey(link_holder(command.album, album), command.link)
+    row = GUEST_LINKS.get(apply, key)
+    if row is None or row.post != command.album:
+        raise Refused("not_found", "this link was revoked")
+    if row.made_ms == guest_links.STOPPED:
+        GUEST_LINKS.put(apply, key, replace(row, made_ms=apply.now))
+
+
+def revoke_album_link(apply: Apply, command: RevokeAlbumLink) -> None:
+    require_own_album(apply, command.album, command.owner)
+    guest_links.revoke_guest_link(apply, guest_links.RevokeGuestLink(command.album, command.link))
+
+
+def left_group(apply: Apply, work: LeftGroup) -> LeftGroup | None:
+    """Stop the links to the group's albums that these users own, also for the case that they return."""
+    beyond = SiteAlbumKey(apply.partition, work.after) if work.after else None
+    keys = [key for key, _ in islice(SITE_ALBUMS.scan(apply, apply.partition, beyond=beyond), READ_AT_ONCE)]
+    for key in keys:
+        album = ALBUMS.get(apply, AlbumKey(key.album))
+        if album and album.owner in work.users and group_of(album.audience) == work.group:
+            holder = link_holder(key.album, album)
+            guest_links.stop_links(apply, holder, key.album, holder)
+            if not has_room(apply):
+                return replace(work, after=key.album)
+    return replace(work, after=keys[-1].album) if len(keys) == READ_AT_ONCE else None
+
+
+# --- deleted accounts ----------------------------------------------------------------------------------
+def outlasts_owner(rows: Reader, album_id: int, album: Album) -> bool:
+    """Return whether the album stays if its owner is deleted: it is a group's, with photos of others."""
+    photos = _all_photos(rows, album_id)
+    return bool(group_of(album.audience)) and any(
+        photo.by != album.owner or photo.guest is not None for _, photo in photos
+    )
+
+
+def leave_albums_piece(apply: Apply, user: int) -> bool:
+    """Delete or leave one album of a deleted account. Returns whether there was none, so that this apply has
+    room for something else. The user's photos leave other albums with their posts."""
+    first = next(USER_ALBUMS.scan(apply, user), None)
+    if first is None:
+        return True
+    key = first[0]
+    album = ALBUMS.get(apply, AlbumKey(key.album)) if partition_of(key.album) == apply.partition else None
+    if album is None or album.owner != user:
+        USER_ALBUMS.delete(apply, key)
+        apply.send(partition_of(key.album), encode(ContributorGone(key.album, user)))
+    else:
+        lose_owner(apply, key.album, album)
+    return False
+
+
+def lose_owner(apply: Apply, album_id: int, album: Album) -> None:
+    """Delete the album of a deleted account, or leave it to its custodian. For a first owner, call this
+    until it has done so: the photos of guests must pass on before the account's posts are deleted."""
+    owner, is_known = album.owner, apply.level >= Level.VERSION_1_3 or album.custody is not None
+    if not is_known or not outlasts_owner(apply, album_id, album):
+        if is_known and album.photos:
+            apply.add_work(encode(TellAuthors(album_id, replace(album, text=""))))
+        end_album(apply, album_id, album)
+    else:
+        if not album.custody:
+            make_custodian(apply, album_id, owner, album_id)
+            if pass_guest_photos(apply, PassGuestPhotos(album_id, owner)) or not apply.has_room(GIVEN_ROWS):
+                return
+        forget_mentions(apply, album_id)
+        give_album(apply, album_id, replace(album, text=""), without_owner(album_id), stays_invited=False)
+    key = UserAlbumKey(owner, album_id)
+    if partition_of(owner) == apply.partition and USER_ALBUMS.has(apply, key):
+        USER_ALBUMS.delete(apply, key)
+
+
+def contributor_gone(apply: Apply, _: int, message: ContributorGone) -> None:
+    album = ALBUMS.get(apply, AlbumKey(message.album))
+    if album is not None and album.custody and album.owner == message.user:
+        lose_owner(apply, message.album, album)
+    elif album is not None:
+        rest = tuple(user for user in album.contributors if user != message.user)
+        ALBUMS.put(apply, AlbumKey(message.album), replace(album, contributors=rest))
+        send_label(apply, message.album)
+
+
+def tell_authors(apply: Apply, work: TellAuthors) -> TellAuthors | None:
+    album, group_id = work.row, group_of(work.row.audience)
+    others = {photo.by for _, photo in ALBUM_PHOTOS.scan(apply, work.album) if photo.by > work.after}
+    authors = sorted(others - {work.album, album.owner, *album.contributors})
+    for author in authors[:TOLD_AT_ONCE]:
+        knows_title = is_member(apply, group_id, author) if group_id else album.audience == EVERYONE
+        notify(apply, author, "album_deleted", by=0, text=album.title if knows_title else "")
+    return replace(work, after=authors[TOLD_AT_ONCE - 1]) if authors[TOLD_AT_ONCE:] else None
+
+
+_Functions = dict[type, Callable[..., Any]]
+COMMANDS: Final[_Functions] = {RenewAlbumLink: renew_album_link, RevokeAlbumLink: revoke_album_link}
+MESSAGES: Final[_Functions] = {ContributorGone: contributor_gone}
+WORK: Final[_Functions] = {
+    PassGuestPhotos: pass_guest_photos,
+    TellAuthors: tell_authors,
+    LeftGroup: left_group,
+}

@@ -1,0 +1,109 @@
+"""Gives the uploads of guests to an album's custodian. They keep their ids, likes and comments."""
+
+from typing import Any
+
+from msgspec.structs import replace
+
+from cluster.partition.apply import Apply
+from node.features.album_access.reaction_rows import forget_reactions
+from node.social import guest_links, legal_copies, media, publication
+from node.social.album_uses import guest_of
+from node.social.checked_media import TO_CLASSIFY, ToClassifyKey
+from node.social.custody import MOVED, MovedKey, holder_of, is_elsewhere, put_custodian
+from node.social.entry_photos import is_locked
+from node.social.grids import is_album_only
+from node.social.keys import (
+    EncodingKey,
+    FailedEncodingKey,
+    FailedJobKey,
+    ImportKey,
+    JobKey,
+    MediaKey,
+    PostKey,
+    UserKey,
+    WaitingMediaKey,
+)
+from node.social.legal_rows import CHANGED
+from node.social.picture_vectors import (
+    PICTURE_OPT_OUTS,
+    PictureOptOutKey,
+    allows_picture_search,
+    delete_vector,
+)
+from node.social.records import (
+    ENCODINGS,
+    FAILED_ENCODINGS,
+    FAILED_JOBS,
+    IMPORTS,
+    JOBS,
+    MEDIA,
+    POSTS,
+    USERS,
+    WAITING_MEDIA,
+    Media,
+    Post,
+    UserMore,
+)
+from node.social.space_sums import outdate_sums
+from node.social.visibility import is_gone
+from storage.rows import PRESENT, Reader, Table
+
+
+def make_custodian(apply: Apply, album_id: int, former: int, holder: int) -> None:
+    """A new custodian takes the former owner's choices about downloads and the picture search. Those of a
+    deleted account are unknown, so it allows neither."""
+    if holder_of(apply, album_id):
+        return put_custodian(apply, album_id, holder)
+    account = None if is_elsewhere(apply, former) else USERS.get(apply, UserKey(former))
+    if account is None or not allows_picture_search(apply, former):
+        PICTURE_OPT_OUTS.put(apply, PictureOptOutKey(album_id), PRESENT)
+    is_known = account is not None and account.state != "deleted"
+    downloads = (account.more or UserMore()).downloads if account and is_known else "offered"
+    put_custodian(apply, album_id, holder, downloads)
+
+
+def passing_medium(rows: Reader, post_id: int, post: Post) -> Media | None:
+    """Return the medium of a guest's upload, unless its owner has also posted it, or uses it otherwise."""
+    if is_gone(post) or not is_album_only(post) or len(post.media) != 1 or publication.is_draft(post):
+        return None
+    medium = media.get(rows, post.author, post.media[0].media)
+    if medium is None or medium.posts != (post_id,) or medium.avatar or is_locked(rows, post_id):
+        return None
+    return medium if guest_of(rows, post_id) is not None else None
+
+
+def pass_upload(apply: Apply, post_id: int, former: int, custodian: int) -> bool:
+    """Return whether a custodian has the upload now; that may be the one of another album."""
+    post = POSTS.get(apply, PostKey(post_id))
+    if post is None or post.author != former:
+        return post is not None
+    medium = passing_medium(apply, post_id, post)
+    if medium is None or post.more is None or IMPORTS.has(apply, ImportKey(custodian, post.more.imported)):
+        return False
+    legal_copies.keep_post(apply, post_id, post, CHANGED)
+    forget_reactions(apply, post_id, former)
+    guest_links.forget_post(apply, former, post_id)
+    publication.change_author(apply, post_id, post, custodian)
+    _move_medium(apply, post.media[0].media, medium, former, custodian)
+    return True
+
+
+def _move_medium(apply: Apply, media_id: int, medium: Media, former: int, custodian: int) -> None:
+    MEDIA.delete(apply, MediaKey(former, media_id))
+    outdate_sums(apply, former, [media_id])
+    delete_vector(apply, former, media_id, medium.posts)
+    media.add_bytes(apply, former, -medium.size - media.caption_bytes(medium))
+    MOVED.put(apply, MovedKey(media_id), custodian)
+    media.put(apply, custodian, media_id, None, medium)
+    media.add_bytes(apply, custodian, medium.size)
+    with_owner: list[tuple[Table[Any, Any], Any]] = [
+        (JOBS, JobKey(media_id)),
+        (WAITING_MEDIA, WaitingMediaKey(apply.partition, media_id)),
+        (FAILED_JOBS, FailedJobKey(apply.partition, media_id)),
+        (ENCODINGS, EncodingKey(apply.partition, media_id)),
+        (FAILED_ENCODINGS, FailedEncodingKey(apply.partition, media_id)),
+        (TO_CLASSIFY, ToClassifyKey(apply.partition, media_id)),
+    ]
+    for table, key in with_owner:
+        if row := table.get(apply, key):
+            table.put(apply, key, replace(row, owner=custodian))

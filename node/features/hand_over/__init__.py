@@ -1,0 +1,1 @@
+"""Hands albums and events over to another member, and lets the leaders of groups take them over."""

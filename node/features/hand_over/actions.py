@@ -1,0 +1,126 @@
+"""Offers, accepts and takes over albums and events. Each action raises Problem or Refused.
+
+They check what the partition of the album or event may be unable to: the rows of both accounts, and the
+leaders of the group.
+"""
+
+import msgspec
+
+from cluster.partition.commands import Refused
+from node.features.checks.publishing import use_allowance
+from node.features.hand_over.commands import (
+    DOES_NOT_SEE,
+    HAS_OWNER,
+    AcceptOffer,
+    EndOffer,
+    OfferShared,
+    TakeOver,
+)
+from node.features.hand_over.reads import (
+    Shared,
+    SharedKind,
+    find_shared,
+    hand_over_to,
+    leads,
+    may_take_over,
+    not_found,
+    require_seen,
+)
+from node.runtime.caller import Caller
+from node.runtime.database import ALL_DESTINATIONS
+from node.social import newcomers
+from node.social.audiences import group_of
+from node.social.feature_levels import Level
+from node.social.keys import SITE_PARTITION, UserKey
+from node.social.people import usernames
+from node.social.records import USERS
+from node.social.visibility import account_access, has_left, is_limited, is_remote
+from storage.ids import partition_of
+
+
+async def offer(caller: Caller, kind: SharedKind, shared_id: int, user: int) -> None:
+    """For a new account, an offer counts like a follow."""
+    caller.require_session()
+    await _catch_up(caller, kind, shared_id, user)
+    with caller.node.database.read() as rows:
+        shared = require_seen(rows, kind, shared_id, caller.user)
+        if shared.owner != caller.user:
+            raise Refused("forbidden", f"{kind} {shared_id} is not yours")
+        own, other = (USERS.get(rows, UserKey(account)) for account in (caller.user, user))
+        if own is None or is_limited(own):
+            raise Refused("forbidden", "your account is limited, so you cannot hand anything over")
+        is_there = other is not None and not has_left(other) and not is_remote(other)
+        if not (
+            is_there and account_access(rows, user, caller.user).account and shared.is_seen_by(rows, user)
+        ):
+            raise Refused("invalid_field", DOES_NOT_SEE)
+    await use_allowance(caller, newcomers.FOLLOWS)
+    await _send(caller, shared_id, OfferShared(caller.user, kind, shared_id, user))
+
+
+async def end_offer(caller: Caller, kind: SharedKind, shared_id: int) -> None:
+    """Withdraw or decline an offer."""
+    await _catch_up(caller, kind, shared_id)
+    with caller.node.database.read() as rows:
+        require_seen(rows, kind, shared_id, caller.user)
+    await _send(caller, shared_id, EndOffer(caller.user, kind, shared_id), grows=False)
+
+
+async def accept(caller: Caller, kind: SharedKind, shared_id: int) -> None:
+    caller.require_session()
+    caller.require_accepted_texts()
+    await _catch_up(caller, kind, shared_id)
+    with caller.node.database.read() as rows:
+        shared = require_seen(rows, kind, shared_id, caller.user)
+        if shared.owner == caller.user:
+            return
+        command = AcceptOffer(kind, shared_id, shared.owner, hand_over_to(rows, shared, caller.user))
+    await _send(caller, shared_id, command)
+    await _audit(caller, "hand_over", shared)
+
+
+async def take_over(caller: Caller, kind: SharedKind, shared_id: int) -> None:
+    """Make a group's leader the owner, in place of one who has left."""
+    caller.require_session()
+    caller.require_accepted_texts()
+    await _catch_up(caller, kind, shared_id)
+    with caller.node.database.read() as rows:
+        shared = find_shared(rows, kind, shared_id)
+        if shared is None or not may_take_over(rows, shared, caller.user):
+            shared = require_seen(rows, kind, shared_id, caller.user)
+            if shared.owner == caller.user:
+                return
+            is_leader = leads(rows, group_of(shared.audience), caller.user)
+            raise Refused(
+                "forbidden", HAS_OWNER if is_leader else "only a leader of its group can take it over"
+            )
+        change = hand_over_to(rows, shared, caller.user)
+    await _send(caller, shared_id, TakeOver(kind, shared_id, shared.owner, change, group_of(shared.audience)))
+    await _audit(caller, "take_over", shared)
+
+
+async def _catch_up(caller: Caller, kind: SharedKind, shared_id: int, *users: int) -> None:
+    database = caller.node.database
+    database.require_level(Level.VERSION_1_3)
+    if partition_of(shared_id) >= caller.node.partitions:
+        raise not_found(kind, shared_id)
+    if any(partition_of(user) >= caller.node.partitions for user in users):
+        raise Refused("invalid_field", DOES_NOT_SEE)
+    await database.require_current(partition_of(shared_id), SITE_PARTITION, *map(partition_of, users))
+    with database.read() as rows:
+        shared = find_shared(rows, kind, shared_id)
+    if shared is not None:
+        await database.require_current(partition_of(shared.owner))
+
+
+async def _send(caller: Caller, shared_id: int, command: msgspec.Struct, *, grows: bool = True) -> None:
+    await caller.do(partition_of(shared_id), command, grows=grows, delivered_to=ALL_DESTINATIONS)
+    await caller.node.database.require_visible(partition_of(shared_id))
+
+
+async def _audit(caller: Caller, event: str, shared: Shared) -> None:
+    """The log has no title, because admins may not see it."""
+    with caller.node.database.read() as rows:
+        names = usernames(rows, {shared.owner, caller.user})
+    detail = f"{names.get(shared.owner, '?')} → {names.get(caller.user, '?')}"
+    await caller.audit(f"{event}_{shared.kind}", str(shared.id), detail)

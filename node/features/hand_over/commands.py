@@ -1,0 +1,126 @@
+"""Offers an album or event to a member, and changes its owner. All commands are for its partition.
+
+The change is one command. Only lists and the photos of guests follow, through messages and work.
+"""
+
+from collections.abc import Callable
+from typing import Any, Final
+
+import msgspec
+
+from cluster.partition.apply import Apply
+from cluster.partition.commands import Refused
+from node.features.album_access.rows import Album
+from node.features.albums.custody_commands import give_album
+from node.features.booking.custody_commands import give_event
+from node.features.hand_over.reads import (
+    Shared,
+    SharedKind,
+    find_shared,
+    lacks_owner,
+    not_found,
+    require_seen,
+)
+from node.features.member_groups.rows import is_member
+from node.social.audiences import group_of
+from node.social.custody import OFFERS, HandOver, Offer, OfferKey, end_offer, is_elsewhere
+from node.social.stored_notifications import StoredKind, notify
+
+OFFERED: Final[dict[SharedKind, StoredKind]] = {"album": "album_offered", "event": "event_offered"}
+ACCEPTED: Final[dict[SharedKind, StoredKind]] = {"album": "album_accepted", "event": "event_accepted"}
+TAKEN_OVER: Final[dict[SharedKind, StoredKind]] = {"album": "album_taken_over", "event": "event_taken_over"}
+DOES_NOT_SEE: Final = "user_id: want another member who sees this"
+HAS_OWNER: Final = "its owner is still there, and can hand it over"
+
+
+class OfferShared(msgspec.Struct, array_like=True, frozen=True, tag=3084):
+    """Replaces an earlier offer. Refused `not_found`, `forbidden`, `invalid_field`."""
+
+    owner: int
+    kind: SharedKind
+    id: int
+    to: int
+
+
+class EndOffer(msgspec.Struct, array_like=True, frozen=True, tag=3085):
+    """The owner withdraws an offer, or its recipient declines it. Refused `not_found`."""
+
+    user: int
+    kind: SharedKind
+    id: int
+
+
+class AcceptOffer(msgspec.Struct, array_like=True, frozen=True, tag=3086):
+    """Refused `not_found`, and `conflict` if the owner is another one than the proposer has read."""
+
+    kind: SharedKind
+    id: int
+    owner: int
+    change: HandOver
+
+
+class TakeOver(AcceptOffer, frozen=True, tag=3087):
+    """The proposer has checked that the new owner leads the group. Also refused `forbidden`."""
+
+    group: int
+
+
+def offer_shared(apply: Apply, command: OfferShared) -> None:
+    shared = require_seen(apply, command.kind, command.id, command.owner)
+    if shared.owner != command.owner:
+        raise Refused("forbidden", f"{shared.kind} {shared.id} is not yours")
+    if command.to == shared.owner or not shared.is_seen_by(apply, command.to):
+        raise Refused("invalid_field", DOES_NOT_SEE)
+    if (earlier := OFFERS.get(apply, OfferKey(shared.id))) and earlier.to == command.to:
+        return
+    end_offer(apply, OFFERED[shared.kind], shared.id, shared.owner)
+    OFFERS.put(apply, OfferKey(shared.id), Offer(command.to, apply.now))
+    notify(apply, command.to, OFFERED[shared.kind], by=shared.owner, subject=shared.id, text=shared.title)
+
+
+def withdraw_offer(apply: Apply, command: EndOffer) -> None:
+    shared = require_seen(apply, command.kind, command.id, command.user)
+    if (offer := OFFERS.get(apply, OfferKey(shared.id))) and command.user in (shared.owner, offer.to):
+        end_offer(apply, OFFERED[shared.kind], shared.id, shared.owner)
+
+
+def accept_offer(apply: Apply, command: AcceptOffer) -> None:
+    user = command.change.to
+    shared, offer = (
+        require_seen(apply, command.kind, command.id, user),
+        OFFERS.get(apply, OfferKey(command.id)),
+    )
+    if offer is None or offer.to != user:
+        raise Refused("not_found", f"nobody offers {shared.kind} {shared.id} to you")
+    _give(apply, shared, command, stays_invited=True)
+    notify(apply, shared.owner, ACCEPTED[shared.kind], by=user, subject=shared.id, text=shared.title)
+
+
+def take_over(apply: Apply, command: TakeOver) -> None:
+    shared = find_shared(apply, command.kind, command.id)
+    if shared is None or group_of(shared.audience) != command.group:
+        raise not_found(command.kind, command.id)
+    if not is_member(apply, command.group, command.change.to):
+        raise not_found(command.kind, command.id)
+    if not is_elsewhere(apply, shared.owner) and not lacks_owner(apply, shared):
+        raise Refused("forbidden", HAS_OWNER)
+    _give(apply, shared, command, stays_invited=False)
+    if shared.owner != shared.id:
+        notify(apply, shared.owner, TAKEN_OVER[shared.kind], by=0, subject=shared.id, text=shared.title)
+
+
+def _give(apply: Apply, shared: Shared, command: AcceptOffer, *, stays_invited: bool) -> None:
+    if shared.owner != command.owner or shared.owner == command.change.to:
+        raise Refused("conflict", f"{shared.kind} {shared.id} has another owner by now")
+    if isinstance(shared.row, Album):
+        give_album(apply, shared.id, shared.row, command.change, stays_invited=stays_invited)
+    else:
+        give_event(apply, shared.id, shared.row, command.change)
+
+
+COMMANDS: Final[dict[type, Callable[..., Any]]] = {
+    OfferShared: offer_shared,
+    EndOffer: withdraw_offer,
+    AcceptOffer: accept_offer,
+    TakeOver: take_over,
+}
