@@ -11,7 +11,7 @@ import click
 
 from cli.admin.member_groups import group_id_of
 from cli.client.admin_client import AdminClient, Target, admin, target_options
-from cli.client.output import called, json_option, note, print_fields, print_json, print_table
+from cli.client.output import Failure, called, json_option, note, print_fields, print_json, print_table
 from cli.client.output import size as size_of
 from cli.client.secret_input import ask_password
 
@@ -237,14 +237,35 @@ def password(target: Target, username: str | None, user_id: str | None, password
         note(f"the password of {user['username']} is changed; all sessions have ended")
 
 
+def tell_deletion(client: AdminClient, user: dict[str, Any]) -> None:
+    try:
+        preview = client.get(f"{PATH}/{user['id']}/deletion", dict)
+    except Failure as failure:  # Nodes before version 1.3 have no preview.
+        return note(f"cannot say what would be deleted: {failure.message}")
+    deleted, kept = (
+        ", ".join(f"{name.replace('_', ' ')}: {count}" for name, count in preview[part].items() if count)
+        for part in ("deleted", "kept")
+    )
+    note(f"deleted: the profile, likes and comments{deleted and '; '}{deleted}")
+    if kept:
+        note(f"kept without descriptions, until somebody takes them over: {kept}")
+    if kept or any(preview["deleted"][name] for name in ("albums", "events", "seasons")):
+        note(f"instead, the owner can hand these over, or you can run: account retire {user['username']}")
+
+
 @account.command("delete")
 @named
 @click.option("--yes", is_flag=True, help="Do not ask for confirmation.")
 @target_options
 def delete(target: Target, username: str | None, user_id: str | None, yes: bool) -> None:
-    """Delete an account and all its content. Only a backup can bring it back."""
+    """Delete an account and all its content. Only a backup can bring it back.
+
+    It first says what goes and what stays. The albums and events of groups stay if others have photos or
+    bookings there, and so do seasons with entries. `account retire` keeps everything visible.
+    """
     with admin(target) as client:
         user = find(client, username, user_id)
+        tell_deletion(client, user)
         if not yes:
             if not sys.stdin.isatty():
                 raise click.UsageError("there is no terminal for the confirmation; use --yes")

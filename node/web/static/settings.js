@@ -9,7 +9,7 @@ import { help } from "./keys.js";
 import { unsaved } from "./newcomer.js";
 import { fitting, look, notTaken, typeOf } from "./photo_types.js";
 import { chosenPreferences } from "./post_options.js";
-import { Told, tellProblem } from "./problems.js";
+import { Told, problemText, tellProblem } from "./problems.js";
 import { language, t } from "./words.js";
 
 const LOOK_MS = 400;
@@ -148,12 +148,16 @@ class DeleteAccount extends HTMLElement {
   }
 
   async goodbye() {
+    const parts = await call("GET", "/settings/deletion").catch((error) => [{ text: problemText(error), items: [] }]);
+    const item = ([text, path]) => h("li", {}, path ? h("a", { class: "link", href: href(path), dir: "auto" }, text) : text);
+    const effects = parts.flatMap(({ text, items }) => [h("p", {}, text), items.length ? h("ul", {}, ...items.map(item)) : null]);
     await ask({
       title: t("delete_account_sure"),
       detail: t("delete_account_more"),
       confirm: t("delete_account"),
       danger: true,
-      fields: "noPassword" in this.dataset ? [] : [
+      fields: "noPassword" in this.dataset ? effects : [
+        ...effects,
         h("label", { for: "goodbye" }, t("password")),
         h("input", { id: "goodbye", name: "password", type: "password", autocomplete: "current-password", required: true }),
       ],

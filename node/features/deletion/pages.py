@@ -1,0 +1,38 @@
+"""The texts with which the settings' dialog says what a deletion would do."""
+
+import msgspec
+
+from node.features.deletion.views import DeletionCounts, preview_deletion
+from node.http.request import Request, Response, render
+from node.http.request_checks import WEB
+from node.http.routes import Routes
+from node.runtime.node import Node
+from node.web.shell import Web
+
+routes = Routes(WEB)
+
+
+class DialogPart(msgspec.Struct, frozen=True):
+    text: str
+    items: tuple[tuple[str, str], ...] = ()  # each with its path, or with ""
+
+
+@routes.add("GET", "/settings/deletion", "What deleting your account would do, for scripts")
+async def deletion_texts(node: Node, web: Web, request: Request) -> Response:
+    t, preview = web.words(request), await preview_deletion(node, request.viewer)
+
+    def items(counts: DeletionCounts) -> tuple[tuple[str, str], ...]:
+        numbers = msgspec.structs.asdict(counts)
+        return tuple(
+            (t(f"deletion_count_{name}", count=count), "") for name, count in numbers.items() if count
+        )
+
+    links = tuple(
+        (shared.title, f"/{shared.kind}s/{shared.id}/hand-over") for shared in preview.can_hand_over
+    )
+    parts = [
+        DialogPart(t("deletion_goes"), items(preview.deleted)),
+        DialogPart(t("deletion_stays"), items(preview.kept)),
+        DialogPart(t("deletion_hand_over"), links),
+    ]
+    return render([*(part for part in parts if part.items), DialogPart(t("deletion_retire"))])

@@ -1,0 +1,84 @@
+"""Counts what the deletion of an account would delete, and what would stay for others; pure.
+
+Each function reads one step, and returns where the next one begins. They use the rules of apply.
+"""
+
+from itertools import islice
+from typing import Final, NamedTuple
+
+from node.features.album_access.rows import ALBUMS, USER_ALBUMS, UserAlbumKey
+from node.features.albums.custody_commands import outlasts_owner
+from node.features.albums.custody_uploads import passing_medium
+from node.features.booking.custody_commands import outlasts_organiser
+from node.features.booking.rows import BOOKING_EVENTS, OWN_EVENTS, EventKey, OwnEventKey
+from node.features.hand_over.reads import Shared
+from node.social import media
+from node.social.album_uses import ALBUM_USES, AlbumKey, guest_of
+from node.social.keys import MediaKey, PostKey
+from node.social.records import MEDIA, POSTS
+from storage.rows import Reader
+
+SHARED_AT_ONCE: Final = 20  # albums or events; one may need all its photos
+MEDIA_AT_ONCE: Final = 200
+
+
+class Owned(NamedTuple):
+    shared: Shared
+    stays: bool
+
+
+class Photos(NamedTuple):
+    own: int
+    of_guests: int  # that are deleted
+    staying: int  # of guests, too
+
+
+def albums_step(rows: Reader, user: int, after: int | None) -> tuple[list[Owned], int | None]:
+    scan = USER_ALBUMS.scan(rows, user, beyond=UserAlbumKey(user, after) if after else None)
+    keys = [AlbumKey(key.album) for key, _ in islice(scan, SHARED_AT_ONCE)]
+    owned = [
+        Owned(Shared(key.album, album), outlasts_owner(rows, key.album, album))
+        for key, album in ALBUMS.get_many(rows, keys).items()
+        if album.owner == user
+    ]
+    return owned, keys[-1].album if len(keys) == SHARED_AT_ONCE else None
+
+
+def events_step(rows: Reader, user: int, after: int | None) -> tuple[list[Owned], int | None]:
+    scan = OWN_EVENTS.scan(rows, user, beyond=OwnEventKey(user, after) if after else None)
+    keys = [EventKey(key.event) for key, _ in islice(scan, SHARED_AT_ONCE)]
+    owned = [
+        Owned(Shared(key.event, event), outlasts_organiser(rows, key.event, event))
+        for key, event in BOOKING_EVENTS.get_many(rows, keys).items()
+        if event.organiser == user
+    ]
+    return owned, keys[-1].event if len(keys) == SHARED_AT_ONCE else None
+
+
+def photos_step(
+    rows: Reader, account: int, after: int | None, staying: set[int]
+) -> tuple[list[Photos], int | None]:
+    """`account` is the user or one of their custodians, and `staying` has the albums that stay."""
+    stored = list(islice(MEDIA.scan(rows, account, beyond=MediaKey(account, after or 0)), MEDIA_AT_ONCE))
+    own = of_guests = kept = 0
+    for _, medium in stored:
+        post_id = medium.posts[0] if medium.posts else 0
+        if not post_id or guest_of(rows, post_id) is None:
+            of_guests += bool(media.album_of(medium))
+            own += bool(post_id)
+        elif account in staying or _passes_on(rows, account, post_id, staying):
+            kept += 1
+        else:
+            of_guests += 1
+    return [Photos(own, of_guests, kept)], stored[-1][0].media if len(stored) == MEDIA_AT_ONCE else None
+
+
+def _passes_on(rows: Reader, account: int, post_id: int, staying: set[int]) -> bool:
+    post = POSTS.get(rows, PostKey(post_id))
+    albums = (
+        ALBUMS.get(rows, AlbumKey(use.album))
+        for use, _ in ALBUM_USES.scan(rows, post_id)
+        if use.album in staying
+    )
+    is_in_first_owners = any(album and not album.custody and album.owner == account for album in albums)
+    return is_in_first_owners and post is not None and passing_medium(rows, post_id, post) is not None
