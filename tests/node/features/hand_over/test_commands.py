@@ -41,6 +41,8 @@ from node.features.hand_over.commands import AcceptOffer, EndOffer, OfferShared,
 from node.features.hand_over.reads import find_shared, hand_over_to, without_owner_page
 from node.features.member_groups.commands import AddToMemberGroup, RemoveFromMemberGroup
 from node.features.member_groups.sharing_commands import SendRoll, SendRollTo
+from node.features.moderation.decision_commands import Decide
+from node.features.moderation.decision_messages import Decision, Item
 from node.features.posts.commands import DeleteHeldPost
 from node.operations.maintenance import check_rows
 from node.social.album_uses import AlbumKey
@@ -421,3 +423,15 @@ def test_a_groups_event_with_bookings_outlasts_its_organiser(network, school, is
     school.run(school.heir, DeleteAccount(school.heir))
     assert event_row(network, box).organiser == box.id and box.attendee(school.pupil).seats == 1
     box.check()
+
+
+@pytest.mark.parametrize("accused", ["teacher", "heir", "pupil"])
+def test_moderators_end_an_album_of_its_present_or_former_owner(network, accused):
+    school = School(network)
+    school.hand_over(school.heir)
+    user, decision = (
+        getattr(school, accused),
+        Decision(("delete",), (Item("album", school.id),), "Spam", 0, 0, 0),
+    )
+    school.run(user, Decide(user, decision, True))
+    assert (school.row is None) == (accused != "pupil")
