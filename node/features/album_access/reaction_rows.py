@@ -53,11 +53,12 @@ def owns_album(rows: Reader, user: int, album_id: int) -> bool:
     return album is not None and album.owner == user
 
 
-def may_own_album(apply: Apply, user: int, album_id: int) -> bool:
-    """If the album is in another partition, only the proposer could check the owner."""
+def may_own_album(apply: Apply, user: int, album_id: int, *, is_taken_over: bool) -> bool:
+    """If the album is in another partition, only the proposer could check the owner. Unless it was taken
+    over, that is the user's partition."""
     if partition_of(album_id) == apply.partition:
         return owns_album(apply, user, album_id)
-    return apply.level >= Level.VERSION_1_3 or partition_of(user) == partition_of(album_id)
+    return is_taken_over or partition_of(user) == partition_of(album_id)
 
 
 def album_of_comment(rows: Reader, post_id: int, comment_id: int) -> InAlbum | None:

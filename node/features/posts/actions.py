@@ -44,6 +44,7 @@ from node.features.posts.comment_commands import (
     Added,
     DeleteAlbumComment,
     DeleteComment,
+    DeleteTakenAlbumComment,
 )
 from node.features.posts.like_commands import Like, Likes, Unlike
 from node.features.posts.preference_commands import Preferences, SetPreferences
@@ -367,7 +368,8 @@ async def delete_comment(caller: Caller, comment: int) -> None:
         if album is None:
             raise
         caller.node.database.require_level(Level.VERSION_1_2)
-        command = DeleteAlbumComment(caller.user, comment, album)
+        kind = DeleteAlbumComment if partition_of(album) == caller.home else DeleteTakenAlbumComment
+        command = kind(caller.user, comment, album)
         await caller.do(home, command, step=IN_ALBUM, grows=False, delivered_to=caller.home)
 
 

@@ -125,6 +125,10 @@ class DeleteAlbumComment(msgspec.Struct, array_like=True, frozen=True, tag=2850)
     album: int
 
 
+class DeleteTakenAlbumComment(DeleteAlbumComment, frozen=True, tag=3089):
+    """The same by an owner who took the album over from another partition."""
+
+
 class CommentMade(msgspec.Struct, array_like=True, frozen=True, tag=170):
     author: int
     comment: int
@@ -256,7 +260,12 @@ def delete_album_comment(apply: Apply, command: DeleteAlbumComment) -> None:
     actor, album = command.actor, InAlbum(command.album, ME)
     of = COMMENT_POSTS.get(apply, CommentPostKey(command.comment))
     comment = comment_for(apply, of.post, command.comment, actor, album) if of else None
-    if of is None or comment is None or not may_own_album(apply, actor, album.id):
+    is_taken_over = isinstance(command, DeleteTakenAlbumComment)
+    if (
+        of is None
+        or comment is None
+        or not may_own_album(apply, actor, album.id, is_taken_over=is_taken_over)
+    ):
         raise Refused("not_found", f"there is no comment {command.comment}")
     delete_and_notify(apply, of.post, require_upload(apply, of.post, actor, album), command.comment, comment)
 
@@ -386,6 +395,7 @@ COMMANDS: Final[_Functions] = {
     AddComment: add_comment,
     DeleteComment: delete_comment,
     DeleteAlbumComment: delete_album_comment,
+    DeleteTakenAlbumComment: delete_album_comment,
 }
 MESSAGES: Final[_Functions] = {
     CommentMade: comment_made,

@@ -176,7 +176,7 @@ def test_links_and_photos_end_with_the_post_and_the_account(network, ann, what):
         assert [one for one, _ in links_of(network.rows, ann)] == [profile]
     else:
         network.run(ann, DeleteAccount(ann))
-        assert not any(links_of(network.rows, ann))
+        assert not any(find_link(network.rows, ann, one, network.now) for one in (link, profile))
     network.settle()
     network.check()
     assert not states(network, post)

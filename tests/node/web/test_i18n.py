@@ -79,6 +79,7 @@ def test_every_text_is_used():
     put_together = (
         *(
             *("federation_mode_", "federation_is_", "federation_level_", "federation_rejects_"),
+            *("hand_over_lead_", "take_over_", "deletion_count_", "groups_kind_"),
             "did_",
             "oidc_failed_",
             "state_",

@@ -44,9 +44,10 @@ from node.features.member_groups.sharing_commands import SendRoll, SendRollTo
 from node.features.moderation.decision_commands import Decide
 from node.features.moderation.decision_messages import Decision, Item
 from node.features.posts.commands import DeleteHeldPost
+from node.features.posts.comment_commands import AddComment, DeleteTakenAlbumComment
 from node.operations.maintenance import check_rows
 from node.social.album_uses import AlbumKey
-from node.social.audiences import ME, group_audience
+from node.social.audiences import ME, InAlbum, group_audience
 from node.social.custody import CUSTODIANS, FORMER_MAX, MOVED, OFFERS, MovedKey, OfferKey
 from node.social.grids import TOP, upload_places
 from node.social.keys import PostKey, UserKey
@@ -435,3 +436,17 @@ def test_moderators_end_an_album_of_its_present_or_former_owner(network, accused
     )
     school.run(user, Decide(user, decision, True))
     assert (school.row is None) == (accused != "pupil")
+
+
+def test_the_new_owner_deletes_comments_that_were_written_in_the_album(network):
+    school = School(network)
+    school.hand_over(school.heir)
+    in_album = InAlbum(school.id, school.audience)
+    for post, _ in (school.pupils, school.guests):
+        comment = school.run(post, AddComment(school.pupil, post, "Rubbish", audience=ME, album=in_album))[0]
+        if post == school.guests[0]:  # It is in the album's partition, which knows the owner.
+            refused(
+                "not_found", network.run, post, DeleteTakenAlbumComment(school.teacher, comment, school.id)
+            )
+        school.run(post, DeleteTakenAlbumComment(school.heir, comment, school.id))
+        assert network.row(post).comments == 0

@@ -78,6 +78,7 @@ FIELDS = {
         **dict.fromkeys(("invited_by", "invitation", "accepted_terms", "quota_bytes"), MODERATED),
         **dict.fromkeys(("actor", "standing", "on_web"), "only of other servers"),
         "limited": "private", "downloads": "downloads", "keeps_credits": "keep_credits",
+        **dict.fromkeys(("retired", "is_custodian"), MODERATED),
         "paused": "it concerns the identity provider of this site",
         "members_only_switches": "it concerns what others added on this site",
         "refuses_indexing": "search_engines", "federates": "federates", "members_only": "members_only",

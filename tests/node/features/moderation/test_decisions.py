@@ -542,7 +542,9 @@ def test_moderators_delete_events_and_topics_and_their_owners_read_why(network, 
     assert notice.reason == "Spam."
     assert [item.text for item in notice.items] == ["Cheap watches", "watches", ""]
     assert [row.kind for _, row in STORED_NOTIFICATIONS.scan(network.rows, bob)] == ["event_cancelled"]
-    refused("not_found", decide, network, ann, "delete", ("event", others[0].id))
+    decide(network, ann, "delete", ("event", others[0].id))  # Its partition finds that it was never hers.
+    settle(network)
+    assert [key.event for key, _ in all_rows(network.rows, BOOKING_EVENTS)] == [others[0].id]
 
 
 def test_only_admins_delete_the_events_of_moderators(network, ann):
