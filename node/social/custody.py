@@ -18,23 +18,32 @@ from msgspec.structs import replace
 from cluster.partition.apply import Apply
 from node.social import stored_notifications
 from node.social.audiences import EVERYONE, ME, group_of
-from node.social.keys import USER_ROWS, CountsKey, PostKey, UserKey
-from node.social.records import COUNTS, NO_COUNTS_MORE, POSTS, USERS, Counts, User, UserMore
+from node.social.keys import USER_ROWS, BlockKey, CountsKey, PostKey, UserKey
+from node.social.records import BLOCKS, COUNTS, NO_COUNTS_MORE, POSTS, USERS, Counts, User, UserMore
 from node.social.state_machine import encode
 from node.social.stored_notifications import StoredKind
 from node.social.visibility import hidden_between
-from storage.ids import partition_of
-from storage.keys import U64, Id, Key
+from storage.ids import partition_of, time_of
+from storage.keys import U64, Descending, Id, Key
 from storage.records import Codec
-from storage.rows import Reader, Table
+from storage.rows import Present, Reader, Table
 
 FORMER_MAX: Final = 12  # owners that a row remembers; older ones count like deleted ones
 UNLIMITED_BYTES: Final = 1 << 60
-CUSTODIAN_NAME: Final = "Former member"  # for clients; pages translate it
+# The display names of a custodian without a holder, and with one. Pages translate the first.
+FORMER_MEMBER: Final = "Former member"
+OF_GUESTS: Final = "Guest"
 
 
 class OfferKey(Key, kind=0x82):
     shared: Id  # an album or an event
+
+
+class OwnEventKey(Key, kind=0x07, family=USER_ROWS):
+    """The events that somebody organises, newest first."""
+
+    organiser: Id
+    event: Descending
 
 
 class CustodianKey(Key, kind=0x44, family=USER_ROWS):
@@ -59,11 +68,17 @@ class FormerOwner(msgspec.Struct, array_like=True, frozen=True):
     user: int  # the custodian, in place of a deleted account
     until: int  # minted at the hand-over
     members_only_switches: tuple[int, ...]  # as in `UserMore`
+    successor: int = 0
+    # Those of this owner to which the successor belonged. Its deletion ends the follow, but not these.
+    successor_audiences: tuple[str, ...] = ()
+
+    def has_shown(self, audience: str, viewer: int) -> bool:
+        return viewer == self.successor and audience in self.successor_audiences
 
 
 class Custody(msgspec.Struct, frozen=True, omit_defaults=True):
     former: tuple[FormerOwner, ...]  # the first one first
-    # The former owners since the audience was last chosen. Their blocks still apply.
+    # The former owners since the audience was last chosen. Their earlier blocks still apply.
     inherited: tuple[int, ...] = ()
     is_private: bool = False  # the owner's account, as the last proposer read it
 
@@ -76,8 +91,10 @@ class HandOver(msgspec.Struct, array_like=True, frozen=True):
     keeps_everyone: bool  # "everyone" of the new owner has nobody whom that of the former one lacks
     former_switches: tuple[int, ...]  # as in `FormerOwner`
     is_deletion: bool = False
+    audiences: tuple[str, ...] = ()  # of the former owner, to which the new one belongs
 
 
+OWN_EVENTS: Final = Table(OwnEventKey, Codec(Present))
 OFFERS: Final = Table(OfferKey, Codec(Offer))
 CUSTODIANS: Final = Table(
     CustodianKey, Codec(int)
@@ -112,7 +129,15 @@ def owner_blocks(rows: Reader, owner: int, user: int) -> bool:
 
 
 def has_inherited_block(rows: Reader, custody: Custody | None, user: int) -> bool:
-    return custody is not None and any(owner_blocks(rows, former, user) for former in custody.inherited)
+    """Return whether the user and an `inherited` owner have a block from before that one's hand-over."""
+    if custody is None:
+        return False
+    for former in custody.former:
+        if former.user in custody.inherited and not is_elsewhere(rows, former.user):
+            block = BLOCKS.get(rows, BlockKey(former.user, user))
+            if block is not None and block.since_ms <= time_of(former.until):
+                return True
+    return False
 
 
 def former_owner_at(custody: Custody | None, minted: int) -> FormerOwner | None:
@@ -130,7 +155,8 @@ def after_hand_over(
 ) -> tuple[Custody, str]:
     """Return the custody and the audience. An audience that depends on the former owner becomes ME."""
     custody = custody or Custody(())
-    former = FormerOwner(shared_id if change.is_deletion else owner, apply.mint(), change.former_switches)
+    user = shared_id if change.is_deletion else owner
+    former = FormerOwner(user, apply.mint(), change.former_switches, change.to, change.audiences)
     owners = (*custody.former, former)
     if len(owners) > FORMER_MAX:
         owners = (FormerOwner(shared_id, owners[1].until, (0,)), *owners[2:])
@@ -154,10 +180,6 @@ def end_offer(apply: Apply, kind: StoredKind, shared_id: int, owner: int) -> Non
 
 
 # --- custodians ----------------------------------------------------------------------------------------
-def is_custodian(account: User | None) -> bool:
-    return account is not None and account.more is not None and account.more.is_custodian
-
-
 def holder_of(rows: Reader, user: int) -> int:
     """Return the holder of a custodian; 0 for other accounts."""
     counts = COUNTS.get(rows, CountsKey(user))
@@ -184,19 +206,29 @@ def acting_author(rows: Reader, post_id: int, user: int) -> int:
 
 def put_custodian(apply: Apply, custodian: int, holder: int, downloads: str = "offered") -> None:
     """Make a custodian, or give it another holder. `downloads` is the setting of a new one."""
-    counts = COUNTS.get(apply, CountsKey(custodian))
-    if counts is None:
+    account, counts = USERS.get(apply, UserKey(custodian)), COUNTS.get(apply, CountsKey(custodian))
+    if account is None or counts is None:
         # The holder's quota applies in place of its own.
         more = UserMore(
             downloads=downloads, quota_bytes=UNLIMITED_BYTES, federates=False, retired=True, is_custodian=True
         )
-        account = User("", CUSTODIAN_NAME, "", None, True, "user", "active", apply.now, more)
-        USERS.put(apply, UserKey(custodian), account)
-        counts = Counts(0, 0, 0, 0, 0)
+        account, counts = (
+            User("", "", "", None, True, "user", "active", apply.now, more),
+            Counts(0, 0, 0, 0, 0),
+        )
+    name = FORMER_MEMBER if holder == custodian else OF_GUESTS
+    USERS.put(apply, UserKey(custodian), replace(account, display_name=name))
     release_custodian(apply, custodian)
     counts = replace(counts, more=replace(counts.more or NO_COUNTS_MORE, holder=holder))
     COUNTS.put(apply, CountsKey(custodian), counts)
     send_size(apply, custodian, holder, counts.uploads)
+
+
+def allow_downloads(apply: Apply, custodian: int) -> None:
+    """Leave it to the holder's setting whether others may download the custodian's photos."""
+    if (account := USERS.get(apply, UserKey(custodian))) and account.more:
+        more = replace(account.more, downloads=UserMore().downloads)
+        USERS.put(apply, UserKey(custodian), replace(account, more=more))
 
 
 def release_custodian(apply: Apply, custodian: int) -> None:

@@ -18,7 +18,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social.album_uses import is_album
-from node.social.custody import MOVED, MovedKey, holder_of, is_custodian, with_held
+from node.social.custody import MOVED, MovedKey, holder_of, with_held
 from node.social.entry_photos import require_unlocked
 from node.social.feature_levels import Level
 from node.social.keys import USER_ROWS, ApiKeyKey, UserKey
@@ -29,6 +29,7 @@ from node.social.visibility import (
     account_access,
     find_post,
     is_addressed,
+    is_custodian,
     is_retired,
     require_active_user,
     require_own_post,

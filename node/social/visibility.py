@@ -124,6 +124,11 @@ def has_left(account: User | None) -> bool:
     return account is None or account.state != "active" or is_locked_out(account)
 
 
+def is_custodian(account: User | None) -> bool:
+    """See `custody.py`."""
+    return account is not None and account.more is not None and account.more.is_custodian
+
+
 def is_members_only(user: User) -> bool:
     """Return whether the account does not exist for visitors and other servers."""
     return user.more is not None and bool(user.more.members_only)
@@ -253,7 +258,8 @@ def is_blockable(rows: Reader, user: int, actor: int) -> bool:
     """Return whether the user is visible to the actor, or already blocked by them (then a block succeeds
     again)."""
     held = BLOCKS.get(rows, BlockKey(actor, user))
-    return (held is not None and held.by_user) or account_access(rows, user, actor).account
+    is_person = not is_custodian(USERS.get(rows, UserKey(user)))
+    return (held is not None and held.by_user) or (is_person and account_access(rows, user, actor).account)
 
 
 # --- posts ---------------------------------------------------------------------------------------------
@@ -500,7 +506,10 @@ def require_active_user(apply: Apply, user: int) -> User:
 
 
 def require_local(rows: Reader, users: Iterable[int], place: str) -> None:
-    """Raise Refused `invalid_field` for an account of another server. `place` completes "cannot be …"."""
-    for account in USERS.get_many(rows, [UserKey(user) for user in users]).values():
+    """Raise Refused `invalid_field` for an account of another server. `place` completes "cannot be …".
+    Raise `not_found` for a custodian."""
+    for key, account in USERS.get_many(rows, [UserKey(user) for user in users]).items():
+        if is_custodian(account):
+            raise user_not_found(key.user)
         if is_remote(account):
             raise Refused("invalid_field", f"@{account.username} is on another server, and cannot be {place}")

@@ -196,8 +196,8 @@ def show_held(apply: Apply, user: int) -> None:
 
 def set_role(apply: Apply, command: SetRole) -> None:
     check_role(command.role, apply.level)
-    before = require_account(apply, command.user)
-    if command.role != "user" and is_remote(before):
+    require_account(apply, command.user)
+    if command.role != "user":
         require_local(apply, [command.user], "given a role")
     provider_rows.note_given_role(apply, command.user, command.role)
     put_role(apply, command.user, command.role, notifies=command.notifies)

@@ -13,11 +13,11 @@ from cluster.partition.commands import Refused
 from node.features.accounts.pause_commands import RetireAccount
 from node.runtime.caller import Caller
 from node.runtime.node import Node
-from node.social.custody import MOVED, MovedKey, is_custodian
+from node.social.custody import MOVED, MovedKey
 from node.social.guest_links import all_own_links, find_link
 from node.social.keys import NameKey, UserKey
 from node.social.records import NAMES, USERS, User
-from node.social.visibility import has_left, is_retired, require_local, user_not_found
+from node.social.visibility import has_left, is_custodian, is_retired, require_local, user_not_found
 from storage.ids import partition_of
 from storage.rows import Reader
 

@@ -148,6 +148,8 @@ def includes(rows: Reader, consent: Consent, album: Album, viewer: int, link: in
         NOBODY,
     ):  # An owner who has left the group may have given the album another audience.
         return 0 < link <= reach.newest_link and not is_outside(rows, reach.audience, album.owner)
+    if former and former.has_shown(_audience(reach), viewer):
+        return True
     if not belongs_to(rows, _audience(reach), owner, viewer):
         return False
     if not reach.is_private or group_of(reach.audience) or last_opening(rows, owner) < consent.id:

@@ -39,7 +39,7 @@ from node.social.album_uses import ALBUM_USES, AlbumKey, AlbumUseKey, guest_of, 
 from node.social.audiences import (
     COMMENT_AUDIENCES,
 )
-from node.social.custody import former_owner_at, has_inherited_block, is_custodian
+from node.social.custody import former_owner_at, has_inherited_block
 from node.social.hiding import REVIEW
 from node.social.keys import CommentAudienceKey, CommentKey, PostKey, UserKey
 from node.social.records import COMMENTS, POSTS, USERS, Comment, Post, PostMedia, PostMore, User
@@ -52,6 +52,7 @@ from node.social.visibility import (
     comments_for_members,
     find_post,
     hidden_between,
+    is_custodian,
     is_gone,
     is_limited,
     muted,
@@ -286,8 +287,9 @@ def _was_written_for(
     former = former_owner_at(album.custody, comment_id)
     if viewer == NOBODY and (former or writer != album.owner) and was_for_members(rows, album, comment_id):
         return False
-    owner = former.user if former else album.owner
-    return viewer in album.contributors or belongs_to(rows, audience, owner, viewer)
+    if viewer in album.contributors or (former and former.has_shown(audience, viewer)):
+        return True
+    return belongs_to(rows, audience, former.user if former else album.owner, viewer)
 
 
 def open_comment(rows: Reader, post_id: int, comment_id: int, viewer: int) -> Comment | None:

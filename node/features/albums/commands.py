@@ -78,6 +78,7 @@ from node.social.audiences import (
 from node.social.custody import (
     MOVED,
     MovedKey,
+    allow_downloads,
     end_custodian,
     end_offer,
     forget_news,
@@ -310,6 +311,7 @@ def _change(apply: Apply, album_id: int, before: Album, choices: AlbumChoices) -
     if album.custody and choices.audience is not None:
         album = replace(album, custody=replace(album.custody, inherited=()))
         _agree_as_owner(apply, album_id, album)
+        allow_downloads(apply, album_id)
     if choices.cover and not ALBUM_PHOTOS.has(apply, AlbumPhotoKey(album_id, choices.cover)):
         raise Refused("invalid_field", f"cover_id: the album has no photo {choices.cover}")
     if album.custody and album.event not in (0, before.event):

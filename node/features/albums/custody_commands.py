@@ -51,7 +51,15 @@ from node.features.member_groups.sharing_commands import LeftGroup
 from node.social import guest_links
 from node.social.album_uses import AlbumKey
 from node.social.audiences import EVERYONE, group_of
-from node.social.custody import HandOver, after_hand_over, end_offer, holder_of, without_owner
+from node.social.custody import (
+    OWN_EVENTS,
+    HandOver,
+    OwnEventKey,
+    after_hand_over,
+    end_offer,
+    holder_of,
+    without_owner,
+)
 from node.social.feature_levels import Level
 from node.social.guest_links import GUEST_LINKS, GuestLinkKey
 from node.social.media import has_room
@@ -99,8 +107,10 @@ def give_album(apply: Apply, album_id: int, album: Album, change: HandOver, *, s
     keep_earlier_consent(apply, album_id, album)
     if not album.custody:
         apply.add_work(encode(PassGuestPhotos(album_id, former)))
-        if album.event:
-            move_event_album(apply, former, album.event, is_organiser=False)
+        if OWN_EVENTS.has(apply, OwnEventKey(former, album.event)):
+            move_event_album(apply, former, album.event)
+        elif album.event:  # Any number is accepted as an event, so its partition may not exist.
+            EVENT_ALBUMS.delete(apply, EventAlbumKey(former, album.event))
         if not change.is_deletion and has_photos(apply, album_id, former):
             consent = Consent(apply.mint(), reach_of(apply, album_id, album))
             AGREED.put(apply, AgreedKey(album_id, former), consent)
@@ -122,11 +132,11 @@ def give_album(apply: Apply, album_id: int, album: Album, change: HandOver, *, s
     send_label(apply, album_id)
 
 
-def move_event_album(apply: Apply, user: int, event: int, *, is_organiser: bool) -> None:
-    """Let the event's partition name the album that the user, who gives one of the two away, made for it."""
+def move_event_album(apply: Apply, user: int, event: int) -> None:
+    """Let the event's partition name the album that its organiser, who gives one of the two away, made."""
     if of := EVENT_ALBUMS.get(apply, EventAlbumKey(user, event)):
         EVENT_ALBUMS.delete(apply, EventAlbumKey(user, event))
-        apply.send(partition_of(event), encode(EventAlbumSet(event, of.album, 0 if is_organiser else user)))
+        apply.send(partition_of(event), encode(EventAlbumSet(event, of.album, 0)))
 
 
 def _all_photos(rows: Reader, album_id: int) -> Iterator[tuple[AlbumPhotoKey | WaitingPhotoKey, AlbumPhoto]]:

@@ -5,6 +5,7 @@ from typing import Any
 from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
+from node.features.accounts.mention_rows import forget_mentions
 from node.features.album_access.reaction_rows import forget_reactions
 from node.social import guest_links, legal_copies, media, publication
 from node.social.album_uses import guest_of
@@ -13,6 +14,7 @@ from node.social.custody import MOVED, MovedKey, holder_of, is_elsewhere, put_cu
 from node.social.entry_photos import is_locked
 from node.social.grids import is_album_only
 from node.social.keys import (
+    CountsKey,
     EncodingKey,
     FailedEncodingKey,
     FailedJobKey,
@@ -31,6 +33,7 @@ from node.social.picture_vectors import (
     delete_vector,
 )
 from node.social.records import (
+    COUNTS,
     ENCODINGS,
     FAILED_ENCODINGS,
     FAILED_JOBS,
@@ -63,8 +66,15 @@ def make_custodian(apply: Apply, album_id: int, former: int, holder: int) -> Non
 
 
 def passing_medium(rows: Reader, post_id: int, post: Post) -> Media | None:
-    """Return the medium of a guest's upload, unless its owner has also posted it, or uses it otherwise."""
-    if is_gone(post) or not is_album_only(post) or len(post.media) != 1 or publication.is_draft(post):
+    """Return the medium of a guest's upload, unless its owner has also posted it, or uses it otherwise. One
+    that moderators hide stays with the account that their case is about."""
+    if (
+        is_gone(post)
+        or publication.is_hidden(post)
+        or not is_album_only(post)
+        or len(post.media) != 1
+        or publication.is_draft(post)
+    ):
         return None
     medium = media.get(rows, post.author, post.media[0].media)
     if medium is None or medium.posts != (post_id,) or medium.avatar or is_locked(rows, post_id):
@@ -83,9 +93,17 @@ def pass_upload(apply: Apply, post_id: int, former: int, custodian: int) -> bool
     legal_copies.keep_post(apply, post_id, post, CHANGED)
     forget_reactions(apply, post_id, former)
     guest_links.forget_post(apply, former, post_id)
+    if not COUNTS.has(apply, CountsKey(former)):  # The account is being deleted.
+        post, medium = _without_texts(apply, post_id, post), replace(medium, alt="")
     publication.change_author(apply, post_id, post, custodian)
     _move_medium(apply, post.media[0].media, medium, former, custodian)
     return True
+
+
+def _without_texts(apply: Apply, post_id: int, post: Post) -> Post:
+    forget_mentions(apply, post_id)
+    entries = tuple(replace(entry, alt="") for entry in post.media)
+    return replace(post, caption="", location="", hashtags=(), media=entries)
 
 
 def _move_medium(apply: Apply, media_id: int, medium: Media, former: int, custodian: int) -> None:

@@ -21,7 +21,7 @@ from node.features.album_access.rows import (
     AlbumPhotoMore,
     stored_order,
 )
-from node.features.albums.reads import downloader, is_downloadable
+from node.features.albums.reads import allows_download, downloader, is_downloadable
 from node.features.media.rights_commands import may_download
 from node.social.album_uses import is_upload
 from node.social.keys import PostKey
@@ -120,8 +120,10 @@ class Survey(NamedTuple):
         author = self._author(by)
         reader = downloader(self.viewer, author, self.listed[1].owner)
         shown = next(self._shown(by, self.contributions[by]), None)
+        if shown is None:
+            return may_download(self.rows, author, reader)
         # Without `more`, a post offers no original, so the author's settings alone decide.
-        return may_download(self.rows, author, reader, replace(shown.post, more=None) if shown else None)
+        return allows_download(self.rows, shown, self.viewer, replace(shown.post, more=None))
 
     def _shown(
         self, by: int, photos: Sequence[Contribution], is_candidate: Callable[[Post], bool] | None = None

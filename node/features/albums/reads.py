@@ -132,9 +132,14 @@ def downloader(viewer: int, author: int, owner: int) -> int:
 
 def is_downloadable(rows: Reader, shown: Shown, viewer: int) -> bool:
     """Return whether the author lets the viewer download the photo. A guest's link must allow that too."""
-    author = shown.credited
-    reader = downloader(viewer, author, shown.owner)
-    return viewer != NOBODY and shown.is_full_size and may_download(rows, author, reader, shown.post)
+    return viewer != NOBODY and shown.is_full_size and allows_download(rows, shown, viewer, shown.post)
+
+
+def allows_download(rows: Reader, shown: Shown, viewer: int, post: Post) -> bool:
+    """A custodian keeps the setting of the first owner until a new one chooses an audience."""
+    reader = downloader(viewer, shown.credited, shown.owner)
+    accounts = {shown.credited} if viewer == shown.credited else {shown.credited, shown.post.author}
+    return all(may_download(rows, account, reader, post) for account in accounts)
 
 
 def is_credited(shown: Shown, viewer: int) -> bool:

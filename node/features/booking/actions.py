@@ -10,7 +10,13 @@ import msgspec
 from cluster.clock import now_ms
 from node.features.booking.booking_commands import CheckedIn, CheckIn
 from node.features.booking.due import draw_secret
-from node.features.booking.event_commands import ChangeEvent, CreateEvent, EndEvent, Seats
+from node.features.booking.event_commands import (
+    ChangeEvent,
+    ChooseEventAudience,
+    CreateEvent,
+    EndEvent,
+    Seats,
+)
 from node.features.booking.reads import find_own, plan_rows
 from node.features.booking.rows import Sale, Terms
 from node.features.booking.tickets import TicketCodes
@@ -81,7 +87,8 @@ async def _change(
         if "closes_ms" not in changes or closes_ms < terms.closes_ms:  # forms also send what is unchanged
             terms = msgspec.structs.replace(terms, closes_ms=closes_ms)
     _check_post(caller, changes.get("post", 0))
-    command = ChangeEvent(caller.user, event_id, terms, seats, in_feeds=True, notifies=True, ends_ms=ends_ms)
+    kind = ChooseEventAudience if event.custody and audience is not None else ChangeEvent
+    command = kind(caller.user, event_id, terms, seats, in_feeds=True, notifies=True, ends_ms=ends_ms)
     await caller.do(partition_of(event_id), command, checked=stored, delivered_to=ALL_DESTINATIONS)
     await caller.node.database.require_visible(partition_of(event_id))
 

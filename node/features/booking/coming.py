@@ -11,12 +11,12 @@ from node.features.booking.agenda_reads import AgendaEntry, IsShown, agenda_entr
 from node.features.booking.reads import lists_events_of
 from node.features.booking.rows import (
     COMING_EVENTS,
-    OWN_EVENTS,
     SITE,
     ComingEventKey,
     Event,
     is_offered_to,
 )
+from node.social.custody import OWN_EVENTS
 from node.social.people import rfc3339
 from storage.rows import Reader
 

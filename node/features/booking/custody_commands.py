@@ -28,18 +28,18 @@ from node.features.booking.rows import (
     ATTENDEES,
     BOOKED_EVENTS,
     BOOKING_EVENTS,
-    OWN_EVENTS,
     SCHEDULED_EVENTS,
     SENT_LISTINGS,
     Event,
     EventKey,
-    OwnEventKey,
     ScheduledEventKey,
     SentListingKey,
 )
 from node.social.audiences import group_of
 from node.social.custody import (
+    OWN_EVENTS,
     HandOver,
+    OwnEventKey,
     after_hand_over,
     end_custodian,
     end_offer,
@@ -89,7 +89,7 @@ def organiser_changed(apply: Apply, _: int, message: OrganiserChanged) -> None:
     if not message.organises:
         OWN_EVENTS.delete(apply, key)
         if message.has_successor:
-            move_event_album(apply, message.user, message.event, is_organiser=True)
+            move_event_album(apply, message.user, message.event)
     elif COUNTS.has(apply, CountsKey(message.user)):
         OWN_EVENTS.put(apply, key, PRESENT)
     else:

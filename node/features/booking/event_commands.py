@@ -32,7 +32,6 @@ from node.features.booking.rows import (
     FIRST_COME,
     LONG_EVENTS,
     OWN_CANCELLED_EVENTS,
-    OWN_EVENTS,
     REMINDED_EVENTS,
     REQUEST_BATCHES,
     ROUNDS,
@@ -54,7 +53,6 @@ from node.features.booking.rows import (
     EventKey,
     LongEventKey,
     OwnCancelledEventKey,
-    OwnEventKey,
     PlanRow,
     Sale,
     SaleKey,
@@ -72,7 +70,15 @@ from node.features.booking.seating import PLACES_MAX, check_plan, place_count, u
 from node.features.member_groups.sharing_commands import note_audience
 from node.social import stored_notifications
 from node.social.audiences import AUDIENCES, EVERYONE, ME, group_of
-from node.social.custody import end_custodian, end_offer, forget_news, is_elsewhere, owner_blocks
+from node.social.custody import (
+    OWN_EVENTS,
+    OwnEventKey,
+    end_custodian,
+    end_offer,
+    forget_news,
+    is_elsewhere,
+    owner_blocks,
+)
 from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION, CountsKey
 from node.social.people import TIME_MS_MAX
@@ -133,6 +139,10 @@ class ChangeEvent(msgspec.Struct, array_like=True, frozen=True, tag=964):
     in_feeds: bool = False  # older logs have events that no feed shows
     notifies: bool = False  # older logs have commands that notified nobody
     ends_ms: int | None = None  # as in `CreateEvent`; None keeps the duration
+
+
+class ChooseEventAudience(ChangeEvent, frozen=True, tag=3090):
+    """Like `ChangeEvent`. The audience was chosen, so the blocks of former organisers end."""
 
 
 class EndEvent(msgspec.Struct, array_like=True, frozen=True, tag=965):
@@ -245,7 +255,7 @@ def change_event(apply: Apply, command: ChangeEvent) -> None:
     if terms.per_account != event.terms.per_account:
         office.note_limit(terms.per_account)
     after = _changed(apply, event, terms, command.ends_ms)
-    if event.custody and terms.audience != event.terms.audience:
+    if event.custody and isinstance(command, ChooseEventAudience):
         after = replace(after, custody=replace(event.custody, inherited=()))
     BOOKING_EVENTS.put(apply, EventKey(command.event), after)
     note_audience(apply, "event", command.event, event.organiser, event.terms.audience, terms.audience)
@@ -535,6 +545,11 @@ def _has_rows(apply: Apply, table: Table[Any, Any], event_id: int) -> bool:
 
 
 _Functions = dict[type, Callable[..., Any]]
-COMMANDS: Final[_Functions] = {CreateEvent: create_event, ChangeEvent: change_event, EndEvent: end_event}
+COMMANDS: Final[_Functions] = {
+    CreateEvent: create_event,
+    ChangeEvent: change_event,
+    ChooseEventAudience: change_event,
+    EndEvent: end_event,
+}
 MESSAGES: Final[_Functions] = {AttendingNoMore: attending_no_more, EventScheduled: event_scheduled}
 WORK: Final[_Functions] = {DeleteEvent: delete_event, TellMoved: tell_moved}

@@ -20,15 +20,16 @@ from node.features.booking.rows import (
     UPCOMING_EVENTS,
     WAITING_LIST,
 )
+from node.social.custody import OWN_EVENTS
 from node.social.people import rfc3339
 from node.social.sections import exclude, section, username_of
 from storage.rows import Reader
 
 
-@section("events", booking.BOOKING_EVENTS, booking.OWN_EVENTS, own=True)
+@section("events", booking.BOOKING_EVENTS, OWN_EVENTS, own=True)
 def events(rows: Reader, user: int) -> Iterator[Any]:
     """Yield the events that the person organises."""
-    for key, _ in booking.OWN_EVENTS.scan(rows, user):
+    for key, _ in OWN_EVENTS.scan(rows, user):
         event = booking.BOOKING_EVENTS.get(rows, booking.EventKey(key.event))
         if event is not None:
             terms = event.terms

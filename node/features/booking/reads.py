@@ -18,7 +18,6 @@ from node.features.booking.rows import (
     BOOKED_EVENTS,
     BOOKING_EVENTS,
     BOOKINGS,
-    OWN_EVENTS,
     ROUNDS,
     RUNNING_MS,
     SALES,
@@ -30,7 +29,6 @@ from node.features.booking.rows import (
     BookingKey,
     Event,
     EventKey,
-    OwnEventKey,
     PlanRow,
     Round,
     RoundKey,
@@ -46,6 +44,7 @@ from node.features.booking.rows import (
     takes_part,
 )
 from node.features.booking.seating import seat_names
+from node.social.custody import OWN_EVENTS, OwnEventKey
 from node.social.keys import UserKey
 from node.social.records import USERS
 from node.social.visibility import listed, muted

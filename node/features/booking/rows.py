@@ -186,13 +186,6 @@ class DrawDueKey(Key, kind=0xF4):
     event: U64
 
 
-class OwnEventKey(Key, kind=0x07, family=USER_ROWS):
-    """The events that somebody organises, newest first."""
-
-    organiser: Id
-    event: Descending
-
-
 class OwnCancelledEventKey(Key, kind=0x35, family=USER_ROWS):
     """The events that somebody has cancelled, newest first."""
 
@@ -392,7 +385,6 @@ EVENT_LISTINGS: Final = Table(EventListingKey, Codec(EventListing))
 AWAITED_LISTINGS: Final = Table(AwaitedListingKey, Codec(Present))
 SENT_LISTINGS: Final = Table(SentListingKey, Codec(EventListing))
 DRAWS_DUE: Final = Table(DrawDueKey, Codec(Present))
-OWN_EVENTS: Final = Table(OwnEventKey, Codec(Present))
 BOOKED_EVENTS: Final = Table(BookedEventKey, Codec(Present))
 
 

@@ -105,6 +105,7 @@ from node.social.records import (
     User,
 )
 from node.social.state_machine import encode
+from node.social.visibility import is_custodian
 from storage.ids import partition_of
 
 # How long nobody can use the name again, so that nobody is mistaken for its previous owner.
@@ -134,7 +135,7 @@ class Deleting(msgspec.Struct, array_like=True, frozen=True, tag=50):
 
 def delete_account(apply: Apply, command: DeleteAccount) -> None:
     account = USERS.get(apply, UserKey(command.user))
-    if account is not None and account.state != "deleted" and not custody.is_custodian(account):
+    if account is not None and account.state != "deleted" and not is_custodian(account):
         _delete(apply, command.user, account)
 
 
@@ -149,7 +150,7 @@ def end_custodian(apply: Apply, _: int, message: custody.EndCustodian) -> None:
 
 def _delete(apply: Apply, user: int, account: User) -> None:
     name = validation.folded(account.username)
-    if custody.is_custodian(account):
+    if is_custodian(account):
         custody.release_custodian(apply, user)
     elif (
         waiting_account_commands.find(apply, user) is not None

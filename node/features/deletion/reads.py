@@ -10,10 +10,11 @@ from node.features.album_access.rows import ALBUMS, USER_ALBUMS, UserAlbumKey
 from node.features.albums.custody_commands import outlasts_owner
 from node.features.albums.custody_uploads import passing_medium
 from node.features.booking.custody_commands import outlasts_organiser
-from node.features.booking.rows import BOOKING_EVENTS, OWN_EVENTS, EventKey, OwnEventKey
+from node.features.booking.rows import BOOKING_EVENTS, EventKey
 from node.features.hand_over.reads import Shared
 from node.social import media
 from node.social.album_uses import ALBUM_USES, AlbumKey, guest_of
+from node.social.custody import OWN_EVENTS, OwnEventKey
 from node.social.keys import MediaKey, PostKey
 from node.social.records import MEDIA, POSTS
 from storage.rows import Reader

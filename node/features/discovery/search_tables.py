@@ -25,13 +25,12 @@ from node.features.discovery.text import TYPO_LETTERS_MIN, WORD_MAX, folded, wor
 from node.features.follows.reads import plain_names
 from node.social.album_uses import AlbumKey, AlbumUseKey, is_upload
 from node.social.audiences import ME, audience_of, group_of
-from node.social.custody import is_custodian
 from node.social.grids import grid_key, is_album_only
 from node.social.keys import CommentKey, CommentPostKey, CountsKey, PostKey, RemoteObjectKey, UserKey
 from node.social.publication import is_imported
 from node.social.records import COMMENT_POSTS, COMMENTS, COUNTS, POSTS, USERS, Post, PostMore, User
 from node.social.validation import UNIX_EPOCH_MS, date_ms
-from node.social.visibility import is_closed, is_gone, is_members_only, is_remote
+from node.social.visibility import is_closed, is_custodian, is_gone, is_members_only, is_remote
 from storage.ids import EPOCH_MS, SEQUENCE_MAX, compose, partition_of
 from storage.keys import after
 from storage.rows import Reader

@@ -26,7 +26,7 @@ from node.social.feature_levels import Level
 from node.social.keys import BlockKey, UserKey
 from node.social.records import BLOCKS, FOLLOW_REQUESTS, USERS
 from node.social.state_machine import encode
-from node.social.visibility import is_closed, is_remote, require_active_user
+from node.social.visibility import is_closed, is_custodian, is_remote, require_active_user
 
 REQUESTS_PER_PIECE: Final = 100  # times the 9 rows of a grant, below ROWS_PER_APPLY_MAX
 
@@ -84,7 +84,7 @@ def follow(apply: Apply, command: Follow, *, needs_approval: bool = False) -> Fo
         raise Refused("invalid_field", "followed_id: one cannot follow oneself")
     account = USERS.get(apply, UserKey(author))
     hidden = account is None or account.state != "active" or BLOCKS.has(apply, BlockKey(author, viewer))
-    if account is None or hidden:
+    if account is None or hidden or is_custodian(account):
         raise Refused("not_found", f"there is no user {author}")
     state = follow_edges.follow_state(apply, author, viewer)
     if state is FollowState.GRANTED:

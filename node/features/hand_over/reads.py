@@ -5,6 +5,7 @@ from itertools import islice
 from typing import Final, Literal, NamedTuple
 
 from cluster.partition.commands import Refused
+from node.features.accounts.opening_rows import last_opening
 from node.features.album_access.rows import ALBUMS, Album, may_see
 from node.features.booking.rows import BOOKING_EVENTS, Event, EventKey, may_book
 from node.features.member_groups.custody_reads import is_outside
@@ -12,9 +13,9 @@ from node.features.member_groups.rows import GROUP_ALBUMS, GROUP_EVENTS, find_gr
 from node.social.album_uses import AlbumKey
 from node.social.audiences import group_of
 from node.social.custody import HandOver
-from node.social.keys import UserKey
-from node.social.records import USERS, UserMore
-from node.social.visibility import has_left, is_closed, is_members_only, user_not_found
+from node.social.keys import FollowerKey, UserKey
+from node.social.records import FOLLOWERS, USERS, UserMore
+from node.social.visibility import audiences, has_left, is_closed, is_members_only, user_not_found
 from storage.rows import Reader
 
 EXAMINED_MAX: Final = 2000  # albums and events of a group for one page; then it ends short, with a cursor
@@ -99,7 +100,11 @@ def hand_over_to(rows: Reader, shared: Shared, user: int) -> HandOver:
     switches = (former.more or UserMore()).members_only_switches
     if is_members_only(former) and len(switches) % 2 == 0:  # It has been since it was made.
         switches = (*switches, 0)
-    return HandOver(user, new.private, keeps_everyone, switches)
+    # Somebody who began to follow after the account was opened may be outside of earlier consents.
+    edge, opening = FOLLOWERS.get(rows, FollowerKey(shared.owner, user)), last_opening(rows, shared.owner)
+    is_inside = edge is not None and not shared.id < opening < edge.version
+    belongs_to = audiences(rows, shared.owner, user) if is_inside else ()
+    return HandOver(user, new.private, keeps_everyone, switches, audiences=belongs_to)
 
 
 def without_owner_page(

@@ -200,7 +200,7 @@ def _show_post(
         pieces={"post": [node.get(PostHtml).post(raw, t, first=True, whole=True)]},
         may_download=is_offered and may_download(rows, row.author, viewer, row),
         file_url=_file_url(rows, post, viewer), is_album_only=is_album_only(row),
-        entered_in=is_own_upload and entered_in(rows, post_id),
+        entered_in=is_own_upload and entered_in(rows, post_id), is_author=row.author == viewer,
         takes_guests=visibility.is_addressed(rows, row, visibility.GUESTS), reaches_further=reaches_further,
         title=title, view=post, threads=comments.threads, comments_cursor=cursors.next(comments.after),
         og=graph_of_post(web.base(request), post, title) if is_public else None,

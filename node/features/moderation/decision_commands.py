@@ -47,7 +47,6 @@ from node.features.posts.held_comment_commands import CommentHeld, DropComment, 
 from node.features.posts.warning_rows import note_moderators
 from node.social import changes, guest_photos, hiding, media, story_rows
 from node.social.conversation_rows import DELETED as MESSAGE_DELETED
-from node.social.custody import is_custodian
 from node.social.feature_levels import Level
 from node.social.findings import (
     ALBUM,
@@ -81,7 +80,7 @@ from node.social.media import RESERVED_ROWS, check_text, has_room
 from node.social.records import POSTS, USERS, Post, User
 from node.social.state_machine import encode
 from node.social.stored_notifications import notify
-from node.social.visibility import REMOVED, is_limited, story_of
+from node.social.visibility import REMOVED, is_custodian, is_limited, story_of
 from storage.ids import partition_of
 from storage.keys import U16, U64, Descending, Id, Key
 from storage.records import Codec
@@ -206,6 +205,8 @@ def decide(apply: Apply, command: Decide) -> Decided:
     check(content, apply.level)
     account = accounts.require_account(apply, user)
     check_rights(account, user, content.by, command.as_admin)
+    if is_custodian(account) and {SUSPEND, LIMIT} & {*content.actions}:
+        raise Refused("invalid_field", "actions: no person has this account; it stores the photos of guests")
     # From level 13 on, an album or event may have been handed over from another partition.
     local_kinds = (POST,) if apply.level >= Level.VERSION_1_3 else (POST, EVENT, ALBUM)
     local_items = [item for item in content.items if item.kind in local_kinds]

@@ -33,6 +33,7 @@ from node.features.posts.commands import (
     CreatePost,
     DeleteHeldPost,
     DeletePost,
+    EditHeldPost,
     EditPost,
     PromisePost,
     RetractPost,
@@ -153,7 +154,14 @@ async def edit_post(
     alts = dict(sorted((alts or {}).items()))
     caller.require_accepted_texts()
     review = await review_descriptions(caller, _added_media(caller, post, {*(media or ())} - {*alts}))
-    command = EditPost(
+    with caller.node.database.read() as rows:
+        is_known = partition_of(post) < caller.node.partitions
+        is_held = is_known and acting_author(rows, post, caller.user) != caller.user
+    if is_held and (media is not None or choices != NONE):
+        raise Problem(
+            "forbidden", "of a guest's photo that came with an album, only the texts can be changed"
+        )
+    command = (EditHeldPost if is_held else EditPost)(
         caller.user, post, caption, () if caption is None else hashtags(caption), location,
         tuple(alts.items()), None if media is None else tuple(media), choices, review,
     )  # fmt: skip

@@ -160,6 +160,10 @@ class EditPost(msgspec.Struct, array_like=True, frozen=True, tag=103):
     review: Review | None = None
 
 
+class EditHeldPost(EditPost, frozen=True, tag=3091):
+    """Changes only the texts of a guest's upload that a custodian stores for the actor."""
+
+
 class DeletePost(msgspec.Struct, array_like=True, frozen=True, tag=104):
     """Refused `not_found`, `forbidden`."""
 
@@ -381,10 +385,18 @@ def delete_post(apply: Apply, command: DeletePost) -> None:
 
 
 def delete_held_post(apply: Apply, command: DeleteHeldPost) -> None:
+    delete_post(apply, replace(command, actor=_custodian(apply, command)))
+
+
+def edit_held_post(apply: Apply, command: EditHeldPost) -> None:
+    edit_post(apply, replace(command, actor=_custodian(apply, command), media=None, choices=None))
+
+
+def _custodian(apply: Apply, command: DeleteHeldPost | EditHeldPost) -> int:
     author = acting_author(apply, command.post, command.actor)
     if author == command.actor:
         raise Refused("not_found", f"there is no post {command.post}")
-    delete_post(apply, DeletePost(author, command.post))
+    return author
 
 
 def retract_post(apply: Apply, command: RetractPost) -> None:
@@ -482,6 +494,7 @@ COMMANDS: Final[_Functions] = {
     EditPost: edit_post,
     DeletePost: delete_post,
     DeleteHeldPost: delete_held_post,
+    EditHeldPost: edit_held_post,
     RetractPost: retract_post,
 }
 WORK: Final[_Functions] = {EndPost: end_post}

@@ -14,12 +14,12 @@ from node.features.posts.views import PostAlbum, PostView, Renderer
 from node.features.video import support as video_support
 from node.runtime.node import Node, ReadNode
 from node.social import visibility
-from node.social.custody import holder_of, is_custodian
+from node.social.custody import holder_of
 from node.social.keys import PostKey, UserKey
 from node.social.media import signed_until
 from node.social.people import short_users
 from node.social.records import USERS, VARIANTS, Post, PostMedia
-from node.social.visibility import GUESTS, find_story
+from node.social.visibility import GUESTS, find_story, is_custodian
 from storage.rows import Reader
 
 
@@ -32,11 +32,9 @@ def view_posts(node: ReadNode, rows: Reader, viewer: int, seen: Sequence[SeenPos
     for entry in seen:
         author = authors[UserKey(entry.post.author)]
         view = node.get(Renderer).view(entry.id, entry.post, author, viewer, entry.liked, now_ms())
-        if is_custodian(author):
-            holder = holder_of(rows, entry.post.author)
-            view = msgspec.structs.replace(
-                view, user=short_users(rows, [holder], node.avatar_url).get(holder, view.user)
-            )
+        holder = holder_of(rows, entry.post.author) if is_custodian(author) else 0
+        if holder and visibility.account_access(rows, holder, viewer).account:
+            view = msgspec.structs.replace(view, user=short_users(rows, [holder], node.avatar_url)[holder])
         names = mention_reads.in_caption(rows, node.find_user, entry.id, entry.post)
         yield msgspec.structs.replace(view, unlinked_mentions=names) if names else view
 

@@ -22,10 +22,9 @@ from node.runtime.caller import Caller
 from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.problems import Problem
 from node.social import people, validation
-from node.social.custody import is_custodian
 from node.social.keys import UserKey
 from node.social.records import USERS, User
-from node.social.visibility import user_not_found
+from node.social.visibility import is_custodian, user_not_found
 from storage.ids import partition_of
 
 
@@ -107,6 +106,9 @@ async def _set_role(caller: Caller, user: int, role: str) -> None:
 
 
 async def _change(caller: Caller, user: int, command: msgspec.Struct) -> None:
+    with caller.node.database.read() as rows:
+        if partition_of(user) < caller.node.partitions and is_custodian(USERS.get(rows, UserKey(user))):
+            raise user_not_found(user)
     # Allowed on a full disk, because admins must be able to act then. These commands add almost no data.
     await caller.do(partition_of(user), command, grows=False)
 

@@ -97,9 +97,17 @@ async def test_the_photos_of_guests_are_the_new_owners_in_every_way(node):
     sent = await waiting(ada, album)
     await decide(ada, album, "accept", sent)
     await ada.call("POST", f"{other}/photos", json={"post_ids": [sent[0]["post_id"]]})
+    await ada.call("PATCH", "/v1/users/me/preferences", json={"downloads": "offered"})
     used = (await ada.call("GET", "/v1/users/me/storage"))["used_bytes"]
     await hand_over(ada, heir, album)
 
+    reader, download = await node.sign_up("reader"), f"{album}/photos/{sent[0]['id']}/download"
+    assert [(await user.ask("GET", download)).status_code for user in (reader, heir)] == [403, 200]
+    await heir.call("PATCH", album, json={"audience": "everyone"})
+    assert (await reader.ask("GET", download)).status_code == 200
+    post = f"/v1/posts/{sent[0]['post_id']}"
+    assert (await heir.call("PATCH", post, json={"caption": "By Eve"}))["caption"] == "By Eve"
+    assert await code_of(heir, "PATCH", post, audience="everyone") == "forbidden"
     spaces = [await user.call("GET", "/v1/users/me/storage") for user in (ada, heir)]
     assert [space["bytes_by_use"]["album_uploads"] for space in spaces] == [0, used]
     assert await ids(ada, other) == [sent[0]["id"]]

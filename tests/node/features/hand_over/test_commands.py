@@ -4,11 +4,12 @@ import random
 
 import pytest
 
-from node.features.accounts.commands import UpdateProfile
+from node.features.accounts.commands import SetRole, UpdateProfile
 from node.features.accounts.pause_commands import RetireAccount
-from node.features.album_access.reads import find_shown
+from node.features.album_access.reads import find_shown, open_comment
 from node.features.album_access.rows import (
     ALBUMS,
+    EVENT_ALBUMS,
     USER_ALBUMS,
     AlbumPhotoMore,
     album_links,
@@ -33,8 +34,8 @@ from node.features.albums.reads import event_album
 from node.features.albums.upload_commands import AddAlbumUpload, AddGuestUpload, DecideGuestUploads
 from node.features.blocks.commands import BlockUser
 from node.features.booking.booking_commands import ReleaseBooking
-from node.features.booking.event_commands import EndEvent
-from node.features.booking.rows import BOOKING_EVENTS, OWN_EVENTS, EventKey, find_cancelled, may_book
+from node.features.booking.event_commands import ChooseEventAudience, EndEvent
+from node.features.booking.rows import BOOKING_EVENTS, EventKey, find_cancelled, may_book
 from node.features.deletion.commands import DeleteAccount
 from node.features.follows.commands import Follow
 from node.features.hand_over.commands import AcceptOffer, EndOffer, OfferShared, TakeOver
@@ -43,19 +44,20 @@ from node.features.member_groups.commands import AddToMemberGroup, RemoveFromMem
 from node.features.member_groups.sharing_commands import SendRoll, SendRollTo
 from node.features.moderation.decision_commands import Decide
 from node.features.moderation.decision_messages import Decision, Item
-from node.features.posts.commands import DeleteHeldPost
+from node.features.posts.choices import Choices
+from node.features.posts.commands import DeleteHeldPost, EditHeldPost, EditPost
 from node.features.posts.comment_commands import AddComment, DeleteTakenAlbumComment
 from node.operations.maintenance import check_rows
 from node.social.album_uses import AlbumKey
 from node.social.audiences import ME, InAlbum, group_audience
-from node.social.custody import CUSTODIANS, FORMER_MAX, MOVED, OFFERS, MovedKey, OfferKey
+from node.social.custody import CUSTODIANS, FORMER_MAX, MOVED, OFFERS, OWN_EVENTS, MovedKey, OfferKey
 from node.social.grids import TOP, upload_places
 from node.social.keys import PostKey, UserKey
 from node.social.people import counts
 from node.social.records import POSTS, USERS
 from node.social.stored_notifications import STORED_NOTIFICATIONS
-from node.social.visibility import GUESTS, NOBODY
-from storage.ids import partition_of
+from node.social.visibility import GUESTS, NOBODY, is_blockable
+from storage.ids import compose, partition_of
 from tests.node.features.booking.booking_fixture import Box
 from tests.node.features.member_groups.test_commands import make
 from tests.node.social.social_fixture import refused, rows_with
@@ -450,3 +452,63 @@ def test_the_new_owner_deletes_comments_that_were_written_in_the_album(network):
             )
         school.run(post, DeleteTakenAlbumComment(school.heir, comment, school.id))
         assert network.row(post).comments == 0
+
+
+def test_an_album_may_name_an_event_in_a_partition_that_does_not_exist(network):
+    school = School(network)
+    school.run(
+        school.id, ChangeAlbum(school.teacher, school.id, AlbumChoices(event=compose(network.now, 300, 1)))
+    )
+    school.hand_over(school.heir)
+    assert not any(EVENT_ALBUMS.scan(network.rows, school.teacher))
+
+
+def test_the_new_owner_sees_as_much_after_the_former_one_is_deleted(network):
+    school = School(network, audience="followers")
+    post, in_album = school.pupils[0], InAlbum(school.id, "followers")
+    comment = school.run(post, AddComment(school.pupil, post, "Nice", audience=ME, album=in_album))[0]
+    network.now += 10
+    school.hand_over(school.heir)
+    school.run(school.teacher, DeleteAccount(school.teacher))
+    assert school.seen(school.heir) == [school.pupils, school.guests]
+    assert open_comment(network.rows, post, comment, school.heir)
+
+
+def test_a_former_owner_can_block_nobody_out_and_earlier_blocks_end_with_a_choice(network):
+    school = School(network)
+    teacher, heir, box = school.teacher, school.heir, Box(network, school.teacher, audience=school.audience)
+    school.run(teacher, BlockUser(teacher, school.pupil))
+    school.hand_over(heir)
+    school.hand_over(heir, "event", box.id)
+    later = network.sign_up("later", 5)
+    school.run(0, AddToMemberGroup(heir, school.group, (later,), None))
+    school.run(teacher, BlockUser(teacher, later))
+    assert school.seen(later) == [school.guests] and may_book(network.rows, event_row(network, box), later)
+    assert not may_book(network.rows, event_row(network, box), school.pupil)
+    box.run(ChooseEventAudience(heir, box.id, event_row(network, box).terms, None))
+    assert may_book(network.rows, event_row(network, box), school.pupil)
+
+
+def test_the_texts_of_guests_photos_go_with_a_deleted_owner_and_the_new_one_writes_others(network):
+    school = School(network)
+    post, texts = school.guests[0], ("Ring me", (), "My garden", ((school.guests[1], "Me"),))
+    school.run(post, EditPost(school.teacher, post, *texts))
+    school.run(school.teacher, DeleteAccount(school.teacher))
+    assert (network.row(post).caption, network.row(post).location, network.row(post).media[0].alt) == (
+        "",
+    ) * 3
+    school.take_over(school.heir)
+    refused("not_found", network.run, post, EditHeldPost(school.pupil, post, *texts))
+    school.run(post, EditHeldPost(school.heir, post, *texts, choices=Choices(audience="")))
+    assert network.row(post).caption == "Ring me" and network.row(post).more.audience == ME
+
+
+def test_a_custodian_is_nobody_to_follow_block_or_suspend(network):
+    school = School(network)
+    school.hand_over(school.heir)
+    custodian, pupil = school.id, school.pupil
+    refused("not_found", network.run, custodian, Follow(custodian, pupil))
+    refused("not_found", network.run, custodian, SetRole(custodian, "admin"))
+    suspension = Decision(("suspend",), (), "Spam", 0, 0, 0)
+    refused("invalid_field", network.run, custodian, Decide(custodian, suspension, True))
+    assert not is_blockable(network.rows, custodian, pupil)
