@@ -148,9 +148,13 @@ class DeleteAccount extends HTMLElement {
   }
 
   async goodbye() {
+    const button = this.querySelector("button");
+    if (isHeld(button)) return;
+    hold(button, true);
     const parts = await call("GET", "/settings/deletion").catch((error) => [{ text: problemText(error), items: [] }]);
-    const item = ([text, path]) => h("li", {}, path ? h("a", { class: "link", href: href(path), dir: "auto" }, text) : text);
-    const effects = parts.flatMap(({ text, items }) => [h("p", {}, text), items.length ? h("ul", {}, ...items.map(item)) : null]);
+    hold(button, false);
+    const item = ([text, path]) => h("li", {}, path ? h("a", { class: "mention", href: href(path), dir: "auto" }, text) : text);
+    const effects = parts.flatMap(({ text, items }) => [h("p", {}, text), items.length ? h("ul", { class: "effects" }, ...items.map(item)) : null]);
     await ask({
       title: t("delete_account_sure"),
       detail: t("delete_account_more"),
