@@ -50,10 +50,10 @@ class Newcomers:
 class Person:
     password = "correct horse battery"
 
-    def __init__(self, url, name, display_name, trusted=True):
+    def __init__(self, url, name, display_name, trusted=True, **fields):
         self.name = name
         self.http = httpx.Client(base_url=url, timeout=30, trust_env=False, verify=trusted)
-        body = {"username": name, "password": self.password, "display_name": display_name}
+        body = {"username": name, "password": self.password, "display_name": display_name, **fields}
         made = self.call("POST", "/v1/users", json=body)
         self.id = made["user"]["id"]
         self.token = made["access_token"]
