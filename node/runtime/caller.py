@@ -11,6 +11,7 @@ from node.runtime.database import Retry, join_tokens
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.runtime.rate_limits import Verdict
+from node.social.audit import SUBJECT_MAX, AuditEntry
 from node.social.people import NOBODY, Signed
 from node.social.published_texts import marked_fields
 from storage.ids import partition_of
@@ -189,6 +190,11 @@ class Caller:
         if self.signed is not None:
             check_session(self.signed)
         check_admin(self.node, self.signed, moderators=moderators)
+
+    def log_entry(self, event: str, subject: str, detail: str) -> AuditEntry:
+        """Return an entry, without the address, for a command that writes it with `audit.log_action`."""
+        self.note.is_change = False  # the route need not log it again
+        return AuditEntry(event, 0, self.user, subject[:SUBJECT_MAX], detail[:SUBJECT_MAX], "", 1)
 
     async def audit(self, event: str, subject: str = "", detail: str = "") -> None:
         """Write an action of an admin or a moderator to the audit log."""

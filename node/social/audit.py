@@ -17,6 +17,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social.keys import SITE_PARTITION
+from node.social.state_machine import encode
 from storage.ids import ID_MAX
 from storage.keys import U16, Descending, Key
 from storage.records import Codec
@@ -77,6 +78,12 @@ class RecordEvents(msgspec.Struct, array_like=True, frozen=True, tag=220):
     events: tuple[Recorded, ...]
 
 
+class Audited(msgspec.Struct, array_like=True, frozen=True, tag=3092):
+    """Sent to SITE_PARTITION by a command that the log must not miss, even if its proposer dies."""
+
+    entry: AuditEntry
+
+
 class ForgetAddresses(msgspec.Struct, array_like=True, frozen=True, tag=221):
     """Removes the addresses of old entries, up to CLEARED_PER_COMMAND_MAX of a stream."""
 
@@ -97,6 +104,16 @@ def record_events(apply: Apply, command: RecordEvents) -> None:
                 AUDIT.delete(apply, key)
             entries = ENTRIES_MAX
         AUDIT_HEADS.put(apply, AuditHeadKey(apply.partition, stream), AuditHead(entries, head.cleared))
+
+
+def log_action(apply: Apply, entry: AuditEntry | None) -> None:
+    """Add a result of `Caller.log_entry` to the stream of admins."""
+    if entry is not None:
+        apply.send(SITE_PARTITION, encode(Audited(msgspec.structs.replace(entry, at_ms=apply.now))))
+
+
+def audited(apply: Apply, _: int, message: Audited) -> None:
+    record_events(apply, RecordEvents((Recorded(STREAMS["admin"], message.entry),)))
 
 
 def forget_addresses(apply: Apply, command: ForgetAddresses) -> None:
@@ -194,3 +211,4 @@ class Periods(NamedTuple):
 
 _Functions = dict[type, Callable[..., Any]]
 COMMANDS: Final[_Functions] = {RecordEvents: record_events, ForgetAddresses: forget_addresses}
+MESSAGES: Final[_Functions] = {Audited: audited}

@@ -145,6 +145,8 @@ class HandOver(Story):
         assert (await ada.call("GET", "/v1/guest-links"))["links"] == []
         kinds = [entry["type"] for entry in (await ada.call("GET", "/v1/notifications"))["notifications"]]
         assert kinds.count("album_accepted") == kinds.count("event_accepted") == 1
+        log = (await node.admin.get("/v1/admin/log")).text
+        assert log.count("hand_over_album") == log.count("hand_over_event") == 1
         await self.check_that_the_heir_has_all(node)
 
 

@@ -233,10 +233,10 @@ async def _name_organiser(caller: Caller, season_id: int, season: Season, user: 
                 return
             raise refusal("organised")
         _require_able(rows, season, {user})
-        command = NameOrganiser(season_id, user, season.organisers, *left_by_host(rows, season, ()))
         subject, username = f"{season_id} {season_name(rows, season)}", usernames(rows, {user})[user]
+        logged = caller.log_entry(event, subject, username)
+        command = NameOrganiser(season_id, user, season.organisers, *left_by_host(rows, season, ()), logged)
     await send(caller, season_id, command)
-    await caller.audit(event, subject, username)
 
 
 def _require_able(rows: Reader, season: Season, users: set[int]) -> None:

@@ -24,6 +24,7 @@ from node.features.contests.rows import (
     SeasonKey,
 )
 from node.features.contests.season_commands import ChangeSeason, change_season, with_organisers
+from node.social.audit import AuditEntry, log_action
 from storage.ids import partition_of
 
 
@@ -42,6 +43,7 @@ class NameOrganiser(msgspec.Struct, array_like=True, frozen=True, tag=3061):
     former: tuple[int, ...]  # the organisers whom the action has checked
     readers: Readers = "all"
     blocker: int = 0
+    logged: AuditEntry | None = None
 
 
 class LiftRestrictions(msgspec.Struct, array_like=True, frozen=True, tag=3062):
@@ -80,6 +82,7 @@ def name_organiser(apply: Apply, command: NameOrganiser) -> None:
         raise refusal("organiser")
     season = with_organisers(apply, command.season, season, (command.user,))
     SEASONS.put(apply, SeasonKey(command.season), restricted(apply, season, command.readers, command.blocker))
+    log_action(apply, command.logged)
 
 
 def lift_restrictions(apply: Apply, command: LiftRestrictions) -> None:

@@ -30,12 +30,14 @@ from node.runtime.caller import Caller
 from node.runtime.database import ALL_DESTINATIONS
 from node.social import newcomers
 from node.social.audiences import group_of
+from node.social.audit import AuditEntry
 from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION, UserKey
 from node.social.people import usernames
 from node.social.records import USERS
 from node.social.visibility import account_access, has_left, is_limited, is_remote
 from storage.ids import partition_of
+from storage.rows import Reader
 
 
 async def offer(caller: Caller, kind: SharedKind, shared_id: int, user: int) -> None:
@@ -74,9 +76,11 @@ async def accept(caller: Caller, kind: SharedKind, shared_id: int) -> None:
         shared = require_seen(rows, kind, shared_id, caller.user)
         if shared.owner == caller.user:
             return
-        command = AcceptOffer(kind, shared_id, shared.owner, hand_over_to(rows, shared, caller.user))
-    await _send(caller, shared_id, command)
-    await _audit(caller, "hand_over", shared)
+        change, logged = (
+            hand_over_to(rows, shared, caller.user),
+            _log_entry(caller, rows, "hand_over", shared),
+        )
+    await _send(caller, shared_id, AcceptOffer(kind, shared_id, shared.owner, change, logged))
 
 
 async def take_over(caller: Caller, kind: SharedKind, shared_id: int) -> None:
@@ -94,9 +98,13 @@ async def take_over(caller: Caller, kind: SharedKind, shared_id: int) -> None:
             raise Refused(
                 "forbidden", HAS_OWNER if is_leader else "only a leader of its group can take it over"
             )
-        change = hand_over_to(rows, shared, caller.user)
-    await _send(caller, shared_id, TakeOver(kind, shared_id, shared.owner, change, group_of(shared.audience)))
-    await _audit(caller, "take_over", shared)
+        change, logged = (
+            hand_over_to(rows, shared, caller.user),
+            _log_entry(caller, rows, "take_over", shared),
+        )
+    await _send(
+        caller, shared_id, TakeOver(kind, shared_id, shared.owner, change, logged, group_of(shared.audience))
+    )
 
 
 async def _catch_up(caller: Caller, kind: SharedKind, shared_id: int, *users: int) -> None:
@@ -118,9 +126,8 @@ async def _send(caller: Caller, shared_id: int, command: msgspec.Struct, *, grow
     await caller.node.database.require_visible(partition_of(shared_id))
 
 
-async def _audit(caller: Caller, event: str, shared: Shared) -> None:
+def _log_entry(caller: Caller, rows: Reader, event: str, shared: Shared) -> AuditEntry:
     """The log has no title, because admins may not see it."""
-    with caller.node.database.read() as rows:
-        names = usernames(rows, {shared.owner, caller.user})
+    names = usernames(rows, {shared.owner, caller.user})
     detail = f"{names.get(shared.owner, '?')} → {names.get(caller.user, '?')}"
-    await caller.audit(f"{event}_{shared.kind}", str(shared.id), detail)
+    return caller.log_entry(f"{event}_{shared.kind}", str(shared.id), detail)

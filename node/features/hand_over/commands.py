@@ -23,6 +23,7 @@ from node.features.hand_over.reads import (
 )
 from node.features.member_groups.rows import is_member
 from node.social.audiences import group_of
+from node.social.audit import AuditEntry, log_action
 from node.social.custody import OFFERS, HandOver, Offer, OfferKey, end_offer, is_elsewhere
 from node.social.stored_notifications import StoredKind, notify
 
@@ -57,12 +58,13 @@ class AcceptOffer(msgspec.Struct, array_like=True, frozen=True, tag=3086):
     id: int
     owner: int
     change: HandOver
+    logged: AuditEntry | None = None
 
 
 class TakeOver(AcceptOffer, frozen=True, tag=3087):
     """The proposer has checked that the new owner leads the group. Also refused `forbidden`."""
 
-    group: int
+    group: int = 0
 
 
 def offer_shared(apply: Apply, command: OfferShared) -> None:
@@ -116,6 +118,7 @@ def _give(apply: Apply, shared: Shared, command: AcceptOffer, *, stays_invited: 
         give_album(apply, shared.id, shared.row, command.change, stays_invited=stays_invited)
     else:
         give_event(apply, shared.id, shared.row, command.change)
+    log_action(apply, command.logged)
 
 
 COMMANDS: Final[dict[type, Callable[..., Any]]] = {

@@ -50,6 +50,7 @@ from node.features.posts.comment_commands import AddComment, DeleteTakenAlbumCom
 from node.operations.maintenance import check_rows
 from node.social.album_uses import AlbumKey
 from node.social.audiences import ME, InAlbum, group_audience
+from node.social.audit import AuditEntry
 from node.social.custody import CUSTODIANS, FORMER_MAX, MOVED, OFFERS, OWN_EVENTS, MovedKey, OfferKey
 from node.social.grids import TOP, upload_places
 from node.social.keys import PostKey, UserKey
@@ -120,8 +121,11 @@ class School:
 
     def take_over(self, user, kind="album", shared_id=None):
         shared = find_shared(self.network.rows, kind, shared_id or self.id)
-        change = hand_over_to(self.network.rows, shared, user)
-        self.run(shared.id, TakeOver(kind, shared.id, shared.owner, change, self.group))
+        change, logged = (
+            hand_over_to(self.network.rows, shared, user),
+            AuditEntry("taken", 0, user, "", "", "", 1),
+        )
+        self.run(shared.id, TakeOver(kind, shared.id, shared.owner, change, logged, self.group))
 
     def seen(self, viewer, link=0):
         rows = self.network.rows
