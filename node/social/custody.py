@@ -96,9 +96,7 @@ class HandOver(msgspec.Struct, array_like=True, frozen=True):
 
 OWN_EVENTS: Final = Table(OwnEventKey, Codec(Present))
 OFFERS: Final = Table(OfferKey, Codec(Offer))
-CUSTODIANS: Final = Table(
-    CustodianKey, Codec(int)
-)  # the custodian's bytes, which are part of the user's count
+CUSTODIANS: Final = Table(CustodianKey, Codec(int))  # its bytes, which are part of the user's count
 MOVED: Final = Table(MovedKey, Codec(int))  # its custodian
 
 

@@ -41,7 +41,6 @@ from node.social.custody import (
     HandOver,
     OwnEventKey,
     after_hand_over,
-    end_custodian,
     end_offer,
     forget_news,
     put_custodian,
@@ -66,9 +65,7 @@ def give_event(apply: Apply, event_id: int, event: Event, change: HandOver) -> N
     former = event.organiser
     end_offer(apply, "event_offered", event_id, former)
     forget_news(apply, former, ("seats_booked", "seats_returned"), event_id)
-    if former == event_id:
-        end_custodian(apply, event_id, event_id)
-    else:
+    if former != event_id:  # The custodian stays until the event ends, because it may be needed again.
         apply.send(
             partition_of(former), encode(OrganiserChanged(former, event_id, False, has_successor=True))
         )

@@ -76,6 +76,7 @@ from node.social.custody import (
     end_custodian,
     end_offer,
     forget_news,
+    holder_of,
     is_elsewhere,
     owner_blocks,
 )
@@ -352,9 +353,9 @@ def end(apply: Apply, event_id: int, event: Event, message: str = "") -> None:
     end_offer(apply, "event_offered", event_id, event.organiser)
     if EVENT_ALBUMS.has(apply, EventAlbumKey(event_id, event_id)):
         EVENT_ALBUMS.delete(apply, EventAlbumKey(event_id, event_id))
-    if event.organiser == event_id:
+    if event.custody and holder_of(apply, event_id):
         end_custodian(apply, event_id, event_id)
-    elif event.custody:
+    if event.custody:
         apply.send(partition_of(event.organiser), encode(OrganiserChanged(event.organiser, event_id, False)))
     else:
         OWN_EVENTS.delete(apply, OwnEventKey(event.organiser, event_id))

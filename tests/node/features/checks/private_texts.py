@@ -24,6 +24,7 @@ REASONS = {
     "an app names itself, to the member who signs in with it": "Registration.name,website",
     "it repeats a part of a marked text": """
         Choices.warning CreateCaptionedAlbumPost.hashtags CreatePhoto.hashtags CreatePost.hashtags
+        EditHeldPost.hashtags
         EditPost.hashtags ImportPost.hashtags PromisePost.hashtags StorePost.hashtags ExpectForeignText.text
         JoinGroup.topic_name OpenQueue.topic_name GroupChoices.folded_name EntryFields.folded_title
         EntryTexts.title,description
@@ -54,6 +55,7 @@ REASONS = {
     "it has a fixed format or one of a few values": """
         AgreeToReach.version AppChoices.alerts,policy AuditEntry.event Choices.date CreateTopic.creators
         Decision.actions EndKeys.purposes FinishRecords.result ForgetActions.actions GrantCode.scopes
+        HandOver.audiences
         ImportPost.comment_audiences MakeApiKey.scope MakeHashList.counts MediaMore.caption_sizes
         NotificationSettings.off,followed_only,time_zone PublishText.name ReactToStory.reaction
         PhotoFacts.aperture,shutter_speed,taken,focal_length,typed Registration.scopes ReplaceKeys.purposes

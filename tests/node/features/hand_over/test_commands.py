@@ -426,10 +426,12 @@ def test_a_groups_event_with_bookings_outlasts_its_organiser(network, school, is
     assert event.terms.text == "" and may_book(network.rows, event, school.heir)
     assert box.reserve(school.heir).booking
     school.take_over(school.heir, "event", box.id)
-    assert not USERS.has(network.rows, UserKey(box.id))
     school.run(school.heir, DeleteAccount(school.heir))
     assert event_row(network, box).organiser == box.id and box.attendee(school.pupil).seats == 1
     box.check()
+    school.take_over(school.pupil, "event", box.id)
+    school.run(box.id, EndEvent(school.pupil, box.id))
+    assert not USERS.has(network.rows, UserKey(box.id))
 
 
 @pytest.mark.parametrize("accused", ["teacher", "heir", "pupil"])
