@@ -52,7 +52,7 @@ class Spread:
         self._tokens = {}
 
     async def request(self, method, path, at=None, headers=(), **request):
-        node, headers = at or next(self._nodes), dict(headers)
+        node, headers = at or next(self._nodes), dict(headers or ())
         if self._is_admin:
             headers["Authorization"] = f"Bearer {(node.data / 'keys' / 'admin.token').read_text().strip()}"
         person = headers.get("Authorization")

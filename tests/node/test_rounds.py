@@ -45,6 +45,7 @@ BUDGETS = {
     "/explore?q=bridge&year=2100": 3,
     "/people?name=a": 5,
     "/albums/{album}": 4,
+    "/albums/{album}/hand-over": 4,
     "/messages/{conversation}": 4,
     "/api/v1/notifications": 4,
     "/groups/{section}": 5,
