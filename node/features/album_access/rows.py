@@ -26,8 +26,6 @@ from storage.keys import U16, U64, Descending, Id, Key
 from storage.records import Codec, GrownCodec
 from storage.rows import Present, Reader, Table
 
-OUTSIDE: Final = "you have left the group of this album, so you cannot show it to others"
-
 
 class AlbumOrderKey(Key, kind=0x02, family=ALBUM_ROWS):
     album: Id
@@ -148,6 +146,14 @@ def has_photos(rows: Reader, album: int, user: int) -> bool:
     return any(photo.by == user for _, photo in ALBUM_PHOTOS.scan(rows, album))
 
 
+def outlasts_owner(rows: Reader, album_id: int, album: Album) -> bool:
+    """Return whether the album stays if its owner leaves: it is a group's, with photos of others."""
+    photos = (photo for table in (ALBUM_PHOTOS, WAITING_PHOTOS) for _, photo in table.scan(rows, album_id))
+    return bool(group_of(album.audience)) and any(
+        photo.by != album.owner or photo.guest is not None for photo in photos
+    )
+
+
 def count_waiting(rows: Reader, album: int) -> int:
     return sum(1 for _ in WAITING_PHOTOS.scan(rows, album))
 
@@ -211,12 +217,6 @@ def require_own_album(rows: Reader, album_id: int, user: int) -> Album:
     if album.owner != user:
         raise Refused("forbidden", f"album {album_id} is not yours")
     return album
-
-
-def require_in_charge(apply: Apply, album: Album) -> None:
-    """Raise Refused `forbidden` if the owner has left the album's group, and so may show it to nobody."""
-    if apply.level >= Level.VERSION_1_3 and is_outside(apply, album.audience, album.owner):
-        raise Refused("forbidden", OUTSIDE)
 
 
 def require_open_album(rows: Reader, album_id: int, user: int) -> Album:

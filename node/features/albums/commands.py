@@ -50,9 +50,9 @@ from node.features.album_access.rows import (
     album_not_found,
     has_photos,
     link_holder,
+    outlasts_owner,
     pack_order,
     require_album,
-    require_in_charge,
     require_open_album,
     require_own_album,
     stored_order,
@@ -63,6 +63,7 @@ from node.features.albums.consent_request_commands import end_request, request_c
 from node.features.albums.reads import own_albums
 from node.features.albums.shelf_commands import send_label
 from node.features.media.upload_commands import store
+from node.features.member_groups.custody_reads import require_in_charge
 from node.features.member_groups.sharing_commands import note_audience
 from node.features.posts.choices import new_more
 from node.features.posts.commands import begin_deletion
@@ -304,6 +305,8 @@ def _change(apply: Apply, album_id: int, before: Album, choices: AlbumChoices) -
         raise Refused("invalid_field", "date: want a day, such as 2019-07-12")
     checked_audience(without_group(album.audience) if apply.level >= Level.VERSION_1_2 else album.audience)
     if album.audience != before.audience:
+        if outlasts_owner(apply, album_id, before):
+            require_in_charge(apply, before.audience, before.owner)
         note_audience(apply, "album", album_id, album.owner, before.audience, album.audience)
         keep_earlier_consent(apply, album_id, before)
         if group_of(album.audience) or is_wider(album.audience, before.audience):
@@ -333,6 +336,8 @@ def delete_album(apply: Apply, command: DeleteAlbum) -> None:
     album_id = command.album
     if not command.as_moderator:
         album = require_own_album(apply, album_id, command.user)
+        if outlasts_owner(apply, album_id, album):
+            require_in_charge(apply, album.audience, album.owner)
     elif (reported := ALBUMS.get(apply, AlbumKey(album_id))) is not None:
         album = reported
         notify(apply, album.owner, "album_taken_down", by=0, text=album.title)
@@ -406,7 +411,7 @@ def make_album_link(
     if partition_of(command.album) != apply.partition:
         raise album_not_found(command.album)
     album = require_own_album(apply, command.album, command.owner)
-    require_in_charge(apply, album)
+    require_in_charge(apply, album.audience, album.owner)
     keep_earlier_consent(apply, command.album, album)
     request_consent(apply, command.album)
     link = guest_links.GuestLink(
@@ -438,7 +443,7 @@ def set_contributor(apply: Apply, command: SetContributor) -> None:
     if command.contributes:
         if owner_blocks(apply, album.owner, user):
             raise user_not_found(user)
-        require_in_charge(apply, album)
+        require_in_charge(apply, album.audience, album.owner)
         if not is_elsewhere(apply, album.owner) and is_limited(require_active_user(apply, album.owner)):
             raise Refused("forbidden", LIMITED)
         if len(contributors) >= CONTRIBUTORS_MAX:
@@ -587,6 +592,7 @@ def remove_photos(
     authors = sorted({photo.by for photo in photos.values()})
     if album is None or authors != [user]:  # former contributors can remove theirs, too
         album = require_own_album(apply, album_id, user)
+        require_in_charge(apply, album.audience, user)
     if photos:
         _remove(apply, album_id, album, photos)
     for key, photo in photos.items():

@@ -31,7 +31,7 @@ from node.features.album_access.rows import (
     WaitingPhotoKey,
     has_photos,
     link_holder,
-    require_in_charge,
+    outlasts_owner,
     require_own_album,
 )
 from node.features.albums.batch_rows import join_batch, leave_batch
@@ -46,6 +46,7 @@ from node.features.albums.commands import (
 )
 from node.features.albums.custody_uploads import make_custodian, pass_upload
 from node.features.albums.shelf_commands import send_label
+from node.features.member_groups.custody_reads import require_in_charge
 from node.features.member_groups.rows import is_member
 from node.features.member_groups.sharing_commands import LeftGroup
 from node.social import guest_links
@@ -175,7 +176,7 @@ def pass_guest_photos(apply: Apply, work: PassGuestPhotos) -> PassGuestPhotos | 
 # --- guest links ---------------------------------------------------------------------------------------
 def renew_album_link(apply: Apply, command: RenewAlbumLink) -> None:
     album = require_own_album(apply, command.album, command.owner)
-    require_in_charge(apply, album)
+    require_in_charge(apply, album.audience, album.owner)
     key = GuestLinkKey(link_holder(command.album, album), command.link)
     row = GUEST_LINKS.get(apply, key)
     if row is None or row.post != command.album:
@@ -204,14 +205,6 @@ def left_group(apply: Apply, work: LeftGroup) -> LeftGroup | None:
 
 
 # --- deleted accounts ----------------------------------------------------------------------------------
-def outlasts_owner(rows: Reader, album_id: int, album: Album) -> bool:
-    """Return whether the album stays if its owner is deleted: it is a group's, with photos of others."""
-    photos = _all_photos(rows, album_id)
-    return bool(group_of(album.audience)) and any(
-        photo.by != album.owner or photo.guest is not None for _, photo in photos
-    )
-
-
 def leave_albums_piece(apply: Apply, user: int) -> bool:
     """Delete or leave one album of a deleted account. Returns whether there was none, so that this apply has
     room for something else. The user's photos leave other albums with their posts."""

@@ -3,7 +3,7 @@
 from typing import Final
 
 from cluster.partition.commands import Refused
-from node.features.album_access.rows import OUTSIDE
+from node.features.member_groups.custody_reads import OUTSIDE
 from node.features.member_groups.sharing_commands import ARCHIVED, NOT_A_MEMBER
 from node.http.request import Request
 from node.runtime.problems import Problem

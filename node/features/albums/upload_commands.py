@@ -42,6 +42,7 @@ from node.features.albums.commands import (
     reject_waiting,
 )
 from node.features.albums.reads import acceptable_post
+from node.features.member_groups.custody_reads import require_in_charge
 from node.features.posts.commands import CAPTION_MAX, begin_deletion
 from node.social.album_uses import ALBUM_USES, UPLOAD_GUESTS, AlbumKey, AlbumUseKey, UploadGuestKey
 from node.social.custody import is_elsewhere
@@ -217,6 +218,7 @@ def add_guest_upload(apply: Apply, command: AddGuestUpload) -> tuple[int, int]:
 
 def decide_guest_uploads(apply: Apply, command: DecideGuestUploads) -> int:
     album = require_own_album(apply, command.album, command.owner)
+    require_in_charge(apply, album.audience, album.owner)
     if command.accepts:
         require_open_album(apply, command.album, command.owner)
     accepted, passed = dict[int, AlbumPhoto](), 0

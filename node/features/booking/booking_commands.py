@@ -44,6 +44,7 @@ from node.features.booking.rows import (
     SaleKey,
     event_not_found,
 )
+from node.features.member_groups.custody_reads import require_in_charge
 from node.social.custody import is_elsewhere, owner_blocks
 from node.social.feature_levels import Level
 from node.social.keys import CountsKey
@@ -237,6 +238,8 @@ def release_booking(apply: Apply, command: ReleaseBooking) -> None:
     booking = BOOKINGS.get(apply, BookingKey(command.event, command.number))
     if office is None or booking is None or command.user not in (booking.user, office.event.organiser):
         raise Refused("not_found", f"there is no reservation {command.number}")
+    if command.user != booking.user:
+        require_in_charge(apply, office.event.terms.audience, command.user)
     office.release(command.number, booking)
     if booking.state == BOOKED:
         _notify_organiser(apply, command.event, office.event, "seats_returned", command.user)

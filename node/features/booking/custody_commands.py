@@ -25,7 +25,6 @@ from node.features.booking.event_commands import (
     revised,
 )
 from node.features.booking.rows import (
-    ATTENDEES,
     BOOKED_EVENTS,
     BOOKING_EVENTS,
     SCHEDULED_EVENTS,
@@ -34,8 +33,8 @@ from node.features.booking.rows import (
     EventKey,
     ScheduledEventKey,
     SentListingKey,
+    outlasts_organiser,
 )
-from node.social.audiences import group_of
 from node.social.custody import (
     OWN_EVENTS,
     HandOver,
@@ -51,7 +50,7 @@ from node.social.keys import CountsKey
 from node.social.records import COUNTS
 from node.social.state_machine import encode
 from storage.ids import partition_of
-from storage.rows import PRESENT, Reader
+from storage.rows import PRESENT
 
 
 class OrganiserGone(msgspec.Struct, array_like=True, frozen=True, tag=3085):
@@ -100,14 +99,6 @@ def event_album_set(apply: Apply, _: int, message: EventAlbumSet) -> None:
 
 
 # --- deleted accounts ----------------------------------------------------------------------------------
-def outlasts_organiser(rows: Reader, event_id: int, event: Event) -> bool:
-    """Return whether the event stays if its organiser is deleted: it is a group's, and others take part."""
-    return bool(group_of(event.terms.audience)) and any(
-        key.user != event.organiser and (attendee.seats or attendee.line or attendee.entered)
-        for key, attendee in ATTENDEES.scan(rows, event_id)
-    )
-
-
 def organiser_gone(apply: Apply, _: int, message: OrganiserGone) -> None:
     event_id, event = message.event, BOOKING_EVENTS.get(apply, EventKey(message.event))
     if event is None or event.organiser != message.user:

@@ -64,9 +64,11 @@ from node.features.booking.rows import (
     UpcomingEventKey,
     event_not_found,
     find_cancelled,
+    outlasts_organiser,
     takes_part,
 )
 from node.features.booking.seating import PLACES_MAX, check_plan, place_count, unusable
+from node.features.member_groups.custody_reads import require_in_charge
 from node.features.member_groups.sharing_commands import note_audience
 from node.social import stored_notifications
 from node.social.audiences import AUDIENCES, EVERYONE, ME, group_of
@@ -247,6 +249,8 @@ def _require_room(apply: Apply, organiser: int) -> None:
 def change_event(apply: Apply, command: ChangeEvent) -> None:
     office = open_own(apply, command.organiser, command.event)
     event, terms = office.event, command.terms
+    if terms.audience != event.terms.audience and outlasts_organiser(apply, command.event, event):
+        require_in_charge(apply, event.terms.audience, event.organiser)
     is_narrowed = terms.audience == event.terms.audience == ME  # by a hand-over
     _check(replace(terms, audience=EVERYONE) if is_narrowed else terms, apply.level)
     if terms.sale != event.terms.sale and (office.sale.entered or office.sale.next_booking > 1):
@@ -324,6 +328,8 @@ def end_event(apply: Apply, command: EndEvent) -> None:
     event = BOOKING_EVENTS.get(apply, EventKey(command.event))
     if event is None or event.organiser != command.organiser:
         raise event_not_found(command.event)
+    if outlasts_organiser(apply, command.event, event):
+        require_in_charge(apply, event.terms.audience, event.organiser)
     end(apply, command.event, event, command.message[:MESSAGE_MAX])
     if apply.level >= Level.VERSION_1_1 and apply.now < event.over_ms:
         # Those of organisers in other partitions share one list.

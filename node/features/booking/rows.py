@@ -431,6 +431,14 @@ def takes_part(rows: Reader, event: Event, attendee: Attendee, user: int) -> boo
     return bool(attendee.seats) or not group_of(event.terms.audience) or may_book(rows, event, user)
 
 
+def outlasts_organiser(rows: Reader, event_id: int, event: Event) -> bool:
+    """Return whether the event stays if its organiser leaves: it is a group's, and others take part."""
+    return bool(group_of(event.terms.audience)) and any(
+        key.user != event.organiser and (attendee.seats or attendee.line or attendee.entered)
+        for key, attendee in ATTENDEES.scan(rows, event_id)
+    )
+
+
 def find_cancelled(rows: Reader, event_id: int, viewer: int) -> Event | None:
     """Return the remains of a cancelled event, if the viewer is in its audience."""
     event = CANCELLED_EVENTS.get(rows, CancelledEventKey(event_id))

@@ -6,11 +6,9 @@ Each function reads one step, and returns where the next one begins. They use th
 from itertools import islice
 from typing import Final, NamedTuple
 
-from node.features.album_access.rows import ALBUMS, USER_ALBUMS, UserAlbumKey
-from node.features.albums.custody_commands import outlasts_owner
+from node.features.album_access.rows import ALBUMS, USER_ALBUMS, UserAlbumKey, outlasts_owner
 from node.features.albums.custody_uploads import passing_medium
-from node.features.booking.custody_commands import outlasts_organiser
-from node.features.booking.rows import BOOKING_EVENTS, EventKey
+from node.features.booking.rows import BOOKING_EVENTS, EventKey, outlasts_organiser
 from node.features.hand_over.reads import Shared
 from node.social import media
 from node.social.album_uses import ALBUM_USES, AlbumKey, guest_of

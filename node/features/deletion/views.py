@@ -1,4 +1,4 @@
-"""What the deletion of an account would do, for the dialog and the command that ask first."""
+"""Builds the preview of an account's deletion, which the dialog and the command show first."""
 
 from collections.abc import Callable
 from functools import partial

@@ -4,12 +4,12 @@ add."""
 from typing import Final
 
 from cluster.partition.commands import Refused
-from node.features.album_access.rows import OUTSIDE
 from node.features.albums.consent_reads import count_restricted
 from node.features.albums.reads import own_album
 from node.features.guests import actions
 from node.features.guests.actions import PASSWORD_MIN
 from node.features.guests.views import own_link, own_links
+from node.features.member_groups.custody_reads import OUTSIDE
 from node.features.sign_in.passwords import PASSWORD_MAX
 from node.http.problems import checked_id
 from node.http.request import Request, Response

@@ -1,9 +1,17 @@
-"""Decides who sees an album or event that has had another owner (`node/social/custody.py`); pure."""
+"""Decides who sees an album or event that has had another owner (`node/social/custody.py`), and whether its
+owner is still in its group; pure."""
 
+from typing import Final
+
+from cluster.partition.apply import Apply
+from cluster.partition.commands import Refused
 from node.features.member_groups.rows import is_member
 from node.social.audiences import ME, group_of
 from node.social.custody import Custody, has_inherited_block, is_elsewhere
+from node.social.feature_levels import Level
 from storage.rows import Reader
+
+OUTSIDE: Final = "you have left its group, so only a leader who takes it over can do this"
 
 
 def custody_verdict(
@@ -23,3 +31,10 @@ def custody_verdict(
 def is_outside(rows: Reader, audience: str, owner: int) -> bool:
     """Return whether an album or event is for a group to which its owner does not belong."""
     return bool(group_id := group_of(audience)) and not is_member(rows, group_id, owner)
+
+
+def require_in_charge(apply: Apply, audience: str, owner: int) -> None:
+    """Raise Refused `forbidden` for an owner who has left the group. Such an owner may neither show the
+    others' part to anybody, nor take it from the group."""
+    if apply.level >= Level.VERSION_1_3 and is_outside(apply, audience, owner):
+        raise Refused("forbidden", OUTSIDE)

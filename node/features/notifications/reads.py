@@ -17,6 +17,7 @@ from node.features.album_access.reaction_rows import noticed_uploads
 from node.features.album_access.reads import find_open_post, open_comment
 from node.features.album_access.rows import ALBUMS, may_see
 from node.features.archives.commands import ARCHIVE_NEWS
+from node.features.booking.rows import BOOKING_EVENTS, EventKey
 from node.features.copies.reads import is_copy
 from node.features.messages.reads import find_readable
 from node.features.moderation.decision_commands import NOTICES, find_notice
@@ -47,7 +48,7 @@ from node.social.stored_notifications import (
     StoredNotification,
 )
 from node.social.story_rows import STORY_VIEWS, StoryViewKey
-from node.social.visibility import is_gone
+from node.social.visibility import hidden_between, is_gone
 from storage.ids import ID_MAX, partition_of
 from storage.rows import Reader, Table
 
@@ -63,6 +64,9 @@ T = TypeVar("T")
 # All other kinds concern the reader alone.
 OF_OTHERS: Final = frozenset(("follow", "like", "comment", *STORED_KINDS)) - {*IMPERSONAL}
 ABOUT_COMMENTS: Final = ("mention", "reply", "comment_like")  # if they have a subject
+ABOUT_SEATS: Final = (
+    "seats_offered", "seats_taken_back", "seats_expired", "event_moved", "event_reminder", "draw_lost",
+)  # fmt: skip
 REACTION: Final = "story_reaction"
 PRIVATE_REPLY: Final = "private_reply"  # stored with its message as the subject, shown with its conversation
 # The page to which a notification leads, with its subject.
@@ -218,6 +222,10 @@ def is_shown(rows: Reader, user: int, notification: Notification) -> Notificatio
     if notification.kind == "album_consent":
         album = ALBUMS.get(rows, AlbumKey(notification.subject))
         if album is None or (album.custody and not may_see(rows, album, user)):
+            return None
+    if notification.kind in ABOUT_SEATS:  # The event's partition may not know a new organiser's blocks.
+        event = BOOKING_EVENTS.get(rows, EventKey(notification.subject))
+        if event and event.custody and hidden_between(rows, event.organiser, user):
             return None
     if notification.kind == "album_photo_removed":  # a former contributor may not learn a later title
         album = ALBUMS.get(rows, AlbumKey(notification.subject))

@@ -16,6 +16,7 @@ from node.social import grids, legal_rows, media, publication, story_rows
 from node.social import media_jobs as jobs
 from node.social import records as tables
 from node.social.audiences import COMMENT_AUDIENCES, audience_of
+from node.social.custody import with_held
 from node.social.hashtags import hashtags
 from node.social.records import VariantPair
 from node.social.validation import IMPORT_MARK_BYTES
@@ -423,7 +424,7 @@ class MediaNetwork(SocialNetwork):
             used[owner] += sum(dict(medium.more.caption_sizes).values()) if medium.more else 0
             self._check_shown(owner, media_id, medium)
         for key, counts in all_rows(rows, t.COUNTS):
-            assert counts.uploads == used[key.user]
+            assert counts.uploads == sum(used[account] for account in with_held(rows, key.user))
 
     def _check_shown(self, owner, media_id, medium):
         user = tables.USERS.get(self.rows, tables.USERS.key(owner))

@@ -3,6 +3,7 @@
 import random
 
 import pytest
+from msgspec.structs import replace
 
 from node.features.accounts.commands import SetRole, UpdateProfile
 from node.features.accounts.pause_commands import RetireAccount
@@ -26,6 +27,7 @@ from node.features.albums.commands import (
     CreateAlbumPost,
     DeleteAlbum,
     MakeFullAlbumLink,
+    RemoveAlbumPhoto,
     SetContributor,
 )
 from node.features.albums.consent_request_commands import NoteOwnerPrivacy
@@ -34,7 +36,7 @@ from node.features.albums.reads import event_album
 from node.features.albums.upload_commands import AddAlbumUpload, AddGuestUpload, DecideGuestUploads
 from node.features.blocks.commands import BlockUser
 from node.features.booking.booking_commands import ReleaseBooking
-from node.features.booking.event_commands import ChooseEventAudience, EndEvent
+from node.features.booking.event_commands import ChangeEvent, ChooseEventAudience, EndEvent
 from node.features.booking.rows import BOOKING_EVENTS, EventKey, find_cancelled, may_book
 from node.features.deletion.commands import DeleteAccount
 from node.features.follows.commands import Follow
@@ -44,16 +46,21 @@ from node.features.member_groups.commands import AddToMemberGroup, RemoveFromMem
 from node.features.member_groups.sharing_commands import SendRoll, SendRollTo
 from node.features.moderation.decision_commands import Decide
 from node.features.moderation.decision_messages import Decision, Item
+from node.features.notifications.reads import Notification, is_shown
 from node.features.posts.choices import Choices
 from node.features.posts.commands import DeleteHeldPost, EditHeldPost, EditPost
 from node.features.posts.comment_commands import AddComment, DeleteTakenAlbumComment
 from node.operations.maintenance import check_rows
+from node.social import blob_references
 from node.social.album_uses import AlbumKey
 from node.social.audiences import ME, InAlbum, group_audience
 from node.social.audit import AuditEntry
 from node.social.custody import CUSTODIANS, FORMER_MAX, MOVED, OFFERS, OWN_EVENTS, MovedKey, OfferKey
+from node.social.feature_levels import Level
 from node.social.grids import TOP, upload_places
 from node.social.keys import PostKey, UserKey
+from node.social.media import blob_visibility
+from node.social.media import get as get_medium
 from node.social.people import counts
 from node.social.records import POSTS, USERS
 from node.social.stored_notifications import STORED_NOTIFICATIONS
@@ -299,11 +306,12 @@ def test_removal_from_the_group_stops_links_but_not_the_group(network, school):
     assert later in school.seen(GUESTS, link) and school.seen(teacher) is None
 
 
-def test_a_removed_owner_cannot_show_the_groups_photos_by_taking_the_album_along(network, school):
+def test_a_removed_owner_cannot_show_the_groups_photos_by_taking_the_album_along(network):
+    network.level = Level.VERSION_1_2  # which allows that
+    school = School(network)
     teacher, album = school.teacher, school.id
     school.run(0, RemoveFromMemberGroup(school.heir, school.group, teacher))
     school.run(album, ChangeAlbum(teacher, album, AlbumChoices(audience=ME)))
-    school.run(album, RenewAlbumLink(teacher, album, school.link))
     assert school.seen(GUESTS, school.link) == [school.own, school.guests]
 
 
@@ -518,3 +526,53 @@ def test_a_custodian_is_nobody_to_follow_block_or_suspend(network):
     suspension = Decision(("suspend",), (), "Spam", 0, 0, 0)
     refused("invalid_field", network.run, custodian, Decide(custodian, suspension, True))
     assert not is_blockable(network.rows, custodian, pupil)
+
+
+def test_a_removed_owner_can_destroy_nothing_of_the_others(network, school):
+    teacher, album, waiting = school.teacher, school.id, school.send(school.teacher)
+    box, unbooked = (Box(network, teacher, audience=school.audience) for _ in range(2))
+    booking, terms = box.reserve(school.pupil).booking, event_row(network, box).terms
+    school.run(0, RemoveFromMemberGroup(school.heir, school.group, teacher))
+    for command in (
+        DeleteAlbum(teacher, album),
+        ChangeAlbum(teacher, album, AlbumChoices(audience=ME)),
+        RemoveAlbumPhoto(teacher, album, school.pupils[1]),
+        DecideGuestUploads(teacher, album, (waiting[1],), False),
+        EndEvent(teacher, box.id),
+        ChangeEvent(teacher, box.id, replace(terms, audience=""), None),
+        ReleaseBooking(teacher, box.id, booking),
+    ):
+        refused("forbidden", network.run, album, command)
+    school.run(album, RemoveAlbumPhoto(teacher, album, school.own[1]))
+    school.run(album, EndEvent(teacher, unbooked.id))
+    assert (
+        school.seen(school.pupil) == [school.pupils, school.guests] and event_row(network, unbooked) is None
+    )
+
+
+def test_somebody_whom_a_new_organiser_blocks_gets_no_news_of_the_event(network):
+    school = School(network)
+    box = Box(network, school.teacher, audience=school.audience)
+    box.reserve(school.pupil)
+    school.hand_over(school.heir, "event", box.id)
+    moved = Notification(1, "event_moved", school.pupil, 0, "Secret", subject=box.id)
+    assert is_shown(network.rows, school.pupil, moved)
+    school.run(school.heir, BlockUser(school.heir, school.pupil))
+    assert is_shown(network.rows, school.pupil, moved) is None
+
+
+def test_the_files_of_guests_outlast_the_collection_of_garbage(network, school):
+    blob = network.picture()
+    network.store_blob(blob, 77, school.teacher)
+    sent = AddGuestUpload(
+        school.teacher, blob, "video/mp4", 1000, 77, "", school.link, AlbumPhotoMore(guest="")
+    )
+    video = school.run(school.id, sent)[1]
+    school.hand_over(school.heir)
+    network.make_video_ready(video)
+    school.run(school.teacher, DeleteAccount(school.teacher))
+    network.collect_all()
+    network.check()
+    for media_id in (school.guests[1], video):
+        files = blob_visibility(get_medium(network.rows, school.id, media_id))
+        assert len(files) > 1 and all(blob_references.served(network.rows, file) for file in files)
