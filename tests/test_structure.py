@@ -164,6 +164,22 @@ def test_only_renderers_have_pieces_of_the_json_of_posts():
     assert not wrong, named(wrong)
 
 
+def test_one_module_reads_the_state_of_a_post_and_one_its_kind():
+    """The other files that are named here write the field, or show its value."""
+    readers = {
+        r"\.deleting\b": {"post_states"},
+        r"\bmore\.hidden\b": {"post_states", "hiding", "detail_views"},
+        r"startswith\(UPLOAD_MARK": {"post_kinds"},
+    }
+    wrong = [
+        f"{path}: has {field[0]}; call a function of post_states.py or post_kinds.py"
+        for path in NODE
+        for pattern, allowed in readers.items()
+        if PurePath(path).stem not in allowed and (field := re.search(pattern, source(path)))
+    ]
+    assert not wrong, named(wrong)
+
+
 def test_the_names_of_templates_are_unique():
     counts = Counter(PurePath(path).name for path in sources("node/**/templates/*"))
     assert [name for name, count in counts.items() if count > 1] == []

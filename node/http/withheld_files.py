@@ -8,6 +8,7 @@ from node.social.blob_references import OF_HOLDS, PROVISIONAL, blob_partition, i
 from node.social.conversation_rows import MESSAGES_SENT, MessageKey, find_reported
 from node.social.held_uploads import is_held_medium
 from node.social.keys import PostKey
+from node.social.post_states import is_deleted, why_hidden
 from node.social.records import BLOB_REFERENCES, POSTS, Media, Post
 from node.social.visibility import story_of
 from storage.rows import Reader
@@ -42,9 +43,9 @@ def _is_shown(rows: Reader, medium: Media, *, is_owner: bool) -> bool:
         return is_owner or medium.avatar or media.retraction_of(medium) is None
     for post_id in medium.posts:
         post = POSTS.get(rows, PostKey(post_id))
-        if post is None or post.deleting or is_evidence(post):
+        if post is None or is_deleted(post) or is_evidence(post):
             continue
-        if is_owner or not (post.more and post.more.hidden):
+        if is_owner or not why_hidden(post):
             return True
     return False
 

@@ -23,6 +23,7 @@ from node.social.keys import (
     PostKey,
     UserKey,
 )
+from node.social.post_states import is_for_readers
 from node.social.records import (
     COMMENTS,
     COUNTS,
@@ -201,8 +202,7 @@ def _feeds(ledger: Ledger, rows: Reader) -> Broken:
 
 
 def _is_published(rows: Reader, post: int) -> bool:
-    row = POSTS.get(rows, PostKey(post))
-    return row is not None and row.published > 0 and not row.deleting
+    return is_for_readers(POSTS.get(rows, PostKey(post)))
 
 
 def _names_agree(rows: Reader, partitions: int) -> Broken:

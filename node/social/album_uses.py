@@ -10,7 +10,8 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from node.social.keys import POST_ROWS, PostKey
-from node.social.records import POSTS, Post
+from node.social.post_kinds import is_upload
+from node.social.records import POSTS
 from node.social.state_machine import encode
 from storage.ids import partition_of
 from storage.keys import U64, Id, Key
@@ -18,7 +19,6 @@ from storage.records import Codec
 from storage.rows import Present, Reader, Table
 
 ALBUM_ROWS: Final = 0xA0  # rows of an album: partition | 0xA0 | album | kind | …
-UPLOAD_MARK: Final = b"album\0"  # begins `PostMore.imported` of a photo that was uploaded to an album
 FORGOTTEN_AT_ONCE: Final = 100  # three changes each
 
 
@@ -46,11 +46,6 @@ class AlbumPhotoGone(msgspec.Struct, array_like=True, frozen=True, tag=1400):
     album: int
     post: int
     media: int
-
-
-def is_upload(post: Post) -> bool:
-    """Return whether the post was made for albums, so that their audiences see it instead of its own."""
-    return post.more is not None and post.more.imported.startswith(UPLOAD_MARK)
 
 
 def is_upload_in_album(rows: Reader, post_id: int) -> bool:

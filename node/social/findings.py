@@ -19,6 +19,7 @@ from node.social import media as media_rows
 from node.social.feature_levels import Level
 from node.social.hiding import REVIEW, hide_post
 from node.social.keys import SITE_PARTITION, PostKey
+from node.social.post_states import is_deleted, why_hidden
 from node.social.publication import NO_POST_MORE
 from node.social.records import POSTS, Media, Post
 from node.social.state_machine import encode
@@ -119,9 +120,9 @@ def hold_post(apply: Apply, post_id: int, why: Iterable[Review]) -> None:
     """Hide a post until a moderator has seen it, and report it, if there is a reason."""
     for reason in why:
         post = POSTS.get(apply, PostKey(post_id))
-        if post is None or post.deleting:
+        if post is None or is_deleted(post):
             return
-        if not (post.more and post.more.hidden):
+        if not why_hidden(post):
             hide_post(apply, post_id, post, REVIEW)
         report(apply, POST, post_id, post.author, reason)
 

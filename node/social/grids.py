@@ -18,11 +18,10 @@ from typing import Final, NamedTuple
 from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
-from node.social.album_uses import is_upload
-from node.social.audiences import ME, audience_of
 from node.social.custody import with_held
 from node.social.feature_levels import Level
 from node.social.keys import USER_ROWS, CountsKey, GridKey, GridStartKey, TimelineKey, UnfinishedKey
+from node.social.post_kinds import is_album_only, is_upload
 from node.social.records import (
     COUNTS,
     GRID_STARTS,
@@ -62,11 +61,6 @@ class UploadGridKey(Key, kind=0x2D, family=USER_ROWS):
 
 
 UPLOAD_GRIDS: Final = Table(UploadGridKey, Codec(InGrid))
-
-
-def is_album_only(post: Post) -> bool:
-    """Return whether the post is an upload to an album, and has no audience of its own."""
-    return is_upload(post) and audience_of(post) == ME
 
 
 def upload_key(post_id: int, post: Post) -> UploadGridKey:

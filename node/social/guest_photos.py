@@ -17,6 +17,7 @@ from node.social import checked_media, legal_copies, media
 from node.social.feature_levels import Level
 from node.social.hiding import DELETE, DISMISS, HIDE, REMOVE
 from node.social.keys import POST_ROWS, PostKey
+from node.social.post_states import is_deleted
 from node.social.records import POSTS
 from node.social.visibility import require_own_post
 from storage.keys import U64, Id, Key
@@ -81,7 +82,7 @@ def accept_guest_photo(apply: Apply, command: AcceptGuestPhoto) -> None:
 def remove_guest_photo(apply: Apply, command: RemoveGuestPhoto) -> None:
     if command.as_moderator:
         row = POSTS.get(apply, PostKey(command.post))
-        if row is None or row.deleting:
+        if row is None or is_deleted(row):
             raise Refused("not_found", f"there is no post {command.post}")
         post = row
     else:

@@ -9,13 +9,14 @@ from node.social.album_uses import guest_of
 from node.social.checked_media import listed_category
 from node.social.feature_levels import Level
 from node.social.keys import PostKey
+from node.social.post_states import why_hidden
 from node.social.records import POSTS, Media, Post
 from storage.rows import Reader
 
 
 def is_held_upload(rows: Reader, post_id: int, post: Post) -> bool:
     """Return whether a guest sent this post to an album, and only moderators may see it."""
-    if post.more is None or not post.more.hidden or _is_earlier_command(rows):
+    if not why_hidden(post) or _is_earlier_command(rows):
         return False
     is_listed = any(listed_category(rows, entry.media) for entry in post.media)
     return is_listed and guest_of(rows, post_id) is not None

@@ -11,10 +11,11 @@ from cluster.partition.apply import Apply
 from node.social import changes, checked_media, grids, media, publication
 from node.social.keys import PostKey, UnfinishedKey, UserKey
 from node.social.media import replace
+from node.social.post_states import REMOVED, is_draft
 from node.social.publication import COMPLETE, NO_POST_MORE
 from node.social.records import POSTS, UNFINISHED, USERS, Post, PostMore, User, UserMore
 from node.social.space_sums import outdate_sums
-from node.social.visibility import REMOVED, story_of
+from node.social.visibility import story_of
 from storage.rows import PRESENT
 
 MODERATION: Final = "moderation"
@@ -60,7 +61,7 @@ def show_post(apply: Apply, post_id: int, post: Post) -> Post:
         for entry in post.media:
             checked_media.clear_listed(apply, entry.media)
     shown = _with_more(post, replace(more, hidden="", place=0))
-    if shown.status != COMPLETE or publication.is_draft(shown):
+    if shown.status != COMPLETE or is_draft(shown):
         POSTS.put(apply, PostKey(post_id), shown)
         return shown
     user = USERS.get(apply, UserKey(post.author))

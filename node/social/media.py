@@ -35,6 +35,7 @@ from node.social.keys import (
     WaitingMediaKey,
 )
 from node.social.picture_vectors import delete_outdated_vector, delete_vector
+from node.social.post_states import is_for_readers
 from node.social.records import (
     COUNTS,
     FAILED_JOBS,
@@ -392,7 +393,7 @@ def is_in_public_post(apply: Apply, media: Media) -> bool:
     """Return whether a published post for everyone shows the medium. The account may be closed, however."""
     for post_id in media.posts:
         post = POSTS.get(apply, PostKey(post_id))
-        if post is not None and post.published and not post.deleting and not audience_of(post):
+        if is_for_readers(post) and not audience_of(post):
             return True
     return False
 

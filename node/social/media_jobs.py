@@ -27,12 +27,13 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social import findings as checks
 from node.social import media as media_rows
-from node.social.album_uses import is_upload
 from node.social.encodings import shown_progress, take_failed
 from node.social.feature_levels import Level
 from node.social.findings import PictureChecks
 from node.social.keys import EncodingKey, FailedJobKey, JobDueKey, JobKey, PostKey
 from node.social.media import FAILED, NO_MORE, READY, STORED, replace
+from node.social.post_kinds import is_upload
+from node.social.post_states import is_deleted
 from node.social.publication import advance, update_ready
 from node.social.records import (
     ENCODINGS,
@@ -303,7 +304,7 @@ def note_failed_upload(apply: Apply, post_id: int, post: Post | None) -> None:
 
 
 def is_failed_upload(post: Post) -> bool:
-    return is_upload(post) and post.status == FAILED and len(post.media) == 1 and not post.deleting
+    return is_upload(post) and post.status == FAILED and len(post.media) == 1 and not is_deleted(post)
 
 
 # --- reads ---------------------------------------------------------------------------------------------

@@ -15,13 +15,14 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from node.social import stored_notifications
-from node.social.album_uses import is_upload
 from node.social.audiences import COMMENT_AUDIENCES
 from node.social.feature_levels import Level
 from node.social.keys import POST_ROWS, CommentAudienceKey, CommentKey, PostKey
+from node.social.post_kinds import is_upload
+from node.social.post_states import is_for_readers, is_gone
 from node.social.records import COMMENTS, POSTS
 from node.social.state_machine import encode
-from node.social.visibility import find_post, is_gone, withheld_comments
+from node.social.visibility import find_post, withheld_comments
 from storage.keys import U64, Id, Key
 from storage.records import Codec, GrownCodec
 from storage.rows import PRESENT, Present, Reader, Table
@@ -163,7 +164,7 @@ def _may_notify(apply: Apply, post_id: int, person: int) -> bool:
     post = POSTS.get(apply, PostKey(post_id))
     if post is None or is_gone(post) or not is_upload(post) or apply.level < Level.VERSION_1_1:
         post = find_post(apply, post_id, person)
-    return post is not None and bool(post.published)
+    return is_for_readers(post)
 
 
 # --- comments ------------------------------------------------------------------------------------------

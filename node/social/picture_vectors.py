@@ -10,10 +10,11 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from node.social.changes import VectorChanged, announce
-from node.social.entry_photos import is_locked
 from node.social.keys import CountsKey, PostKey
+from node.social.post_kinds import kind_of
+from node.social.post_states import is_for_readers
 from node.social.records import COUNTS, POSTS, VARIANTS, Media, Post, PostMedia
-from node.social.visibility import is_gone, is_remote_post, story_of
+from node.social.visibility import is_remote_post, story_of
 from storage.keys import U64, Id, Key
 from storage.records import Codec
 from storage.rows import Present, Reader, Table
@@ -53,9 +54,9 @@ def allows_picture_search(rows: Reader, user: int) -> bool:
 
 def gets_vectors(rows: Reader, post_id: int, post: Post) -> bool:
     """Return whether the post's media get vectors, if its author allows it. The audience does not matter."""
-    if not post.published or is_gone(post) or story_of(post) or is_remote_post(post):
+    if not is_for_readers(post) or story_of(post) or is_remote_post(post):
         return False
-    return not is_locked(rows, post_id)
+    return kind_of(rows, post_id, post) != "entry"
 
 
 def is_in_searchable_post(rows: Reader, medium: Media) -> bool:

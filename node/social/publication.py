@@ -36,6 +36,7 @@ from node.social.keys import (
     UserKey,
 )
 from node.social.media import AWAITING, FAILED, READY, STORED, embedded, has_public_posts, replace
+from node.social.post_states import is_deleted, is_draft, why_hidden
 from node.social.records import (
     COUNTS,
     DRAFTS,
@@ -91,17 +92,9 @@ def failure_of(album: Mapping[int, Media]) -> str:
     return "; ".join(f"medium {i}: {m.failure}" for i, m in album.items() if m.state == FAILED)
 
 
-def is_draft(post: Post) -> bool:
-    return post.more is not None and post.more.draft
-
-
 def is_imported(post: Post) -> bool:
     """Return whether the post is in no timeline, even if it is published."""
     return post.more is not None and bool(post.more.imported) and not post.more.unpublished
-
-
-def is_hidden(post: Post) -> bool:
-    return post.more is not None and bool(post.more.hidden)
 
 
 def pending_post(
@@ -218,7 +211,7 @@ def advance(apply: Apply, owner: int, media_id: int, before: Media, after: Media
     album: Album = {media_id: (before, after)}
     for post_id in after.posts:
         post = POSTS.get(apply, PostKey(post_id))
-        if post is None or post.published or post.deleting:
+        if post is None or post.published or is_deleted(post):
             continue
         entries = tuple(_current_entry(apply, owner, entry, album) for entry in post.media)
         if _update_status(apply, user, post_id, post, entries, album).published:
@@ -233,7 +226,7 @@ def update_ready(
     media_rows.put(apply, owner, media_id, before, after, provisional)
     for post_id in after.posts:
         post = POSTS.get(apply, PostKey(post_id))
-        if post is None or post.deleting:
+        if post is None or is_deleted(post):
             continue
         album: Album = {media_id: (after, after)}
         entries = tuple(_current_entry(apply, owner, entry, album) for entry in post.media)
@@ -281,7 +274,7 @@ def _update_status(
     visible."""
     mine = {entry.media: album[entry.media][1] for entry in entries}
     status = status_of([medium.state for medium in mine.values()])
-    if status != COMPLETE or is_draft(post) or is_hidden(post):
+    if status != COMPLETE or is_draft(post) or why_hidden(post):
         post = replace(_with_media(post, entries, album), status=status, failure=failure_of(mine))
         POSTS.put(apply, PostKey(post_id), post)
         return post

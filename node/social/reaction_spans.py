@@ -15,6 +15,7 @@ from msgspec.structs import replace
 from cluster.partition.apply import Apply
 from node.social.index_fills import IndexFill
 from node.social.keys import USER_ROWS, PostKey
+from node.social.post_states import is_deleted
 from node.social.records import COMMENTS, HELD_COMMENTS, LIKE_LIST, POSTS, Post
 from node.social.visibility import is_remote_post
 from storage.ids import ID_MAX, compose
@@ -95,7 +96,7 @@ def delete_spans_piece(apply: Apply, author: int, limit: int) -> bool:
 
 def _add_earlier_post(apply: Apply, key: bytes, value: bytes) -> None:
     post_id, post = PostKey.decode(key).post, POSTS.codec.decode(key, value)
-    if post.deleting or is_remote_post(post):
+    if is_deleted(post) or is_remote_post(post):
         return
     lists: list[Table[Any, Any]] = [HELD_COMMENTS]  # a held comment keeps its id when it is shown
     lists += [table for table, count in ((LIKE_LIST, post.likes), (COMMENTS, post.comments)) if count]

@@ -22,6 +22,7 @@ from node.social import media, stored_notifications
 from node.social.blob_references import COLLECT_AFTER_MS, COLLECT_SOON_AFTER_MS, send_unused
 from node.social.changes import StoryPublished, StoryWithdrawn, announce
 from node.social.keys import USER_ROWS, PostKey
+from node.social.post_states import is_deleted
 from node.social.records import POSTS, UNFINISHED, EdgeEnd, Post, StoryMore
 from node.social.state_machine import encode
 from node.social.visibility import story_of
@@ -228,7 +229,7 @@ def note_report(apply: Apply, post_id: int) -> None:
     """Keep a story for the moderators, whatever its author does, because it was reported."""
     post = POSTS.get(apply, PostKey(post_id))
     story = story_of(post) if post is not None else None
-    if post is not None and story is not None and not (story.is_reported or post.deleting):
+    if post is not None and story is not None and not (story.is_reported or is_deleted(post)):
         POSTS.put(apply, PostKey(post_id), with_story(post, is_reported=True))
 
 

@@ -3,8 +3,8 @@
 Posts of a public account are visible to everybody, those of a closed one to its accepted followers, and
 nothing is visible if one of the two blocks the other, or if the account is suspended or deleted. An account
 is closed if it is private, or if moderators limited it; no list contains a limited account, except for its
-followers. Authors can restrict a post further, to one of the audiences of `audiences.py`. Posts that are
-unfinished or hidden are visible to their author only, and removed ones to nobody. For whatever is hidden from
+followers. Authors can restrict a post further, to one of the audiences of `audiences.py`. Whether a post is
+there at all, for readers or only for its author, is decided in `post_states.py`. For whatever is hidden from
 a viewer, the result is the same as if it did not exist. `viewer` is NOBODY for a reader who is not signed in.
 
 A comment is visible to those who see its post and belong to the audience for which it was written, so opening
@@ -18,8 +18,8 @@ Visitors see only those posts and comments of a remote account that its server s
 
 Muted people are visible, but feeds, notifications and suggestions leave them out (`muted`).
 
-Feed pages repeat these checks in `feeds/page_builder.py`, because they read the rows of many authors at
-once. A test compares the two.
+`feeds/page_builder.py` and `picture_search/masks.py` repeat the checks of accounts and audiences, because
+they decide about many posts at once. Property tests compare them with this module.
 """
 
 from bisect import bisect
@@ -49,6 +49,7 @@ from node.social.keys import (
 )
 from node.social.mark_rows import COMMENT_MARKS, SWITCHES, CommentMarksKey, SwitchesKey
 from node.social.photo_sizes import remote_name
+from node.social.post_states import is_for_readers, is_gone
 from node.social.records import (
     BLOCKS,
     CLOSE_FRIENDS,
@@ -73,7 +74,6 @@ SERVERS: Final = GUESTS - 1
 ANY_MEMBER: Final = GUESTS - 2
 STRANGERS: Final = (NOBODY, ANY_MEMBER)  # they follow and block nobody
 OUTSIDERS: Final = (NOBODY, SERVERS)  # for them, accounts for members only do not exist
-REMOVED: Final = "removed"  # `PostMore.hidden` of a post that will be deleted
 
 
 class Access(NamedTuple):
@@ -263,11 +263,6 @@ def is_blockable(rows: Reader, user: int, actor: int) -> bool:
 
 
 # --- posts ---------------------------------------------------------------------------------------------
-def is_gone(post: Post) -> bool:
-    """Return whether even the author does not see the post: it is being deleted, or moderators removed it."""
-    return post.deleting or (post.more is not None and post.more.hidden == REMOVED)
-
-
 def is_remote_post(post: Post) -> bool:
     """Return whether the post is from another server, without reading its author."""
     return bool(post.media and (variants := post.media[0].variants) and remote_name(variants[0].jpeg))
@@ -310,9 +305,11 @@ def find_posts(rows: Reader, post_ids: Iterable[int], viewer: int) -> dict[int, 
 
 def _is_open(rows: Reader, post_id: int, post: Post, viewer: int) -> bool:
     """Return whether the post is for the viewer, who may see the posts of the account."""
-    if is_gone(post) or story_of(post) is not None:  # `find_story` finds a story
+    if story_of(post) is not None:  # `find_story` finds a story
         return False
-    if not post.published and (post.author != viewer or is_held_upload(rows, post_id, post)):
+    if not is_for_readers(post) and (
+        post.author != viewer or is_gone(post) or is_held_upload(rows, post_id, post)
+    ):
         return False
     return not is_for_members(rows, post_id, post, viewer) and is_addressed(rows, post, viewer)
 
@@ -422,7 +419,7 @@ def published_stories(
     addressed = audiences(rows, author, viewer)
     for story_id in story_ids:
         post = POSTS.get(rows, PostKey(story_id))
-        if post is None or post.author != author or not post.published:
+        if not is_for_readers(post) or post.author != author:
             continue
         if audience_of(post) in addressed and _is_open_story(post, viewer, now_ms):
             yield story_id, post
@@ -432,7 +429,8 @@ def _is_open_story(post: Post, viewer: int, now_ms: int) -> bool:
     story = story_of(post)
     if story is None or is_gone(post) or viewer in (NOBODY, GUESTS, SERVERS):
         return False
-    return bool((story.ends_ms > now_ms or story.highlights) and (post.published or post.author == viewer))
+    is_current = story.ends_ms > now_ms or bool(story.highlights)
+    return is_current and (is_for_readers(post) or post.author == viewer)
 
 
 # --- audiences -----------------------------------------------------------------------------------------
@@ -457,12 +455,12 @@ def is_addressed(rows: Reader, post: Post, viewer: int) -> bool:
 def is_public(post: Post, author: User) -> bool:
     """Return whether everybody may see the post of this active account. Otherwise, the URLs of its files must
     be signed."""
-    return bool(post.published) and not audience_of(post) and not has_signed_files(author)
+    return is_for_readers(post) and not audience_of(post) and not has_signed_files(author)
 
 
 def is_for_all_members(post: Post, author: User) -> bool:
     """Return whether every member may see the post of this active account."""
-    return bool(post.published) and not audience_of(post) and not is_closed(author)
+    return is_for_readers(post) and not audience_of(post) and not is_closed(author)
 
 
 def require_visible_post(rows: Reader, post_id: int, viewer: int) -> Post:
@@ -477,7 +475,7 @@ def require_published_post(rows: Reader, post_id: int, viewer: int) -> Post:
     """Return a post that the viewer may like or comment on. Raises Refused `not_found`, or `conflict` for its
     author while it is unfinished."""
     post = require_visible_post(rows, post_id, viewer)
-    if not post.published:
+    if not is_for_readers(post):
         raise Refused("conflict", f"post {post_id} is {post.status}, not complete")
     return post
 
@@ -493,7 +491,7 @@ def require_own_post(rows: Reader, post_id: int, actor: int) -> Post:
 
 def offers_originals(post: Post) -> bool:
     """Return whether everybody who sees the post may download its originals."""
-    return bool(post.published) and post.more is not None and post.more.offers_original
+    return post.more is not None and post.more.offers_original and is_for_readers(post)
 
 
 def require_active_user(apply: Apply, user: int) -> User:

@@ -10,7 +10,6 @@ from cluster.partition.commands import Refused
 from node.features.album_access.reaction_rows import album_of_comment, owns_album
 from node.features.album_access.reads import album_partitions, in_albums, open_comment
 from node.runtime.caller import Caller
-from node.social.album_uses import is_upload
 from node.social.audiences import (
     AUDIENCES,
     EVERYONE,
@@ -21,6 +20,7 @@ from node.social.audiences import (
 )
 from node.social.feature_levels import Level
 from node.social.keys import CommentPostKey
+from node.social.post_kinds import is_upload
 from node.social.records import COMMENT_POSTS
 from node.social.visibility import ANY_MEMBER, account_access, remote_among
 from storage.ids import partition_of

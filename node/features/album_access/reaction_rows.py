@@ -7,10 +7,11 @@ from cluster.partition.commands import Refused
 from node.features.album_access.reads import in_albums, may_be_shown
 from node.features.album_access.rows import ALBUMS
 from node.social import reaction_spans
-from node.social.album_uses import ALBUM_USES, AlbumKey, is_upload
+from node.social.album_uses import ALBUM_USES, AlbumKey
 from node.social.audiences import COMMENT_AUDIENCES, InAlbum
 from node.social.feature_levels import Level
 from node.social.keys import USER_ROWS, CommentAudienceKey, CommentKey, PostKey
+from node.social.post_kinds import is_upload
 from node.social.records import COMMENTS, POSTS, Comment, Post
 from node.social.visibility import addressed_comment
 from storage.ids import partition_of

@@ -35,13 +35,15 @@ from node.features.album_access.rows import (
     may_see,
 )
 from node.features.member_groups.reads import belongs_to
-from node.social.album_uses import ALBUM_USES, AlbumKey, AlbumUseKey, guest_of, is_upload
+from node.social.album_uses import ALBUM_USES, AlbumKey, AlbumUseKey, guest_of
 from node.social.audiences import (
     COMMENT_AUDIENCES,
 )
 from node.social.custody import former_owner_at, has_inherited_block
 from node.social.hiding import REVIEW
 from node.social.keys import CommentAudienceKey, CommentKey, PostKey, UserKey
+from node.social.post_kinds import is_upload
+from node.social.post_states import is_for_readers, is_gone, why_hidden
 from node.social.records import COMMENTS, POSTS, USERS, Comment, Post, PostMedia, PostMore, User
 from node.social.visibility import (
     ANY_MEMBER,
@@ -53,7 +55,6 @@ from node.social.visibility import (
     find_post,
     hidden_between,
     is_custodian,
-    is_gone,
     is_limited,
     muted,
     withheld_comments,
@@ -120,7 +121,7 @@ def _speaks_for(album: Album, photo: AlbumPhoto, link: int) -> bool:
 
 def may_be_shown(rows: Reader, post: Post, viewer: int) -> bool:
     """Return whether the post is an upload that albums may show to the viewer. Reads the author's rows."""
-    if not is_upload(post) or not post.published or is_gone(post):
+    if not is_upload(post) or not is_for_readers(post):
         return False
     access, author = account_access(rows, post.author, viewer), USERS.get(rows, UserKey(post.author))
     return access.posts or (access.account and author is not None and not is_limited(author))
@@ -162,7 +163,7 @@ def listed_uploads(rows: Reader, post_ids: Iterable[int], viewer: int) -> Iterat
     def is_offered(use: AlbumUseKey) -> bool:
         album = open_album(use.album)
         shown = find_shown(rows, (use.album, album), use.media, viewer) if album else None
-        if shown is None or not shown.post.published or muted(rows, viewer, [shown.post.author]):
+        if shown is None or not is_for_readers(shown.post) or muted(rows, viewer, [shown.post.author]):
             return False
         return is_listed(rows, use.album, shown.photo)
 
@@ -187,7 +188,7 @@ def is_guest_upload_in_review(rows: Reader, post_id: int) -> bool:
     """Return whether a guest sent this upload, and a moderator has yet to see it. The case is about the
     album's owner, and only the post shows that it came from a guest."""
     post = POSTS.get(rows, PostKey(post_id)) if guest_of(rows, post_id) is not None else None
-    return post is not None and post.more is not None and post.more.hidden == REVIEW
+    return post is not None and why_hidden(post) == REVIEW
 
 
 def find_for_guests(rows: Reader, post_id: int, media_id: int, now_ms: int) -> Post | None:

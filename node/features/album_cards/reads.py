@@ -12,9 +12,11 @@ from node.features.albums.card_commands import SITE
 from node.features.albums.card_rows import CARDS, SITE_CARDS, CardKey, CardPhoto, SiteCard, SiteCardKey
 from node.features.albums.list_reads import Sieve
 from node.features.albums.shelf_commands import ALBUM_LABELS, AlbumLabel, AlbumLabelKey, label_of
-from node.social.album_uses import AlbumKey, is_upload
+from node.social.album_uses import AlbumKey
 from node.social.audiences import GROUP
 from node.social.keys import SITE_PARTITION, PostKey
+from node.social.post_kinds import is_upload
+from node.social.post_states import is_for_readers
 from node.social.records import POSTS
 from node.social.visibility import account_access, audiences, muted
 from storage.ids import ID_MAX
@@ -104,6 +106,6 @@ def _visible(rows: Reader, within: Listed, photos: Sequence[CardPhoto], viewer: 
     silent = muted(rows, viewer, authors)
     for photo in photos:
         shown = None if photo.by in silent else find_shown(rows, within, photo.media, viewer)
-        is_complete = shown and shown.post.published and shown.medium.variants
+        is_complete = shown and is_for_readers(shown.post) and shown.medium.variants
         if shown and is_complete and is_upload(shown.post) and is_listed(rows, within[0], shown.photo):
             yield shown

@@ -44,7 +44,7 @@ from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import newcomers
-from node.social.album_uses import AlbumKey, is_upload
+from node.social.album_uses import AlbumKey
 from node.social.audiences import (
     AUDIENCES,
     EVERYONE,
@@ -53,6 +53,7 @@ from node.social.audiences import (
 from node.social.entry_photos import require_unlocked
 from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION, UserKey
+from node.social.post_kinds import is_upload
 from node.social.records import USERS, Post
 from node.social.visibility import account_access, is_limited, require_local, require_own_post, user_not_found
 from storage.ids import partition_of

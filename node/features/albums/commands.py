@@ -68,7 +68,7 @@ from node.features.member_groups.sharing_commands import note_audience
 from node.features.posts.choices import new_more
 from node.features.posts.commands import begin_deletion
 from node.social import findings, grids, guest_links, mentions, newcomers, publication
-from node.social.album_uses import ALBUM_USES, UPLOAD_MARK, AlbumKey, AlbumPhotoGone, AlbumUseKey, is_upload
+from node.social.album_uses import ALBUM_USES, AlbumKey, AlbumPhotoGone, AlbumUseKey
 from node.social.audiences import (
     ME,
     checked_audience,
@@ -87,17 +87,18 @@ from node.social.custody import (
     is_elsewhere,
     owner_blocks,
 )
-from node.social.entry_photos import is_locked
 from node.social.feature_levels import Level
 from node.social.keys import CountsKey, ImportKey, PostKey
 from node.social.media import check_text, has_room, with_more
+from node.social.post_kinds import UPLOAD_MARK, is_album_only, kind_of
+from node.social.post_states import is_deleted, is_gone
 from node.social.published_texts import PublishedProse
 from node.social.records import COUNTS, IMPORTS, POSTS, PhotoEdit, PostMore, PostOf
 from node.social.space_sums import outdate_sums
 from node.social.state_machine import encode
 from node.social.stored_notifications import Retract, forget, notify, retract, retracted, withdraw
 from node.social.validation import has_control, is_blank, is_day
-from node.social.visibility import is_gone, is_limited, require_active_user, user_not_found
+from node.social.visibility import is_limited, require_active_user, user_not_found
 from storage.ids import partition_of
 from storage.keys import after
 from storage.rows import PRESENT
@@ -559,7 +560,7 @@ def reject_waiting(apply: Apply, key: WaitingPhotoKey, photo: AlbumPhoto) -> Non
     if (
         post
         and not is_gone(post)
-        and grids.is_album_only(post)
+        and is_album_only(post)
         and not any(ALBUM_USES.scan(apply, photo.post))
         and not is_guest_upload_in_review(apply, photo.post)
     ):
@@ -625,9 +626,9 @@ def album_photo_used(apply: Apply, _: int, message: AlbumPhotoUsed) -> None:
     )
     if not message.is_used:
         ALBUM_USES.delete(apply, key)
-    elif post is not None and not post.deleting and not is_locked(apply, message.post):
+    elif post is not None and not is_deleted(post) and (kind := kind_of(apply, key.post, post)) != "entry":
         ALBUM_USES.put(apply, key, PRESENT)
-        if apply.level >= Level.VERSION_1_1 and is_upload(post) and post.caption:
+        if apply.level >= Level.VERSION_1_1 and kind == "upload" and post.caption:
             mentions.notify_mentioned(apply, key.post, post.author)
     else:
         apply.send(partition_of(key.album), encode(AlbumPhotoGone(key.album, key.post, key.media)))

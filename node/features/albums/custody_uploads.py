@@ -11,8 +11,6 @@ from node.social import guest_links, legal_copies, media, publication
 from node.social.album_uses import guest_of
 from node.social.checked_media import TO_CLASSIFY, ToClassifyKey
 from node.social.custody import MOVED, MovedKey, holder_of, is_elsewhere, put_custodian
-from node.social.entry_photos import is_locked
-from node.social.grids import is_album_only
 from node.social.keys import (
     CountsKey,
     EncodingKey,
@@ -32,6 +30,8 @@ from node.social.picture_vectors import (
     allows_picture_search,
     delete_vector,
 )
+from node.social.post_kinds import is_album_only, kind_of
+from node.social.post_states import is_draft, is_gone, why_hidden
 from node.social.records import (
     COUNTS,
     ENCODINGS,
@@ -48,7 +48,6 @@ from node.social.records import (
     UserMore,
 )
 from node.social.space_sums import outdate_sums
-from node.social.visibility import is_gone
 from storage.rows import PRESENT, Reader, Table
 
 
@@ -68,18 +67,13 @@ def make_custodian(apply: Apply, album_id: int, former: int, holder: int) -> Non
 def passing_medium(rows: Reader, post_id: int, post: Post) -> Media | None:
     """Return the medium of a guest's upload, unless its owner has also posted it, or uses it otherwise. One
     that moderators hide stays with the account that their case is about."""
-    if (
-        is_gone(post)
-        or publication.is_hidden(post)
-        or not is_album_only(post)
-        or len(post.media) != 1
-        or publication.is_draft(post)
-    ):
+    if is_gone(post) or why_hidden(post) or not is_album_only(post) or len(post.media) != 1 or is_draft(post):
         return None
     medium = media.get(rows, post.author, post.media[0].media)
-    if medium is None or medium.posts != (post_id,) or medium.avatar or is_locked(rows, post_id):
+    if medium is None or medium.posts != (post_id,) or medium.avatar:
         return None
-    return medium if guest_of(rows, post_id) is not None else None
+    is_from_guest = kind_of(rows, post_id, post) == "upload" and guest_of(rows, post_id) is not None
+    return medium if is_from_guest else None
 
 
 def pass_upload(apply: Apply, post_id: int, former: int, custodian: int) -> bool:

@@ -13,7 +13,7 @@ from node.features.album_access.rows import (
     AlbumPhotoKey,
 )
 from node.social import media as media_rows
-from node.social.album_uses import is_upload
+from node.social.post_kinds import is_upload
 from node.social.records import ExactTime, PhotoFacts
 from storage.rows import Reader
 

@@ -23,8 +23,8 @@ from node.features.album_access.rows import (
 )
 from node.features.albums.reads import allows_download, downloader, is_downloadable
 from node.features.media.rights_commands import may_download
-from node.social.album_uses import is_upload
 from node.social.keys import PostKey
+from node.social.post_kinds import is_upload
 from node.social.records import POSTS, Post
 from node.social.visibility import GUESTS, account_access, hidden_between, offers_originals
 from storage.keys import after

@@ -26,11 +26,13 @@ from node.features.album_access.rows import (
     stored_order,
 )
 from node.features.media.rights_commands import may_download
-from node.social.album_uses import ALBUM_USES, AlbumKey, guest_of, is_upload
+from node.social.album_uses import ALBUM_USES, AlbumKey, guest_of
 from node.social.audiences import ME, audience_of
 from node.social.custody import holder_of
 from node.social.keys import PostKey, UserKey
 from node.social.media import FAILED
+from node.social.post_kinds import is_upload
+from node.social.post_states import is_gone, why_hidden
 from node.social.records import POSTS, USERS, Post
 from node.social.visibility import (
     ANY_MEMBER,
@@ -262,7 +264,7 @@ def waiting_page(
 def acceptable_post(rows: Reader, photo: AlbumPhoto) -> Post | None:
     """Return the post of a waiting photo, unless it is deleted, or checks or moderators hold it back."""
     post = POSTS.get(rows, PostKey(photo.post))
-    return None if post is None or post.deleting or (post.more and post.more.hidden) else post
+    return None if post is None or is_gone(post) or why_hidden(post) else post
 
 
 def _waiting(rows: Reader, media: int, photo: AlbumPhoto) -> Shown | None:

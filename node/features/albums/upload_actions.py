@@ -32,11 +32,12 @@ from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import resolve_mentions
 from node.runtime.text_input import cleaned_name, without_middle
-from node.social.album_uses import ALBUM_USES, guest_of, is_upload
+from node.social.album_uses import ALBUM_USES, guest_of
 from node.social.feature_levels import Level
 from node.social.hashtags import hashtags
 from node.social.keys import ImportKey, PostKey
 from node.social.media import FAILED
+from node.social.post_kinds import is_upload
 from node.social.publication import PROCESSING
 from node.social.records import IMPORTS, POSTS, UNFINISHED, Post
 from storage.part_list import list_name

@@ -53,11 +53,11 @@ from node.social.guest_photos import NAME_MAX
 from node.social.keys import PostKey
 from node.social.media import check_text, has_room
 from node.social.media_jobs import FAILED_UPLOADS, is_failed_upload
+from node.social.post_states import is_gone
 from node.social.published_texts import PublishedProse
 from node.social.records import POSTS
 from node.social.space_sums import outdate_sums
 from node.social.stored_notifications import STORED_NOTIFICATIONS, notify
-from node.social.visibility import is_gone
 from storage.ids import time_of
 from storage.rows import PRESENT, Reader
 

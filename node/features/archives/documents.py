@@ -30,7 +30,8 @@ from node.social.keys import CommentAudienceKey, CommentKey, MediaKey, PostKey, 
 from node.social.media import edit_of, focus_of, is_photo, message_of, typed_facts_of
 from node.social.media import get as get_medium
 from node.social.people import rfc3339, usernames
-from node.social.publication import is_hidden, is_imported
+from node.social.post_states import is_gone, why_hidden
+from node.social.publication import is_imported
 from node.social.records import (
     COMMENTS,
     LATER_FACTS,
@@ -46,7 +47,7 @@ from node.social.records import (
 from node.social.sections import POST_TEXTS
 from node.social.story_rows import every_story
 from node.social.validation import IMPORT_MARK_BYTES
-from node.social.visibility import NOBODY, is_closed, is_gone, is_members_only, may_federate
+from node.social.visibility import NOBODY, is_closed, is_members_only, may_federate
 from storage.ids import ID_MAX, time_of
 from storage.rows import Reader
 
@@ -269,7 +270,7 @@ def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, lis
         warning=split_caption(rows, post_id, post)[0],
         comments_off=switches.comments_off,
         reposts_off=switches.reposts_off,
-        hidden=is_hidden(post),
+        hidden=bool(why_hidden(post)),
         private=author is None or is_closed(author),
         federates=may_federate(author),
         account_members_only=author is not None and is_members_only(author),

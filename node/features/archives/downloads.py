@@ -23,9 +23,10 @@ from node.social.keys import MediaKey, PostKey, UserKey
 from node.social.media import ORIGINAL, is_photo
 from node.social.people import rfc3339
 from node.social.photo_sizes import LARGER, exact_size
+from node.social.post_states import is_gone
 from node.social.records import MEDIA, POSTS, USERS, Media, Post
 from node.social.validation import DAY_MS
-from node.social.visibility import audiences, is_addressed, is_gone, offers_originals, require_access
+from node.social.visibility import audiences, is_addressed, offers_originals, require_access
 from storage.part_list import Part
 from storage.rows import Reader
 

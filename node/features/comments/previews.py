@@ -15,11 +15,11 @@ from node.features.posts.reads import CommentView, addressed_comments, comment_v
 from node.features.posts.views import split_posts, with_fields
 from node.runtime.derived_values import DerivedValues
 from node.runtime.node import ReadNode
-from node.social.album_uses import is_upload
 from node.social.audiences import COMMENT_AUDIENCES
 from node.social.keys import BlockKey, CommentAudienceKey, MuteKey, PostKey, UserKey
 from node.social.mentions import first_comments
 from node.social.people import NOBODY, short_users
+from node.social.post_kinds import is_upload
 from node.social.records import COMMENTS, POSTS, USERS, Comment
 from node.social.visibility import is_limited
 from storage.rows import Reader

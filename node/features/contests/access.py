@@ -31,8 +31,9 @@ from node.features.member_groups.rows import GROUP_PEOPLE, ROLL_PARTS, GroupPers
 from node.social.audiences import group_of
 from node.social.feature_levels import Level
 from node.social.keys import BlockKey, PostKey, UserKey
+from node.social.post_states import is_deleted, is_for_readers, is_gone
 from node.social.records import BLOCKS, POSTS, USERS, User
-from node.social.visibility import NOBODY, has_left, hidden_between, is_gone, listed
+from node.social.visibility import NOBODY, has_left, hidden_between, listed
 from storage.ids import partition_of, time_of
 from storage.rows import Reader
 
@@ -286,11 +287,11 @@ def shown_entries(
     shown = {}
     for entry_id, entry in entries.items():
         post = posts.get(PostKey(entry.photo.post))
-        if post is None or post.deleting or entry.author not in authors:
+        if post is None or is_deleted(post) or entry.author not in authors:
             continue
-        if post.published or entry.author == access.user:
+        if (is_shown := is_for_readers(post)) or entry.author == access.user:
             is_sensitive = bool(post.more and post.more.sensitive)
-            shown[entry_id] = ShownEntry(entry, is_sensitive, not post.published, is_gone(post))
+            shown[entry_id] = ShownEntry(entry, is_sensitive, not is_shown, is_gone(post))
     return shown
 
 

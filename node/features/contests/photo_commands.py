@@ -11,9 +11,9 @@ from node.features.posts.commands import CAPTION_MAX, begin_deletion
 from node.social.changes import Edited, announce
 from node.social.entry_photos import ENTERED_POSTS, EnteredPostKey, EntryPhotoGone, EntryTexts
 from node.social.keys import PostKey
+from node.social.post_states import is_deleted, is_gone
 from node.social.records import POSTS
 from node.social.state_machine import encode
-from node.social.visibility import is_gone
 from storage.ids import partition_of
 
 
@@ -41,7 +41,7 @@ class EntryPhotoKept(msgspec.Struct, array_like=True, frozen=True, tag=3001):
 
 def photo_entered(apply: Apply, _: int, message: PhotoEntered) -> None:
     post = POSTS.get(apply, PostKey(message.post))
-    if post is None or post.deleting:
+    if post is None or is_deleted(post):
         reply = EntryPhotoGone(message.contest, message.author, message.post)
         apply.send(partition_of(message.contest), encode(reply))
     else:
@@ -64,7 +64,7 @@ def entry_photo_kept(apply: Apply, source: int, message: EntryPhotoKept) -> None
     """The texts passed the checks of captions when they were entered. Their hashtags and mentions take effect
     only if the author edits the caption. A removed post gets them too, because an appeal may restore it."""
     post = POSTS.get(apply, PostKey(message.post))
-    if post is not None and not post.deleting:
+    if post is not None and not is_deleted(post):
         # Nothing is cut: a locked post has no caption, and the longest texts fill half of one.
         caption = message.texts.as_caption(post.caption)[:CAPTION_MAX]
         POSTS.put(apply, PostKey(message.post), replace(post, caption=caption))

@@ -23,6 +23,7 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import blob_references
 from node.social import media as media_rows
+from node.social.post_states import why_hidden
 from node.social.records import Media, Post
 from node.social.visibility import require_own_post
 from storage.rows import Reader
@@ -56,7 +57,7 @@ def _require_source(rows: Reader, user: int, post_id: int, media_id: int) -> tup
         raise Problem("invalid_field", "media_id: want a photo of this post")
     if not media_rows.is_photo(medium):
         raise Problem("unsupported_media", VIDEO_REFUSALS[NO_VIDEOS])
-    if medium.state != media_rows.READY or (post.more and post.more.hidden):
+    if medium.state != media_rows.READY or why_hidden(post):
         raise Problem("conflict", "this post is not processed yet, or moderators withhold it")
     return post, medium
 

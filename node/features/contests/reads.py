@@ -33,6 +33,7 @@ from node.features.contests.rows import (
 )
 from node.social.keys import PostKey, UserKey
 from node.social.people import rfc3339
+from node.social.post_states import is_for_readers
 from node.social.records import POSTS, USERS
 from node.social.visibility import NOBODY, muted
 from storage.rows import Reader
@@ -130,7 +131,7 @@ def withheld_entries(rows: Reader, access: ContestAccess) -> tuple[int, ...]:
     Neither a suspension nor the deletion of an account costs a result that is already published."""
     entries = all_entries(rows, access.id)
     posts = POSTS.get_many(rows, [PostKey(entry.photo.post) for entry in entries.values()])
-    shown = {key.post for key, post in posts.items() if post.published and not post.deleting}
+    shown = {key.post for key, post in posts.items() if is_for_readers(post)}
     authors = active_people(rows, {entry.author for entry in entries.values()})
     placings = [line for line in published_placings(rows, access.id) if not line.is_gap]
     authors.update(line.author for line in placings)

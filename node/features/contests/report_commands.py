@@ -10,6 +10,7 @@ from node.features.moderation.report_commands import record
 from node.social.entry_photos import REPORTED_ENTRIES, EntryTexts, ReportedEntry, ReportedEntryKey
 from node.social.findings import ENTRY, POST, Finding, send_finding
 from node.social.keys import PostKey
+from node.social.post_states import is_deleted
 from node.social.records import POSTS
 from node.social.state_machine import encode
 from storage.ids import partition_of
@@ -44,7 +45,7 @@ def report_entry(apply: Apply, command: ReportEntry) -> None:
 
 def entry_reported(apply: Apply, _: int, report: EntryReported) -> None:
     post, key = POSTS.get(apply, PostKey(report.post)), ReportedEntryKey(report.post)
-    if post is None or post.deleting:
+    if post is None or is_deleted(post):
         return
     judges = earlier.judges if (earlier := REPORTED_ENTRIES.get(apply, key)) else ()
     if report.is_judge:

@@ -27,6 +27,7 @@ from node.features.posts.reads import visible_users
 from node.runtime.derived_values import DerivedValues
 from node.social import grids, people
 from node.social.keys import BlockKey, FollowingKey, FollowingPackKey, LikeGivenKey, PostKey, UserKey
+from node.social.post_states import is_for_readers
 from node.social.records import (
     BLOCKS,
     FOLLOWING,
@@ -250,7 +251,7 @@ def choose_posts(
             return {key.post: post for key, post in POSTS.get_many(rows, map(PostKey, batch)).items()}, []
         for post_id in batch:
             post = posts.get(post_id)
-            if post and post.published and post.author not in hidden and unwanted.isdisjoint(post.hashtags):
+            if is_for_readers(post) and post.author not in hidden and unwanted.isdisjoint(post.hashtags):
                 chosen[post_id] = post
         size *= 2
     rest = islice(chain(list(chosen)[limit:], waiting), POSTS_MAX - limit)

@@ -20,9 +20,10 @@ from node.features.discovery.reputation import DAY_MS, NO_REPUTATION, Reputation
 from node.features.discovery.scope import Scope
 from node.runtime.database import Database
 from node.runtime.logs import get_logger
-from node.social.grids import is_album_only
 from node.social.keys import CountsKey, PostKey, TimelineHeadKey, UserKey
 from node.social.people import post_count
+from node.social.post_kinds import is_album_only
+from node.social.post_states import is_for_readers
 from node.social.records import COUNTS, POSTS, TIMELINE_HEADS, USERS, Post
 from node.social.visibility import remote_among
 from storage.ids import EPOCH_MS, compose, partition_of, time_of
@@ -123,7 +124,7 @@ CREATE TABLE popular(
         shown = {
             post_id: post
             for post_id, post in posts.items()
-            if post.published and not post.deleting and post.author not in remote
+            if is_for_readers(post) and post.author not in remote
             if not is_album_only(post)  # it would crowd out new posts, and show who has entered a contest
         }
         kept = [

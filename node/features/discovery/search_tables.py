@@ -23,14 +23,16 @@ from node.features.discovery.index_part import Batch, note_deleted_words
 from node.features.discovery.scope import Scope, partition_in
 from node.features.discovery.text import TYPO_LETTERS_MIN, WORD_MAX, folded, words
 from node.features.follows.reads import plain_names
-from node.social.album_uses import AlbumKey, AlbumUseKey, is_upload
+from node.social.album_uses import AlbumKey, AlbumUseKey
 from node.social.audiences import ME, audience_of, group_of
-from node.social.grids import grid_key, is_album_only
+from node.social.grids import grid_key
 from node.social.keys import CommentKey, CommentPostKey, CountsKey, PostKey, RemoteObjectKey, UserKey
+from node.social.post_kinds import is_album_only, is_upload
+from node.social.post_states import is_for_readers, is_gone
 from node.social.publication import is_imported
 from node.social.records import COMMENT_POSTS, COMMENTS, COUNTS, POSTS, USERS, Post, PostMore, User
 from node.social.validation import UNIX_EPOCH_MS, date_ms
-from node.social.visibility import is_closed, is_custodian, is_gone, is_members_only, is_remote
+from node.social.visibility import is_closed, is_custodian, is_members_only, is_remote
 from storage.ids import EPOCH_MS, SEQUENCE_MAX, compose, partition_of
 from storage.keys import after
 from storage.rows import Reader
@@ -329,7 +331,7 @@ class _Update:
             post = records.get(number)
             if post is None or not _exists(post, accounts.get(post.author)):
                 self._remove_post(number)
-            elif post.published:
+            elif is_for_readers(post):
                 post = _unlisted(post) if is_remote(accounts[post.author]) else post
                 old = self._indexed(number) if number in known else None
                 self._change_post(number, post, old, is_open=post.author in open_authors)

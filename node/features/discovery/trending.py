@@ -14,6 +14,7 @@ import msgspec
 
 from node.features.discovery.popularity import PERIODS, Reputations, measure, popularity_of
 from node.features.feeds import tag_rule_commands
+from node.social.post_states import is_for_readers
 from node.social.visibility import ANY_MEMBER, find_post
 from storage.rows import Reader
 
@@ -69,7 +70,7 @@ def measure_posts(
     for post_id in post_ids:
         pause()
         post = find_post(rows, post_id, ANY_MEMBER)
-        if post is None or not post.published or not unwanted.isdisjoint(post.hashtags):
+        if not is_for_readers(post) or not unwanted.isdisjoint(post.hashtags):
             continue
         ranks = measure(rows, post_id, post, now_ms, reputations)[3:]
         for (period, length_ms), rank in zip(PERIODS.items(), ranks, strict=True):

@@ -32,6 +32,7 @@ from node.social.keys import CommentKey, CommentPostKey, FollowerKey, PostKey, U
 from node.social.mark_rows import COMMENT_MARKS, CommentMarksKey
 from node.social.mentions import COMMENT_LINKS, MENTIONS_MAX, REPLIES, CommentLinksKey, ReplyKey
 from node.social.people import rfc3339
+from node.social.post_states import is_for_readers
 from node.social.publication import is_imported
 from node.social.records import COMMENT_POSTS, COMMENTS, POSTS, USERS, User
 from node.social.records import FOLLOWERS as FOLLOWER_EDGES
@@ -41,7 +42,6 @@ from node.social.visibility import (
     comment_audience,
     comments_for_members,
     find_post,
-    is_gone,
     is_limited,
     shows_comment,
 )
@@ -171,7 +171,7 @@ class Documents:
             )
         else:
             reach, followers = (
-                audience_of(post) if post.published and not is_gone(post) else None,
+                audience_of(post) if is_for_readers(post) else None,
                 remote.followers,
             )
         kept = comment_audience(rows, of.post, comment_id)

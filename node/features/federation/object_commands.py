@@ -42,6 +42,7 @@ from node.social.findings import Review
 from node.social.keys import CommentKey, CommentPostKey, ImportKey, PostKey, RemoteObjectKey
 from node.social.mark_rows import Switches
 from node.social.media import check_text, replace
+from node.social.post_states import is_deleted
 from node.social.publication import pending_post
 from node.social.published_texts import Published, PublishedProse, Unreviewed
 from node.social.records import COMMENT_POSTS, COMMENTS, IMPORTS, POSTS, PostMore, PostOf
@@ -339,7 +340,7 @@ def drop_item(apply: Apply, _: int, message: DropItem) -> None:
     if origin is None:
         return
     if origin.kind == POST:
-        if (post := POSTS.get(apply, PostKey(item))) and not post.deleting:
+        if (post := POSTS.get(apply, PostKey(item))) and not is_deleted(post):
             posts.begin_deletion(apply, item, post)
     elif origin.kind == COMMENT:
         comments.take_back_comment(apply, apply.partition, comments.TakeBackComment(origin.within, item))

@@ -11,15 +11,9 @@ from node.features.posts.switch_rows import switches_of
 from node.runtime.site_settings import ALLOW_LIST, MEMBERS, OFF, SiteView
 from node.social.audiences import EVERYONE, FOLLOWERS, audience_of
 from node.social.keys import SITE_PARTITION, UserKey
+from node.social.post_states import is_for_readers
 from node.social.records import USERS, Post, User
-from node.social.visibility import (
-    has_chosen_federation,
-    is_closed,
-    is_gone,
-    is_members_only,
-    is_remote,
-    story_of,
-)
+from node.social.visibility import has_chosen_federation, is_closed, is_members_only, is_remote, story_of
 from storage.rows import Reader
 
 ALLOW: Final = "allow"
@@ -104,7 +98,7 @@ def approves_followers(site: SiteView, account: User) -> bool:
 def reach_of(rows: Reader, site: SiteView, post_id: int, post: Post) -> str | None:
     """Return who sees a local post on other servers: EVERYONE, FOLLOWERS, or None for nobody."""
     author = federating(rows, site, post.author)
-    if author is None or not post.published or is_gone(post) or story_of(post) is not None:
+    if author is None or not is_for_readers(post) or story_of(post) is not None:
         return None
     if audience_of(post) not in (EVERYONE, FOLLOWERS) or switches_of(rows, post_id).stays_local:
         return None

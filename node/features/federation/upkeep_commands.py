@@ -34,6 +34,7 @@ from node.social.conversation_rows import MEMBERSHIPS
 from node.social.feature_levels import Level
 from node.social.keys import PostKey, RemoteObjectKey, UserKey
 from node.social.media import replace
+from node.social.post_states import is_deleted
 from node.social.records import POSTS, USERS
 from node.social.state_machine import encode
 from storage.rows import Reader, Table
@@ -123,7 +124,7 @@ def expire_object(apply: Apply, command: ExpireObject) -> None:
     if origin is None:
         return
     post = POSTS.get(apply, PostKey(command.item)) if origin.kind == POST else None
-    if post is not None and not post.deleting:
+    if post is not None and not is_deleted(post):
         if origin.is_saved or (post.likes, post.comments) != command.reactions:
             return
         begin_deletion(apply, command.item, post)

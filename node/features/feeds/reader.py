@@ -32,8 +32,9 @@ from node.runtime.derived_values import DerivedValues
 from node.runtime.hot_rows import HotRows, HotStatistics
 from node.social.keys import CountsKey, PostKey
 from node.social.media import signed_until
+from node.social.post_states import is_for_readers, is_gone
 from node.social.records import COUNTS, POSTS
-from node.social.visibility import find_posts, is_gone, muted
+from node.social.visibility import find_posts, muted
 from storage.rows import Reader
 
 _USER_BYTES = 100  # of an id in a set
@@ -295,7 +296,7 @@ class Feeds:
         for post in () if suggested else posts:
             if post not in found and (in_album := find_open_post(rows, post, viewer)):
                 found[post] = in_album
-        published = {post: row for post, row in found.items() if row.published}
+        published = {post: row for post, row in found.items() if is_for_readers(row)}
         hidden = muted(rows, viewer, {row.author for row in published.values()}) if suggested else set()
         shown = [post for post in posts if post in published and published[post].author not in hidden]
         return self.render(rows, viewer, shown, now_ms)

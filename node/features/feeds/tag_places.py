@@ -14,6 +14,7 @@ from node.features.feeds.merge import Places
 from node.features.feeds.page_builder import PageBuilder, Viewer
 from node.features.feeds.repost_places import REPOSTED, shown_reposter
 from node.features.posts.views import FeedReason, Renderer, covered, with_fields
+from node.social.post_states import is_for_readers
 from node.social.publication import is_imported
 from node.social.records import Post
 from node.social.visibility import find_post, muted
@@ -118,7 +119,7 @@ class TaggedPage(PageBuilder):
     def _append_tagged(self, place: bytes) -> None:
         number = int.from_bytes(place[8:16], "big")
         post = find_post(self._rows, number, self._viewer.id)
-        if post is None or not post.published or place[8:16] in self._reposted:
+        if not is_for_readers(post) or place[8:16] in self._reposted:
             return
         if muted(self._rows, self._viewer.id, [post.author]):
             return

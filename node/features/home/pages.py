@@ -65,12 +65,13 @@ from node.runtime.problems import Problem
 from node.runtime.remote_lookup import RemoteOrigins
 from node.runtime.site_settings import OFF
 from node.social import people, visibility
-from node.social.album_uses import guest_of, is_upload
+from node.social.album_uses import guest_of
 from node.social.conversation_rows import messaging_of
 from node.social.entry_photos import entered_in
-from node.social.grids import is_album_only
 from node.social.people import NOBODY, AvatarUrl, PeoplePage, UserView, rfc3339
 from node.social.picture_vectors import allows_picture_search, gets_vectors
+from node.social.post_kinds import is_album_only, is_upload
+from node.social.post_states import is_for_readers
 from node.social.records import Post
 from node.web.dates import date
 from node.web.lists import list_of, user_named
@@ -194,7 +195,7 @@ def _show_post(
     text = OF_AUTHOR[album_text(post.media)]
     title = t(text, name=post.user.display_name or post.user.username, count=len(post.media))
     origin = node.get(RemoteOrigins).of_item(rows, post_id) if "@" in post.user.username else None
-    is_public = not origin and bool(row.published) and visibility.find_post(rows, post_id, NOBODY) is not None
+    is_public = not origin and is_for_readers(row) and bool(visibility.find_post(rows, post_id, NOBODY))
     return web.page(
         request, template, rows=rows, albums=albums, is_addressed=is_addressed, **values,
         pieces={"post": [node.get(PostHtml).post(raw, t, first=True, whole=True)]},

@@ -13,9 +13,11 @@ from node.social.held_uploads import is_held_upload
 from node.social.keys import GridStartKey, PostKey
 from node.social.media import has_room
 from node.social.media_jobs import note_failed_upload
+from node.social.post_kinds import is_album_only
+from node.social.post_states import is_gone
 from node.social.records import GRID_STARTS, GRIDS, POSTS, GridStart
 from node.social.state_machine import encode
-from node.social.visibility import is_gone, require_active_user
+from node.social.visibility import require_active_user
 from storage.ids import partition_of
 from storage.keys import after
 from storage.rows import Reader
@@ -50,7 +52,7 @@ def delete_uploads(apply: Apply, command: DeleteUploads) -> int:
         post = POSTS.get(apply, PostKey(post_id)) if partition_of(post_id) == apply.partition else None
         if post is None or post.author != command.user or is_gone(post):
             continue
-        if grids.is_album_only(post) and not is_held_upload(apply, post_id, post):
+        if is_album_only(post) and not is_held_upload(apply, post_id, post):
             begin_deletion(apply, post_id, post)
     return len(command.posts)
 
@@ -76,7 +78,7 @@ def move_uploads(apply: Apply, work: MoveUploads) -> MoveUploads | None:
     stored = list(islice(apply.scan(start + b"\0", stop), POSTS_PER_PIECE))
     for key, value in stored:
         post_id, post = PostKey.decode(key).post, POSTS.codec.decode(key, value)
-        if grids.is_album_only(post) and GRIDS.has(apply, grids.grid_key(post_id, post)):
+        if is_album_only(post) and GRIDS.has(apply, grids.grid_key(post_id, post)):
             grids.set_apart(apply, post_id, post)
         note_failed_upload(apply, post_id, post)
     return MoveUploads(post_id) if len(stored) == POSTS_PER_PIECE else None

@@ -55,6 +55,7 @@ from node.social.hashtags import HASHTAG_MAX, HASHTAGS_MAX
 from node.social.keys import CommentKey, CommentPostKey, ImportKey, PostKey, WaitingMediaKey
 from node.social.media import FAILED, STORED, add_bytes, check_text, has_room, replace
 from node.social.media_jobs import make_job
+from node.social.post_states import is_deleted
 from node.social.publication import Album, add_post, pending_post, update_ready
 from node.social.published_texts import Published, PublishedProse
 from node.social.records import (
@@ -421,7 +422,7 @@ def find_imported(rows: Reader, author: int, marks: list[bytes]) -> dict[bytes, 
 def own_post(rows: Reader, author: int, post_id: int) -> bool:
     """Return whether the author still has the post with this id."""
     post = POSTS.get(rows, PostKey(post_id)) if partition_of(post_id) == partition_of(author) else None
-    return post is not None and post.author == author and not post.deleting
+    return post is not None and post.author == author and not is_deleted(post)
 
 
 def waiting_media(rows: Reader, partition: int, limit: int) -> list[int]:

@@ -28,10 +28,11 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.site_settings import MEMBERS
 from node.social import media as media_rows
-from node.social import people, publication, visibility
+from node.social import people, visibility
 from node.social.feature_levels import Level
 from node.social.keys import PostKey, UserKey
 from node.social.people import ShortUser
+from node.social.post_states import is_draft
 from node.social.records import POSTS, USERS, PhotoEdit
 from storage.ids import IdError, parse_id
 from storage.rows import Reader
@@ -242,7 +243,7 @@ def _lost_its_edit(rows: Reader, post_id: int, planned: PlannedPost) -> bool:
     if not any(file.edit and file.edit != PhotoEdit(credits=file.edit.credits) for file in planned.files):
         return False
     post = POSTS.get(rows, PostKey(post_id))
-    if post is None or not publication.is_draft(post):
+    if post is None or not is_draft(post):
         return False
     media = (media_rows.get(rows, post.author, entry.media) for entry in post.media)
     return not any(medium and medium.more and medium.more.edition for medium in media)

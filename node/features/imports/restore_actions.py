@@ -49,7 +49,7 @@ from node.social.audiences import AUDIENCES, BY_NAME
 from node.social.feature_levels import Level
 from node.social.keys import UserKey
 from node.social.people import rfc3339
-from node.social.publication import is_draft
+from node.social.post_states import is_draft
 from node.social.records import USERS, UserMore
 from node.social.visibility import find_post, find_posts
 from storage.ids import IdError, parse_id, partition_of

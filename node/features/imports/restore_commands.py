@@ -15,6 +15,7 @@ from node.features.stories.commands import AUDIENCES, CAPTION_MAX
 from node.features.stories.highlight_commands import HIGHLIGHTS_MAX, STORIES_MAX, TITLE_MAX
 from node.social.keys import PostKey
 from node.social.media import check_text, replace
+from node.social.post_states import is_gone, why_hidden
 from node.social.publication import release
 from node.social.published_texts import PublishedProse
 from node.social.records import POSTS, Post, UserMore
@@ -84,7 +85,7 @@ def import_highlight(apply: Apply, command: ImportHighlight) -> bool:
 def _story(apply: Apply, author: int, story_id: int) -> Post | None:
     """Return a story of the author, or an imported draft that can become one."""
     post = POSTS.get(apply, PostKey(story_id)) if partition_of(story_id) == apply.partition else None
-    if post is None or post.more is None or post.author != author or post.deleting or post.more.hidden:
+    if post is None or post.more is None or post.author != author or is_gone(post) or why_hidden(post):
         return None
     more = post.more
     if more.story is not None:

@@ -13,6 +13,7 @@ from node.social import changes
 from node.social.audiences import restriction_name
 from node.social.keys import CommentKey, FollowerKey, FollowRequestKey, LikeKey, UserKey
 from node.social.people import ShortUser, rfc3339
+from node.social.post_states import is_for_readers
 from node.social.records import COMMENTS, FOLLOW_REQUESTS, FOLLOWERS, LIKES, USERS
 from node.social.visibility import audiences, comment_audience, find_post
 from storage.ids import time_of
@@ -94,7 +95,7 @@ def _narrowed(view: View, change: changes.AudienceNarrowed, viewer: int) -> Remo
 
 def _removed(view: View, post_id: int, viewer: int) -> RemovedEvent | None:
     post = find_post(view.rows, post_id, viewer)
-    return None if post is not None and post.published else RemovedEvent(str(post_id))
+    return None if is_for_readers(post) else RemovedEvent(str(post_id))
 
 
 # --- the author of a post ------------------------------------------------------------------------------

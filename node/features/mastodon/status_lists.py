@@ -32,11 +32,11 @@ from node.features.saved.reads import places
 from node.features.saved.rows import EVERYTHING
 from node.runtime.node import Node
 from node.runtime.remote_lookup import RemoteOrigins
-from node.social.grids import is_album_only
 from node.social.keys import CommentKey, CommentMadeKey, DraftKey, LikeGivenKey, TimelineKey
 from node.social.media import signed_until
 from node.social.mentions import COMMENT_LINKS, CommentLinksKey
 from node.social.people import NOBODY, counts
+from node.social.post_kinds import is_album_only
 from node.social.publication import is_imported
 from node.social.records import COMMENTS, COMMENTS_MADE, DRAFTS, IMPORTS, LIKES_GIVEN, TIMELINES
 from node.social.visibility import account_access, user_not_found

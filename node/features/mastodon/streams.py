@@ -32,6 +32,7 @@ from node.social import changes, visibility
 from node.social.conversation_rows import CONVERSATIONS, ConversationKey
 from node.social.keys import PostKey, UserKey
 from node.social.people import Signed, check_session
+from node.social.post_states import is_for_readers
 from node.social.records import POSTS, USERS
 from storage.ids import partition_of
 from storage.rows import Reader
@@ -238,7 +239,7 @@ class AppStreams:
         receivers = self._of_users(await self._live.connected_followers(author), USER)
         with self._node.database.read() as rows:
             post, account = POSTS.get(rows, PostKey(post_id)), USERS.get(rows, UserKey(author))
-            if post is None or account is None or not post.published:
+            if account is None or not is_for_readers(post):
                 return
             if visibility.is_for_all_members(post, account) and not visibility.is_remote(account):
                 tags = (

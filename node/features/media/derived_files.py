@@ -33,6 +33,7 @@ from node.social import changes
 from node.social import media as media_rows
 from node.social.keys import PostKey
 from node.social.photo_sizes import exact_size
+from node.social.post_states import is_deleted
 from node.social.records import POSTS, DerivedBlob, Media
 from storage.ids import partition_of, time_of
 from storage.part_list import PART_BYTES
@@ -156,7 +157,7 @@ class DerivedFiles:
     def _files_of(self, post_id: int) -> list[tuple[Photo, str]]:
         with self._database.read() as rows:
             post = POSTS.get(rows, PostKey(post_id))
-        if post is None or post.deleting:
+        if post is None or is_deleted(post):
             return []
         files = []
         for entry in post.media:

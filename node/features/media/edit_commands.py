@@ -20,6 +20,7 @@ from node.social.held_uploads import is_held_medium
 from node.social.keys import PostKey, UploadExpiryKey
 from node.social.media import NO_MORE, READY, replace
 from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey, PersonTag
+from node.social.post_states import is_for_readers
 from node.social.published_texts import Published
 from node.social.records import POSTS, UPLOAD_EXPIRIES, WHOLE, Media, PhotoEdit, UploadPromise, VariantPair
 from node.social.visibility import require_active_user, story_of
@@ -117,7 +118,7 @@ def edit_photo(apply: Apply, command: EditPhoto) -> None:
             tags = (_moved(tag, before, edit) if tag.media == command.media else tag for tag in people.tags)
             PEOPLE_TAGS.put(apply, PeopleTagsKey(post_id), replace(people, tags=tuple(tags)))
         post = POSTS.get(apply, PostKey(post_id))
-        if post is not None and post.published and not post.deleting and story_of(post) is None:
+        if is_for_readers(post) and story_of(post) is None:
             changes.announce(apply, changes.Edited(owner, post_id))  # apps and other servers have copies
 
 

@@ -13,6 +13,7 @@ from node.runtime.text_input import cut
 from node.social.conversation_rows import POST, STORY, Attachment
 from node.social.keys import UserKey
 from node.social.people import ShortUser, short_users
+from node.social.post_states import is_for_readers
 from node.social.records import USERS
 from node.social.visibility import find_post, find_story, has_signed_files
 from storage.rows import Reader
@@ -50,7 +51,7 @@ def preview_post(node: ReadNode, rows: Reader, viewer: int, post_id: int) -> Att
 def preview_story(node: ReadNode, rows: Reader, viewer: int, story_id: int) -> AttachedView | None:
     now = now_ms()
     story = find_story(rows, story_id, viewer, now)
-    if story is None or not story.published:
+    if not is_for_readers(story):
         return None
     view = view_story(node, rows, story_id, story, viewer, now)
     url = view.media.urls.thumbnail.jpeg if view.media.urls else None

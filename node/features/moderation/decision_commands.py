@@ -77,10 +77,11 @@ from node.social.hiding import (
 )
 from node.social.keys import SITE_PARTITION, USER_ROWS, PostKey, UserKey
 from node.social.media import RESERVED_ROWS, check_text, has_room
+from node.social.post_states import REMOVED, is_deleted, why_hidden
 from node.social.records import POSTS, USERS, Post, User
 from node.social.state_machine import encode
 from node.social.stored_notifications import notify
-from node.social.visibility import REMOVED, is_custodian, is_limited, story_of
+from node.social.visibility import is_custodian, is_limited, story_of
 from storage.ids import partition_of
 from storage.keys import U16, U64, Descending, Id, Key
 from storage.records import Codec
@@ -307,7 +308,7 @@ def _act(apply: Apply, work: CarryOut, item: Item) -> NoticeItem | None:
         send_cover(apply, item.kind, item.id, user, is_covered=True)
     if item.kind == POST:
         post = POSTS.get(apply, PostKey(item.id))
-        if post is not None and _answers_for(apply, user, post) and not post.deleting:
+        if post is not None and _answers_for(apply, user, post) and not is_deleted(post):
             text, before = post.caption[:TEXT_KEPT], _change_post(apply, item.id, post, actions)
     elif item.kind == GUEST_PHOTO:
         guest_photos.decide(apply, user, item.id, actions)
@@ -331,7 +332,7 @@ def _act(apply: Apply, work: CarryOut, item: Item) -> NoticeItem | None:
 
 def _change_post(apply: Apply, post_id: int, post: Post, actions: tuple[str, ...]) -> str:
     """Do to a post what was decided. Returns how it was before."""
-    before, story = post.more.hidden if post.more else "", story_of(post)
+    before, story = why_hidden(post), story_of(post)
     if DISMISS in actions and story is not None and story.is_reported:  # it need not be kept as evidence
         post = story_rows.with_story(post, is_reported=False)
         POSTS.put(apply, PostKey(post_id), post)
@@ -463,7 +464,7 @@ def _restore_item(
         send_cover(apply, item.kind, item.id, user, is_covered=False)
     if item.kind == POST:
         post = POSTS.get(apply, PostKey(item.id))
-        if post is None or not _answers_for(apply, user, post) or post.deleting:
+        if post is None or not _answers_for(apply, user, post) or is_deleted(post):
             return
         if SENSITIVE in actions and item.before != MARKED and not others.marks(item.id):
             post = hiding.mark_sensitive(apply, item.id, post, False)
@@ -579,7 +580,7 @@ def delete_items(apply: Apply, work: DeleteItems) -> DeleteItems | None:
             apply.send(partition_of(item.id), encode(dropped))
         elif item.kind == POST:
             post = POSTS.get(apply, PostKey(item.id))
-            if post is not None and post.more and post.more.hidden == REMOVED and not post.deleting:
+            if post is not None and why_hidden(post) == REMOVED and not is_deleted(post):
                 begin_deletion(apply, item.id, post)
     return None
 
@@ -619,7 +620,7 @@ def item_released(apply: Apply, _: int, message: ItemReleased) -> None:
     if message.kind == USER:
         accounts.show_held(apply, message.id)
     post = POSTS.get(apply, PostKey(message.id)) if message.kind == POST else None
-    if post is not None and not post.deleting and post.more and post.more.hidden == REVIEW:
+    if post is not None and not is_deleted(post) and why_hidden(post) == REVIEW:
         hiding.show_post(apply, message.id, post)
 
 

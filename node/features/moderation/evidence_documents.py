@@ -24,6 +24,7 @@ from node.social.guest_photos import photos_of
 from node.social.keys import SITE_PARTITION, CommentKey, CommentPostKey, HeldCommentKey, PostKey, UserKey
 from node.social.legal_rows import HOLD_USES, KEPT, PRESENT_STATE, Hold, HoldUseKey, Kept
 from node.social.people import rfc3339
+from node.social.post_states import is_deleted
 from node.social.records import (
     COMMENT_POSTS,
     COMMENTS,
@@ -149,7 +150,7 @@ class EvidenceDocuments:
     def _posts(self) -> Iterator[Entry]:
         for post_id in self._post_ids():
             post = POSTS.get(self._rows, PostKey(post_id))
-            if post is None or post.deleting:
+            if post is None or is_deleted(post):
                 continue
             yield self._entry(legal_copies.copy_of_post(post_id, post, PRESENT_STATE, self._now))
             if facts := legal_copies.copy_of_facts(post_id, post, PRESENT_STATE, self._now):

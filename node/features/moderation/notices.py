@@ -12,7 +12,7 @@ import msgspec
 
 from node.social.findings import COMMENT
 from node.social.hiding import DELETE, DISMISS, HIDE, LIMIT, MODERATION, REMOVE, REVIEW, SENSITIVE, SUSPEND
-from node.social.visibility import REMOVED
+from node.social.post_states import REMOVED
 
 MARKED: Final = "sensitive"  # in `NoticeItem.before` of a post that was marked already
 SUSPENDED: Final = "suspended"

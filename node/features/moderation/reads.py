@@ -9,8 +9,9 @@ from node.features.moderation.decision_log_commands import Logged
 from node.social.album_uses import AlbumKey
 from node.social.findings import ALBUM, COMMENT, EVENT, POST, USER
 from node.social.keys import CommentKey, CommentPostKey, HeldCommentKey, PostKey, UserKey
+from node.social.post_states import is_deleted, is_gone
 from node.social.records import COMMENT_POSTS, COMMENTS, HELD_COMMENTS, POSTS, USERS, Comment
-from node.social.visibility import addressed_comment, find_post, is_gone, is_limited
+from node.social.visibility import addressed_comment, find_post, is_limited
 from storage.rows import Reader
 
 
@@ -85,7 +86,7 @@ def author_to_hold(rows: Reader, kind: str, subject: int) -> int:
     not_found."""
     if kind == POST:
         post = POSTS.get(rows, PostKey(subject))
-        author = post.author if post is not None and not post.deleting else 0
+        author = post.author if post is not None and not is_deleted(post) else 0
     elif kind == COMMENT:
         _, comment = find_comment(rows, subject)
         author = comment.author if comment else 0

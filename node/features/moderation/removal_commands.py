@@ -18,6 +18,7 @@ from node.features.posts.comment_commands import delete_and_notify
 from node.social import changes
 from node.social.keys import USER_ROWS, CommentKey, CommentPostKey, CountsKey, PostKey
 from node.social.media import check_text
+from node.social.post_states import is_deleted
 from node.social.records import COMMENT_POSTS, COMMENTS, COUNTS, POSTS
 from node.social.state_machine import encode
 from storage.ids import partition_of
@@ -88,7 +89,7 @@ def check_reason(reason: str) -> None:
 def remove_post(apply: Apply, command: RemovePost) -> None:
     check_reason(command.reason)
     post = POSTS.get(apply, PostKey(command.post))
-    if post is None or post.deleting:
+    if post is None or is_deleted(post):
         raise Refused("not_found", f"there is no post {command.post}")
     begin_deletion(apply, command.post, post)
     text = post.caption[:TEXT_KEPT]
@@ -101,7 +102,7 @@ def remove_comment(apply: Apply, command: RemoveComment) -> None:
     of = COMMENT_POSTS.get(apply, CommentPostKey(command.comment))
     post = POSTS.get(apply, PostKey(of.post)) if of else None
     comment = COMMENTS.get(apply, CommentKey(of.post, command.comment)) if of else None
-    if of is None or post is None or post.deleting or comment is None:
+    if of is None or post is None or is_deleted(post) or comment is None:
         raise Refused("not_found", f"there is no comment {command.comment}")
     delete_and_notify(apply, of.post, post, command.comment, comment)
     text = comment.text[:TEXT_KEPT]

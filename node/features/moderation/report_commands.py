@@ -17,8 +17,8 @@ from node.features.booking.rows import BOOKING_EVENTS, EventKey, may_book
 from node.features.member_groups.rows import is_member
 from node.features.moderation.case_commands import ReportGone
 from node.social import changes, findings
-from node.social.album_uses import AlbumKey, is_upload
-from node.social.audiences import group_of
+from node.social.album_uses import AlbumKey
+from node.social.audiences import audience_of, group_of
 from node.social.custody import is_elsewhere
 from node.social.feature_levels import Level
 from node.social.findings import (
@@ -37,6 +37,8 @@ from node.social.findings import (
 )
 from node.social.keys import USER_ROWS, BlockKey, CommentKey, CommentPostKey, CountsKey, PostKey, UserKey
 from node.social.media import check_text
+from node.social.post_kinds import is_upload
+from node.social.post_states import is_deleted
 from node.social.records import BLOCKS, COMMENT_POSTS, COMMENTS, COUNTS, POSTS, USERS
 from node.social.state_machine import encode
 from node.social.story_rows import note_report
@@ -46,7 +48,6 @@ from node.social.visibility import (
     find_post,
     find_story,
     is_closed,
-    is_for_all_members,
     require_active_user,
 )
 from storage.ids import partition_of
@@ -225,7 +226,8 @@ def reportable_author(rows: Reader, kind: str, subject: int, by: int) -> int | N
         if post is None or user is None:
             return None
         # Who sees an album is known only in its partition, so the caller has checked that.
-        if not (is_for_all_members(post, user) or (kind == POST and post.published and is_upload(post))):
+        is_open = not (audience_of(post) or is_closed(user)) or (kind == POST and is_upload(post))
+        if not (is_open and post.published):  # Logs have reports of posts whose deletion had begun.
             return None
         if not _may_report(rows, post.author, by):
             return None
@@ -259,7 +261,7 @@ def writer_below_upload(rows: Reader, comment_id: int, by: int) -> int | None:
     reporter, because that is known only in the album's partition."""
     of = COMMENT_POSTS.get(rows, CommentPostKey(comment_id))
     post = POSTS.get(rows, PostKey(of.post)) if of else None
-    if of is None or post is None or post.deleting or not is_upload(post):
+    if of is None or post is None or is_deleted(post) or not is_upload(post):
         return None
     comment = COMMENTS.get(rows, CommentKey(of.post, comment_id))
     return comment.author if comment and comment.author != by else None

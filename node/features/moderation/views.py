@@ -45,7 +45,7 @@ from node.http.withheld_files import is_evidence
 from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
 from node.social import people
-from node.social.album_uses import AlbumKey, guest_of, is_upload
+from node.social.album_uses import AlbumKey, guest_of
 from node.social.audiences import CLOSE, ME, audience_of
 from node.social.conversation_rows import find_reported
 from node.social.entry_photos import EntryTexts, reported_texts
@@ -61,7 +61,8 @@ from node.social.keys import (
 from node.social.legal_rows import Hold
 from node.social.media import album_of
 from node.social.people import is_suspended, rfc3339
-from node.social.publication import is_draft
+from node.social.post_kinds import is_upload
+from node.social.post_states import is_deleted, is_draft
 from node.social.records import (
     MEDIA,
     POSTS,
@@ -494,7 +495,7 @@ class Moderated:
         deleted."""
         post = POSTS.get(self._rows, PostKey(post_id))
         user = USERS.get(self._rows, UserKey(post.author)) if post else None
-        if post is None or user is None or post.deleting:
+        if post is None or user is None or is_deleted(post):
             return None
         view = self._node.get(Renderer).view(post_id, post, _closed(user), MODERATORS, False, now_ms())
         return msgspec.structs.replace(view, media=tuple(_existing(medium) for medium in view.media))
@@ -527,7 +528,7 @@ class Moderated:
 
     def _guest_photos(self, post_id: int) -> tuple[GuestPhotoView, ...]:
         post = POSTS.get(self._rows, PostKey(post_id))
-        if post is None or post.deleting:
+        if post is None or is_deleted(post):
             return ()
         return view_guest_photos(self._node, self._rows, post_id, post.author, MODERATORS)
 
@@ -596,7 +597,7 @@ def _notice_item(node: ReadNode, rows: Reader, user: int, item: NoticeItem, view
     url = None
     if item.kind == POST:
         post = POSTS.get(rows, PostKey(item.id))
-        if post is not None and post.author == user and not post.deleting:
+        if post is not None and post.author == user and not is_deleted(post):
             is_served = viewer == MODERATORS or not (is_evidence(post) or is_held_upload(rows, item.id, post))
             if is_served:
                 url = node.get(Renderer).thumbnail_url(post, viewer, True, now_ms(), uncovered=True)

@@ -28,6 +28,7 @@ from node.social.keys import (
     PostKey,
     UserKey,
 )
+from node.social.post_states import is_for_readers
 from node.social.records import (
     CLOSE_FRIENDS,
     COMMENTS,
@@ -37,14 +38,7 @@ from node.social.records import (
     POSTS,
     USERS,
 )
-from node.social.visibility import (
-    account_access,
-    audiences,
-    find_post,
-    hidden_between,
-    is_gone,
-    remote_among,
-)
+from node.social.visibility import account_access, audiences, find_post, hidden_between, remote_among
 from storage.rows import Reader
 
 TYPES: Final = {  # names and descriptions
@@ -208,7 +202,7 @@ def _post_event(reader: Readership, post_id: int, published: int = 0) -> Event |
 # --- deletions -----------------------------------------------------------------------------------------
 def _post_gone(reader: Readership, change: changes.PostGone, at_ms: int) -> Event | None:
     post = POSTS.get(reader.rows, PostKey(change.post))
-    if post is not None and post.published and not is_gone(post):
+    if is_for_readers(post):
         return None  # it is shown again, which is an event of its own
     if find_post(reader.rows, change.post, reader.viewer) is not None:
         return None  # authors see what moderators have hidden
@@ -246,7 +240,7 @@ def _narrowed(reader: Readership, change: changes.AudienceNarrowed, _: int) -> E
     if change.before not in audiences(rows, change.author, viewer):
         return None
     post = POSTS.get(rows, PostKey(change.post))
-    if post is None or is_gone(post) or not post.published:
+    if not is_for_readers(post):
         return None  # `PostGone` follows
     return _deleted("post", change.post, change.author)
 

@@ -32,6 +32,7 @@ from node.social.findings import COMMENT, POST
 from node.social.hiding import DELETE, REMOVE, RESTORE, SUSPEND
 from node.social.keys import PostKey
 from node.social.people import NOBODY
+from node.social.post_states import is_for_readers
 from node.social.reaction_spans import REACTIONS_FILL, spans_before, was_noted
 from node.social.records import (
     COMMENTS,
@@ -48,7 +49,7 @@ from node.social.stored_notifications import (
     StoredNotification,
 )
 from node.social.story_rows import STORY_VIEWS, StoryViewKey
-from node.social.visibility import hidden_between, is_gone
+from node.social.visibility import hidden_between
 from storage.ids import ID_MAX, partition_of
 from storage.rows import Reader, Table
 
@@ -342,7 +343,7 @@ class MergedLists:
         is_guess = exactness.guesses > guesses  # then the lists share the round of the posts
         for key in keys:
             post = posts.get(key)
-            if post.published and not is_gone(post) if post else is_guess:
+            if is_for_readers(post) if post else is_guess:
                 likes, comments = (
                     EventList("like", LIKE_LIST, key.post),
                     EventList("comment", COMMENTS, key.post),

@@ -27,6 +27,7 @@ from node.social.entry_photos import require_unlocked
 from node.social.feature_levels import Level
 from node.social.keys import CountsKey, PostKey
 from node.social.mentions import PEOPLE_TAGS, PeopleTags, PeopleTagsKey, PersonTag, TellTagged
+from node.social.post_states import is_deleted, is_for_readers
 from node.social.records import COUNTS, POSTS
 from node.social.state_machine import encode
 from node.social.visibility import find_post, muted, require_active_user, require_own_post
@@ -129,12 +130,12 @@ def tell_tagged(apply: Apply, work: TellTagged, album_viewers: tuple[int, ...] =
     row, post = PEOPLE_TAGS.get(apply, PeopleTagsKey(work.post)), POSTS.get(apply, PostKey(work.post))
     if row is None:
         return
-    if post is None or post.deleting:
+    if post is None or is_deleted(post):
         PEOPLE_TAGS.delete(apply, PeopleTagsKey(work.post))
         for user in row.told:
             _forget_move(apply, work.post, user)
             apply.send(partition_of(user), encode(TaggedPostGone(user, work.post)))
-    elif post.published:
+    elif is_for_readers(post):
         waiting = dict.fromkeys(tag.user for tag in row.tags if tag.user not in row.told)
         new = tuple(user for user in waiting if user in album_viewers or find_post(apply, work.post, user))
         for user in new:

@@ -20,9 +20,10 @@ from node.features.people_tags.rows import (
     TagPhotosKey,
 )
 from node.features.posts.reads import ENTRIES_READ_MAX, visible_users
-from node.social.album_uses import is_upload
 from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey, PersonTag
 from node.social.people import AvatarUrl, ShortUser, short_users
+from node.social.post_kinds import is_upload
+from node.social.post_states import is_for_readers
 from node.social.records import Post
 from node.social.visibility import hidden_between, require_access
 from storage.rows import Reader
@@ -69,7 +70,7 @@ def posts_with(
         after = key.post
         may_match = stored == state or TAG_PHOTOS.has(rows, TagPhotosKey(user, key.post))
         post = find_open_post(rows, key.post, viewer) if may_match else None
-        tags = _tags_of(rows, key.post, post) if post and post.published else ()
+        tags = _tags_of(rows, key.post, post) if is_for_readers(post) else ()
         if any(tag.user == user and _state_of(rows, key.post, tag, stored) == state for tag in tags):
             posts.append(key.post)
     return posts, None

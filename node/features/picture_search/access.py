@@ -9,8 +9,7 @@ from node.features.discovery.picture_results import PictureFilter
 from node.features.feeds.tag_rule_commands import BANNED, rule_of
 from node.features.picture_search.jobs import Hit
 from node.social import media as media_rows
-from node.social.album_uses import guest_of, is_upload
-from node.social.grids import is_album_only
+from node.social.album_uses import guest_of
 from node.social.keys import PostKey
 from node.social.picture_vectors import (
     PICTURE_VECTORS,
@@ -19,6 +18,7 @@ from node.social.picture_vectors import (
     allows_picture_search,
     gets_vectors,
 )
+from node.social.post_kinds import is_album_only, is_upload
 from node.social.records import POSTS, Post
 from node.social.visibility import account_access, find_post, muted, user_not_found
 from storage.rows import Reader

@@ -24,7 +24,7 @@ from node.features.album_access.rows import ALBUMS, Album
 from node.runtime.byte_cache import ByteCache
 from node.runtime.database import Database
 from node.social import changes
-from node.social.album_uses import ALBUM_ROWS, ALBUM_USES, AlbumKey, AlbumUseKey, is_upload
+from node.social.album_uses import ALBUM_ROWS, ALBUM_USES, AlbumKey, AlbumUseKey
 from node.social.audiences import audience_of
 from node.social.keys import PostKey
 from node.social.picture_vectors import (
@@ -35,6 +35,7 @@ from node.social.picture_vectors import (
     gets_vectors,
     picture_of,
 )
+from node.social.post_kinds import is_upload
 from node.social.records import POSTS, Post
 from storage.ids import TIME_MAX, compose, partition_of
 from storage.rows import Reader

@@ -9,7 +9,8 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social.feature_levels import Level
 from node.social.keys import USER_ROWS
-from node.social.publication import is_draft, is_hidden, is_imported
+from node.social.post_states import is_draft, why_hidden
+from node.social.publication import is_imported
 from node.social.visibility import find_post, require_own_post, require_published_post
 from storage.keys import Id, Key
 from storage.records import Codec
@@ -48,7 +49,7 @@ def pin_post(apply: Apply, command: PinPost) -> None:
     author = command.actor
     own = require_own_post(apply, command.post, author)
     # Imported posts wait for their variants, long after their import has ended.
-    is_coming = apply.level >= Level.CONSENT and is_imported(own) and not (is_draft(own) or is_hidden(own))
+    is_coming = apply.level >= Level.CONSENT and is_imported(own) and not (is_draft(own) or why_hidden(own))
     posts = [post for post in pinned(apply, author, author) if post != command.post]
     if command.is_pinned:
         if not is_coming:

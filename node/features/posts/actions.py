@@ -63,10 +63,10 @@ from node.social.hashtags import hashtags
 from node.social.hiding import REVIEW
 from node.social.keys import PostKey
 from node.social.mentions import MENTIONS_MAX
-from node.social.publication import NO_POST_MORE
+from node.social.post_states import is_draft, why_hidden
 from node.social.text_links import Mention, find_links
 from node.social.validation import is_blank
-from node.social.visibility import find_post, require_own_post
+from node.social.visibility import find_post, require_own_post, story_of
 from storage.ids import partition_of
 
 MENTION_SIGNS: Final = "@＠"
@@ -196,8 +196,7 @@ async def describe_medium(caller: Caller, media: int, alt: str, *, refuses_publi
 def _awaits_publication(post: records.Post) -> bool:
     """Return whether a post is a draft, or waits for its files. Stories and hidden posts have no `published`
     either."""
-    more = post.more or NO_POST_MORE
-    return more.draft or not (post.published or more.hidden or more.story)
+    return is_draft(post) or not (post.published or why_hidden(post) or story_of(post))
 
 
 async def _prepare(caller: Caller, command: PostCommand, edited: int = 0) -> PostCommand:
@@ -225,7 +224,7 @@ async def _changes_what_moderators_judge(caller: Caller, edit: EditPost) -> bool
     await node.database.require_current(partition)
     with node.database.read() as rows:
         post = require_own_post(rows, edit.post, caller.user)
-    if post.more is None or post.more.hidden != REVIEW:
+    if why_hidden(post) != REVIEW:
         return False
     alts = {entry.media: entry.alt for entry in post.media}
     old_texts = {post.caption, post.location, *alts.values()}

@@ -15,7 +15,7 @@ from node.features.album_access.rows import (
     may_see,
 )
 from node.features.member_groups.rows import find_group
-from node.social.album_uses import ALBUM_USES, AlbumKey, is_upload
+from node.social.album_uses import ALBUM_USES, AlbumKey
 from node.social.audiences import (
     EVERYONE,
     FOLLOWERS,
@@ -26,6 +26,8 @@ from node.social.audiences import (
     without_group,
 )
 from node.social.keys import UserKey
+from node.social.post_kinds import is_upload
+from node.social.post_states import is_for_readers
 from node.social.records import USERS, Post
 from node.social.visibility import (
     ANY_MEMBER,
@@ -75,7 +77,7 @@ def viewers_in_albums(rows: Reader, post_id: int, post: Post, now_ms: int) -> li
 def _viewers(rows: Reader, listed: Listed, post_id: int, post: Post, media: int, now_ms: int) -> AlbumViewers:
     album_id, album = listed
     owner, author = USERS.get(rows, UserKey(album.owner)), USERS.get(rows, UserKey(post.author))
-    if not (owner and author and post.published) or hidden_between(rows, album.owner, post.author):
+    if not (owner and author and is_for_readers(post)) or hidden_between(rows, album.owner, post.author):
         return AlbumViewers("nobody", album_id, album.title)
     has_guests = any(
         find_album_link(rows, *listed, link, now_ms) and find_shown(rows, listed, media, GUESTS, link)

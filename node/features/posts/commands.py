@@ -65,13 +65,13 @@ from node.social.media import (
     replace,
     with_more,
 )
+from node.social.post_states import is_draft
 from node.social.publication import (
     NO_POST_MORE,
     Album,
     add_post,
     change_audience,
     change_media,
-    is_draft,
     pending_post,
     withdraw,
     write_media,

@@ -49,6 +49,7 @@ from node.social.keys import (
 )
 from node.social.mark_rows import COMMENT_MARKS, CommentMarksKey
 from node.social.media import check_text, drop_photos
+from node.social.post_states import REMOVED, is_deleted
 from node.social.published_texts import PublishedProse
 from node.social.records import (
     COMMENT_POSTS,
@@ -64,7 +65,6 @@ from node.social.records import (
 )
 from node.social.state_machine import encode
 from node.social.visibility import (
-    REMOVED,
     addressed_comment,
     comment_audience,
     find_post,
@@ -241,7 +241,7 @@ def delete_comment(apply: Apply, command: DeleteComment) -> None:
         raise absent
     comment = addressed_comment(apply, of.post, command.comment, command.actor)
     post = POSTS.get(apply, PostKey(of.post))
-    if post is None or post.deleting:
+    if post is None or is_deleted(post):
         raise absent
     if comment is None:
         held = HELD_COMMENTS.get(apply, HeldCommentKey(of.post, command.comment))

@@ -15,7 +15,8 @@ from cluster.partition.commands import Refused
 from node.features.posts.choices import Choices
 from node.social.keys import DraftKey, PostKey, UserKey
 from node.social.media import MEDIA_PER_PIECE, has_room
-from node.social.publication import NO_POST_MORE, is_draft, release, schedule
+from node.social.post_states import is_draft
+from node.social.publication import NO_POST_MORE, release, schedule
 from node.social.records import DRAFTS, POSTS, SCHEDULED, USERS, Post, PostMore
 from node.social.visibility import is_retired, require_active_user
 from storage.rows import Reader

@@ -13,6 +13,7 @@ from cluster.partition.apply import Apply
 from node.features.posts.comment_commands import delete_and_notify, drop_held
 from node.social import changes, mentions
 from node.social.keys import CommentKey, CommentPostKey, HeldCommentKey, PostKey
+from node.social.post_states import is_deleted
 from node.social.records import COMMENT_POSTS, COMMENTS, HELD_COMMENTS, POSTS, HeldComment
 from node.social.state_machine import encode
 from storage.ids import partition_of
@@ -59,7 +60,7 @@ class DropComment(msgspec.Struct, array_like=True, frozen=True, tag=313):
 def hold_comment(apply: Apply, _: int, message: HoldComment) -> None:
     of = COMMENT_POSTS.get(apply, CommentPostKey(message.comment))
     post = POSTS.get(apply, PostKey(of.post)) if of else None
-    if of is None or post is None or post.deleting:
+    if of is None or post is None or is_deleted(post):
         return
     key, held_key = CommentKey(of.post, message.comment), HeldCommentKey(of.post, message.comment)
     comment, held = COMMENTS.get(apply, key), HELD_COMMENTS.get(apply, held_key)
@@ -86,7 +87,7 @@ def show_comment(apply: Apply, _: int, message: ShowComment) -> None:
     of = COMMENT_POSTS.get(apply, CommentPostKey(message.comment))
     post = POSTS.get(apply, PostKey(of.post)) if of else None
     held = HELD_COMMENTS.get(apply, HeldCommentKey(of.post, message.comment)) if of else None
-    if of is None or post is None or post.deleting or held is None:
+    if of is None or post is None or is_deleted(post) or held is None:
         return
     if message.author not in (0, held.comment.author):
         return

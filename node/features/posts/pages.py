@@ -19,8 +19,8 @@ from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
-from node.social.album_uses import is_upload
 from node.social.feature_levels import Level
+from node.social.post_kinds import is_upload
 from node.web.lists import list_of
 from node.web.shell import Web
 from storage.rows import Reader

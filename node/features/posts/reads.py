@@ -33,6 +33,7 @@ from node.social.keys import (
 from node.social.mark_rows import COMMENT_MARKS, CommentMarksKey
 from node.social.mentions import first_comments
 from node.social.people import NOBODY, AvatarUrl, PeoplePage, ShortUser, rfc3339, short_users, user_views
+from node.social.post_states import is_gone
 from node.social.records import (
     BLOCKS,
     COMMENTS,
@@ -44,15 +45,7 @@ from node.social.records import (
     Post,
 )
 from node.social.validation import id_ms
-from node.social.visibility import (
-    GUESTS,
-    audiences,
-    is_for_members,
-    is_gone,
-    listed,
-    muted,
-    require_access,
-)
+from node.social.visibility import GUESTS, audiences, is_for_members, listed, muted, require_access
 from storage.rows import Reader
 
 LIMIT_MAX: Final = 100  # things in a page

@@ -13,6 +13,7 @@ from node.social import changes
 from node.social.audiences import EVERYONE, FOLLOWERS, audience_of
 from node.social.feature_levels import Level
 from node.social.keys import CommentKey, PostKey, UserKey
+from node.social.post_states import is_deleted, is_for_readers
 from node.social.records import COMMENTS, POSTS, USERS, Post
 from node.social.state_machine import encode
 from node.social.visibility import (
@@ -117,7 +118,9 @@ def _send_anew(apply: Apply, post_id: int, post: Post) -> None:
 def recall_if_withheld(apply: Apply, item: int) -> None:
     """Recall the comments of a post that stays here, because it is hidden or its author has opted out."""
     post = POSTS.get(apply, PostKey(item))
-    if post is not None and not post.deleting and not (post.published and may_have_left(apply, item, post)):
+    if post is None or is_deleted(post):
+        return
+    if not (is_for_readers(post) and may_have_left(apply, item, post)):
         _recall_comments_later(apply, item, post)
 
 

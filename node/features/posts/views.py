@@ -35,6 +35,7 @@ from node.social.keys import FollowerKey, PostKey, UserKey
 from node.social.media import ORIGINAL, signed_until
 from node.social.people import ShortUser, rfc3339
 from node.social.photo_sizes import LARGER, exact_size, files_of, has_size
+from node.social.post_states import is_for_readers
 from node.social.publication import is_imported
 from node.social.records import (
     POSTS,
@@ -313,7 +314,7 @@ class Renderer:
         post_id = int.from_bytes(key[-8:], "big")
         view = self._view(post_id, post, gap, gap, viewer, author.private, until_s)
         before, _, after = _encode(view).split(b"\x00")
-        shown = bool(post.published) and not post.deleting and post.author == author.id
+        shown = is_for_readers(post) and post.author == author.id
         mentions = of_caption(post_id, post)
         return Rendered(value, shown, before, after, until_s, audience, mentions if mentions.names else None)
 

@@ -12,15 +12,14 @@ from node.features.album_access.rows import ALBUMS, WAITING_PHOTOS, WaitingPhoto
 from node.social import media, space_sums
 from node.social.album_uses import ALBUM_USES, AlbumKey, guest_of
 from node.social.custody import CUSTODIANS
-from node.social.grids import is_album_only
 from node.social.guest_photos import GUEST_PHOTOS, SHOWN, WAITING, GuestPhoto, GuestPhotoKey
 from node.social.held_uploads import is_held_upload
 from node.social.keys import CountsKey, MediaKey, PostKey
-from node.social.publication import is_draft
+from node.social.post_kinds import is_album_only
+from node.social.post_states import is_draft, is_gone
 from node.social.records import COUNTS, MEDIA, POSTS, Media, Post
 from node.social.space_claims import claimed_bytes, unfinished_uploads
 from node.social.space_sums import SPACE_SUMS, SpaceSum, SpaceSumKey
-from node.social.visibility import is_gone
 from storage.ids import ID_MAX, partition_of
 from storage.rows import Reader
 

@@ -11,12 +11,13 @@ from node.features.album_access.reads import require_open_post
 from node.features.saved.commands import DeleteCollection, PutCollection, SavePost, UnsavePost
 from node.runtime.caller import Caller
 from node.runtime.remote_lookup import RemoteLookup
+from node.social.post_states import is_for_readers
 
 
 async def save_post(caller: Caller, post: int, collection: int) -> None:
     """Save a post that the caller can see, or move it to another collection."""
     with caller.node.database.read() as rows:
-        if not require_open_post(rows, post, caller.user).published:
+        if not is_for_readers(require_open_post(rows, post, caller.user)):
             raise Refused("conflict", f"post {post} is not published")
     await caller.node.get(RemoteLookup).keep(caller, post)
     await _change(caller, SavePost(caller.user, post, collection), grows=True)

@@ -22,6 +22,7 @@ from node.social.findings import Review
 from node.social.hiding import hide_post
 from node.social.keys import PostKey
 from node.social.media import check_text, has_room
+from node.social.post_states import REMOVED, is_for_readers, why_hidden
 from node.social.publication import pending_post
 from node.social.published_texts import PublishedProse
 from node.social.records import POSTS, EdgeEnd, Post, PostMore, StoryMore
@@ -43,7 +44,7 @@ from node.social.story_rows import (
     unlist,
     with_story,
 )
-from node.social.visibility import REMOVED, find_story, shows_story, story_of
+from node.social.visibility import find_story, shows_story, story_of
 from storage.rows import Reader
 
 CAPTION_MAX: Final = 500  # characters: a text over the picture
@@ -204,8 +205,8 @@ def _keep(apply: Apply, story_id: int, post: Post) -> None:
 def end_story(apply: Apply, story_id: int, post: Post) -> None:
     """Delete a story, or keep it for the moderators."""
     story = story_of(post)
-    assert story is not None and post.more is not None
-    if story.is_evidence or not (story.is_reported or post.more.hidden):
+    assert story is not None
+    if story.is_evidence or not (story.is_reported or why_hidden(post)):
         begin_deletion(apply, story_id, post)
         return
     hidden = hide_post(apply, story_id, post, REMOVED)
@@ -219,7 +220,7 @@ def end_story(apply: Apply, story_id: int, post: Post) -> None:
 def is_running(post: Post, now_ms: int) -> bool:
     """Return whether the post is a published story whose 24 hours are not over."""
     story = story_of(post)
-    return story is not None and bool(post.published) and not post.deleting and story.ends_ms > now_ms
+    return story is not None and is_for_readers(post) and story.ends_ms > now_ms
 
 
 def view_count(rows: Reader, story_id: int) -> int:

@@ -14,6 +14,7 @@ from cluster.partition.commands import Refused
 from node.features.stories.commands import end_story
 from node.social.keys import PostKey
 from node.social.media import check_text, has_room
+from node.social.post_states import is_deleted
 from node.social.published_texts import PublishedProse
 from node.social.records import POSTS
 from node.social.state_machine import encode
@@ -122,7 +123,7 @@ def leave_out(apply: Apply, work: LeaveOut) -> LeaveOut | None:
             return LeaveOut(work.stories[number:])
         post = POSTS.get(apply, PostKey(story_id))
         story = story_of(post) if post is not None else None
-        if post is None or story is None or post.deleting:
+        if post is None or story is None or is_deleted(post):
             continue
         post = with_story(post, highlights=story.highlights - 1)
         POSTS.put(apply, PostKey(story_id), post)

@@ -10,6 +10,7 @@ from cluster.row_cache.exactness import exactness
 from node.features.feeds.merge import authors_in, head_keys, pack_keys
 from node.features.stories.commands import view_of
 from node.social.keys import CountsKey
+from node.social.post_states import is_for_readers
 from node.social.records import COUNTS
 from node.social.story_rows import STORY_HEADS, StoryHeadKey, stories_of
 from node.social.visibility import find_story, muted
@@ -70,6 +71,6 @@ def find_author(rows: Reader, author: int, viewer: int, now_ms: int) -> StoryAut
     for story_id in reversed(stories_of(rows, author)):
         is_seen = author == viewer or view_of(rows, story_id, viewer) is not None  # fetched with the story
         post = find_story(rows, story_id, viewer, now_ms)
-        if post is not None and post.published:
+        if is_for_readers(post):
             return StoryAuthor(author, is_seen, post.published)
     return None

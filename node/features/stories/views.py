@@ -20,6 +20,7 @@ from node.runtime.problems import Problem
 from node.social.audiences import NAMES, AudienceName, audience_of
 from node.social.keys import UserKey
 from node.social.people import ShortUser, rfc3339, short_users
+from node.social.post_states import is_for_readers
 from node.social.records import USERS, Post
 from node.social.story_rows import (
     HIGHLIGHTS,
@@ -128,7 +129,7 @@ def view_stories(
     return tuple(
         view_story(node, rows, story_id, post, viewer, now_ms)
         for story_id, post in posts
-        if post is not None and post.published
+        if is_for_readers(post)
     )
 
 

@@ -28,6 +28,7 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import blob_references
 from node.social.keys import PostKey, UserKey
+from node.social.post_states import is_deleted
 from node.social.records import POSTS, USERS, Post, Video
 from node.social.visibility import GUESTS, find_story, is_public
 from storage.part_list import Part, PartList, Span
@@ -60,7 +61,7 @@ def _find_post(rows: Reader, post_id: int, media_id: int, viewer: int) -> Post:
         post = find_open_post(rows, post_id, viewer) or find_story(rows, post_id, viewer, now_ms())
     if post is None and viewer == GUESTS:
         post = find_for_guests(rows, post_id, media_id, now_ms())
-    if post is None or post.deleting:
+    if post is None or is_deleted(post):
         raise Problem("not_found")
     return post
 

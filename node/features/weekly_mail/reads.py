@@ -16,8 +16,9 @@ from node.features.notifications.groups import entries, first_id
 from node.features.notifications.reads import ABOUT_COMMENTS, Notification, is_announced
 from node.features.posts.reads import visible_users
 from node.features.weekly_mail.rows import WEEK_MS, find_subscription
-from node.social.album_uses import AlbumKey, is_upload
+from node.social.album_uses import AlbumKey
 from node.social.keys import PostKey, UserKey
+from node.social.post_kinds import is_upload
 from node.social.records import POSTS, USERS
 from node.social.visibility import account_access
 from storage.ids import ID_MAX, time_of

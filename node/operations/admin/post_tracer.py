@@ -26,6 +26,7 @@ from node.social.encodings import video_files
 from node.social.keys import PostKey
 from node.social.people import rfc3339
 from node.social.photo_sizes import remote_name
+from node.social.post_states import is_deleted
 from node.social.records import POSTS, VARIANTS, Post
 from storage.blobs import Blobs
 from storage.ids import time_of
@@ -110,7 +111,7 @@ class PostTracer:
     def _find(self, post_id: int) -> Post | None:
         with self._read() as rows:
             post = POSTS.get(rows, PostKey(post_id))
-        return post if post is not None and not post.deleting else None
+        return post if post is not None and not is_deleted(post) else None
 
     # --- for admins ------------------------------------------------------------------------------------
     async def trace(self, post_id: int) -> PostTrace:

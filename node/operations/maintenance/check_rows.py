@@ -29,7 +29,7 @@ from node.features.state_machine import MODULES
 from node.social import records
 from node.social.audiences import CLOSE, COMMENT_AUDIENCES, audience_of
 from node.social.blob_references import blob_partition
-from node.social.grids import UPLOAD_GRIDS, UploadGridKey, grid_key, is_album_only, upload_key
+from node.social.grids import UPLOAD_GRIDS, UploadGridKey, grid_key, upload_key
 from node.social.keys import (
     BlobKey,
     BlobReferenceKey,
@@ -54,6 +54,8 @@ from node.social.keys import (
     UserKey,
 )
 from node.social.media import blob_visibility
+from node.social.post_kinds import is_album_only
+from node.social.post_states import is_deleted
 from node.social.publication import is_imported
 from node.social.records import (
     BLOB_REFERENCES,
@@ -286,7 +288,7 @@ def _timeline(rows: Reader, owner: int) -> Iterator[Finding]:
 
 
 def _post(rows: Reader, key: PostKey, post: Post) -> Iterator[Finding]:
-    if post.deleting:
+    if is_deleted(post):
         return
     yield from check_counts_of_post(rows, key.post)
     more = post.more

@@ -18,6 +18,8 @@ from node.social import records as tables
 from node.social.audiences import COMMENT_AUDIENCES, audience_of
 from node.social.custody import with_held
 from node.social.hashtags import hashtags
+from node.social.post_kinds import is_album_only
+from node.social.post_states import is_draft, why_hidden
 from node.social.records import VariantPair
 from node.social.validation import IMPORT_MARK_BYTES
 from node.social.visibility import is_closed, story_of
@@ -312,7 +314,7 @@ class MediaNetwork(SocialNetwork):
         }
         unfinished = {(k.author, k.post) for k, _ in all_rows(rows, t.UNFINISHED)}
         drafts = {(k.author, k.post) for k, _ in all_rows(rows, t.DRAFTS)}
-        assert drafts == {(p.author, i) for i, p in all_posts.items() if publication.is_draft(p)}
+        assert drafts == {(p.author, i) for i, p in all_posts.items() if is_draft(p)}
         assert unfinished == {(p.author, i) for i, p in all_posts.items() if not p.published} - drafts
         self._check_grids({i: p for i, p in all_posts.items() if not story_of(p)})
         self._check_stories({i: p for i, p in all_posts.items() if story_of(p)})
@@ -326,7 +328,7 @@ class MediaNetwork(SocialNetwork):
             shown = [self.medium(post.author, entry.media) for entry in post.media]
             assert all(post_id in medium.posts for medium in shown)
             assert post.status == publication.status_of([medium.state for medium in shown])
-            is_held = publication.is_draft(post) or publication.is_hidden(post)
+            is_held = is_draft(post) or why_hidden(post)
             is_published = post.status == "complete" and not is_held
             assert bool(post.published) == is_published
             assert bool(post.failure) == (post.status == "failed")
@@ -340,12 +342,12 @@ class MediaNetwork(SocialNetwork):
         rows, t = self.rows, tables
         for author in {post.author for post in all_posts.values()}:
             listed = [post for _, post in grids.places(rows, author, grids.TOP, own=True)]
-            own = {i for i, p in all_posts.items() if p.author == author and not publication.is_draft(p)}
+            own = {i for i, p in all_posts.items() if p.author == author and not is_draft(p)}
             assert sorted(listed) == sorted(own)
             places = [place for place, _ in grids.places(rows, author, grids.TOP, own=False)]
             assert places == sorted(places, reverse=True)
             uploads = {post for _, post in grids.upload_places(rows, author, grids.TOP)}
-            assert all(grids.is_album_only(all_posts[i]) for i in uploads)
+            assert all(is_album_only(all_posts[i]) for i in uploads)
             assert len(places) == sum(bool(all_posts[i].published) for i in own - uploads)
         scheduled = {(k.at_ms, k.post) for k, _ in all_rows(rows, t.SCHEDULED)}
         times = {i: p.more.publish_at_ms for i, p in all_posts.items() if p.more}

@@ -18,8 +18,9 @@ from node.social import media, people
 from node.social.feature_levels import Level
 from node.social.hiding import MODERATION, REVIEW, hide_post, limited, mark_sensitive, show_post
 from node.social.keys import UserKey
+from node.social.post_states import REMOVED
 from node.social.records import USERS
-from node.social.visibility import REMOVED, find_post
+from node.social.visibility import find_post
 from tests.node.features.feeds.feed_fixture import sign
 from tests.node.features.feeds.page_reader import ids_of
 from tests.node.social.moderation_fixture import within

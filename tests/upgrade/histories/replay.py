@@ -35,7 +35,11 @@ WITHOUT_ROWS = {"entry:Digest", "entry:BeginIncarnation", "command:60"}
 RENAMED: dict[str, str] = {
     f"node.features.albums.{name}": f"node.features.album_access.{name}"
     for name in ("consent_rows.EARLIER", "consent_rows.VERSION_BYTES", "rows.NOBODY")
-} | {"node.features.posts.guest_consent_rows.NOBODY": "node.social.visibility.NOBODY"}
+} | {
+    "node.features.posts.guest_consent_rows.NOBODY": "node.social.visibility.NOBODY",
+    "node.social.album_uses.UPLOAD_MARK": "node.social.post_kinds.UPLOAD_MARK",
+    "node.social.visibility.REMOVED": "node.social.post_states.REMOVED",
+}
 
 
 class Log(msgspec.Struct, array_like=True):

@@ -56,6 +56,7 @@ from node.social.keys import (
 )
 from node.social.mentions import COMMENT_LINKS, CommentLinksKey
 from node.social.people import is_suspended, rfc3339
+from node.social.post_states import is_deleted
 from node.social.publication import is_imported
 from node.social.records import BLOCKS, COMMENTS, FOLLOW_REQUESTS, LIKES, POSTS, USERS, Post
 from node.social.records import FOLLOWERS as FOLLOWER_EDGES
@@ -313,7 +314,7 @@ class Translation:
         """A post that its author deletes has a record of its own, because its rows are about to end."""
         post = POSTS.get(self._rows, PostKey(gone.post))
         if self._offset not in self._deletions(gone.post).offsets:
-            if post is None or post.deleting or gone.audience not in (EVERYONE, FOLLOWERS):
+            if post is None or is_deleted(post) or gone.audience not in (EVERYONE, FOLLOWERS):
                 return None
             author = USERS.get(self._rows, UserKey(gone.author))
             if not (author and policy.has_opted_in(self._site, author)):

@@ -1,9 +1,9 @@
 """Uploads of videos to albums on the state machine."""
 
 from node.features.albums.commands import CreateAlbumPost
-from node.social.album_uses import is_upload
 from node.social.feature_levels import Level
 from node.social.keys import PostKey
+from node.social.post_kinds import is_upload
 from node.social.records import POSTS
 from tests.node.social.social_fixture import refused
 

@@ -22,9 +22,10 @@ from node.features.topics.state.topics import CreateTopic
 from node.social.findings import Finding
 from node.social.hiding import MODERATION, REVIEW, hide_post
 from node.social.keys import SITE_PARTITION, UserKey
+from node.social.post_states import REMOVED
 from node.social.records import HELD_COMMENTS, USERS
 from node.social.stored_notifications import STORED_NOTIFICATIONS
-from node.social.visibility import REMOVED, find_post, is_limited
+from node.social.visibility import find_post, is_limited
 from tests.node.features.booking.booking_fixture import Box
 from tests.node.features.checks.test_commands import WORDS
 from tests.node.features.sign_up.test_new_accounts import apply_for

@@ -8,8 +8,8 @@ from node.features.posts.commands import EditPost
 from node.features.quotas.reads import Tally, account_space, read_part, unsummed_parts, uses_of
 from node.social import space_sums
 from node.social.feature_levels import Level
+from node.social.post_states import REMOVED
 from node.social.records import MEDIA
-from node.social.visibility import REMOVED
 from tests.node.features.albums.test_consent import Shared
 from tests.node.features.guests.test_album_commands import offer
 from tests.node.social.test_hiding import hide, show

@@ -1,0 +1,42 @@
+"""Tells for whom a post is still there, from its row alone. `visibility.py` adds accounts and audiences.
+
+    state                              readers   author   moderators
+    published                          yes       yes      yes          `is_for_readers`
+    unfinished, a draft, or hidden     no        yes      yes
+    removed, while an appeal may come  no        no       yes          `is_gone`
+    deleted, while work ends its rows  no        no       no           `is_gone` and `is_deleted`
+
+Lists and fast paths call these functions, and never read the fields. Apply functions call them too, so their
+answers for stored rows must never change.
+"""
+
+from typing import Final, TypeGuard
+
+from node.social.records import Post
+
+REMOVED: Final = "removed"  # `PostMore.hidden` of a post that will be deleted
+
+
+def is_for_readers(post: Post | None) -> TypeGuard[Post]:
+    """Return whether the post is there for others than its author. Hiding a post also unpublishes it."""
+    return post is not None and bool(post.published) and not post.deleting
+
+
+def is_gone(post: Post) -> bool:
+    """Return whether even the author does not see the post."""
+    return post.deleting or (post.more is not None and post.more.hidden == REMOVED)
+
+
+def is_deleted(post: Post) -> bool:
+    """Return whether the post can never return. This is the question for moderators, and for code that keeps
+    rows current; code that shows a post asks `is_for_readers` or `is_gone`."""
+    return post.deleting
+
+
+def why_hidden(post: Post) -> str:
+    """Return one of `hiding.REASONS`, or "" unless moderators or checks hide the post."""
+    return post.more.hidden if post.more else ""
+
+
+def is_draft(post: Post) -> bool:
+    return post.more is not None and post.more.draft
