@@ -2,8 +2,6 @@
 
 import re
 from collections import defaultdict
-from io import BytesIO
-from zipfile import ZipFile, is_zipfile
 
 import pytest
 from blake3 import blake3
@@ -17,6 +15,7 @@ from tests.node.features.contests.clubs import enter, mark, new_contest
 from tests.node.features.contests.entrants import CREATOR, archive_file, club, credited, moderate, uploads_of
 from tests.node.features.member_groups.groups import new_group, page_of
 from tests.node.features.site.test_admin_api import admin_of
+from tests.node.features.visibility.crawl import files_in
 from tests.node.web.visitors import Visitor
 
 pytestmark = pytest.mark.slow
@@ -56,13 +55,6 @@ def identifiers(services, authors):
                 texts |= {*map(str, (key.media, *medium.posts)), medium.placeholder}
                 texts |= {blob.hex()[:16] for blob in blob_visibility(medium)}
     return texts
-
-
-def files_in(answer):
-    if not is_zipfile(BytesIO(answer.content)):
-        return [answer.content]
-    with ZipFile(BytesIO(answer.content)) as archive:
-        return [answer.content, *map(archive.read, archive.namelist())]
 
 
 def leaks(answers, texts):

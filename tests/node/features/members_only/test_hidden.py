@@ -2,22 +2,43 @@
 
 import json
 from functools import partial
-from itertools import count
+from itertools import count, product
 from types import SimpleNamespace
 
 import pytest
 import trio
 
 from node.features.discovery.trend_watch import TrendWatch
+from node.http.routes import PARAMETER
+from tests.node.all_routes import API, WEB_APP
 from tests.node.features.federation.peers import actor_of, base_of, federating, note_of, now
-from tests.node.features.members_only.crawl import crawl, paths_of, revealing, text_of
+from tests.node.features.visibility.crawl import crawl, revealing, text_of
 from tests.node.node_fixture import SETTLED_TIMEOUT_S, picture
 
 pytestmark = pytest.mark.slow
 
+ROUTES = [route for routes in (*API, *WEB_APP) for route, _ in routes.handlers if route.method == "GET"]
 FORMER = "zeldaformer"  # others typed this name, so it may stay
 NAME, DISPLAY_NAME, TAG, PLACE, WORD = "zeldaquill", "vexmoor", "zebrafinch", "zanzibar", "xylophone"
 _colours = count(1)
+
+
+def paths_of(values, queries):
+    """Return the paths of all routes for a reader without an account. `values` are by the name of a
+    parameter; an unknown one gets all of "id" or "name". `queries` are by a part of the path."""
+    paths = []
+    for route in ROUTES:
+        options = [
+            values.get(name) or values["id" if kind == "id" else "name"]
+            for kind, name in PARAMETER.findall(route.path)
+        ]
+        # The others are refused before their handlers run, or need the signature of a link.
+        is_open = route.sign_in != "required" and not route.path.startswith("/media/")
+        endings = ["", *(f"?{query}" for part in queries if part in route.path for query in queries[part])]
+        for chosen in product(*(option if is_open else option[:1] for option in options)):
+            path = PARAMETER.sub("{}", route.path).format(*chosen)
+            paths += [path + ending for ending in (endings if is_open else [""])]
+    return paths
 
 
 def new_picture():
