@@ -3,6 +3,7 @@
 from importlib import import_module
 from pathlib import Path
 
+from node.http import openapi
 from node.http.request_checks import WEB
 from node.http.routes import Routes
 
@@ -16,3 +17,4 @@ _modules = [
 _routes = [value for module in _modules for value in vars(module).values() if isinstance(value, Routes)]
 API = [routes for routes in _routes if routes.tag not in (WEB, ONLY_FOR_OPERATOR)]
 WEB_APP = [routes for routes in _routes if routes.tag == WEB]
+DOCS = openapi.docs(tuple, version="")  # the listener adds these itself

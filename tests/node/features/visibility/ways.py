@@ -1,0 +1,306 @@
+"""Every way to hide the things of a `MarkedSite`, with the readers from whom it hides them.
+
+A way is a function that hides. If that can be undone, it yields and then undoes it. `within` names a way that
+must be in force first; what that one hides stays hidden. Whatever a way does not list must stay visible.
+"""
+
+import inspect
+from collections.abc import Callable
+from dataclasses import dataclass, field
+
+from tests.node.features.visibility.marked_site import (
+    ALBUM,
+    CONTRIBUTION,
+    ENTRY,
+    POST,
+    SUSPECT,
+    UPLOAD,
+    create,
+)
+from tests.node.features.visibility.readers import GUEST, MEMBER, READERS, SERVER, VISITOR
+
+PHOTOS = {POST, UPLOAD, CONTRIBUTION}
+ADAS = {POST, UPLOAD, ALBUM}  # Ada alone decides who sees these
+ALL = {*PHOTOS, ALBUM, ENTRY}
+
+
+@dataclass
+class Way:
+    run: Callable
+    hides: dict[str, set[str]]  # things by reader
+    inner: list["Way"] = field(default_factory=list)
+
+    @property
+    def name(self):
+        return self.run.__name__
+
+    @property
+    def is_final(self):
+        return not inspect.isasyncgenfunction(self.run)
+
+
+WAYS = []
+
+
+def way(everybody=(), *, visitor=(), guest=(), member=(), within=None):
+    """Other servers see at most what visitors see."""
+
+    def add(run):
+        things = {VISITOR: visitor, SERVER: visitor, GUEST: guest, MEMBER: member}
+        new = Way(run, {reader: {*everybody, *things[reader]} for reader in READERS})
+        assert not (within and new.is_final), "a way within another one must undo what it did"
+        (within.inner if within else WAYS).append(new)
+        return new
+
+    return add
+
+
+async def change_post(site, thing, **fields):
+    await site.ada.call("PATCH", f"/v1/posts/{thing.id}", json=fields)
+
+
+async def set_audience(site, audience):
+    await change_post(site, site.post, audience=audience)
+    await site.ada.call("PATCH", f"/v1/albums/{site.album.id}", json={"audience": audience})
+
+
+async def change_account(site, **fields):
+    await site.ada.call("PATCH", "/v1/users/me", json=fields)
+
+
+async def decide(site, action, kind, *ids):
+    """Return the ids of the decisions."""
+    body = {"actions": [action], "reason": "Rule 1", "kind": kind}
+    return [(await site.admin("POST", "/v1/admin/decisions", **body, id=id))["id"] for id in ids]
+
+
+async def undo(site, decisions):
+    for decision in decisions:
+        await site.admin("POST", f"/v1/admin/decisions/{decision}/undo")
+
+
+# --- audiences -----------------------------------------------------------------------------------------
+@way(visitor=ADAS)
+async def for_followers(site):
+    await set_audience(site, "followers")
+    yield
+    await set_audience(site, "everyone")
+
+
+@way(member=ADAS, within=for_followers)
+async def follower_removed(site):
+    await site.ada.call("DELETE", f"/v1/followers/{site.mia.id}")
+    yield
+    await site.mia.follow(site.ada)
+
+
+@way(member=ADAS, within=for_followers)
+async def unfollowed(site):
+    await site.mia.call("DELETE", f"/v1/follows/{site.ada.id}")
+    yield
+    await site.mia.follow(site.ada)
+
+
+@way(guest=ADAS, within=for_followers)
+async def links_revoked(site):
+    for link in site.adas_links:
+        await site.ada.call("DELETE", f"/v1/guest-links/{link}")
+    yield
+    await site.link()
+
+
+@way(visitor=ADAS, guest={POST})
+async def for_close_friends(site):
+    await site.ada.call("POST", f"/v1/users/{site.mia.id}/close-friend")
+    await set_audience(site, "close_friends")
+    yield
+    await set_audience(site, "everyone")
+
+
+@way(member=ADAS, within=for_close_friends)
+async def close_friend_removed(site):
+    await site.ada.call("DELETE", f"/v1/users/{site.mia.id}/close-friend")
+    yield
+    await site.ada.call("POST", f"/v1/users/{site.mia.id}/close-friend")
+
+
+@way({POST}, visitor=ADAS, member=ADAS)
+async def only_for_the_author(site):
+    await set_audience(site, "me")
+    yield
+    await set_audience(site, "everyone")
+
+
+@way(visitor={ALBUM, UPLOAD})
+async def for_a_group(site):
+    path = f"/v1/albums/{site.album.id}"
+    await site.ada.call("PATCH", path, json={"group_id": site.group.id})
+    yield
+    await site.ada.call("PATCH", path, json={"audience": "everyone", "group_id": ""})
+
+
+@way(member={ALBUM, UPLOAD}, within=for_a_group)
+async def group_left(site):
+    await site.mia.call("DELETE", f"{site.group.path}/membership")
+    yield
+    await site.mia.call("PUT", f"{site.group.path}/membership")
+
+
+@way(member={ALBUM, UPLOAD}, within=for_a_group)
+async def removed_from_the_group(site):
+    await site.bob.call("DELETE", f"{site.group.path}/members/{site.mia.id}")
+    yield
+    await site.mia.call("PUT", f"{site.group.path}/membership")
+
+
+@way(guest={ALBUM, UPLOAD}, within=for_a_group)
+async def owner_left_the_group(site):
+    await site.ada.call("DELETE", f"{site.group.path}/membership")
+    yield
+    await site.ada.call("PUT", f"{site.group.path}/membership")
+    await site.node.settled()
+    await site.link()
+
+
+@way({POST, ENTRY})
+async def post_and_entry_deleted(site):
+    await site.ada.call("DELETE", f"/v1/posts/{site.post.id}")
+    await site.ada.call("DELETE", f"{site.contest}/entries/{site.entry.id}")
+
+
+@way({ALBUM, UPLOAD})
+async def album_deleted(site):
+    await site.ada.call("DELETE", f"/v1/albums/{site.album.id}")
+
+
+@way({CONTRIBUTION})
+async def album_widened_without_consent(site):
+    path, contribution = f"/v1/albums/{site.ids['bobs_album']}", site.contribution
+    await site.ada.call("DELETE", f"{path}/photos/{contribution.media_id}")
+    await site.bob.call("DELETE", f"/v1/guest-links/{site.bobs_link}")
+    await site.bob.call("PUT", f"{path}/contributors/{site.ada.id}")
+    await site.bob.call("PATCH", path, json={"audience": "me"})
+    await site.node.settled()
+    await create(site.ada, f"{path}/photos", post_ids=[contribution.id])
+    await site.bob.call("PATCH", path, json={"audience": "everyone"})
+    await site.link_bobs_album()
+
+
+# --- moderation ----------------------------------------------------------------------------------------
+@way(PHOTOS)
+async def hidden_by_moderators(site):
+    decisions = await decide(site, "hide", "post", *(thing.id for thing in site.photos))
+    yield
+    await undo(site, decisions)
+
+
+@way(PHOTOS)
+async def removed_by_moderators(site):
+    decisions = await decide(site, "remove", "post", *(thing.id for thing in site.photos))
+    yield
+    await undo(site, decisions)
+
+
+@way(PHOTOS)
+async def held_for_review(site):
+    for thing in site.photos:
+        await change_post(site, thing, caption=f"{thing.caption()} {SUSPECT}")
+    yield
+    for case in (await site.admin("GET", "/v1/admin/cases"))["cases"]:
+        await site.admin("POST", f"/v1/admin/cases/{case['id']}/decide", actions=["dismiss"])
+
+
+@way(visitor=ALL, guest=ALL)
+async def account_limited(site):
+    decisions = await decide(site, "limit", "user", site.ada.id)
+    yield
+    await undo(site, decisions)
+
+
+@way(ALL)
+async def account_suspended(site):
+    await site.admin("POST", f"/v1/admin/accounts/{site.ada.id}/suspend", reason="Rule 1")
+    yield
+    await site.admin("POST", f"/v1/admin/accounts/{site.ada.id}/unsuspend")
+    await site.node.settled()
+    site.ada = await site.node.sign_in("ada")
+
+
+@way({UPLOAD, CONTRIBUTION})
+async def uploads_deleted(site):
+    await site.ada.call("DELETE", f"/v1/posts/{site.upload.id}")
+    await create(site.ada, "/v1/album-uploads/delete", post_ids=[site.contribution.id])
+
+
+@way({POST, ALBUM})
+async def deleted_by_an_admin(site):
+    await site.admin("POST", f"/v1/admin/posts/{site.post.id}/remove", reason="Rule 1")
+    await site.admin("DELETE", f"/v1/admin/albums/{site.album.id}", reason="Rule 1")
+
+
+# --- accounts and the site -----------------------------------------------------------------------------
+@way(visitor=ADAS)
+async def account_private(site):
+    await change_account(site, private=True)
+    yield
+    await change_account(site, private=False)
+
+
+@way(member=ADAS, within=account_private)
+async def follower_of_private_account_removed(site):
+    await site.ada.call("DELETE", f"/v1/followers/{site.mia.id}")
+    yield
+    await site.mia.follow(site.ada)
+    await site.node.settled()
+    await site.ada.call("POST", f"/v1/follow-requests/{site.mia.id}/accept")
+
+
+@way(visitor=ALL)
+async def site_for_members_only(site):
+    await site.admin("POST", "/v1/admin/site", readers="members")
+    yield
+    await site.admin(
+        "POST", "/v1/admin/site", readers="everyone", federation="open", search_engines="allowed"
+    )
+
+
+@way(visitor=ALL)
+async def account_for_members_only(site):
+    await change_account(site, members_only=True)
+    yield
+    await change_account(site, members_only=False)
+    await site.ada.call("PATCH", "/v1/users/me/federation", json={"federates": True})
+
+
+@way(member=ALL)
+async def member_blocked(site):
+    await site.ada.call("POST", f"/v1/users/{site.mia.id}/block")
+    yield
+    await site.ada.call("DELETE", f"/v1/users/{site.mia.id}/block")
+
+
+@way(member=ALL)
+async def author_blocked(site):
+    await site.mia.call("POST", f"/v1/users/{site.ada.id}/block")
+    yield
+    await site.mia.call("DELETE", f"/v1/users/{site.ada.id}/block")
+
+
+@way({CONTRIBUTION}, visitor={ENTRY})
+async def contributor_blocked_by_the_owner(site):
+    await site.bob.call("POST", f"/v1/users/{site.ada.id}/block")
+    yield
+    await site.bob.call("DELETE", f"/v1/users/{site.ada.id}/block")
+
+
+@way({UPLOAD, CONTRIBUTION})
+async def removed_from_albums(site):
+    await site.ada.call("DELETE", f"/v1/albums/{site.album.id}/photos/{site.upload.media_id}")
+    await create(
+        site.bob, f"/v1/albums/{site.ids['bobs_album']}/remove", photo_ids=[site.contribution.media_id]
+    )
+
+
+@way(ALL)
+async def account_deleted(site):
+    await site.admin("POST", f"/v1/admin/accounts/{site.ada.id}/delete", reason="Rule 1")
