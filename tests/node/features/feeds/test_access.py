@@ -1,5 +1,6 @@
 """A feed contains a post only if its reader may see the post: `node/features/feeds/page_builder.py` repeats
-the checks of `node/social/visibility.py` for speed, and both must agree."""
+the checks of `node/social/visibility.py` for speed, and both must agree. These examples state who sees a
+post; `test_fast_paths.py` compares the two over whole histories."""
 
 import pytest
 
