@@ -11,7 +11,7 @@ fill the gaps that these checks leave.
 These are the rules of `node/social/visibility.py`, except that a feed also requires the follow for public
 accounts, and contains nothing of muted people. They are repeated here because a page reads the rows of all
 its posts and authors at once, which is faster than a few reads per post. A change of one must change the
-other.
+other. The state of a post is not repeated: `Rendered.shown` keeps the answer of `is_for_readers`.
 """
 
 from functools import partial
