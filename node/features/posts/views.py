@@ -47,7 +47,7 @@ from node.social.records import (
     User,
     Video,
 )
-from node.social.visibility import has_signed_files, offers_originals
+from node.social.visibility import has_signed_files, offers_originals, story_of
 from storage.ids import time_of
 from storage.rows import Reader
 
@@ -314,7 +314,7 @@ class Renderer:
         post_id = int.from_bytes(key[-8:], "big")
         view = self._view(post_id, post, gap, gap, viewer, author.private, until_s)
         before, _, after = _encode(view).split(b"\x00")
-        shown = is_for_readers(post) and post.author == author.id
+        shown = is_for_readers(post) and story_of(post) is None and post.author == author.id
         mentions = of_caption(post_id, post)
         return Rendered(value, shown, before, after, until_s, audience, mentions if mentions.names else None)
 

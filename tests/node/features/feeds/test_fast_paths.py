@@ -20,7 +20,7 @@ from node.runtime.hot_rows import HotRows
 from node.social.keys import FollowerKey
 from node.social.publication import is_imported
 from node.social.records import FOLLOWERS
-from node.social.visibility import find_post, hidden_between, muted, story_of
+from node.social.visibility import find_post, hidden_between, muted
 from tests.node.features.feeds.feed_fixture import sign
 from tests.node.features.feeds.histories import TAG, play_each_change, play_random_histories
 from tests.node.features.feeds.page_reader import ids_of, posts_of
@@ -97,10 +97,9 @@ class Comparison:
             self._check_suggested(viewer, plain)
 
     def _note_places(self):
-        """Posts that were never published get a place, too. Stories get none: no source of places has them,
-        and the builder relies on that."""
+        """Stories, and posts that were never published, get a place too."""
         for post_id in self.site.authors:
-            if (post := self.site.row(post_id)) and story_of(post) is None:
+            if post := self.site.row(post_id):
                 self.places[where := place(post.published or post_id, post_id, post.author)] = post_id
                 if post.published and not is_imported(post):
                     self.in_timelines.add(where)
