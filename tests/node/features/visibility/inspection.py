@@ -50,6 +50,12 @@ class Inspection:
         self.control = await self.reader.crawl(self._new(requests))
         self.seen = self.reader.sightings(self.control)
 
+    async def extend_control(self, requests):
+        """Add what the routes show now. Only a group's album is on the group's pages, for example."""
+        responses = await self.reader.crawl(self._concerning(requests, ()), never)
+        for thing, marks in self.reader.sightings(responses).items():
+            self.seen[thing].update(marks)
+
     async def finds(self, requests, thing, templates):
         """Return whether the reader finds the thing in one of these routes now."""
         for path in chain(sorted(self.seen[thing], key=len), self._new(requests)):

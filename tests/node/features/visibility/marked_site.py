@@ -209,6 +209,10 @@ class MarkedSite:
             hashes = _HASH.findall(str(medium))
             assert hashes, medium
             thing.marks |= {thing.id, thing.media_id, medium["placeholder"].lower(), *hashes}
+        uploads = (await self.ada.call("GET", "/v1/album-uploads"))["posts"]
+        (self.ids["entrys_post"],) = {post["id"] for post in uploads} - {thing.id for thing in self.photos}
+        self.entry.authors_marks.add(self.ids["entrys_post"])
+        self.entry.marks |= self.entry.authors_marks
 
     async def _spread(self):
         ada, bob, mia, post, ids = self.ada, self.bob, self.mia, self.post, self.ids

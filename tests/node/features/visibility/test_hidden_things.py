@@ -93,7 +93,7 @@ class Allowed(NamedTuple):
 
 ALLOWED = [
     Allowed(
-        "^(only_)?for_|follow|links_|close_friend|group|blocked|^album_|from_albums"
+        "^(only_)?for_|follow|links_|close_friend|group|blocked|^album_(deleted|widened)|from_albums"
         "|^account_(private|for_members|limited|suspended)",
         r"^/media/\w+\.\w+\?viewer=.*signature=", "200",
         "A signed URL that the reader got earlier works for up to an hour (docs/users/sharing.md). Only "
@@ -132,8 +132,8 @@ ALLOWED = [
         "Addresses of images still work, but cannot be guessed (docs/operators/site.md).",
     ),
     Allowed(
-        "^account_deleted", "^/v1/contests/seasons/.*/table", "id",
-        "Published scores stay as those of a former member (docs/users/contests.md).",
+        "^account_deleted|^(hidden|removed)_by_moderators", "^/v1/contests/seasons/.*/table", "id",
+        "The league has the scores as they were published (node/features/contests/README.md).",
     ),
 ]  # fmt: skip
 
@@ -193,6 +193,8 @@ async def problems_of(way, site, inspections, before):
         reader = inspection.name
         lines += await leaks(way, inspection, requests, hidden[reader] - before[reader])
         lines += await gaps_anywhere(inspection, requests, ALL - hidden[reader])
+        if any(inner.hides[reader] for inner in way.inner):
+            await inspection.extend_control(requests)
     problems = [f"{way.name}: {line}" for line in lines]
     for inner in way.inner:
         problems += await problems_of(inner, site, inspections, hidden)

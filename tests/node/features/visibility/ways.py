@@ -79,7 +79,7 @@ async def undo(site, decisions):
         await site.admin("POST", f"/v1/admin/decisions/{decision}/undo")
 
 
-# --- audiences -----------------------------------------------------------------------------------------
+# --- the author's choices ------------------------------------------------------------------------------
 @way(visitor=ADAS)
 async def for_followers(site):
     await set_audience(site, "followers")
@@ -162,6 +162,14 @@ async def owner_left_the_group(site):
     await site.link()
 
 
+@way(visitor={ENTRY})
+async def consent_to_a_public_entry_withdrawn(site):
+    path = f"{site.contest}/entries/{site.entry.id}"
+    await site.ada.call("PATCH", path, json={"public": False})
+    yield
+    await site.ada.call("PATCH", path, json={"public": True})
+
+
 @way({POST, ENTRY})
 async def post_and_entry_deleted(site):
     await site.ada.call("DELETE", f"/v1/posts/{site.post.id}")
@@ -187,16 +195,20 @@ async def album_widened_without_consent(site):
 
 
 # --- moderation ----------------------------------------------------------------------------------------
-@way(PHOTOS)
+@way({*PHOTOS, ENTRY})
 async def hidden_by_moderators(site):
-    decisions = await decide(site, "hide", "post", *(thing.id for thing in site.photos))
+    decisions = await decide(
+        site, "hide", "post", site.ids["entrys_post"], *(thing.id for thing in site.photos)
+    )
     yield
     await undo(site, decisions)
 
 
-@way(PHOTOS)
+@way({*PHOTOS, ENTRY})
 async def removed_by_moderators(site):
-    decisions = await decide(site, "remove", "post", *(thing.id for thing in site.photos))
+    decisions = await decide(
+        site, "remove", "post", site.ids["entrys_post"], *(thing.id for thing in site.photos)
+    )
     yield
     await undo(site, decisions)
 
@@ -236,6 +248,11 @@ async def uploads_deleted(site):
 async def deleted_by_an_admin(site):
     await site.admin("POST", f"/v1/admin/posts/{site.post.id}/remove", reason="Rule 1")
     await site.admin("DELETE", f"/v1/admin/albums/{site.album.id}", reason="Rule 1")
+
+
+@way({ENTRY})
+async def contest_deleted(site):
+    await site.bob.call("DELETE", site.contest)
 
 
 # --- accounts and the site -----------------------------------------------------------------------------
@@ -299,6 +316,11 @@ async def removed_from_albums(site):
     await create(
         site.bob, f"/v1/albums/{site.ids['bobs_album']}/remove", photo_ids=[site.contribution.media_id]
     )
+
+
+@way({ALBUM})
+async def album_removed_by_moderators(site):
+    await decide(site, "remove", "album", site.album.id)
 
 
 @way(ALL)
