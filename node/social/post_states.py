@@ -6,8 +6,9 @@
     removed, while an appeal may come  no        no       yes          `is_gone`
     deleted, while work ends its rows  no        no       no           `is_gone` and `is_deleted`
 
-Lists and fast paths call these functions, and never read the fields. Apply functions call them too, so their
-answers for stored rows must never change.
+Lists and fast paths call these functions, and read `published` only as a place in a list. Signed URLs outlive
+a change of state, so `http/withheld_files.py` decides about files. Apply functions call these functions too,
+so their answers for stored rows must never change.
 """
 
 from typing import Final, TypeGuard
@@ -23,7 +24,7 @@ def is_for_readers(post: Post | None) -> TypeGuard[Post]:
 
 
 def is_gone(post: Post) -> bool:
-    """Return whether even the author does not see the post."""
+    """Return whether even the author's lists and pages leave the post out."""
     return post.deleting or (post.more is not None and post.more.hidden == REMOVED)
 
 

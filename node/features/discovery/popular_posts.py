@@ -152,7 +152,9 @@ CREATE TABLE popular(
         self._has_unmeasured = len(keys) == RETRIED_MAX
         posts = POSTS.get_many(rows, keys)
         measured = [
-            self._row(rows, key.post, post, at_ms, pause) for key, post in posts.items() if post.published
+            self._row(rows, key.post, post, at_ms, pause)
+            for key, post in posts.items()
+            if is_for_readers(post)
         ]
         tables.executemany("INSERT OR REPLACE INTO popular VALUES (?, ?, ?, ?, ?, ?, ?, ?)", measured)
 

@@ -33,7 +33,7 @@ from node.social.keys import (
 from node.social.mark_rows import COMMENT_MARKS, CommentMarksKey
 from node.social.mentions import first_comments
 from node.social.people import NOBODY, AvatarUrl, PeoplePage, ShortUser, rfc3339, short_users, user_views
-from node.social.post_states import is_gone
+from node.social.post_states import is_for_readers, is_gone
 from node.social.records import (
     BLOCKS,
     COMMENTS,
@@ -178,7 +178,7 @@ def load_posts(rows: Reader, posts: Iterable[int], viewer: int) -> tuple[SeenPos
         SeenPost(key.post, post, key.post in liked)
         for key in keys
         if (post := stored.get(key)) and not is_gone(post)
-        if post.published or not is_held_upload(rows, key.post, post)
+        if is_for_readers(post) or not is_held_upload(rows, key.post, post)
     )
 
 
