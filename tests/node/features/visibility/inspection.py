@@ -101,7 +101,7 @@ class Inspection:
         its files, its likes, or at least that it exists."""
         probes = []
         for path in (path for path, response in responses.items() if response.status_code != 404):
-            address = unquote(path.partition("?")[0])
+            address = unquote(path)
             for name in self._named_in(address, things):
                 absent = path
                 for mark in (mark for mark in self.site.things[name].marks if mark in address):

@@ -22,8 +22,16 @@ from tests.node.node_fixture import POLL_S, SETTLED_TIMEOUT_S, picture
 
 POST, UPLOAD, ALBUM = "post", "upload", "album"  # the upload is in that album
 CONTRIBUTION, ENTRY = "contribution", "entry"  # to Bob's album, and in Bob's contest
+JUDGED = "judged"  # an entry in Mia's contest; the visitor has the link of its judge
 # Each word of a thing begins with its stem, so a search for the stem repeats none of them.
-STEMS = {POST: "quokka", UPLOAD: "numbat", ALBUM: "dunnart", CONTRIBUTION: "wallaby", ENTRY: "potoroo"}
+STEMS = {
+    POST: "quokka",
+    UPLOAD: "numbat",
+    ALBUM: "dunnart",
+    CONTRIBUTION: "wallaby",
+    ENTRY: "potoroo",
+    JUDGED: "bettong",
+}
 COMMON = "dusk"  # a word and a hashtag of all things, marked or not
 SUSPECT = "contraband"  # a word that a check holds for review
 _HASH = re.compile(r"/media/([0-9a-f]{64})")
@@ -66,7 +74,7 @@ class MarkedSite:
     def __init__(self, node, services, remote):
         self.node, self.services, self.remote, self.base = node, services, remote, base_of(node)
         self.things = {name: Thing(stem) for name, stem in STEMS.items()}
-        self.post, self.upload, self.album, self.contribution, self.entry = self.things.values()
+        self.post, self.upload, self.album, self.contribution, self.entry, self.judged = self.things.values()
         self.photos = (self.post, self.upload, self.contribution)
         self.ids = {}  # of what is not marked
         self.links = {}  # for guests: tokens by id, also of revoked ones
@@ -97,6 +105,7 @@ class MarkedSite:
         await self._note_files()
         await self._spread()
         await self.befriend()
+        await self._note_statuses()
         await self.link()
         await self.link_bobs_album()
         await index_with_tiny_model(self.node, folder)
@@ -185,7 +194,13 @@ class MarkedSite:
         fields = {"description": entry.word("text"), "public": "true"}
         entry.id = (await enter(self.ada, self.contest, entry.text("title"), self._picture(), **fields))["id"]
         entry.marks.add(entry.id)
-        entries = [await enter(self.mia, running, "Rain"), await enter(self.bob, judged, "Snow")]
+        entries = [
+            await enter(self.mia, running, "Rain"),
+            await enter(self.ada, judged, self.judged.text("title"), self._picture()),
+        ]
+        await enter(self.bob, judged, "Snow")
+        self.judged.id, self.judged_contest = entries[1]["id"], judged
+        self.judged.marks.add(self.judged.id)
         judge = await create(self.mia, f"{judged}/judges", name="Jo")
         await self.node.settled()
         await self.mia.call("POST", f"{judged}/close")
@@ -210,9 +225,13 @@ class MarkedSite:
             assert hashes, medium
             thing.marks |= {thing.id, thing.media_id, medium["placeholder"].lower(), *hashes}
         uploads = (await self.ada.call("GET", "/v1/album-uploads"))["posts"]
-        (self.ids["entrys_post"],) = {post["id"] for post in uploads} - {thing.id for thing in self.photos}
-        self.entry.authors_marks.add(self.ids["entrys_post"])
-        self.entry.marks |= self.entry.authors_marks
+        self.entry_posts = sorted({post["id"] for post in uploads} - {thing.id for thing in self.photos})
+        for thing, contest in ((self.entry, self.contest), (self.judged, self.judged_contest)):
+            thing.authors_marks.update(self.entry_posts if thing is self.entry else ())
+            view = await self.ada.call("GET", f"{contest}/entries/{thing.id}")
+            picture_file = await self.ada.ask("GET", view["photo_url"])
+            assert picture_file.is_success
+            thing.marks |= {blake3(picture_file.content).hexdigest(), *thing.authors_marks}
 
     async def _spread(self):
         ada, bob, mia, post, ids = self.ada, self.bob, self.mia, self.post, self.ids
@@ -238,6 +257,14 @@ class MarkedSite:
         await mia.call("POST", f"/v1/tags/{COMMON}/follow")
         message = await create(bob, f"/v1/users/{mia.id}/messages", text="Look", post_id=post.id)
         ids["conversation"], ids["message"] = message["conversation_id"], message["id"]
+
+    async def _note_statuses(self):
+        """Mastodon apps know the post, and Bob's repost of it, by other ids."""
+        await self.node.settled()
+        statuses = await self.mia.call("GET", f"/api/v1/accounts/{self.bob.id}/statuses")
+        (repost,) = (status for status in statuses if status["reblog"])
+        self.ids["statuses"] = [repost["reblog"]["id"], repost["id"]]
+        self.post.marks.update(self.ids["statuses"])
 
     async def befriend(self):
         """Make the connections that some ways end for good. Repeating it changes nothing."""

@@ -66,7 +66,7 @@ NEVER_SUCCESSFUL = {
         "a consumer group gets what /v1/topics/<name>/records has": (
             "/v1/topics/<name>/groups/<group>", "/v1/topics/<name>/groups/<group>/members/<member>/records",
         ),
-        "needs a video, which takes seconds to encode; test_access_matrix.py has one": (
+        "needs a video, which takes seconds to encode": (
             "/media/videos/<id:post_id>/<id:media_id>/master.m3u8",
             "/media/videos/<id:post_id>/<id:media_id>/manifest.mpd",
             "/media/videos/<id:post_id>/<id:media_id>/captions/<name>",
@@ -109,7 +109,7 @@ def path_values(site):
         "post_id": posts,
         "/scheduled_statuses/<id:post_id>": [*posts, ids["scheduled"]],
         "/api/v1/notifications/<id:event_id>": ids["notifications"],
-        "status_id": [*posts, *replies],
+        "status_id": [*posts, *replies, *ids["statuses"]],
         "media_id": media,
         "post_id media_id": list(zip(posts, media, strict=True)),
         "post_id comment_id": [(post_id, comment) for post_id, comment, _ in ids["comments"]],

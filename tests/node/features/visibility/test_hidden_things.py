@@ -16,7 +16,7 @@ import pytest
 from node.public_listener import make_api
 from tests.node.all_routes import API, DOCS, WEB_APP
 from tests.node.features.visibility.inspection import Inspection
-from tests.node.features.visibility.marked_site import ALBUM, ENTRY, POST, marked_site
+from tests.node.features.visibility.marked_site import ALBUM, ENTRY, JUDGED, POST, marked_site
 from tests.node.features.visibility.readers import GUEST, MEMBER, READERS, SERVER, VISITOR
 from tests.node.features.visibility.route_paths import (
     HANDLERS,
@@ -26,7 +26,7 @@ from tests.node.features.visibility.route_paths import (
     requests_of,
     template_of,
 )
-from tests.node.features.visibility.ways import ALL, PHOTOS, WAYS
+from tests.node.features.visibility.ways import PHOTOS, WAYS
 
 pytestmark = pytest.mark.slow
 
@@ -57,7 +57,7 @@ PUBLIC = {
 }
 # The routes in which a reader must find these things while nothing is hidden, so that the test is not blind.
 CONTROL = {
-    VISITOR: {**PUBLIC, "/sitemap.xml": {POST}},
+    VISITOR: {**PUBLIC, "/sitemap.xml": {POST}, "/v1/contests/<id:contest_id>/marks": {JUDGED}},
     MEMBER: {
         **PUBLIC,
         "/": IN_ALBUMS,
@@ -66,6 +66,7 @@ CONTROL = {
         "/messages/<id:conversation_id>": {POST},
         "/v1/albums/<id:album_id>/download": IN_ALBUMS,
         "/v1/archives/<id:archive_id>/file": PHOTOS,
+        "/v1/contests/<id:contest_id>/entries": {JUDGED},
         "/v1/feed": IN_ALBUMS,
         "/v1/groups/<id:group_id>/posts": {POST},
         "/v1/notifications": PHOTOS,
@@ -89,6 +90,7 @@ class Allowed(NamedTuple):
     paths: str
     kinds: str  # of a `Finding`
     reason: str
+    readers: tuple[str, ...] = READERS
 
 
 ALLOWED = [
@@ -116,8 +118,8 @@ ALLOWED = [
         "The event `deleted` tells programs what to delete (docs/developers/topics.md).",
     ),
     Allowed(
-        "", "^(/v1)?/albums/{own_album}", "id|200",
-        "An album's owner gets a placeholder for a hidden photo, to be able to remove it.",
+        "", r"^(/v1)?/albums/{own_album}(/photos|/arrange)?(/\d+)?($|\?)", "id|200",
+        "An album's owner gets a placeholder for a hidden photo, to be able to remove it.", (MEMBER,),
     ),
     Allowed(
         "^(member|author)_blocked", r"/feed\.atom$|^/media/(\w+\.\w+$|apps/\d+/\d+/0/)", ".*",
@@ -128,8 +130,12 @@ ALLOWED = [
         "The names of hashtags come from all public posts (node/features/discovery/README.md).",
     ),
     Allowed(
-        "^site_for_members_only", "^/media/", "200|302|file",
+        "^site_for_members_only", r"^/media/(\w+\.\w+$|apps/|.*signature=)", "200|302|file",
         "Addresses of images still work, but cannot be guessed (docs/operators/site.md).",
+    ),
+    Allowed(
+        "^federation_left", "^/media/", "200|file",
+        "The post is still public, and so are its files.",
     ),
     Allowed(
         "^account_deleted|^(hidden|removed)_by_moderators", "^/v1/contests/seasons/.*/table", "id",
@@ -138,10 +144,12 @@ ALLOWED = [
 ]  # fmt: skip
 
 
-def is_allowed(site, way, finding):
+def is_allowed(inspection, way, finding):
+    own_album = inspection.site.ids["own_album"]
     return any(
-        re.search(entry.ways, way.name)
-        and re.search(entry.paths.replace("{own_album}", site.ids["own_album"]), finding.path)
+        inspection.name in entry.readers
+        and re.search(entry.ways, way.name)
+        and re.search(entry.paths.replace("{own_album}", own_album), finding.path)
         and re.fullmatch(entry.kinds, finding.kind)
         for entry in ALLOWED
     )
@@ -151,7 +159,7 @@ async def leaks(way, inspection, requests, things):
     """Return one line for each route that reveals any of the things."""
     by_route = defaultdict(list)
     for finding in await inspection.search(requests, things) if things else ():
-        if not is_allowed(inspection.site, way, finding):
+        if not is_allowed(inspection, way, finding):
             by_route[template_of(finding.path)].append(finding)
     return [
         f"the {inspection.name} gets {', '.join(sorted({f'{row.thing}:{row.kind}' for row in rows}))} "
@@ -192,7 +200,7 @@ async def problems_of(way, site, inspections, before):
     for inspection in inspections:
         reader = inspection.name
         lines += await leaks(way, inspection, requests, hidden[reader] - before[reader])
-        lines += await gaps_anywhere(inspection, requests, ALL - hidden[reader])
+        lines += await gaps_anywhere(inspection, requests, site.things.keys() - hidden[reader])
         if any(inner.hides[reader] for inner in way.inner):
             await inspection.extend_control(requests)
     problems = [f"{way.name}: {line}" for line in lines]
@@ -236,7 +244,8 @@ async def test_no_route_shows_what_is_hidden(tmp_path, started_nodes, series):
             await inspection.crawl_control(requests)
         problems = coverage_problems(inspections)
         for inspection in inspections:
-            problems += [f"control: {line}" for line in await gaps_in_control(inspection, requests, ALL)]
+            gaps = await gaps_in_control(inspection, requests, site.things.keys())
+            problems += [f"control: {line}" for line in gaps]
         problems += [f"control: no reader gets {mark}" for mark in unseen_marks(site, inspections)]
         lost = dict.fromkeys(READERS, frozenset())
         for way in series:

@@ -12,16 +12,18 @@ from tests.node.features.visibility.marked_site import (
     ALBUM,
     CONTRIBUTION,
     ENTRY,
+    JUDGED,
     POST,
     SUSPECT,
     UPLOAD,
     create,
 )
 from tests.node.features.visibility.readers import GUEST, MEMBER, READERS, SERVER, VISITOR
+from tests.node.node_fixture import PASSWORD
 
 PHOTOS = {POST, UPLOAD, CONTRIBUTION}
 ADAS = {POST, UPLOAD, ALBUM}  # Ada alone decides who sees these
-ALL = {*PHOTOS, ALBUM, ENTRY}
+ALL = {*PHOTOS, ALBUM, ENTRY}  # that name Ada; JUDGED is anonymous, so blocks must not hide it
 
 
 @dataclass
@@ -42,11 +44,11 @@ class Way:
 WAYS = []
 
 
-def way(everybody=(), *, visitor=(), guest=(), member=(), within=None):
+def way(everybody=(), *, visitor=(), guest=(), member=(), server=(), within=None):
     """Other servers see at most what visitors see."""
 
     def add(run):
-        things = {VISITOR: visitor, SERVER: visitor, GUEST: guest, MEMBER: member}
+        things = {VISITOR: visitor, SERVER: {*visitor, *server}, GUEST: guest, MEMBER: member}
         new = Way(run, {reader: {*everybody, *things[reader]} for reader in READERS})
         assert not (within and new.is_final), "a way within another one must undo what it did"
         (within.inner if within else WAYS).append(new)
@@ -170,6 +172,21 @@ async def consent_to_a_public_entry_withdrawn(site):
     await site.ada.call("PATCH", path, json={"public": True})
 
 
+@way(server=ALL)
+async def federation_left(site):
+    await site.ada.call("PATCH", "/v1/users/me/federation", json={"federates": False})
+    yield
+    await site.ada.call("PATCH", "/v1/users/me/federation", json={"federates": True})
+
+
+@way(visitor={JUDGED})
+async def disqualified(site):
+    path = f"{site.judged_contest}/entries/{site.judged.id}/decision"
+    await site.mia.call("PUT", path, json={"status": "disqualified", "reason": "Late"})
+    yield
+    await site.mia.call("PUT", path, json={"status": "entered"})
+
+
 @way({POST, ENTRY})
 async def post_and_entry_deleted(site):
     await site.ada.call("DELETE", f"/v1/posts/{site.post.id}")
@@ -195,20 +212,16 @@ async def album_widened_without_consent(site):
 
 
 # --- moderation ----------------------------------------------------------------------------------------
-@way({*PHOTOS, ENTRY})
+@way({*PHOTOS, ENTRY, JUDGED})
 async def hidden_by_moderators(site):
-    decisions = await decide(
-        site, "hide", "post", site.ids["entrys_post"], *(thing.id for thing in site.photos)
-    )
+    decisions = await decide(site, "hide", "post", *site.entry_posts, *(thing.id for thing in site.photos))
     yield
     await undo(site, decisions)
 
 
-@way({*PHOTOS, ENTRY})
+@way({*PHOTOS, ENTRY, JUDGED})
 async def removed_by_moderators(site):
-    decisions = await decide(
-        site, "remove", "post", site.ids["entrys_post"], *(thing.id for thing in site.photos)
-    )
+    decisions = await decide(site, "remove", "post", *site.entry_posts, *(thing.id for thing in site.photos))
     yield
     await undo(site, decisions)
 
@@ -229,7 +242,7 @@ async def account_limited(site):
     await undo(site, decisions)
 
 
-@way(ALL)
+@way({*ALL, JUDGED})
 async def account_suspended(site):
     await site.admin("POST", f"/v1/admin/accounts/{site.ada.id}/suspend", reason="Rule 1")
     yield
@@ -323,6 +336,22 @@ async def album_removed_by_moderators(site):
     await decide(site, "remove", "album", site.album.id)
 
 
-@way(ALL)
+@way({*ALL, JUDGED})
 async def account_deleted(site):
     await site.admin("POST", f"/v1/admin/accounts/{site.ada.id}/delete", reason="Rule 1")
+
+
+@way({POST})
+async def retracted_in_an_app(site):
+    await site.ada.call("DELETE", f"/api/v1/statuses/{site.post.id}")
+
+
+@way({UPLOAD})
+async def deleted_under_a_legal_hold(site):
+    await site.admin("POST", "/v1/admin/holds", kind="post", id=site.upload.id, reason="Order 7")
+    await site.ada.call("DELETE", f"/v1/posts/{site.upload.id}")
+
+
+@way({ALBUM, CONTRIBUTION, ENTRY, JUDGED})
+async def account_deleted_by_its_owner(site):
+    await create(site.ada, "/v1/users/me/delete", password=PASSWORD)
