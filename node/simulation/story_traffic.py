@@ -44,7 +44,7 @@ def tell_story(life: SocialUser, me: Person) -> Life:
         story = random.choice(seen)
         views = stories.SeeStories(((story, me.user), (story, me.user)))
         yield life.write("see story", partition_of(story), views, me.user)
-    elif ledger.stories:
+    elif kind >= 0.85 and ledger.stories:  # rarely, because only the views of lasting stories are checked
         yield from _end(life, partition_of(random.choice(list(ledger.stories))))
 
 
