@@ -18,7 +18,7 @@ UPLOAD_MARK: Final = b"album\0"  # begins `PostMore.imported` of uploads and ent
 
 
 def kind_of(rows: Reader, post_id: int, post: Post) -> PostKind:
-    """Reads only the post's partition. An entry becomes an upload when its contest releases it."""
+    """Return the kind, from rows of the post's partition. A released entry is an upload."""
     if is_locked(rows, post_id):
         return "entry"
     return "upload" if is_upload(post) else "post"
