@@ -22,6 +22,7 @@ FEATURES: Final = (
     "stories",
     "saved",
     "albums",
+    "trash",
     "album_cards",
     "announcements",
     "people_tags",

@@ -33,6 +33,8 @@ SHOWN_MAX: Final = 12  # posts on the front page
 DAY_MS: Final = 24 * 3600 * 1000
 ADDRESSES_DAYS: Final = audit.ADDRESSES_KEPT_MS // DAY_MS  # unless an admin has changed it
 KEPT_DAYS_MAX: Final = 3650
+TRASH_DAYS: Final = 30  # unless an admin has changed it
+TRASH_DAYS_MAX: Final = 365
 
 SignUpMode = Literal["open", "invitation", "approval", "closed"]
 OPEN: Final = "open"
@@ -89,6 +91,7 @@ _POSTS: Final = "site.posts"  # ids, separated by spaces
 _ADDRESSES_DAYS: Final = "site.addresses_days"
 _LOG_DAYS: Final = "site.log_days"
 _DECISIONS_DAYS: Final = "site.decisions_days"
+_TRASH_DAYS: Final = "site.trash_days"
 _TEXTS: Final = "site.texts"  # the number of the newest text
 _LOGO: Final = "site.logo"  # its version in hexadecimal
 _DARK_LOGO: Final = "site.dark_logo"
@@ -125,6 +128,7 @@ class SiteView(msgspec.Struct, frozen=True):
     logo_only: bool = False  # whether the header shows a logo without the name
     accent: str = ""  # `#rrggbb` as it was chosen, which pages adjust to each theme; replaces `colours`
     new_accounts: NewAccounts = PUBLIC  # how accounts begin; their owners can change it
+    trash_days: int = TRASH_DAYS  # how long the trash keeps posts and albums; 0: there is no trash
     # These two are settings of the node, which only the API fills in.
     provider: str = ""  # the name of the identity provider; empty without one
     provider_only: bool = False  # whether members must sign in there
@@ -161,6 +165,7 @@ class SiteChanges(msgspec.Struct, frozen=True):
     federation_url: str | None = None  # the action sets these three
     federation_since_ms: int | None = None
     federation_on_ms: int | None = None
+    trash_days: int | None = None
 
     def names(self) -> tuple[str, ...]:
         return tuple(name for name in self.__struct_fields__ if getattr(self, name) is not None)
@@ -197,6 +202,7 @@ def view_of(rows: Reader) -> tuple[SiteView, bool]:
         addresses_days=int(setting(_ADDRESSES_DAYS) or ADDRESSES_DAYS),
         log_days=int(setting(_LOG_DAYS) or 0),
         decisions_days=int(setting(_DECISIONS_DAYS) or 0),
+        trash_days=int(setting(_TRASH_DAYS) or TRASH_DAYS),
         search_engines=ALLOWED if setting(_SEARCH_ENGINES) in ("", ALLOWED) else REFUSED,
         new_accounts=PUBLIC if setting(_NEW_ACCOUNTS) in ("", PUBLIC) else MEMBERS_ONLY,
         federation=next((mode for mode in FEDERATION_MODES if mode == setting(_FEDERATION)), OFF),
@@ -339,14 +345,15 @@ def checked_settings(changes: SiteChanges) -> dict[str, str]:
         settings[_POSTS] = " ".join(dict.fromkeys(map(_check_post, changes.posts)))
         if len(changes.posts) > SHOWN_MAX:
             raise Refused("invalid_field", f"posts: want at most {SHOWN_MAX} ids")
-    for name, setting, days, usual in (
-        ("addresses_days", _ADDRESSES_DAYS, changes.addresses_days, ADDRESSES_DAYS),
-        ("log_days", _LOG_DAYS, changes.log_days, 0),
-        ("decisions_days", _DECISIONS_DAYS, changes.decisions_days, 0),
+    for name, setting, days, usual, days_max in (
+        ("addresses_days", _ADDRESSES_DAYS, changes.addresses_days, ADDRESSES_DAYS, KEPT_DAYS_MAX),
+        ("log_days", _LOG_DAYS, changes.log_days, 0, KEPT_DAYS_MAX),
+        ("decisions_days", _DECISIONS_DAYS, changes.decisions_days, 0, KEPT_DAYS_MAX),
+        ("trash_days", _TRASH_DAYS, changes.trash_days, TRASH_DAYS, TRASH_DAYS_MAX),
     ):
         if days is not None:
-            if not 0 <= days <= KEPT_DAYS_MAX:
-                raise Refused("invalid_field", f"{name}: want 0 to {KEPT_DAYS_MAX}")
+            if not 0 <= days <= days_max:
+                raise Refused("invalid_field", f"{name}: want 0 to {days_max}")
             settings[setting] = "" if days == usual else str(days)
     return settings | _look_settings(changes)
 

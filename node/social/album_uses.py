@@ -48,6 +48,14 @@ class AlbumPhotoGone(msgspec.Struct, array_like=True, frozen=True, tag=1400):
     media: int
 
 
+class AlbumPhotosTrashed(msgspec.Struct, array_like=True, frozen=True, tag=3093):
+    """Sent to the album's partition: the posts were trashed or restored. They still name the album."""
+
+    album: int
+    photos: tuple[tuple[int, int], ...]  # post and medium
+    is_trashed: bool
+
+
 def is_upload_in_album(rows: Reader, post_id: int) -> bool:
     post = POSTS.get(rows, PostKey(post_id))
     return post is not None and is_upload(post) and any(ALBUM_USES.scan(rows, post_id))

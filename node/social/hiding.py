@@ -8,12 +8,12 @@ that it returns to it and not to the top of feeds. `visibility.py` decides who s
 from typing import Final
 
 from cluster.partition.apply import Apply
-from node.social import changes, checked_media, grids, media, publication
+from node.social import changes, checked_media, grids, media, publication, trash_rows
 from node.social.keys import PostKey, UnfinishedKey, UserKey
 from node.social.media import replace
-from node.social.post_states import REMOVED, is_draft
-from node.social.publication import COMPLETE, NO_POST_MORE
-from node.social.records import POSTS, UNFINISHED, USERS, Post, PostMore, User, UserMore
+from node.social.post_states import REMOVED, is_draft, is_trashed
+from node.social.publication import COMPLETE, NO_POST_MORE, with_post_more
+from node.social.records import POSTS, UNFINISHED, USERS, Post, User, UserMore
 from node.social.space_sums import outdate_sums
 from node.social.visibility import story_of
 from storage.rows import PRESENT
@@ -38,9 +38,10 @@ def hide_post(apply: Apply, post_id: int, post: Post, why: str) -> Post:
     if more.hidden == why:
         return post
     outdate_sums(apply, post.author, [entry.media for entry in post.media])
-    hidden = _with_more(post, replace(more, hidden=why, place=more.place or post.published))
+    hidden = with_post_more(post, replace(more, hidden=why, place=more.place or post.published))
     if not post.published:
         POSTS.put(apply, PostKey(post_id), hidden)
+        trash_rows.follow_moderation(apply, post_id, hidden)
         return hidden
     hidden = replace(hidden, published=0)
     publication.unlist(apply, post_id, post)
@@ -53,16 +54,17 @@ def hide_post(apply: Apply, post_id: int, post: Post, why: str) -> Post:
 
 def show_post(apply: Apply, post_id: int, post: Post) -> Post:
     """Show a hidden post again, where it was. One that was never published is published now, if it is
-    complete and not a draft. Returns its new row."""
+    complete and not a draft. One in the trash stays there. Returns its new row."""
     more = post.more or NO_POST_MORE
     if not more.hidden or (more.story is not None and more.story.is_evidence):
         return post
     if more.hidden == REVIEW:  # moderators have seen its photos
         for entry in post.media:
             checked_media.clear_listed(apply, entry.media)
-    shown = _with_more(post, replace(more, hidden="", place=0))
-    if shown.status != COMPLETE or is_draft(shown):
+    shown = with_post_more(post, replace(more, hidden="", place=more.place if is_trashed(post) else 0))
+    if shown.status != COMPLETE or is_draft(shown) or is_trashed(shown):
         POSTS.put(apply, PostKey(post_id), shown)
+        trash_rows.follow_moderation(apply, post_id, shown)
         return shown
     user = USERS.get(apply, UserKey(post.author))
     return publication.show_again(apply, user, post_id, shown, more.place)
@@ -70,7 +72,7 @@ def show_post(apply: Apply, post_id: int, post: Post) -> Post:
 
 def mark_sensitive(apply: Apply, post_id: int, post: Post, sensitive: bool) -> Post:
     """Have the post's pictures covered until a reader uncovers them. Returns its new row."""
-    marked = _with_more(post, replace(post.more or NO_POST_MORE, sensitive=sensitive))
+    marked = with_post_more(post, replace(post.more or NO_POST_MORE, sensitive=sensitive))
     if marked != post:
         POSTS.put(apply, PostKey(post_id), marked)
         if post.published and story_of(post) is None:
@@ -83,7 +85,3 @@ def limited(user: User, is_limited: bool) -> User:
     The caller writes it with `accounts.put`."""
     more = replace(user.more or UserMore(), limited=is_limited)
     return replace(user, more=None if more == UserMore() else more)
-
-
-def _with_more(post: Post, more: PostMore) -> Post:
-    return replace(post, more=None if more == NO_POST_MORE else more)

@@ -3,6 +3,7 @@
     state                              readers   author   moderators
     published                          yes       yes      yes          `is_for_readers`
     unfinished, a draft, or hidden     no        yes      yes
+    in the trash                       no        there    yes          `is_gone` and `is_trashed`
     removed, while an appeal may come  no        no       yes          `is_gone`
     deleted, while work ends its rows  no        no       no           `is_gone` and `is_deleted`
 
@@ -19,19 +20,30 @@ REMOVED: Final = "removed"  # `PostMore.hidden` of a post that will be deleted
 
 
 def is_for_readers(post: Post | None) -> TypeGuard[Post]:
-    """Return whether the post is there for others than its author. Hiding a post also unpublishes it."""
+    """Return whether the post is there for others than its author. Hiding and trashing unpublish it."""
     return post is not None and bool(post.published) and not post.deleting
 
 
 def is_gone(post: Post) -> bool:
     """Return whether even the author's lists and pages leave the post out."""
-    return post.deleting or (post.more is not None and post.more.hidden == REMOVED)
+    return post.deleting or (
+        post.more is not None and (post.more.hidden == REMOVED or post.more.trashed != 0)
+    )
 
 
 def is_deleted(post: Post) -> bool:
     """Return whether the post can never return. This is the question for moderators, and for code that keeps
     rows current; code that shows a post asks `is_for_readers` or `is_gone`."""
     return post.deleting
+
+
+def is_trashed(post: Post) -> bool:
+    return trash_stamp(post) != 0
+
+
+def trash_stamp(post: Post) -> int:
+    """Return the post's place in the trash (`trash_rows.py`), or 0."""
+    return post.more.trashed if post.more and not post.deleting else 0
 
 
 def why_hidden(post: Post) -> str:

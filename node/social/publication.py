@@ -2,7 +2,7 @@
 
 A post's status depends only on the states of its media. The post is published when the last medium becomes
 ready. That moment, and not the start of the upload, determines its place in feeds. A draft is only published
-after it was released, and a hidden post after it is shown (`hiding.py`).
+after it was released, a hidden post after it is shown (`hiding.py`), and a trashed one after it is restored.
 
 Imported posts are published in the grid only. They are in no timeline, so no feed and no notification can
 contain them, and the account's row has their number.
@@ -36,7 +36,7 @@ from node.social.keys import (
     UserKey,
 )
 from node.social.media import AWAITING, FAILED, READY, STORED, embedded, has_public_posts, replace
-from node.social.post_states import is_deleted, is_draft, why_hidden
+from node.social.post_states import is_deleted, is_draft, is_trashed, why_hidden
 from node.social.records import (
     COUNTS,
     DRAFTS,
@@ -95,6 +95,10 @@ def failure_of(album: Mapping[int, Media]) -> str:
 def is_imported(post: Post) -> bool:
     """Return whether the post is in no timeline, even if it is published."""
     return post.more is not None and bool(post.more.imported) and not post.more.unpublished
+
+
+def with_post_more(post: Post, more: PostMore) -> Post:
+    return replace(post, more=None if more == NO_POST_MORE else more)
 
 
 def pending_post(
@@ -274,7 +278,7 @@ def _update_status(
     visible."""
     mine = {entry.media: album[entry.media][1] for entry in entries}
     status = status_of([medium.state for medium in mine.values()])
-    if status != COMPLETE or is_draft(post) or why_hidden(post):
+    if status != COMPLETE or is_draft(post) or why_hidden(post) or is_trashed(post):
         post = replace(_with_media(post, entries, album), status=status, failure=failure_of(mine))
         POSTS.put(apply, PostKey(post_id), post)
         return post
@@ -286,7 +290,9 @@ def _update_status(
     return _publish(apply, post_id, post, apply.mint())
 
 
-def _publish(apply: Apply, post_id: int, post: Post, published: int, *, returns: bool = False) -> Post:
+def _publish(
+    apply: Apply, post_id: int, post: Post, published: int, *, returns: bool = False, notifies: bool = True
+) -> Post:
     """Write a complete post, and add it to its author's grid and timeline."""
     post = replace(post, published=published)
     POSTS.put(apply, PostKey(post_id), post)
@@ -304,13 +310,16 @@ def _publish(apply: Apply, post_id: int, post: Post, published: int, *, returns:
     TIMELINE_HEADS.put(apply, TimelineHeadKey(post.author), TimelineHead(*newest, head.posts + 1))
     change = Returned if returns else Published
     apply.publish(encode(change(post.author, post_id, published)))
-    mentions.notify_mentioned(apply, post_id, post.author)
+    if notifies:
+        mentions.notify_mentioned(apply, post_id, post.author)
     return post
 
 
-def show_again(apply: Apply, user: User | None, post_id: int, post: Post, place: int) -> Post:
-    """Publish a complete post that was hidden: at its earlier place, or at the top if it never had one
-    (0)."""
+def show_again(
+    apply: Apply, user: User | None, post_id: int, post: Post, place: int, *, notifies: bool = True
+) -> Post:
+    """Publish a complete post that was hidden or trashed: at its earlier place, or as a new one if it never
+    had one (0)."""
     UNFINISHED.delete(apply, UnfinishedKey(post.author, post_id))
     grids.remove(apply, post_id, post)
     album: Album = {}
@@ -319,7 +328,8 @@ def show_again(apply: Apply, user: User | None, post_id: int, post: Post, place:
         post = _update_status(apply, user, post_id, post, entries, album)
     else:
         _show(apply, user, post, album)
-        post = _publish(apply, post_id, _with_media(post, entries, album), place, returns=True)
+        post = _with_media(post, entries, album)
+        post = _publish(apply, post_id, post, place, returns=True, notifies=notifies)
     write_media(apply, post.author, album)
     return post
 

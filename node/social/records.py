@@ -321,9 +321,10 @@ class PostMore(_More, frozen=True):
     unpublished: bool = False  # an imported draft that was never published: it becomes a post like any other
     # Why only its author sees it: "moderation" | "review"; or "removed", and not even its author does.
     hidden: str = ""
-    place: int = 0  # `Post.published` before it was hidden
+    place: int = 0  # `Post.published` before it was hidden or trashed
     audience: str = ""  # who of those who may see the account's posts sees this one (`audiences.py`)
     story: StoryMore | None = None  # a story: in no feed, and only visible for a time
+    trashed: int = 0  # its stamp (`trash_rows.py`), whether or not it is hidden. Only from level 13 on
 
 
 class Post(_Record, frozen=True, kw_only=True):

@@ -43,6 +43,25 @@ class WaitingPhotoKey(Key, kind=0x30, family=ALBUM_ROWS):
     media: U64
 
 
+class TrashedAlbumKey(Key, kind=0x0A, family=ALBUM_ROWS):
+    """In place of `AlbumKey`, while the album is in the trash."""
+
+    album: Id
+
+
+class TrashedPhotoKey(Key, kind=0x0B, family=ALBUM_ROWS):
+    """In place of `AlbumPhotoKey` or `WaitingPhotoKey`, while the photo's post is in the trash."""
+
+    album: Id
+    media: U64
+
+
+class FullOrderKey(Key, kind=0x0C, family=ALBUM_ROWS):
+    """The order with the trashed photos, at the time when one last left or returned."""
+
+    album: Id
+
+
 class UserAlbumKey(Key, kind=0xA1):
     """The albums that a user owns or was invited to, newest first."""
 
@@ -80,6 +99,7 @@ class Album(msgspec.Struct, frozen=True, omit_defaults=True):
     full_links_from: int = 0
     date: str = ""  # see `album_date`. Only from level 13 on
     custody: Custody | None = None  # it has had another owner. Only from level 13 on
+    trashed: int = 0  # its stamp (`trash_rows.py`)
 
 
 class AlbumPhotoMore(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -104,6 +124,13 @@ class AlbumPhoto(msgspec.Struct, array_like=True, frozen=True):
         return self.more.guest if self.more else None
 
 
+class TrashedPhoto(msgspec.Struct, frozen=True, omit_defaults=True):
+    photo: AlbumPhoto
+    was_waiting: bool = False
+    was_cover: bool = False
+    took_part: bool = False  # its author was a contributor, or a member of the album's group
+
+
 class AlbumOf(msgspec.Struct, array_like=True, frozen=True):
     album: int
 
@@ -112,6 +139,9 @@ ALBUMS: Final = Table(AlbumKey, Codec(Album))
 ALBUM_ORDERS: Final = Table(AlbumOrderKey, Codec(bytes))  # 8-byte big-endian ids of media
 ALBUM_PHOTOS: Final = Table(AlbumPhotoKey, GrownCodec(AlbumPhoto))
 WAITING_PHOTOS: Final = Table(WaitingPhotoKey, GrownCodec(AlbumPhoto))
+TRASHED_ALBUMS: Final = Table(TrashedAlbumKey, Codec(Album))
+TRASHED_PHOTOS: Final = Table(TrashedPhotoKey, Codec(TrashedPhoto))
+FULL_ORDERS: Final = Table(FullOrderKey, Codec(bytes))  # like ALBUM_ORDERS
 USER_ALBUMS: Final = Table(UserAlbumKey, Codec(Present))
 SITE_ALBUMS: Final = Table(SiteAlbumKey, Codec(Present))
 EVENT_ALBUMS: Final = Table(EventAlbumKey, Codec(AlbumOf))
@@ -133,9 +163,25 @@ def rank_of(photo: AlbumPhoto) -> int:
     return photo.more.rank if photo.more else 0
 
 
+def stored_album(rows: Reader, album_id: int) -> Album | None:
+    """Return an album even if it is in the trash: for moderators, and for code that keeps rows current."""
+    return ALBUMS.get(rows, AlbumKey(album_id)) or TRASHED_ALBUMS.get(rows, TrashedAlbumKey(album_id))
+
+
+def put_album(apply: Apply, album_id: int, album: Album) -> None:
+    """Write a result of `stored_album`."""
+    if album.trashed:
+        TRASHED_ALBUMS.put(apply, TrashedAlbumKey(album_id), album)
+    else:
+        ALBUMS.put(apply, AlbumKey(album_id), album)
+
+
 def stored_order(rows: Reader, album: int) -> list[int]:
-    packed = ALBUM_ORDERS.get(rows, AlbumOrderKey(album)) or b""
-    return list(struct.unpack(f">{len(packed) // 8}Q", packed))
+    return unpack_order(ALBUM_ORDERS.get(rows, AlbumOrderKey(album)))
+
+
+def unpack_order(packed: bytes | None) -> list[int]:
+    return list(struct.unpack(f">{len(packed) // 8}Q", packed)) if packed else []
 
 
 def pack_order(media: Sequence[int]) -> bytes:
@@ -143,7 +189,15 @@ def pack_order(media: Sequence[int]) -> bytes:
 
 
 def has_photos(rows: Reader, album: int, user: int) -> bool:
-    return any(photo.by == user for _, photo in ALBUM_PHOTOS.scan(rows, album))
+    """Photos in the trash count, because they need the user's consents when they return."""
+    return any(photo.by == user for _, photo in ALBUM_PHOTOS.scan(rows, album)) or any(
+        trashed.photo.by == user for _, trashed in TRASHED_PHOTOS.scan(rows, album)
+    )
+
+
+def trashed_photo(rows: Reader, key: AlbumPhotoKey) -> AlbumPhoto | None:
+    trashed = TRASHED_PHOTOS.get(rows, TrashedPhotoKey(key.album, key.media))
+    return trashed.photo if trashed else None
 
 
 def outlasts_owner(rows: Reader, album_id: int, album: Album) -> bool:

@@ -14,7 +14,14 @@ from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
 from node.features.album_access.consent_rows import LISTINGS, ListingKey
-from node.features.album_access.rows import ALBUM_PHOTOS, ALBUMS, AlbumPhoto, AlbumPhotoKey
+from node.features.album_access.rows import (
+    ALBUM_PHOTOS,
+    ALBUMS,
+    TRASHED_PHOTOS,
+    AlbumPhoto,
+    AlbumPhotoKey,
+    stored_album,
+)
 from node.features.albums.card_rows import CARDS, SITE_CARDS, Card, CardKey, CardPhoto, SiteCard, SiteCardKey
 from node.features.albums.shelf_commands import send_label
 from node.social.album_uses import AlbumKey
@@ -81,6 +88,11 @@ def refill_cards(apply: Apply, work: RefillCards) -> None:
     for key, photo in list(ALBUM_PHOTOS.scan(apply, work.album)):
         if (day := day_of(apply, work.album, photo)) in by_day:
             by_day[day].append(CardPhoto(key.media, photo.post, photo.by))
+    # A card whose photos are all in the trash stays, so that it does not return as a new one.
+    empty = {day for day, photos in by_day.items() if not photos}
+    for trashed_key, trashed in list(TRASHED_PHOTOS.scan(apply, work.album)) if empty else ():
+        if not trashed.was_waiting and (day := day_of(apply, work.album, trashed.photo)) in empty:
+            by_day[day].append(CardPhoto(trashed_key.media, trashed.photo.post, trashed.photo.by))
     for day, photos in by_day.items():
         _put_card(apply, CardKey(work.album, day), photos)
     send_label(apply, work.album)
@@ -100,7 +112,7 @@ def day_of(rows: Reader, album_id: int, photo: AlbumPhoto) -> int:
 
 
 def _put_card(apply: Apply, key: CardKey, photos: Iterable[CardPhoto]) -> None:
-    before, album, sample = CARDS.get(apply, key), ALBUMS.get(apply, AlbumKey(key.album)), _sample(photos)
+    before, album, sample = CARDS.get(apply, key), stored_album(apply, key.album), _sample(photos)
     if album is not None and sample:
         card = Card(before.id if before else apply.mint(), sample)
         CARDS.put(apply, key, card)

@@ -35,7 +35,10 @@ from node.features.album_access.rows import (
     ALBUM_PHOTOS,
     ALBUMS,
     EVENT_ALBUMS,
+    FULL_ORDERS,
     SITE_ALBUMS,
+    TRASHED_ALBUMS,
+    TRASHED_PHOTOS,
     USER_ALBUMS,
     WAITING_PHOTOS,
     Album,
@@ -44,7 +47,10 @@ from node.features.album_access.rows import (
     AlbumPhoto,
     AlbumPhotoKey,
     EventAlbumKey,
+    FullOrderKey,
     SiteAlbumKey,
+    TrashedAlbumKey,
+    TrashedPhotoKey,
     UserAlbumKey,
     WaitingPhotoKey,
     album_not_found,
@@ -52,10 +58,13 @@ from node.features.album_access.rows import (
     link_holder,
     outlasts_owner,
     pack_order,
+    put_album,
     require_album,
     require_open_album,
     require_own_album,
+    stored_album,
     stored_order,
+    trashed_photo,
 )
 from node.features.albums.batch_rows import BATCH_PHOTOS, leave_batch
 from node.features.albums.card_commands import add_to_card, delete_cards_piece, remove_from_cards
@@ -67,8 +76,8 @@ from node.features.member_groups.custody_reads import require_in_charge
 from node.features.member_groups.sharing_commands import note_audience
 from node.features.posts.choices import new_more
 from node.features.posts.commands import begin_deletion
-from node.social import findings, grids, guest_links, mentions, newcomers, publication
-from node.social.album_uses import ALBUM_USES, AlbumKey, AlbumPhotoGone, AlbumUseKey
+from node.social import findings, grids, guest_links, mentions, newcomers, publication, trash_rows
+from node.social.album_uses import ALBUM_USES, AlbumKey, AlbumPhotoGone, AlbumPhotosTrashed, AlbumUseKey
 from node.social.audiences import (
     ME,
     checked_audience,
@@ -91,9 +100,9 @@ from node.social.feature_levels import Level
 from node.social.keys import CountsKey, ImportKey, PostKey
 from node.social.media import check_text, has_room, with_more
 from node.social.post_kinds import UPLOAD_MARK, is_album_only, kind_of
-from node.social.post_states import is_deleted, is_gone
+from node.social.post_states import is_deleted, is_gone, is_trashed
 from node.social.published_texts import PublishedProse
-from node.social.records import COUNTS, IMPORTS, POSTS, PhotoEdit, PostMore, PostOf
+from node.social.records import COUNTS, IMPORTS, POSTS, PhotoEdit, Post, PostMore, PostOf
 from node.social.space_sums import outdate_sums
 from node.social.state_machine import encode
 from node.social.stored_notifications import Retract, forget, notify, retract, retracted, withdraw
@@ -101,7 +110,7 @@ from node.social.validation import has_control, is_blank, is_day
 from node.social.visibility import is_limited, require_active_user, user_not_found
 from storage.ids import partition_of
 from storage.keys import after
-from storage.rows import PRESENT
+from storage.rows import PRESENT, Reader
 
 PHOTOS_MAX: Final = 5000  # of an album; their order is one row of 40 KB
 OWN_ALBUMS_MAX: Final = 10_000  # of a user: a new one every day for 27 years
@@ -283,8 +292,10 @@ def create_album(apply: Apply, command: CreateAlbum) -> int:
     count = len(list(islice(apply.scan(prefix, after(prefix)), max(ALBUMS_MAX, OWN_ALBUMS_MAX))))
     if apply.level < Level.VERSION_1_3 and count >= ALBUMS_MAX:
         raise Refused("conflict", f"you have {ALBUMS_MAX} albums; delete or leave some first")
-    if count >= OWN_ALBUMS_MAX and len(own_albums(apply, owner)) >= OWN_ALBUMS_MAX:
-        raise Refused("conflict", f"you have {OWN_ALBUMS_MAX} albums; delete some first")
+    trashed = trash_rows.total_of(apply, owner).albums
+    if count >= OWN_ALBUMS_MAX and len(own_albums(apply, owner)) + trashed >= OWN_ALBUMS_MAX:
+        advice = "empty your trash" if trashed else "delete some"
+        raise Refused("conflict", f"you have {OWN_ALBUMS_MAX} albums; {advice} first")
     album_id = apply.mint()
     _change(apply, album_id, Album(owner, ""), command.choices)
     USER_ALBUMS.put(apply, UserAlbumKey(owner, album_id), PRESENT)
@@ -325,12 +336,16 @@ def _change(apply: Apply, album_id: int, before: Album, choices: AlbumChoices) -
             EVENT_ALBUMS.delete(apply, EventAlbumKey(album.owner, before.event))
         if album.event:
             key = EventAlbumKey(album.owner, album.event)
-            if EVENT_ALBUMS.has(apply, key):
+            if (other := EVENT_ALBUMS.get(apply, key)) and not _is_in_trash(apply, other.album):
                 raise Refused("conflict", f"event {album.event} has an album already")
             EVENT_ALBUMS.put(apply, key, AlbumOf(album_id))
     bind_mentions(apply, album_id, before.text, album.text)
     ALBUMS.put(apply, AlbumKey(album_id), album)
     send_label(apply, album_id)
+
+
+def _is_in_trash(rows: Reader, album_id: int) -> bool:
+    return TRASHED_ALBUMS.has(rows, TrashedAlbumKey(album_id))
 
 
 def delete_album(apply: Apply, command: DeleteAlbum) -> None:
@@ -339,7 +354,7 @@ def delete_album(apply: Apply, command: DeleteAlbum) -> None:
         album = require_own_album(apply, album_id, command.user)
         if outlasts_owner(apply, album_id, album):
             require_in_charge(apply, album.audience, album.owner)
-    elif (reported := ALBUMS.get(apply, AlbumKey(album_id))) is not None:
+    elif (reported := stored_album(apply, album_id)) is not None:
         album = reported
         notify(apply, album.owner, "album_taken_down", by=0, text=album.title)
     else:
@@ -348,7 +363,11 @@ def delete_album(apply: Apply, command: DeleteAlbum) -> None:
 
 
 def end_album(apply: Apply, album_id: int, album: Album) -> None:
-    ALBUMS.delete(apply, AlbumKey(album_id))
+    if album.trashed:
+        TRASHED_ALBUMS.delete(apply, TrashedAlbumKey(album_id))
+        trash_rows.remove(apply, link_holder(album_id, album), album.trashed)
+    else:
+        ALBUMS.delete(apply, AlbumKey(album_id))
     send_label(apply, album_id)
     note_audience(apply, "album", album_id, album.owner, album.audience, ME)
     forget_mentions(apply, album_id)
@@ -363,12 +382,13 @@ def end_album(apply: Apply, album_id: int, album: Album) -> None:
             end_custodian(apply, album_id, album_id)
     else:
         USER_ALBUMS.delete(apply, UserAlbumKey(album.owner, album_id))
-        if album.event:
-            EVENT_ALBUMS.delete(apply, EventAlbumKey(album.owner, album.event))
+        event_key = EventAlbumKey(album.owner, album.event)
+        if album.event and (not album.trashed or EVENT_ALBUMS.get(apply, event_key) == AlbumOf(album_id)):
+            EVENT_ALBUMS.delete(apply, event_key)
         forget(apply, album.owner, ("album_photos",), album_id)
     for user in album.contributors:
         apply.send(partition_of(user), encode(AlbumJoined(user, album_id, False)))
-        if not owner_blocks(apply, album.owner, user):
+        if not album.trashed and not owner_blocks(apply, album.owner, user):
             notify(apply, user, "album_deleted", by=album.owner, text=album.title)
     apply.add_work(encode(EmptyAlbum(album_id)))
 
@@ -381,10 +401,15 @@ def empty_album(apply: Apply, work: EmptyAlbum) -> EmptyAlbum | None:
             if has_room(apply):
                 reject_waiting(apply, waiting_key, photo)
         return work
+    if trashed := list(islice(TRASHED_PHOTOS.scan(apply, work.album), DELETED_AT_ONCE)):
+        for trashed_key, row in trashed:
+            forget_trashed_photo(apply, key := AlbumPhotoKey(*trashed_key))
+            tell_post(apply, key, row.photo, is_used=False)
+        return work
     photos = list(islice(ALBUM_PHOTOS.scan(apply, work.album), DELETED_AT_ONCE))
     for key, photo in photos:
         ALBUM_PHOTOS.delete(apply, key)
-        _tell_post(apply, key, photo, is_used=False)
+        tell_post(apply, key, photo, is_used=False)
     for author in sorted({photo.by for _, photo in photos}):
         end_request(apply, work.album, author)
     if len(photos) == DELETED_AT_ONCE:
@@ -494,7 +519,9 @@ def create_album_post(
     user = require_active_user(apply, author)
     known = IMPORTS.get(apply, ImportKey(author, mark))
     if known is not None and (post := POSTS.get(apply, PostKey(known.post))) is not None:
-        return known.post, post.media[0].media
+        if is_repeatable(apply, known.post, post):
+            return known.post, post.media[0].media
+        _give_up_mark(apply, known.post, post)
     media_id, medium = store(apply, author, command.hash, command.mime, command.size, command.alt)
     if entry and entry.edit:
         medium = with_more(medium, edit=entry.edit, edition=1)
@@ -517,6 +544,20 @@ def create_album_post(
     return post_id, media_id
 
 
+def is_repeatable(rows: Reader, post_id: int, post: Post) -> bool:
+    """Return whether sending the file of this upload again gives the same post. One in the trash stays there,
+    with its comments and albums, and the file becomes a new upload."""
+    return not is_trashed(post) or trash_rows.is_withheld(rows, post_id, post)
+
+
+def _give_up_mark(apply: Apply, post_id: int, post: Post) -> None:
+    """Give an upload a mark that no file has. It needs one, because its account's deletion finds it so."""
+    assert post.more is not None
+    mark = upload_mark(apply.random(MARK_BYTES))
+    POSTS.put(apply, PostKey(post_id), replace(post, more=replace(post.more, imported=mark)))
+    IMPORTS.put(apply, ImportKey(post.author, mark), PostOf(post_id))
+
+
 def add_album_photos(apply: Apply, command: AddAlbumPhotos) -> None:
     album_id, user = command.album, command.user
     album = require_open_album(apply, album_id, user)
@@ -529,7 +570,7 @@ def add_album_photos(apply: Apply, command: AddAlbumPhotos) -> None:
         if not ALBUM_PHOTOS.has(apply, key):
             order.append(media)
             put_photo(apply, key, AlbumPhoto(post, user), consent)
-    check_count(order)
+    check_count(apply, album_id, order)
     if len(order) > album.photos:
         put_order(apply, album_id, album, order)
         notify(apply, album.owner, "album_photos", by=user, subject=album_id, text=album.title)
@@ -545,16 +586,19 @@ def put_photo(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, consent: Cons
     waiting_key = WaitingPhotoKey(key.album, key.media)
     if waiting := WAITING_PHOTOS.get(apply, waiting_key):  # adding its post accepts it, too
         photo = waiting
-        _end_waiting(apply, waiting_key, waiting)
+        end_waiting(apply, waiting_key, waiting)
+    if trashed := trashed_photo(apply, key):  # Another post shows the same medium.
+        forget_trashed_photo(apply, key)
+        tell_post(apply, key, trashed, is_used=False)
     ALBUM_PHOTOS.put(apply, key, add_to_card(apply, key, photo))
     if consent is not None:
         GIVEN.put(apply, GivenKey(key.album, key.media), consent)
-    _tell_post(apply, key, photo, is_used=True)
+    tell_post(apply, key, photo, is_used=True)
 
 
 def reject_waiting(apply: Apply, key: WaitingPhotoKey, photo: AlbumPhoto) -> None:
     """Delete a guest's upload. Its post stays if the owner shows it elsewhere, or moderators need it."""
-    _end_waiting(apply, key, photo)
+    end_waiting(apply, key, photo)
     ALBUM_USES.delete(apply, AlbumUseKey(photo.post, key.album, key.media))
     post = POSTS.get(apply, PostKey(photo.post))
     if (
@@ -567,7 +611,7 @@ def reject_waiting(apply: Apply, key: WaitingPhotoKey, photo: AlbumPhoto) -> Non
         begin_deletion(apply, photo.post, post)
 
 
-def _end_waiting(apply: Apply, key: WaitingPhotoKey, photo: AlbumPhoto) -> None:
+def end_waiting(apply: Apply, key: WaitingPhotoKey, photo: AlbumPhoto) -> None:
     WAITING_PHOTOS.delete(apply, key)
     outdate_sums(apply, photo.by, [key.media])
     if not any(WAITING_PHOTOS.scan(apply, key.album)):
@@ -575,9 +619,20 @@ def _end_waiting(apply: Apply, key: WaitingPhotoKey, photo: AlbumPhoto) -> None:
         forget_news(apply, owner, ("album_guest_photos",), key.album)
 
 
-def check_count(order: list[int]) -> None:
-    if len(order) > PHOTOS_MAX:
-        raise Refused("conflict", f"an album has at most {PHOTOS_MAX} photos")
+def check_count(rows: Reader, album_id: int, order: list[int]) -> None:
+    """Trashed photos keep their places, so that each one can return."""
+    prefix = TrashedPhotoKey.prefix(album_id)
+    trashed = sum(1 for _ in rows.scan(prefix, after(prefix)))
+    if len(order) + trashed > PHOTOS_MAX:
+        reason = ", with those that are in a trash" if trashed else ""
+        raise Refused("conflict", f"an album has at most {PHOTOS_MAX} photos{reason}")
+
+
+def forget_trashed_photo(apply: Apply, key: AlbumPhotoKey) -> None:
+    if trashed_photo(apply, key):
+        TRASHED_PHOTOS.delete(apply, TrashedPhotoKey(key.album, key.media))
+        if not any(TRASHED_PHOTOS.scan(apply, key.album)):
+            FULL_ORDERS.delete(apply, FullOrderKey(key.album))
 
 
 def remove_album_photo(apply: Apply, command: RemoveAlbumPhoto) -> None:
@@ -589,15 +644,19 @@ def remove_photos(
 ) -> list[int]:
     """Return the authors of the removed photos, and notify those who are not `notified` yet."""
     album, keys = ALBUMS.get(apply, AlbumKey(album_id)), [AlbumPhotoKey(album_id, medium) for medium in media]
-    photos = {key: photo for key in keys if (photo := ALBUM_PHOTOS.get(apply, key)) is not None}
+    photos = {
+        key: photo for key in keys if (photo := ALBUM_PHOTOS.get(apply, key) or trashed_photo(apply, key))
+    }
     authors = sorted({photo.by for photo in photos.values()})
     if album is None or authors != [user]:  # former contributors can remove theirs, too
         album = require_own_album(apply, album_id, user)
         require_in_charge(apply, album.audience, user)
+    for key in photos:
+        forget_trashed_photo(apply, key)
     if photos:
-        _remove(apply, album_id, album, photos)
+        take_out(apply, album_id, album, photos)
     for key, photo in photos.items():
-        _tell_post(apply, key, photo, is_used=False)
+        tell_post(apply, key, photo, is_used=False)
     for author in authors:
         if (
             author not in (user, album_id)
@@ -628,7 +687,10 @@ def album_photo_used(apply: Apply, _: int, message: AlbumPhotoUsed) -> None:
         ALBUM_USES.delete(apply, key)
     elif post is not None and not is_deleted(post) and (kind := kind_of(apply, key.post, post)) != "entry":
         ALBUM_USES.put(apply, key, PRESENT)
-        if apply.level >= Level.VERSION_1_1 and kind == "upload" and post.caption:
+        if is_trashed(post):
+            trashed = AlbumPhotosTrashed(key.album, ((key.post, key.media),), is_trashed=True)
+            apply.send(partition_of(key.album), encode(trashed))
+        elif apply.level >= Level.VERSION_1_1 and kind == "upload" and post.caption:
             mentions.notify_mentioned(apply, key.post, post.author)
     else:
         apply.send(partition_of(key.album), encode(AlbumPhotoGone(key.album, key.post, key.media)))
@@ -636,20 +698,22 @@ def album_photo_used(apply: Apply, _: int, message: AlbumPhotoUsed) -> None:
 
 def album_photo_gone(apply: Apply, _: int, message: AlbumPhotoGone) -> None:
     key = AlbumPhotoKey(message.album, message.media)
-    album, photo = ALBUMS.get(apply, AlbumKey(key.album)), ALBUM_PHOTOS.get(apply, key)
+    album, photo = stored_album(apply, key.album), ALBUM_PHOTOS.get(apply, key) or trashed_photo(apply, key)
     if album is not None and photo is not None and photo.post == message.post:
-        _remove(apply, key.album, album, {key: photo})
+        forget_trashed_photo(apply, key)
+        take_out(apply, key.album, album, {key: photo})
     waiting_key = WaitingPhotoKey(key.album, key.media)
     if (waiting := WAITING_PHOTOS.get(apply, waiting_key)) and waiting.post == message.post:
-        _end_waiting(apply, waiting_key, waiting)
+        end_waiting(apply, waiting_key, waiting)
 
 
-def _remove(apply: Apply, album_id: int, album: Album, photos: dict[AlbumPhotoKey, AlbumPhoto]) -> None:
+def take_out(apply: Apply, album_id: int, album: Album, photos: dict[AlbumPhotoKey, AlbumPhoto]) -> None:
+    """Remove photos from the album. Those that have a row in TRASHED_PHOTOS keep their consents."""
     remove_from_cards(apply, album_id, photos)
     for key, photo in photos.items():
         ALBUM_PHOTOS.delete(apply, key)
         leave_batch(apply, key, photo)
-        if GIVEN.has(apply, GivenKey(album_id, key.media)):
+        if GIVEN.has(apply, GivenKey(album_id, key.media)) and not trashed_photo(apply, key):
             GIVEN.delete(apply, GivenKey(album_id, key.media))
     for author in sorted({photo.by for photo in photos.values()}):
         if is_elsewhere(apply, album.owner):
@@ -667,10 +731,10 @@ def _remove(apply: Apply, album_id: int, album: Album, photos: dict[AlbumPhotoKe
 
 def put_order(apply: Apply, album_id: int, album: Album, order: list[int]) -> None:
     ALBUM_ORDERS.put(apply, AlbumOrderKey(album_id), pack_order(order))
-    ALBUMS.put(apply, AlbumKey(album_id), replace(album, photos=len(order)))
+    put_album(apply, album_id, replace(album, photos=len(order)))
 
 
-def _tell_post(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, *, is_used: bool) -> None:
+def tell_post(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, *, is_used: bool) -> None:
     apply.send(partition_of(photo.post), encode(AlbumPhotoUsed(photo.post, key.album, key.media, is_used)))
 
 

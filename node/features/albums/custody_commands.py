@@ -32,7 +32,9 @@ from node.features.album_access.rows import (
     has_photos,
     link_holder,
     outlasts_owner,
+    put_album,
     require_own_album,
+    stored_album,
 )
 from node.features.albums.batch_rows import join_batch, leave_batch
 from node.features.albums.card_commands import day_of, remove_from_cards
@@ -195,7 +197,7 @@ def left_group(apply: Apply, work: LeftGroup) -> LeftGroup | None:
     beyond = SiteAlbumKey(apply.partition, work.after) if work.after else None
     keys = [key for key, _ in islice(SITE_ALBUMS.scan(apply, apply.partition, beyond=beyond), READ_AT_ONCE)]
     for key in keys:
-        album = ALBUMS.get(apply, AlbumKey(key.album))
+        album = stored_album(apply, key.album)
         if album and album.owner in work.users and group_of(album.audience) == work.group:
             holder = link_holder(key.album, album)
             guest_links.stop_links(apply, holder, key.album, holder)
@@ -212,7 +214,7 @@ def leave_albums_piece(apply: Apply, user: int) -> bool:
     if first is None:
         return True
     key = first[0]
-    album = ALBUMS.get(apply, AlbumKey(key.album)) if partition_of(key.album) == apply.partition else None
+    album = stored_album(apply, key.album) if partition_of(key.album) == apply.partition else None
     if album is None or album.owner != user:
         USER_ALBUMS.delete(apply, key)
         apply.send(partition_of(key.album), encode(ContributorGone(key.album, user)))
@@ -225,8 +227,8 @@ def lose_owner(apply: Apply, album_id: int, album: Album) -> None:
     """Delete the album of a deleted account, or leave it to its custodian. For a first owner, call this
     until it has done so: the photos of guests must pass on before the account's posts are deleted."""
     owner, is_known = album.owner, apply.level >= Level.VERSION_1_3 or album.custody is not None
-    if not is_known or not outlasts_owner(apply, album_id, album):
-        if is_known and album.photos:
+    if not is_known or album.trashed or not outlasts_owner(apply, album_id, album):
+        if is_known and album.photos and not album.trashed:
             apply.add_work(encode(TellAuthors(album_id, replace(album, text=""))))
         end_album(apply, album_id, album)
     else:
@@ -242,12 +244,12 @@ def lose_owner(apply: Apply, album_id: int, album: Album) -> None:
 
 
 def contributor_gone(apply: Apply, _: int, message: ContributorGone) -> None:
-    album = ALBUMS.get(apply, AlbumKey(message.album))
+    album = stored_album(apply, message.album)
     if album is not None and album.custody and album.owner == message.user:
         lose_owner(apply, message.album, album)
     elif album is not None:
         rest = tuple(user for user in album.contributors if user != message.user)
-        ALBUMS.put(apply, AlbumKey(message.album), replace(album, contributors=rest))
+        put_album(apply, message.album, replace(album, contributors=rest))
         send_label(apply, message.album)
 
 

@@ -18,7 +18,7 @@ from cluster.partition.commands import Refused
 from node.blobs.receiver import Received, UploadReceiver
 from node.features.album_access.rows import AlbumPhotoMore
 from node.features.albums.actions import add_photos, allowed_details
-from node.features.albums.commands import CreateAlbumPost, ForEntry, upload_mark
+from node.features.albums.commands import CreateAlbumPost, ForEntry, is_repeatable, upload_mark
 from node.features.albums.upload_commands import (
     AddGuestUpload,
     CreateCaptionedAlbumPost,
@@ -195,7 +195,7 @@ def _earlier_post(caller: Caller, file: Received, guests_of: int) -> UploadPost 
             known = IMPORTS.get(rows, ImportKey(caller.user, upload_mark(blob, guests_of)))
             if known is None or (guests_of and not any(ALBUM_USES.scan(rows, known.post, guests_of))):
                 continue  # a guest's photo that has left the album must wait again
-            if (post := POSTS.get(rows, PostKey(known.post))) is not None:
+            if (post := POSTS.get(rows, PostKey(known.post))) and is_repeatable(rows, known.post, post):
                 return UploadPost(known.post, post.media[0].media, is_new=False)
     return None
 

@@ -165,7 +165,7 @@ def _insert(apply: Apply, album_id: int, album: Album, uploads: dict[int, AlbumP
         order.insert(_place(order, others, rank), media)
         others.append((rank, media))
         put_photo(apply, AlbumPhotoKey(album_id, media), photo, new_consent(apply, album_id, album, photo.by))
-    check_count(order)
+    check_count(apply, album_id, order)
     put_order(apply, album_id, album, order)
 
 

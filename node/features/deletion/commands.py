@@ -24,7 +24,7 @@ from node.features.accounts import (
     username_commands,
     waiting_account_commands,
 )
-from node.features.album_access.rows import ALBUMS
+from node.features.album_access.rows import stored_album
 from node.features.albums.custody_commands import leave_albums_piece, lose_owner
 from node.features.announcements import commands as announcements
 from node.features.archives import commands as archives
@@ -66,7 +66,6 @@ from node.social import (
     stored_notifications,
     validation,
 )
-from node.social.album_uses import AlbumKey
 from node.social.feature_levels import Level
 from node.social.keys import (
     BlockKey,
@@ -141,7 +140,7 @@ def delete_account(apply: Apply, command: DeleteAccount) -> None:
 
 def end_custodian(apply: Apply, _: int, message: custody.EndCustodian) -> None:
     custodian, holder = message.custodian, message.holder
-    album = ALBUMS.get(apply, AlbumKey(custodian))
+    album = stored_album(apply, custodian)
     if album is not None and album.owner == holder != custodian:  # The deleted holder has yet to leave it.
         lose_owner(apply, custodian, album)
     if (account := USERS.get(apply, UserKey(custodian))) and custody.holder_of(apply, custodian) == holder:

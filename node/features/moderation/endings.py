@@ -5,14 +5,13 @@ from typing import Final
 import msgspec
 
 from cluster.partition.apply import Apply
-from node.features.album_access.rows import ALBUMS
+from node.features.album_access.rows import stored_album
 from node.features.albums.commands import DeleteAlbum, delete_album
 from node.features.booking import event_commands
 from node.features.booking.rows import BOOKING_EVENTS, EventKey
 from node.features.moderation.decision_messages import Item
 from node.features.topics.state.rows import OWN_TOPICS, OwnTopicKey
 from node.features.topics.state.topics import EndTopic
-from node.social.album_uses import AlbumKey
 from node.social.custody import Custody
 from node.social.feature_levels import Level
 from node.social.findings import ALBUM, TOPIC
@@ -56,7 +55,7 @@ def end_item(apply: Apply, user: int, decision: int, item: Item) -> str:
             apply.send(partition_of(item.id), encode(EndShared(user, decision, item)))
         return ""
     if item.kind == ALBUM:
-        album = ALBUMS.get(apply, AlbumKey(item.id))
+        album = stored_album(apply, item.id)
         if album is None or not _has_owned(user, album.owner, album.custody):
             return ""
         delete_album(apply, DeleteAlbum(user, item.id, as_moderator=True))

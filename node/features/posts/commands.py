@@ -41,6 +41,7 @@ from node.social import (
     mentions,
     newcomers,
     story_rows,
+    trash_rows,
 )
 from node.social import findings as checks
 from node.social import media as media_rows
@@ -65,7 +66,7 @@ from node.social.media import (
     replace,
     with_more,
 )
-from node.social.post_states import is_draft
+from node.social.post_states import is_draft, is_trashed, trash_stamp
 from node.social.publication import (
     NO_POST_MORE,
     Album,
@@ -424,6 +425,8 @@ def begin_deletion(apply: Apply, post_id: int, post: Post, kept: Container[int] 
     legal_copies.keep_post(apply, post_id, post, DELETED)
     POSTS.put(apply, PostKey(post_id), replace(post, deleting=True))
     withdraw(apply, post_id, post)
+    if is_trashed(post):
+        trash_rows.remove(apply, post.author, trash_stamp(post))
     if is_known_abroad(USERS.get(apply, UserKey(post.author))):
         withdraw_from_servers(apply, post_id, post)
     story_rows.release(apply, post_id, post)
@@ -470,6 +473,8 @@ def delete_posts_piece(apply: Apply, owner: int, limit: int) -> bool:
                 break
     if len(post_ids) < limit:
         post_ids += [key.post for key, _ in islice(DRAFTS.scan(apply, owner), limit - len(post_ids))]
+    trashed = (entry.id for _, entry in trash_rows.TRASH.scan(apply, owner) if not entry.is_album)
+    post_ids += islice(trashed, limit - len(post_ids))
     if not post_ids:  # what is left was imported, or is a story, and is in none of these lists
         post_ids = [of.post for _, of in islice(IMPORTS.scan(apply, owner), limit)]
         post_ids = post_ids or list(islice(story_rows.all_stories(apply, owner), limit))

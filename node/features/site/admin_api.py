@@ -26,6 +26,7 @@ from node.runtime.site_settings import (
     QUESTION_MAX,
     RULES_MAX,
     SHOWN_MAX,
+    TRASH_DAYS_MAX,
     WELCOME_MAX,
     Colours,
     FederationMode,
@@ -72,6 +73,7 @@ class SiteChange(Body, frozen=True):
     search_engines: SearchEngines | None = None
     new_accounts: NewAccounts | None = None
     federation: FederationMode | None = None
+    trash_days: Annotated[int, Meta(ge=0, le=TRASH_DAYS_MAX)] | None = None  # also for what is in the trash
 
 
 class SiteStatus(SiteView, frozen=True):

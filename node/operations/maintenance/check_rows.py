@@ -55,7 +55,7 @@ from node.social.keys import (
 )
 from node.social.media import blob_visibility
 from node.social.post_kinds import is_album_only
-from node.social.post_states import is_deleted
+from node.social.post_states import is_deleted, is_trashed, trash_stamp
 from node.social.publication import is_imported
 from node.social.records import (
     BLOB_REFERENCES,
@@ -98,6 +98,7 @@ from node.social.records import (
     Post,
     User,
 )
+from node.social.trash_rows import TRASH, TrashKey
 from node.social.visibility import story_of
 from storage.ids import partition_of
 from storage.keys import KeyDamaged, partition_range
@@ -292,7 +293,10 @@ def _post(rows: Reader, key: PostKey, post: Post) -> Iterator[Finding]:
         return
     yield from check_counts_of_post(rows, key.post)
     more = post.more
-    if more is not None and more.draft:
+    if is_trashed(post):
+        if not TRASH.has(rows, TrashKey(post.author, trash_stamp(post))):
+            yield f"post {key.post}: the trash does not have it"
+    elif more is not None and more.draft:
         if not DRAFTS.has(rows, DraftKey(post.author, key.post)):
             yield f"post {key.post}: the list of drafts does not have it"
         at_ms = more.publish_at_ms

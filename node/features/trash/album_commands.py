@@ -1,0 +1,181 @@
+"""Moves albums into the trash and back, and keeps the places of trashed photos in albums.
+
+A trashed album or photo has its row in another table, so readers miss it without asking. All other rows stay.
+"""
+
+from collections import defaultdict
+from collections.abc import Callable
+from typing import Any, Final
+
+from msgspec.structs import replace
+
+from cluster.partition.apply import Apply
+from node.features.album_access.rows import (
+    ALBUM_PHOTOS,
+    ALBUMS,
+    EVENT_ALBUMS,
+    FULL_ORDERS,
+    TRASHED_ALBUMS,
+    TRASHED_PHOTOS,
+    WAITING_PHOTOS,
+    Album,
+    AlbumOf,
+    AlbumPhoto,
+    AlbumPhotoKey,
+    EventAlbumKey,
+    FullOrderKey,
+    TrashedAlbumKey,
+    TrashedPhoto,
+    TrashedPhotoKey,
+    WaitingPhotoKey,
+    link_holder,
+    pack_order,
+    put_album,
+    stored_album,
+    stored_order,
+    unpack_order,
+)
+from node.features.albums.batch_rows import join_batch
+from node.features.albums.card_commands import RefillCards, day_of
+from node.features.albums.commands import (
+    end_waiting,
+    forget_trashed_photo,
+    keep_earlier_consent,
+    put_order,
+    take_out,
+    tell_post,
+)
+from node.features.albums.shelf_commands import send_label
+from node.features.member_groups.rows import is_member
+from node.features.member_groups.sharing_commands import note_audience
+from node.social import guest_links, trash_rows
+from node.social.album_uses import AlbumKey, AlbumPhotosTrashed
+from node.social.audiences import ME, group_of
+from node.social.custody import end_offer, owner_blocks
+from node.social.space_sums import outdate_sums
+from node.social.state_machine import encode
+from node.social.stored_notifications import notify, withdraw
+from node.social.trash_rows import TrashEntry
+from storage.rows import Reader
+
+
+# --- albums --------------------------------------------------------------------------------------------
+def trash_album(apply: Apply, album_id: int, album: Album) -> None:
+    """Contributors are notified as of a deletion."""
+    stamp = trash_rows.add(apply, link_holder(album_id, album), TrashEntry(album_id, is_album=True))
+    ALBUMS.delete(apply, AlbumKey(album_id))
+    put_album(apply, album_id, replace(album, trashed=stamp))
+    send_label(apply, album_id)
+    note_audience(apply, "album", album_id, album.owner, album.audience, ME)
+    end_offer(apply, "album_offered", album_id, album.owner)
+    for user in (album.owner, *album.contributors):
+        withdraw(apply, user, album_id)
+        if not owner_blocks(apply, album.owner, user):
+            notify(apply, user, "album_deleted", by=album.owner, subject=album_id, text=album.title)
+
+
+def restore_album(apply: Apply, album_id: int, album: Album, *, with_links: bool) -> None:
+    """The album leaves a group that its owner has left, and an event that has another album by now."""
+    holder = link_holder(album_id, album)
+    trash_rows.remove(apply, holder, album.trashed)
+    TRASHED_ALBUMS.delete(apply, TrashedAlbumKey(album_id))
+    if (group_id := group_of(album.audience)) and not is_member(apply, group_id, album.owner):
+        keep_earlier_consent(apply, album_id, album)
+        album, with_links = replace(album, audience=ME), False
+    if album.event and not album.custody:
+        key = EventAlbumKey(album.owner, album.event)
+        of_event = EVENT_ALBUMS.get(apply, key)
+        if of_event and ALBUMS.has(apply, AlbumKey(of_event.album)):
+            album = replace(album, event=0)
+        else:
+            EVENT_ALBUMS.put(apply, key, AlbumOf(album_id))
+    if not with_links:
+        guest_links.stop_links(apply, holder, album_id, holder)
+    put_album(apply, album_id, replace(album, trashed=0))
+    send_label(apply, album_id)
+    note_audience(apply, "album", album_id, album.owner, ME, album.audience)
+    for user in album.contributors:
+        withdraw(apply, user, album_id)
+
+
+# --- photos --------------------------------------------------------------------------------------------
+def photos_trashed(apply: Apply, _: int, message: AlbumPhotosTrashed) -> None:
+    album_id = message.album
+    if (album := stored_album(apply, album_id)) is None:
+        return
+    full = _full_order(apply, album_id)
+    if message.is_trashed:
+        _set_aside(apply, album, message)
+    else:
+        _put_back(apply, album, message, full)
+    if any(TRASHED_PHOTOS.scan(apply, album_id)):
+        FULL_ORDERS.put(apply, FullOrderKey(album_id), pack_order(full))
+    else:
+        FULL_ORDERS.delete(apply, FullOrderKey(album_id))
+
+
+def _full_order(rows: Reader, album_id: int) -> list[int]:
+    """Return the order with the trashed photos. Each follows the nearest photo that was before it and is
+    still there, so the album may be changed meanwhile, and photos may return in any order."""
+    order = stored_order(rows, album_id)
+    present, trashed = set(order), {key.media for key, _ in TRASHED_PHOTOS.scan(rows, album_id)}
+    following, previous = defaultdict[int, list[int]](list), 0
+    for media in unpack_order(FULL_ORDERS.get(rows, FullOrderKey(album_id))):
+        if media in present:
+            previous = media
+        elif media in trashed:
+            following[previous].append(media)
+    return [*following[0], *(each for media in order for each in (media, *following.get(media, ())))]
+
+
+def _takes_part(rows: Reader, album: Album, user: int) -> bool:
+    group_id = group_of(album.audience)
+    return user in album.contributors or bool(group_id and is_member(rows, group_id, user))
+
+
+def _set_aside(apply: Apply, album: Album, message: AlbumPhotosTrashed) -> None:
+    album_id, shown = message.album, dict[AlbumPhotoKey, AlbumPhoto]()
+    for post_id, media in message.photos:
+        key, waiting_key = AlbumPhotoKey(album_id, media), WaitingPhotoKey(album_id, media)
+        if (photo := ALBUM_PHOTOS.get(apply, key)) and photo.post == post_id:
+            shown[key] = photo
+            took_part = photo.by != album.owner and _takes_part(apply, album, photo.by)
+            trashed = TrashedPhoto(photo, was_cover=album.cover == media, took_part=took_part)
+            TRASHED_PHOTOS.put(apply, TrashedPhotoKey(album_id, media), trashed)
+        elif (photo := WAITING_PHOTOS.get(apply, waiting_key)) and photo.post == post_id:
+            end_waiting(apply, waiting_key, photo)
+            TRASHED_PHOTOS.put(apply, TrashedPhotoKey(album_id, media), TrashedPhoto(photo, was_waiting=True))
+    if shown:
+        keep_earlier_consent(apply, album_id, album)  # It is not kept for an album that looks empty.
+        take_out(apply, album_id, album, shown)
+
+
+def _put_back(apply: Apply, album: Album, message: AlbumPhotosTrashed, full: list[int]) -> None:
+    album_id, returned, excluded = message.album, dict[int, AlbumPhoto](), dict[AlbumPhotoKey, AlbumPhoto]()
+    for post_id, media in message.photos:
+        key = AlbumPhotoKey(album_id, media)
+        trashed = TRASHED_PHOTOS.get(apply, TrashedPhotoKey(album_id, media))
+        if trashed is None or (photo := trashed.photo).post != post_id:
+            continue
+        forget_trashed_photo(apply, key)
+        if trashed.was_waiting:
+            WAITING_PHOTOS.put(apply, WaitingPhotoKey(album_id, media), photo)
+            outdate_sums(apply, photo.by, [media])
+        elif trashed.took_part and photo.by != album.owner and not _takes_part(apply, album, photo.by):
+            excluded[key] = photo  # The owner could not remove it together with its author.
+            tell_post(apply, key, photo, is_used=False)
+        else:
+            returned[media] = photo
+            ALBUM_PHOTOS.put(apply, key, photo)
+            join_batch(apply, key, photo)
+            album = replace(album, cover=album.cover or (media if trashed.was_cover else 0))
+    if returned:
+        present = {*stored_order(apply, album_id), *returned}
+        put_order(apply, album_id, album, [media for media in full if media in present])
+    if days := {day_of(apply, album_id, photo) for photo in returned.values()} - {0}:
+        apply.add_work(encode(RefillCards(album_id, tuple(sorted(days)))))
+    if excluded:
+        take_out(apply, album_id, album, excluded)
+
+
+MESSAGES: Final[dict[type, Callable[..., Any]]] = {AlbumPhotosTrashed: photos_trashed}

@@ -1,0 +1,1 @@
+"""What archives contain of the rows of this feature."""

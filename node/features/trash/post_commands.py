@@ -1,0 +1,99 @@
+"""Moves posts into the trash and back, and tells their albums. `commands.py` decides who may do so."""
+
+from collections import defaultdict
+from collections.abc import Callable
+from itertools import islice
+from typing import Any, Final
+
+import msgspec
+from msgspec.structs import replace
+
+from cluster.partition.apply import Apply
+from node.social import grids, guest_links, media, publication, trash_rows
+from node.social.album_uses import ALBUM_USES, AlbumPhotosTrashed, AlbumUseKey
+from node.social.keys import DraftKey, PostKey, UnfinishedKey, UserKey
+from node.social.post_states import is_deleted, is_draft, is_trashed, trash_stamp, why_hidden
+from node.social.publication import COMPLETE, NO_POST_MORE, with_post_more
+from node.social.records import DRAFTS, POSTS, UNFINISHED, USERS, Media, Post
+from node.social.space_sums import outdate_sums
+from node.social.state_machine import encode
+from node.social.trash_rows import TrashEntry
+from storage.ids import partition_of
+from storage.rows import PRESENT, Reader
+
+USES_AT_ONCE: Final = 200  # places in albums; at most a message, which is two changes, for each
+PHOTOS_PER_MESSAGE: Final = 60  # up to twelve changes each
+
+
+class TellAlbums(msgspec.Struct, array_like=True, frozen=True, tag=3093):
+    """Work: tell the albums of these posts whether each is in the trash by then."""
+
+    posts: tuple[int, ...]
+    after: tuple[int, int] = (0, 0)  # the album and medium up to which those of the first post know it
+
+
+def trash_post(apply: Apply, post_id: int, post: Post) -> None:
+    """Take a post out of all lists. It remembers its place, but not the time of a scheduled draft."""
+    more, media_ids = post.more or NO_POST_MORE, [entry.media for entry in post.media]
+    own = [medium for media_id in media_ids if (medium := media.get(apply, post.author, media_id))]
+    size = sum(_size(medium) for medium in own if not _has_other_use(apply, medium, post_id))
+    stamp = trash_rows.add(apply, post.author, TrashEntry(post_id, size=size))
+    publication.unlist(apply, post_id, post)
+    more = replace(more, trashed=stamp, place=more.place or post.published, publish_at_ms=0)
+    trashed = replace(post, published=0, more=more)
+    POSTS.put(apply, PostKey(post_id), trashed)
+    outdate_sums(apply, post.author, media_ids)
+    media.update_shown(apply, trashed)
+
+
+def _size(medium: Media) -> int:
+    return medium.size + media.caption_bytes(medium) if medium.original else 0
+
+
+def _has_other_use(rows: Reader, medium: Media, post_id: int) -> bool:
+    others = POSTS.get_many(rows, [PostKey(other) for other in medium.posts if other != post_id])
+    return medium.avatar or not all(map(is_trashed, others.values()))
+
+
+def restore_post(apply: Apply, post_id: int, post: Post, *, with_links: bool) -> None:
+    """Put a post back into its lists. One that moderators hide stays hidden."""
+    more = replace(post.more or NO_POST_MORE, trashed=0)
+    trash_rows.remove(apply, post.author, trash_stamp(post))
+    outdate_sums(apply, post.author, [entry.media for entry in post.media])
+    if not with_links:
+        guest_links.forget_post(apply, post.author, post_id)
+    post = with_post_more(post, more if why_hidden(post) else replace(more, place=0))
+    if is_draft(post):
+        POSTS.put(apply, PostKey(post_id), post)
+        DRAFTS.put(apply, DraftKey(post.author, post_id), PRESENT)
+    elif why_hidden(post) or post.status != COMPLETE:
+        POSTS.put(apply, PostKey(post_id), post)
+        UNFINISHED.put(apply, UnfinishedKey(post.author, post_id), PRESENT)
+        grids.add_withdrawn(apply, post_id, post)
+    else:
+        user = USERS.get(apply, UserKey(post.author))
+        publication.show_again(apply, user, post_id, post, more.place, notifies=False)
+
+
+def tell_albums(apply: Apply, work: TellAlbums) -> TellAlbums | None:
+    """The photos of one album share messages, because each message rewrites its order."""
+    photos, room, rest = defaultdict[tuple[int, bool], list[tuple[int, int]]](list), USES_AT_ONCE, None
+    for number, post_id in enumerate(work.posts):
+        post = POSTS.get(apply, PostKey(post_id))
+        if post is None or is_deleted(post):
+            continue
+        beyond = AlbumUseKey(post_id, *(work.after if number == 0 else (0, 0)))
+        uses = [use for use, _ in islice(ALBUM_USES.scan(apply, post_id, beyond=beyond), room)]
+        for use in uses:
+            photos[use.album, is_trashed(post)].append((post_id, use.media))
+        if not (room := room - len(uses)):
+            rest = TellAlbums(work.posts[number:], (uses[-1].album, uses[-1].media))
+            break
+    for (album_id, is_in_trash), changed in photos.items():
+        for at in range(0, len(changed), PHOTOS_PER_MESSAGE):
+            message = AlbumPhotosTrashed(album_id, tuple(changed[at : at + PHOTOS_PER_MESSAGE]), is_in_trash)
+            apply.send(partition_of(album_id), encode(message))
+    return rest
+
+
+WORK: Final[dict[type, Callable[..., Any]]] = {TellAlbums: tell_albums}
