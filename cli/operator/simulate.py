@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 NODES_MAX: Final = 12
 # The keys of `node.simulation.workloads.WORKLOADS`.
-WORKLOADS: Final = ("social", "topics", "booking", "buckets", "rows")
+WORKLOADS: Final = ("social", "topics", "booking", "buckets", "rows", "trash")
 OPERATIONS_MS: Final = 3_000  # between two operations of admins, on average
 SHOWN_EVERY: Final = 25  # histories between two lines of progress
 

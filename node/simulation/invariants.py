@@ -15,6 +15,7 @@ from node.simulation.ledger import Ledger
 from node.simulation.message_invariants import messages
 from node.simulation.notification_traffic import check_notifications
 from node.simulation.story_traffic import check_stories
+from node.simulation.trash_traffic import check_trash
 from node.social.keys import (
     CommentKey,
     CountsKey,
@@ -54,6 +55,7 @@ def broken(ledger: Ledger, rows: Reader, partitions: int) -> Broken:
     yield from _cases(ledger, rows)
     yield from messages(ledger, rows)
     yield from check_stories(ledger, rows)
+    yield from check_trash(ledger, rows)
     yield from check_notifications(ledger, rows)
 
 
@@ -105,10 +107,10 @@ def _acknowledged(ledger: Ledger, rows: Reader) -> Broken:
             yield law, f"the account {person.name}, {user}"
     for post, author in ledger.posts.items():
         kept = POSTS.get(rows, PostKey(post))
-        if kept is None and not (post in ledger.deleted or ledger.people[author].gone):
+        if kept is None and not (ledger.may_be_deleted(post) or ledger.people[author].gone):
             yield law, f"post {post} of {author}"
     for comment, (post, author, text) in ledger.comments.items():
-        if {comment, post} & ledger.deleted or _gone(ledger, author, post):
+        if comment in ledger.deleted or ledger.may_be_deleted(post) or _gone(ledger, author, post):
             continue
         row = COMMENTS.get(rows, CommentKey(post, comment))
         if row is None or (row.author, row.text) != (author, text):
@@ -128,7 +130,7 @@ def _edges(ledger: Ledger, rows: Reader) -> Broken:
         if FOLLOWERS.has(rows, FollowerKey(author, viewer)) != is_following:
             yield law, f"follow of {author} by {viewer}: should be {is_following}"
     for (post, viewer), is_following in ledger.likes.items():
-        if is_following is None or post in ledger.deleted or _gone(ledger, viewer, post):
+        if is_following is None or ledger.may_be_deleted(post) or _gone(ledger, viewer, post):
             continue
         if LIKES.has(rows, LikeKey(post, viewer)) != is_following:
             yield law, f"like of {post} by {viewer}: should be {is_following}"

@@ -44,6 +44,14 @@ class Ledger:
         self.mentions: dict[int, tuple[int, int, int]] = {}  # comment: post, author, who is mentioned
         self.notified_up_to: dict[int, int] = {}  # user: the newest notification that was read
         self.claims: dict[tuple[int, ...], int] = {}  # claim of a device: the nodes that got it
+        self.albums: dict[int, int] = {}  # album: owner
+        self.places: dict[tuple[int, int], int] = {}  # (album, medium): the post, or 0 if it is uncertain
+        self.trashed: set[int] = set()  # posts and albums that may be in the trash, and so may expire
+        self.in_trash: set[int] = set()  # those of them that nobody has tried to restore since
+        self.restored: set[int] = set()
+
+    def may_be_deleted(self, id: int) -> bool:
+        return id in self.deleted or id in self.trashed
 
 
 class SocialUser(Protocol):

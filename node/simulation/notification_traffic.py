@@ -19,6 +19,7 @@ from node.features.accounts.push_subscription_commands import (
 )
 from node.features.accounts.session_commands import OpenSession
 from node.features.notifications.read_mark_commands import ReadNotifications
+from node.features.notifications.reads import ABOUT_COMMENTS
 from node.features.posts import comment_commands
 from node.simulation.generator_client import Life
 from node.simulation.ledger import Ledger, Person, SocialUser
@@ -114,7 +115,7 @@ def check_notifications(ledger: Ledger, rows: Reader) -> Iterator[tuple[str, str
             rows, CountsKey(user)
         ):
             yield "what was read stays read", f"{user}: {state}"
-        subjects = [notification.subject for notification in stored if notification.subject]
+        subjects = [row.subject for row in stored if row.subject and row.kind in ABOUT_COMMENTS]
         if len(set(subjects)) != len(subjects):
             yield "mentions are notified once", f"{user}: {sorted(subjects)}"
         if gone := [subject for subject in subjects if not COMMENT_POSTS.has(rows, CommentPostKey(subject))]:

@@ -31,6 +31,7 @@ from node.simulation.invariants import broken
 from node.simulation.ledger import Ledger, Person
 from node.simulation.notification_traffic import notify_somebody
 from node.simulation.story_traffic import tell_story
+from node.simulation.trash_traffic import use_trash
 from node.social import blob_references, media_jobs, people
 from node.social.conversation_rows import MESSAGES_SENT
 from node.social.keys import UserKey
@@ -51,6 +52,7 @@ MESSAGES: Final = 30  # for `MessageApplication`
 MESSAGES_IN_A_ROW: Final = 3
 STORIES: Final = 12  # for `StoryApplication`
 NOTICES: Final = 20  # for `NotificationApplication`
+TRASHINGS: Final = 20  # for `TrashApplication`
 REPEATED: Final = 0.3  # share of the photos that somebody has posted before
 CLAIM_TRIES_MAX: Final = 4  # if a clock is behind, a due job looks as if it were not
 _decode = msgspec.msgpack.Decoder
@@ -107,6 +109,13 @@ class NotificationApplication(SocialApplication):
         return SocialTraffic(random, partitions, clients, notices=NOTICES)
 
 
+class TrashApplication(SocialApplication):
+    """Most users trash and restore posts and albums. In the other applications nobody does."""
+
+    def traffic(self, random: Random, partitions: int, clients: int) -> "SocialTraffic":
+        return SocialTraffic(random, partitions, clients, photos=2, trashings=TRASHINGS)
+
+
 class SocialTraffic:
     def __init__(
         self,
@@ -117,14 +126,16 @@ class SocialTraffic:
         messages: int = 2,
         stories: int = 1,
         notices: int = 0,
+        trashings: int = 0,
     ) -> None:
-        """How much more often than usual users do something with `photos`, `stories` and `notices`, and write
-        `messages`."""
+        """How much more often than usual users do something with `photos`, `stories` and `notices`, write
+        `messages`, and use the trash."""
         self.random = random
         self.photos = photos
         self.messages = messages
         self.stories = stories
         self.notices = notices
+        self.trashings = trashings
         self.partitions = partitions
         self.ledger = Ledger()
         self.names = [f"name{number}" for number in range(NAMES_PER_CLIENT * clients)]
@@ -164,7 +175,8 @@ class _Life:
                      *(self._photo, self._view, self._delete_photos) * self._traffic.photos,
                      *(self._talk,) * self._traffic.messages,
                      *(self._story,) * self._traffic.stories,
-                     *(self._notify,) * self._traffic.notices)  # fmt: skip
+                     *(self._notify,) * self._traffic.notices,
+                     *(self._trash,) * self._traffic.trashings)  # fmt: skip
             yield from random.choice(kinds)(me)
 
     # --- what is common ------------------------------------------------------------------------------------
@@ -414,6 +426,9 @@ class _Life:
 
     def _notify(self, me: Person) -> Life:
         yield from notify_somebody(self, me)
+
+    def _trash(self, me: Person) -> Life:
+        yield from use_trash(self, me)
 
     def _view(self, _: Person) -> Life:
         if self.ledger.photos:

@@ -9,7 +9,7 @@ from cluster.simulation.traffic import Application
 from node.simulation.booking_workload import BookingApplication
 from node.simulation.offloading import WITH_BUCKETS
 from node.simulation.topic_workload import TopicApplication
-from node.simulation.workload import PhotoApplication, SocialApplication
+from node.simulation.workload import PhotoApplication, SocialApplication, TrashApplication
 
 WORKLOADS: Final[dict[str, Callable[[], Application]]] = {
     "social": SocialApplication,
@@ -17,6 +17,7 @@ WORKLOADS: Final[dict[str, Callable[[], Application]]] = {
     "booking": BookingApplication,
     "buckets": PhotoApplication,
     "rows": SocialApplication,
+    "trash": TrashApplication,
 }
 # Of the workloads whose nodes have other parts.
 BUILDS: Final[dict[str, Build]] = {"buckets": WITH_BUCKETS, "rows": WITH_PARTIAL_NODES}

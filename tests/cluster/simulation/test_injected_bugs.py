@@ -14,6 +14,7 @@ from tests.cluster.simulation import (  # they add their own
     injected_row_bugs,  # noqa: F401
     injected_story_bugs,  # noqa: F401
     injected_topic_bugs,  # noqa: F401
+    injected_trash_bugs,  # noqa: F401
 )
 from tests.cluster.simulation.injected_bugs import INJECTED_BUGS
 
