@@ -1,12 +1,19 @@
 """The JSON of guest links and of the photos that guests have added."""
 
+from collections.abc import Iterable, Iterator
 from typing import Final, Literal
 
 import msgspec
 
 from cluster.clock import now_ms
 from cluster.row_cache.read_ahead import first_rows
-from node.features.album_access.rows import ALBUMS, find_album_link, link_holder
+from node.features.album_access.rows import (
+    ALBUMS,
+    TRASHED_ALBUMS,
+    TrashedAlbumKey,
+    find_album_link,
+    link_holder,
+)
 from node.features.guests.links import LINK_PATH, token_of
 from node.features.posts.guest_consent_rows import is_given_for
 from node.features.posts.views import Renderer
@@ -15,11 +22,12 @@ from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.social import guest_links
 from node.social import media as media_rows
-from node.social.album_uses import AlbumKey
+from node.social.album_uses import AlbumKey, is_album
 from node.social.guest_links import GuestLink, all_own_links, find_own_link, own_links_to
 from node.social.guest_photos import HELD, SHOWN, GuestPhoto, photos_of
 from node.social.keys import MediaKey, PostKey
 from node.social.people import rfc3339
+from node.social.post_states import is_trashed
 from node.social.records import MEDIA, POSTS, Media
 from node.social.visibility import GUESTS, find_post
 from node.web.rendering import shortened
@@ -113,11 +121,25 @@ def own_links(
 ) -> tuple[list[GuestLinkView], int | None]:
     """Return a page of the user's links, and where the next one begins. The links to the post or album
     `first` are put before the others."""
-    links, now = first_rows(all_own_links(rows, user, after), PAGE_LINKS + 1), now_ms()
-    page = dict(own_links_to(rows, user, first) if first and not after else ())
+    links, now = (
+        first_rows(_outside_of_trash(rows, all_own_links(rows, user, after)), PAGE_LINKS + 1),
+        now_ms(),
+    )
+    page = dict(_outside_of_trash(rows, own_links_to(rows, user, first) if first and not after else ()))
     page.update(links[:PAGE_LINKS])
     views = [_view(node, rows, base, user, link, row, now) for link, row in page.items()]
     return views, links[PAGE_LINKS - 1][0] if links[PAGE_LINKS:] else None
+
+
+def _outside_of_trash(
+    rows: Reader, links: Iterable[tuple[int, GuestLink]]
+) -> Iterator[tuple[int, GuestLink]]:
+    for link, row in links:
+        if row.post and not is_album(rows, row.post):
+            post = POSTS.get(rows, PostKey(row.post))
+            if TRASHED_ALBUMS.has(rows, TrashedAlbumKey(row.post)) or (post and is_trashed(post)):
+                continue
+        yield link, row
 
 
 def own_link(node: Node, user: int, base: str, link: int) -> GuestLinkView:

@@ -6,7 +6,7 @@ from node.features.posts.reads import load_posts
 from node.features.posts.viewing import view_posts
 from node.features.posts.views import PostView
 from node.runtime.node import ReadNode
-from node.social.album_uses import ALBUM_USES
+from node.social.album_uses import ALBUM_USES, is_album
 from node.social.entry_photos import entered_in
 from node.social.grids import TOP, Place, upload_places
 from storage.rows import Reader
@@ -22,6 +22,11 @@ def has_uploads(rows: Reader, user: int) -> bool:
     return next(upload_places(rows, user, TOP), None) is not None
 
 
+def _is_in_album(rows: Reader, post_id: int) -> bool:
+    """Uploads still name an album that is in the trash."""
+    return any(is_album(rows, use.album) for use, _ in ALBUM_USES.scan(rows, post_id))
+
+
 def uploads_page(
     node: ReadNode, rows: Reader, user: int, after: Place | None, limit: int, *, unused: bool
 ) -> tuple[tuple[PostView, ...], Place | None]:
@@ -33,7 +38,7 @@ def uploads_page(
         if len(post_ids) == limit or passed == PASSED_MAX:
             break
         last = place
-        if not unused or not (any(ALBUM_USES.scan(rows, post_id)) or entered_in(rows, post_id)):
+        if not unused or not (_is_in_album(rows, post_id) or entered_in(rows, post_id)):
             post_ids.append(post_id)
     else:
         last = None

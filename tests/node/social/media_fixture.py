@@ -4,6 +4,7 @@ from collections import Counter
 
 from blake3 import blake3
 
+from node.features.album_access.rows import TRASHED_ALBUMS, link_holder
 from node.features.archives import commands as archives
 from node.features.imports import commands as imports
 from node.features.media import resumable_upload_commands as resumable_uploads
@@ -12,14 +13,14 @@ from node.features.posts import commands as posts
 from node.features.video import commands as videos
 from node.operations.maintenance import check_rows
 from node.social import blob_references as blobs
-from node.social import grids, legal_rows, media, publication, story_rows
+from node.social import grids, legal_rows, media, publication, story_rows, trash_rows
 from node.social import media_jobs as jobs
 from node.social import records as tables
 from node.social.audiences import COMMENT_AUDIENCES, audience_of
 from node.social.custody import with_held
 from node.social.hashtags import hashtags
 from node.social.post_kinds import is_album_only
-from node.social.post_states import is_draft, why_hidden
+from node.social.post_states import is_draft, is_trashed, trash_stamp, why_hidden
 from node.social.records import VariantPair
 from node.social.validation import IMPORT_MARK_BYTES
 from node.social.visibility import is_closed, story_of
@@ -314,9 +315,11 @@ class MediaNetwork(SocialNetwork):
         }
         unfinished = {(k.author, k.post) for k, _ in all_rows(rows, t.UNFINISHED)}
         drafts = {(k.author, k.post) for k, _ in all_rows(rows, t.DRAFTS)}
-        assert drafts == {(p.author, i) for i, p in all_posts.items() if is_draft(p)}
-        assert unfinished == {(p.author, i) for i, p in all_posts.items() if not p.published} - drafts
-        self._check_grids({i: p for i, p in all_posts.items() if not story_of(p)})
+        outside = {i: p for i, p in all_posts.items() if not is_trashed(p)}
+        assert drafts == {(p.author, i) for i, p in outside.items() if is_draft(p)}
+        assert unfinished == {(p.author, i) for i, p in outside.items() if not p.published} - drafts
+        self._check_grids({i: p for i, p in outside.items() if not story_of(p)})
+        self._check_trash({i: p for i, p in all_posts.items() if i not in outside})
         self._check_stories({i: p for i, p in all_posts.items() if story_of(p)})
         heads = {k.author: (h.published, h.post, h.posts) for k, h in all_rows(rows, t.TIMELINE_HEADS)}
         want = {}
@@ -328,7 +331,7 @@ class MediaNetwork(SocialNetwork):
             shown = [self.medium(post.author, entry.media) for entry in post.media]
             assert all(post_id in medium.posts for medium in shown)
             assert post.status == publication.status_of([medium.state for medium in shown])
-            is_held = is_draft(post) or why_hidden(post)
+            is_held = is_draft(post) or why_hidden(post) or is_trashed(post)
             is_published = post.status == "complete" and not is_held
             assert bool(post.published) == is_published
             assert bool(post.failure) == (post.status == "failed")
@@ -352,6 +355,17 @@ class MediaNetwork(SocialNetwork):
         scheduled = {(k.at_ms, k.post) for k, _ in all_rows(rows, t.SCHEDULED)}
         times = {i: p.more.publish_at_ms for i, p in all_posts.items() if p.more}
         assert scheduled == {(at_ms, i) for i, at_ms in times.items() if at_ms}
+
+    def _check_trash(self, trashed):
+        rows, t = self.rows, trash_rows
+        entries = dict(all_rows(rows, t.TRASH))
+        want = {(p.author, trash_stamp(p)): i for i, p in trashed.items()}
+        want |= {(link_holder(k.album, a), a.trashed): k.album for k, a in all_rows(rows, TRASHED_ALBUMS)}
+        assert {tuple(key): entry.id for key, entry in entries.items()} == want
+        counted = {key: entry for key, entry in entries.items() if not entry.is_withheld}
+        assert {(account, k.stamp) for k, account in all_rows(rows, t.TRASH_AGES)} == set(map(tuple, counted))
+        totals = {k.account: total.posts + total.albums for k, total in all_rows(rows, t.TRASH_TOTALS)}
+        assert totals == Counter(key.account for key in counted)
 
     def _check_stories(self, stories):
         """Each story that nobody hides is listed once, its highlights agree, and its views are counted."""
