@@ -26,6 +26,7 @@ from node.features.follows.reads import plain_names
 from node.social.album_uses import AlbumKey, AlbumUseKey
 from node.social.audiences import ME, audience_of, group_of
 from node.social.grids import grid_key
+from node.social.changes import Returned
 from node.social.keys import CommentKey, CommentPostKey, CountsKey, PostKey, RemoteObjectKey, UserKey
 from node.social.post_kinds import is_album_only, is_upload
 from node.social.post_states import is_for_readers, is_gone
@@ -39,6 +40,7 @@ from storage.rows import Reader
 
 _KIND: Final = 2  # the place in a key, after its partition
 _FIRST_ID: Final = slice(3, 11)
+COMMENTS_AT_ONCE: Final = 1000  # whose rows are held in memory
 
 REMOTE: Final = 2  # added to `closed` of an account of another server
 ONLY_AUTHOR: Final = 2  # `closed` of a post with the audience "me", such as an upload to an album
@@ -327,6 +329,7 @@ class _Update:
         known = self._among("search_posts", batch.posts)
         # The authors as the index knows them, so that both always agree.
         open_authors = self._among("search_people", authors, "NOT closed")
+        returned = {change.post for change in batch.changes if isinstance(change, Returned)}
         for number in batch.posts:
             post = records.get(number)
             if post is None or not _exists(post, accounts.get(post.author)):
@@ -337,6 +340,8 @@ class _Update:
                 self._change_post(number, post, old, is_open=post.author in open_authors)
                 if is_upload(post):
                     self._change_upload(number, post)
+                if post.comments and not batch.is_build and (old is None or number in returned):
+                    self._add_comments(number, batch)
             elif number in known:
                 self._withdraw(number)
             batch.pause()
@@ -497,6 +502,12 @@ class _Update:
                 self._remove_comment(number, old)
             batch.pause()
         self._run_many("INSERT INTO search_comments VALUES (?, ?, ?)", added)
+
+    def _add_comments(self, post: int, batch: Batch) -> None:
+        """Index the comments of a post that was removed or trashed. They have no changes of their own."""
+        numbers = [key.comment for key, _ in COMMENTS.scan(self._rows, post)]
+        for at in range(0, len(numbers), COMMENTS_AT_ONCE):
+            self.comments(Batch(comments=numbers[at : at + COMMENTS_AT_ONCE], pause=batch.pause))
 
     def _remove_comment(self, number: int, old: str | None) -> None:
         self._replace_words("comments", number, old, None)

@@ -1,8 +1,11 @@
 """The trash through the API: what others see, what returns, and what each item is answered."""
 
+import re
+
 import pytest
 import trio
 
+from node.features.discovery.index import DiscoveryIndex
 from tests.node.features.albums.test_uploads import ids, new_album, send
 
 pytestmark = pytest.mark.slow
@@ -113,3 +116,60 @@ async def test_a_site_without_days_has_no_trash(node):
         while await in_trash(ada):
             await trio.sleep(0.05)
     assert (await ada.call("GET", "/v1/users/me/storage"))["used_bytes"] == 0
+
+
+async def test_counts_and_lists_show_the_trash_as_they_show_a_deletion(started_nodes, node):
+    """The general test of hidden things looks for marks, but not at numbers."""
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    await ben.follow(ada)
+    album, other = await new_album(ada, open=True), await new_album(ada, title="Lake")
+    await ada.post_photo(caption="#lake")
+    post = (await ada.post_photo(caption="#lake with @ben"))["id"]
+    await send(ada, album, 1)
+    upload = (await send(ben, album, 2, caption="#lake"))["post_id"]
+    await ada.call("POST", f"{album}/photos", json={"post_ids": [post]})
+    await ben.call("POST", f"/v1/posts/{post}/like")
+    await ben.call("POST", f"/v1/posts/{post}/comments", json={"text": "Fine lake"})
+    await ben.call("PUT", f"/v1/posts/{post}/save", json={})
+    paths = [
+        f"/v1/users/{ada.id}", f"/v1/users/{ben.id}", f"/v1/users/{ada.id}/albums", "/v1/albums", "/v1/feed",
+        album, f"{album}/photos", "/v1/search?q=lake", "/v1/search?q=%23lake", "/v1/notifications",
+        "/v1/notifications/unread", "/v1/saved", "/v1/saved/collections",
+    ]  # fmt: skip
+
+    async def seen():
+        await node.settled()
+        index = started_nodes[0].get(DiscoveryIndex)
+        with trio.fail_after(60):
+            while (state := index.statistics()).behind_s or state.building or index.version is None:
+                await trio.sleep(0.02)
+        answers = {(user.name, path): await user.call("GET", path) for user in (ada, ben) for path in paths}
+        return {
+            asked: re.sub(r"\?[^']*|'next_cursor': '.*?'", "", str(text)) for asked, text in answers.items()
+        }
+
+    async def change(action):
+        await act(ada, action, post_ids=[post], album_ids=[other.rpartition("/")[2]])
+        await act(ben, action, post_ids=[upload])
+        return await seen()
+
+    before, trashed = await seen(), await change("")
+    restored = await change("/restore")
+    assert {asked for asked in before if before[asked] != restored[asked]} <= {
+        ("ada", "/v1/notifications"), ("ada", "/v1/notifications/unread"),  # of the added photo
+    }  # fmt: skip
+    for user, path in ((ada, f"/v1/posts/{post}"), (ada, other), (ben, f"/v1/posts/{upload}")):
+        await user.call("DELETE", path)
+    assert await seen() == trashed != before
+
+
+async def test_the_author_can_comment_on_an_upload_whose_album_is_trashed(node):
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    album = await new_album(ada, open=True)
+    post = (await send(ben, album, 1))["post_id"]
+    await act(ada, album_ids=[album.rpartition("/")[2]])
+    await ben.call("POST", f"/v1/posts/{post}/comments", json={"text": "Still mine"})
+    unused = await ben.call("GET", "/v1/album-uploads?unused=true")
+    assert [each["id"] for each in unused["posts"]] == [post]
+    await act(ada, "/restore", all=True)
+    assert (await ada.call("GET", f"/v1/posts/{post}/comments"))["comments"] == []
