@@ -83,6 +83,7 @@ BENCHMARKS: Final = (
     Benchmark("serve-media", "bench.cases.serve_media", 900),
     Benchmark("uploads", "bench.cases.uploads", 900),
     Benchmark("album-uploads", "bench.cases.album_uploads", 300, needs_data=False),
+    Benchmark("trash", "bench.cases.trash", 900, needs_data=False),
     Benchmark("resumable-uploads", "bench.cases.resumable_uploads", 800, needs_data=False),
     Benchmark("archives", "bench.cases.archives", 1800),
     Benchmark("moderation", "bench.cases.moderation", 400, needs_data=False),

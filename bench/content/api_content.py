@@ -50,7 +50,7 @@ def call(port: int, method: str, path: str, token: str = "", body: bytes = b"", 
     connection.close()
     if response.status // 100 != 2:
         raise RuntimeError(f"{method} {path}: {response.status} {content[:500]!r}")
-    return msgspec.json.decode(content)
+    return msgspec.json.decode(content) if content else None
 
 
 def sign_up(port: int, number: int) -> User:

@@ -31,6 +31,7 @@ FOUND_BY = {
     "DeletesObjectsThatAreNewerThanItsRows": 5,
     "DropsObjectsThatWereNotBroughtBack": 10,
     "LeavesBeforeItIsDrained": 20,
+    "LeavesRestoredPhotosOutOfAlbums": 9,
     "MovesPartitionsWithinAnEpoch": 5,
     "ProposesInAnyTerm": 9,
     "ReadsWithoutQuorum": 3,

@@ -165,6 +165,27 @@ async def test_a_post_that_moderators_restore_has_a_new_id(site):
 
 
 @pytest.mark.slow
+async def test_a_trashed_post_is_deleted_with_its_comments_and_returns_with_a_new_id(site):
+    node, peer, _ = site
+    ada, sam = await followed(node, peer)
+    post = await ada.post_photo()
+    chosen = {"post_ids": [post["id"]]}
+    await ada.call("POST", f"/v1/posts/{post['id']}/comments", json={"text": "Mine"})
+    await peer.received("Create", 2)
+    await ada.call("POST", "/v1/trash", json=chosen)
+    await peer.received("Delete", 2)
+    sent = {each["object"]["id"] for each in peer.activities("Create")}
+    assert {each["object"]["id"] for each in peer.activities("Delete")} == sent
+    assert (await sam.get(node, note_of(node, post))).status_code == 410
+    await ada.call("POST", "/v1/trash/restore", json=chosen)
+    again = (await peer.received("Create", 3))["object"]["id"]
+    assert again not in sent and (await sam.get(node, again)).status_code == 200
+    for path in ("/v1/trash", "/v1/trash/empty"):
+        await ada.call("POST", path, json=chosen)
+    assert (await peer.received("Delete", 3))["object"]["id"] == again
+
+
+@pytest.mark.slow
 async def test_messages_reports_and_the_end_of_an_account(site):
     node, peer, other = site
     ada, sam = await node.sign_up("ada"), peer.actor("sam")
