@@ -6,7 +6,7 @@ Signed URLs that readers got before are still valid, so the rows decide whether 
 from node.social import media
 from node.social.blob_references import OF_HOLDS, PROVISIONAL, blob_partition, is_only_held
 from node.social.conversation_rows import MESSAGES_SENT, MessageKey, find_reported
-from node.social.custody import acting_author
+from node.social.custody import holder_of
 from node.social.held_uploads import is_held_medium
 from node.social.keys import CommentPostKey, PostKey
 from node.social.post_states import is_deleted, is_trashed, why_hidden
@@ -49,7 +49,8 @@ def _is_shown(rows: Reader, medium: Media, viewer: int, *, is_owner: bool) -> bo
         post = POSTS.get(rows, PostKey(post_id))
         if post is None or is_deleted(post) or is_evidence(post):
             continue
-        is_for_viewer = not is_trashed(post) or acting_author(rows, post_id, viewer) == post.author
+        # Visitors are viewer 0, which is also the holder of an account that is no custodian.
+        is_for_viewer = not is_trashed(post) or 0 != viewer == holder_of(rows, post.author)
         if is_owner or (is_for_viewer and not why_hidden(post)):
             return True
     return False
