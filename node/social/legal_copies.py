@@ -37,6 +37,7 @@ from node.social.legal_rows import (
     KeptFileKey,
     KeptKey,
 )
+from node.social.post_states import is_trashed
 from node.social.records import MEDIA, USERS, Comment, Media, Post, User
 from node.social.state_machine import encode
 from storage.ids import partition_of, time_of
@@ -85,8 +86,9 @@ def keep_post(apply: Apply, post_id: int, post: Post, why: str) -> None:
 def keep_facts(apply: Apply, post_id: int, post: Post, why: str) -> None:
     """Copy the facts that a post shows of its photos, if it is held."""
     if copy := copy_of_facts(post_id, post, why, apply.now):
+        published = post.more.place if post.more and is_trashed(post) else post.published
         for held in _holds(apply, post_id, post.author):
-            _keep(apply, held, copy, {}, is_newer=not post.published or _is_newer(post_id, post, held))
+            _keep(apply, held, copy, {}, is_newer=not published or _is_newer(post_id, post, held))
 
 
 def _is_newer(post_id: int, post: Post, held: Held) -> bool:

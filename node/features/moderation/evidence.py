@@ -54,7 +54,7 @@ Compare the fingerprint of the key with the one that the operator of the site ha
 
 hold.json says what was held, since when, and why. The other documents have entries with a state: "present"
 (when the package was made), "changed" and "deleted" (how it was until then), "since" (how it was from then
-on).
+on). A present post with "trashed_at" is in its author's trash.
 """
 
 log = get_logger("evidence")

@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from node.features.accounts import export
-from node.features.archives.documents import EXTENSIONS, START, OriginalFile, next_posts
+from node.features.archives.documents import EXTENSIONS, START, OriginalFile, PostCursor, next_posts
 from node.features.mail.export import mail_address
 from node.features.moderation import case_commands, legal_hold_commands
 from node.features.moderation.decision_log_commands import LOGGED
@@ -24,7 +24,7 @@ from node.social.guest_photos import photos_of
 from node.social.keys import SITE_PARTITION, CommentKey, CommentPostKey, HeldCommentKey, PostKey, UserKey
 from node.social.legal_rows import HOLD_USES, KEPT, PRESENT_STATE, Hold, HoldUseKey, Kept
 from node.social.people import rfc3339
-from node.social.post_states import is_deleted
+from node.social.post_states import is_deleted, trash_stamp
 from node.social.records import (
     COMMENT_POSTS,
     COMMENTS,
@@ -34,6 +34,8 @@ from node.social.records import (
     USERS,
     Comment,
 )
+from node.social.trash_rows import TRASH
+from storage.ids import time_of
 from storage.rows import Reader
 
 POSTS_AT_ONCE: Final = 100  # read from the list of an account
@@ -58,6 +60,7 @@ class Entry(msgspec.Struct, frozen=True, omit_defaults=True):
     title: str = ""  # the place of a post, the display name of a profile
     text: str = ""
     files: tuple[EvidenceFile, ...] = ()
+    trashed_at: str = ""  # of a present post that is in its author's trash
 
 
 class EvidenceDocuments:
@@ -141,18 +144,21 @@ class EvidenceDocuments:
         if self._hold.kind == POST:
             yield self._hold.subject
         elif self._hold.kind == USER:
-            place = START
+            place: PostCursor | None = START
             while place is not None:
-                ids, following = next_posts(self._rows, self._hold.author, place, POSTS_AT_ONCE)
+                ids, place = next_posts(self._rows, self._hold.author, place, POSTS_AT_ONCE)
                 yield from ids
-                place = following  # type: ignore[assignment]
+            trash = TRASH.scan(self._rows, self._hold.author)
+            yield from (entry.id for _, entry in trash if not entry.is_album)
 
     def _posts(self) -> Iterator[Entry]:
         for post_id in self._post_ids():
             post = POSTS.get(self._rows, PostKey(post_id))
             if post is None or is_deleted(post):
                 continue
-            yield self._entry(legal_copies.copy_of_post(post_id, post, PRESENT_STATE, self._now))
+            entry = self._entry(legal_copies.copy_of_post(post_id, post, PRESENT_STATE, self._now))
+            stamp = trash_stamp(post)
+            yield msgspec.structs.replace(entry, trashed_at=rfc3339(time_of(stamp)) if stamp else "")
             if facts := legal_copies.copy_of_facts(post_id, post, PRESENT_STATE, self._now):
                 yield self._entry(facts)
             for media_id, photo in photos_of(self._rows, post_id):

@@ -1,15 +1,14 @@
 """Pure reads for moderation: cases, and the authors and texts of what moderators decide about."""
 
 from cluster.partition.commands import Refused
-from node.features.album_access.rows import ALBUMS
+from node.features.album_access.rows import stored_album
 from node.features.booking.rows import BOOKING_EVENTS, EventKey
 from node.features.moderation import case_commands, removal_commands
 from node.features.moderation.case_commands import Case
 from node.features.moderation.decision_log_commands import Logged
-from node.social.album_uses import AlbumKey
 from node.social.findings import ALBUM, COMMENT, EVENT, POST, USER
 from node.social.keys import CommentKey, CommentPostKey, HeldCommentKey, PostKey, UserKey
-from node.social.post_states import is_deleted, is_gone
+from node.social.post_states import REMOVED, is_deleted, why_hidden
 from node.social.records import COMMENT_POSTS, COMMENTS, HELD_COMMENTS, POSTS, USERS, Comment
 from node.social.visibility import addressed_comment, find_post, is_limited
 from storage.rows import Reader
@@ -28,12 +27,12 @@ def author_name(rows: Reader, kind: str, subject: int) -> str:
 
 
 def author_of(rows: Reader, kind: str, subject: int) -> int:
-    """Return the account that a post, a comment, an event, an album or an account's id belongs to. Raises
-    Refused not_found."""
+    """Return the account that a post, a comment, an event, an album or an account's id belongs to, also in
+    the trash. Raises Refused not_found."""
     author = subject if kind == USER else 0
     if kind == POST:
         post = POSTS.get(rows, PostKey(subject))
-        author = post.author if post is not None and not is_gone(post) else 0
+        author = post.author if post and not is_deleted(post) and why_hidden(post) != REMOVED else 0
     elif kind == COMMENT:
         of = COMMENT_POSTS.get(rows, CommentPostKey(subject))  # hidden ones do not exist here
         comment = COMMENTS.get(rows, CommentKey(of.post, subject)) if of else None
@@ -42,7 +41,7 @@ def author_of(rows: Reader, kind: str, subject: int) -> int:
         event = BOOKING_EVENTS.get(rows, EventKey(subject))
         author = event.organiser if event else 0
     elif kind == ALBUM:
-        album = ALBUMS.get(rows, AlbumKey(subject))
+        album = stored_album(rows, subject)
         author = album.owner if album else 0
     if not author:
         raise Refused("not_found", f"there is no {kind} {subject}")

@@ -14,8 +14,8 @@ from node.features.accounts.held_text_rows import HELD_PROFILES, HeldProfileKey
 from node.features.album_access.reads import find_open_post
 from node.features.album_access.rows import (
     ALBUM_PHOTOS,
-    ALBUMS,
     AlbumPhotoKey,
+    stored_album,
     stored_order,
 )
 from node.features.booking.rows import BOOKING_EVENTS, EventKey
@@ -45,7 +45,7 @@ from node.http.withheld_files import is_evidence
 from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
 from node.social import people
-from node.social.album_uses import AlbumKey, guest_of
+from node.social.album_uses import guest_of
 from node.social.audiences import CLOSE, ME, audience_of
 from node.social.conversation_rows import find_reported
 from node.social.entry_photos import EntryTexts, reported_texts
@@ -62,7 +62,7 @@ from node.social.legal_rows import Hold
 from node.social.media import album_of
 from node.social.people import is_suspended, rfc3339
 from node.social.post_kinds import is_upload
-from node.social.post_states import is_deleted, is_draft
+from node.social.post_states import is_deleted, is_draft, is_trashed
 from node.social.records import (
     MEDIA,
     POSTS,
@@ -220,6 +220,7 @@ class ReportedItem(msgspec.Struct, frozen=True):
     guest: str | None = None  # the name, maybe empty, of a guest who sent the post to its author's album
     album: SeenAlbum | None = None  # None also if it does not exist any more
     entry: EntryTexts | None = None  # of a post that was reported as the entry of a contest
+    in_trash: bool = False  # `post` or `album` is in the trash, from which its owner can restore it
 
 
 class CaseView(msgspec.Struct, frozen=True):
@@ -452,11 +453,17 @@ class Moderated:
             event=event,
             comment_photos=photo_views(signed_urls(self._node), MODERATORS, photos),
             album=self._album(item_id, reporters, photos_after) if item.kind == ALBUM else None,
+            in_trash=self._is_in_trash(item.kind, item_id, post),
         )
+
+    def _is_in_trash(self, kind: str, item_id: int, shown: PostView | None) -> bool:
+        if kind == ALBUM:
+            return bool((album := stored_album(self._rows, item_id)) and album.trashed)
+        return bool(shown and (post := POSTS.get(self._rows, PostKey(int(shown.id)))) and is_trashed(post))
 
     def _album(self, album_id: int, reporters: list[int], after: str) -> SeenAlbum | None:
         """`after` names an album, and the number of its photos on earlier pages."""
-        album = ALBUMS.get(self._rows, AlbumKey(album_id))
+        album = stored_album(self._rows, album_id)
         if album is None:
             return None
         paged, _, passed = after.partition("-")

@@ -26,7 +26,7 @@ from node.social.encodings import video_files
 from node.social.keys import PostKey
 from node.social.people import rfc3339
 from node.social.photo_sizes import remote_name
-from node.social.post_states import is_deleted
+from node.social.post_states import is_deleted, trash_stamp
 from node.social.records import POSTS, VARIANTS, Post
 from storage.blobs import Blobs
 from storage.ids import time_of
@@ -66,6 +66,7 @@ class PostTrace(msgspec.Struct, frozen=True):
     published_at: str  # empty if it is not published yet
     nodes: tuple[NodeTrace, ...]
     files: tuple[FileTrace, ...]
+    trashed_at: str = ""  # if it is in the trash: then it is not published, and no node shows it
 
 
 class PostTracer:
@@ -162,7 +163,8 @@ class PostTracer:
             )
         files = await self._trace_files(self._parts_of(files_of(post))) if post is not None else ()
         at = rfc3339(published_ms) if published else ""
-        return PostTrace(str(post_id), at, tuple(nodes), files)
+        stamp = trash_stamp(post) if post else 0
+        return PostTrace(str(post_id), at, tuple(nodes), files, rfc3339(time_of(stamp)) if stamp else "")
 
     def _parts_of(self, files: Sequence[tuple[int, str, bytes]]) -> list[tuple[int, str, bytes]]:
         """Replace files that are stored as parts by these."""
