@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from node.features.album_access.consent_rows import AGREED, FULL_SIZES, GIVEN, LISTINGS
-from node.features.album_access.reads import find_shown, has_full_size
+from node.features.album_access.reads import Listed, find_shown, has_full_size
 from node.features.album_access.rows import (
     ALBUM_ORDERS,
     ALBUM_PHOTOS,
@@ -43,32 +43,38 @@ def albums(rows: Reader, user: int) -> Iterator[Any]:
         order = shown_order(rows, listed)
         if album_id not in whole:
             order = [media for media in order if media in own_media[album_id]]
-        photos = [photo for media in order if (photo := find_shown(rows, listed, media, user))]
-        yield {
-            "title": album.title,
-            "text": album.text,
-            "date": album_date(album_id, album),
-            "created_at": rfc3339(time_of(album_id)),
-            "owner": username_of(rows, album.owner),
-            "audience": NAMES[without_group(album.audience)] if album.owner == user else None,
-            "contributors": [
-                username_of(rows, other) for other in album.contributors if is_visible(rows, other, user)
-            ],
-            "open": album.is_open,
-            "order": "newest_first" if album.newest_first else "oldest_first",
-            "photos": [
-                {
-                    "post": link(photo.post_id),
-                    "by": photo.author.username,
-                    "number": photo.post.media.index(photo.medium),  # among the media of its post, from 0
-                    "cover": photo.medium.media == album.cover,
-                    "name": file_name(photo, user),
-                    "full_size": has_full_size(rows, album_id, photo.photo),
-                    "guest": photo.photo.more.guest if photo.photo.more else None,
-                }
-                for photo in photos
-            ],
-        }
+        yield album_document(rows, listed, order, user)
+
+
+def album_document(rows: Reader, listed: Listed, order: list[int], user: int) -> dict[str, Any]:
+    """Return an album with those of the media in `order` that the user sees."""
+    album_id, album = listed
+    photos = [photo for media in order if (photo := find_shown(rows, listed, media, user))]
+    return {
+        "title": album.title,
+        "text": album.text,
+        "date": album_date(album_id, album),
+        "created_at": rfc3339(time_of(album_id)),
+        "owner": username_of(rows, album.owner),
+        "audience": NAMES[without_group(album.audience)] if album.owner == user else None,
+        "contributors": [
+            username_of(rows, other) for other in album.contributors if is_visible(rows, other, user)
+        ],
+        "open": album.is_open,
+        "order": "newest_first" if album.newest_first else "oldest_first",
+        "photos": [
+            {
+                "post": link(photo.post_id),
+                "by": photo.author.username,
+                "number": photo.post.media.index(photo.medium),  # among the media of its post, from 0
+                "cover": photo.medium.media == album.cover,
+                "name": file_name(photo, user),
+                "full_size": has_full_size(rows, album_id, photo.photo),
+                "guest": photo.photo.more.guest if photo.photo.more else None,
+            }
+            for photo in photos
+        ],
+    }
 
 
 def _own_media(rows: Reader, user: int) -> dict[int, set[int]]:

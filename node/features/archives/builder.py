@@ -255,6 +255,8 @@ class _Building:
             files, beyond = await self._read(_read_sent_photos, beyond)
             async for chunk in self._originals(files):
                 yield self._counted(chunk)
+        async for chunk in self._trashed_files():
+            yield self._counted(chunk)
         is_own = self._due.archive.kind == "own"
         for section in SECTIONS:
             if section.is_own or not is_own:
@@ -284,10 +286,8 @@ class _Building:
                 page = pages.render(number, batch.posts, is_last=place is None)
                 yield await self._document(page_path(number), page.encode())
                 number += 1
-            for post in batch.posts:
-                if post.all_comments is not None:
-                    packed = await self._read(_pack_comments, int(post.id))
-                    yield self._packed(post.all_comments, packed)
+            async for chunk in self._long_comments(batch.posts):
+                yield chunk
             self.posts += len(batch.posts)
             members_only = self._builder.site().readers == MEMBERS
             collected += [
@@ -299,6 +299,21 @@ class _Building:
                 self._documents.append(name)
                 yield await self._document(name, _json(PostsDocument(tuple(collected))))
                 collected = []
+
+    async def _trashed_files(self) -> AsyncIterator[bytes]:
+        """The posts themselves are only in a section (`export.py`), where no import looks for posts."""
+        after: int | None = 0
+        while after is not None:
+            posts, files, after = await self._read(_read_trash, after)
+            async for chunk in self._originals(files):
+                yield chunk
+            async for chunk in self._long_comments(posts):
+                yield chunk
+
+    async def _long_comments(self, posts: Iterable[ArchivedPost]) -> AsyncIterator[bytes]:
+        for post in posts:
+            if post.all_comments is not None:
+                yield self._packed(post.all_comments, await self._read(_pack_comments, int(post.id)))
 
     # --- documents -------------------------------------------------------------------------------------
     def _counted(self, chunk: bytes) -> bytes:
@@ -396,6 +411,15 @@ def _read_batch(rows: Reader, owner: int, start: PostCursor) -> Batch:
             posts.append(post)
             files += sized_files(rows, needed)
     return Batch(posts, files, documents.skip_to_post(rows, owner, place))
+
+
+def _read_trash(
+    rows: Reader, owner: int, after: int
+) -> tuple[list[ArchivedPost], list[SizedFile], int | None]:
+    ids, last = documents.next_trashed(rows, owner, after, PAGE_POSTS)
+    trashed = [archived for post_id in ids if (archived := documents.read_trashed(rows, post_id))]
+    files = sized_files(rows, (file for _, needed in trashed for file in needed))
+    return [post for post, _ in trashed], files, last
 
 
 def _read_sent_photos(rows: Reader, owner: int, beyond: int) -> tuple[list[SizedFile], int | None]:

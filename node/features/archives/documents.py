@@ -30,7 +30,7 @@ from node.social.keys import CommentAudienceKey, CommentKey, MediaKey, PostKey, 
 from node.social.media import edit_of, focus_of, is_photo, message_of, typed_facts_of
 from node.social.media import get as get_medium
 from node.social.people import rfc3339, usernames
-from node.social.post_states import is_gone, why_hidden
+from node.social.post_states import is_gone, is_trashed, why_hidden
 from node.social.publication import is_imported
 from node.social.records import (
     COMMENTS,
@@ -46,6 +46,7 @@ from node.social.records import (
 )
 from node.social.sections import POST_TEXTS
 from node.social.story_rows import every_story
+from node.social.trash_rows import TRASH, TrashKey, is_withheld
 from node.social.validation import IMPORT_MARK_BYTES
 from node.social.visibility import NOBODY, is_closed, is_members_only, may_federate
 from storage.ids import ID_MAX, time_of
@@ -55,6 +56,7 @@ SOURCE: Final = "heliograph"  # of posts, for `import_mark`
 FORMAT: Final = "heliograph-archive"
 VERSION: Final = 1
 INDEX: Final = "heliograph.json"
+TRASH_FOLDER: Final = "trash/"  # has the `media/` and `comments/` of trashed posts
 POSTS_PER_DOCUMENT: Final = 500
 # Of a post, the newest. A longer list is in a document of its own, so that memory use has a limit.
 COMMENTS_MAX: Final = 1000
@@ -222,7 +224,24 @@ def read_posts(rows: Reader, ids: list[int]) -> Iterator[tuple[ArchivedPost, lis
             yield _archived(rows, post_id, post)
 
 
-def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, list[OriginalFile]]:
+def next_trashed(rows: Reader, owner: int, after: int, limit: int) -> tuple[list[int], int | None]:
+    """Return the posts among the next `limit` items of the trash, and the stamp after which more follow."""
+    entries = list(islice(TRASH.scan(rows, owner, beyond=TrashKey(owner, after) if after else None), limit))
+    ids = [entry.id for _, entry in entries if not entry.is_album]
+    return ids, entries[-1][0].stamp if len(entries) == limit else None
+
+
+def read_trashed(rows: Reader, post_id: int) -> tuple[ArchivedPost, list[OriginalFile]] | None:
+    """Return a post in the trash, with its files in TRASH_FOLDER."""
+    post = POSTS.get(rows, PostKey(post_id))
+    if post is None or not is_trashed(post) or is_withheld(rows, post_id, post):
+        return None
+    return _archived(rows, post_id, post, TRASH_FOLDER)
+
+
+def _archived(
+    rows: Reader, post_id: int, post: Post, folder: str = ""
+) -> tuple[ArchivedPost, list[OriginalFile]]:
     files: list[OriginalFile] = []
     more, switches = post.more, switches_of(rows, post_id)
     author = USERS.get(rows, UserKey(post.author))
@@ -237,7 +256,7 @@ def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, lis
     for entry in post.media:
         medium = get_medium(rows, post.author, entry.media)
         if medium is not None:
-            file = archived_medium(entry.media, medium, entry.alt, files)
+            file = archived_medium(entry.media, medium, entry.alt, files, folder)
             name = upload.name if (upload := upload_details(rows, post_id, entry.media)) else ""
             media.append(msgspec.structs.replace(file, facts=_facts(medium), name=name))
             guarded.update(typed_facts_of(medium))
@@ -265,8 +284,8 @@ def _archived(rows: Reader, post_id: int, post: Post) -> tuple[ArchivedPost, lis
         like_count=post.likes,
         comments=tuple(map(_guarded, reversed(newest_comments))),
         comment_count=post.comments,
-        all_comments=f"comments/{post_id}.json" if post.comments > COMMENTS_MAX else None,
-        guest_photos=_guest_photos(rows, post_id, post, files),
+        all_comments=f"{folder}comments/{post_id}.json" if post.comments > COMMENTS_MAX else None,
+        guest_photos=_guest_photos(rows, post_id, post, files, folder),
         warning=split_caption(rows, post_id, post)[0],
         comments_off=switches.comments_off,
         reposts_off=switches.reposts_off,
@@ -295,12 +314,14 @@ def _facts(medium: Media) -> PhotoFacts | None:
     return PhotoFacts() if is_photo(medium) and medium.variants else None
 
 
-def archived_medium(media_id: int, medium: Media, alt: str, files: list[OriginalFile]) -> ArchivedMedium:
+def archived_medium(
+    media_id: int, medium: Media, alt: str, files: list[OriginalFile], folder: str = ""
+) -> ArchivedMedium:
     """Return a photo or video; its files are added to `files`."""
     if not medium.original:
         return ArchivedMedium(None, medium.type, alt=alt)
     day = rfc3339(medium.created_ms)[:10]
-    path = f"media/{day[:4]}/{day}-{media_id}"
+    path = f"{folder}media/{day[:4]}/{day}-{media_id}"
     file = f"{path}.{EXTENSIONS.get(medium.type, 'bin')}"
     files.append(OriginalFile(file, medium.original))
     captions = []
@@ -339,14 +360,14 @@ def sent_photos(rows: Reader, owner: int, beyond: int, limit: int) -> tuple[list
 
 
 def _guest_photos(
-    rows: Reader, post_id: int, post: Post, files: list[OriginalFile]
+    rows: Reader, post_id: int, post: Post, files: list[OriginalFile], folder: str
 ) -> tuple[ArchivedMedium, ...]:
     """Return the photos that guests added, without forbidden ones."""
     photos = []
     for media_id, photo in guest_photos.photos_of(rows, post_id):
         medium = get_medium(rows, post.author, media_id)
         if medium is not None and photo.state != guest_photos.HELD:
-            archived = archived_medium(media_id, medium, "", files)
+            archived = archived_medium(media_id, medium, "", files, folder)
             accepted = photo.state == guest_photos.SHOWN and (
                 reach_of(rows, post) == FOR_FOLLOWERS
                 or is_given_for(rows, post.author, media_id, photo, NOBODY)

@@ -1,17 +1,35 @@
 """What archives contain of the rows of this feature."""
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
+from functools import cache
 from typing import Any
 
 from cluster.partition.commands import Refused
+from node.features.album_access.rows import (
+    FULL_ORDERS,
+    TRASHED_ALBUMS,
+    TRASHED_PHOTOS,
+    Album,
+    TrashedPhotoKey,
+    may_see,
+    stored_album,
+)
+from node.features.albums.export import album_document
+from node.features.albums.reads import shown_order
 from node.features.archives import commands as archives
 from node.features.archives.commands import ARCHIVE_NEWS, ARCHIVES_DUE, CHECKSUMS
-from node.features.archives.documents import archived_medium
+from node.features.archives.documents import archived_medium, read_trashed
 from node.features.messages.reads import find_conversation, has_kept, is_hidden, name_of
+from node.features.trash.album_commands import full_order
+from node.features.trash.reads import trashed_items
 from node.social import conversation_rows, records
+from node.social.album_uses import ALBUM_USES, guest_of
 from node.social.keys import MediaKey
 from node.social.people import rfc3339
+from node.social.post_kinds import is_album_only
+from node.social.records import Post
 from node.social.sections import exclude, link, section, username_of
+from node.social.trash_rows import TRASH
 from storage.ids import time_of
 from storage.rows import Reader
 
@@ -77,3 +95,49 @@ def _files_of(rows: Reader, user: int, photos: tuple[int, ...]) -> list[str]:
     media = records.MEDIA.get_many(rows, [MediaKey(user, photo) for photo in photos])
     files = (archived_medium(key.media, medium, "", []).file for key, medium in media.items())
     return [file for file in files if file]
+
+
+@section("trash", TRASH, TRASHED_ALBUMS, TRASHED_PHOTOS, FULL_ORDERS, own=True)
+def trash(rows: Reader, user: int) -> Iterator[Any]:
+    """Yield the items trashed last first. Like the rest of an archive, it has no posts of custodians."""
+
+    @cache
+    def positions(album_id: int, newest_first: bool) -> dict[int, int]:
+        order = full_order(rows, album_id)[:: -1 if newest_first else 1]
+        return {media: position for position, media in enumerate(order, 1)}
+
+    for stamp, item_id, row, _ in trashed_items(rows, user):
+        item = {"id": str(item_id), "trashed_at": rfc3339(time_of(stamp))}
+        if isinstance(row, Album):
+            album = album_document(rows, (item_id, row), shown_order(rows, (item_id, row)), user)
+            yield {"kind": "album", **item, "title": row.title, "album": album}
+        elif row.author == user and (archived := read_trashed(rows, item_id)):
+            yield {
+                "kind": "upload" if is_album_only(row) else "post",
+                **item,
+                "title": row.caption,
+                "guest": guest_of(rows, item_id),
+                "post": archived[0],
+                "places": list(_places(rows, item_id, row, positions)),
+            }
+
+
+def _places(
+    rows: Reader, post_id: int, post: Post, positions: Callable[[int, bool], dict[int, int]]
+) -> Iterator[Any]:
+    """Only an album's owner gets the position, which also counts photos that others do not see."""
+    numbers = {entry.media: number for number, entry in enumerate(post.media)}
+    for use, _ in ALBUM_USES.scan(rows, post_id):
+        album = stored_album(rows, use.album)
+        trashed = TRASHED_PHOTOS.get(rows, TrashedPhotoKey(use.album, use.media))
+        if album is None or trashed is None:
+            continue
+        is_own = album.owner == post.author
+        if is_own or (not album.trashed and may_see(rows, album, post.author)):
+            yield {
+                "album": album.title,
+                "number": numbers.get(use.media),  # among the media of the post, from 0
+                "position": positions(use.album, album.newest_first).get(use.media) if is_own else None,
+                "cover": trashed.was_cover,
+                "name": trashed.photo.more.name if trashed.photo.more else "",
+            }

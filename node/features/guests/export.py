@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from typing import Any
 
-from node.features.album_access.rows import WAITING_PHOTOS
+from node.features.album_access.rows import WAITING_PHOTOS, stored_album
 from node.social import guest_links
-from node.social.album_uses import UPLOAD_GUESTS, guest_of, is_album
+from node.social.album_uses import UPLOAD_GUESTS, guest_of
 from node.social.grids import TOP, upload_places
 from node.social.guest_links import all_own_links
 from node.social.guest_photos import GUEST_PHOTOS
@@ -18,7 +18,7 @@ from storage.rows import Reader
 @section("guest_links", guest_links.GUEST_LINKS, own=True)
 def links_for_guests(rows: Reader, user: int) -> Iterator[Any]:
     for link_id, guest_link in all_own_links(rows, user):
-        of_album = is_album(rows, guest_link.post)
+        of_album = stored_album(rows, guest_link.post) is not None
         yield {
             "post": link(guest_link.post) if guest_link.post and not of_album else None,
             **({"album": f"/albums/{guest_link.post}"} if of_album else {}),

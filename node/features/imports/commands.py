@@ -55,7 +55,7 @@ from node.social.hashtags import HASHTAG_MAX, HASHTAGS_MAX
 from node.social.keys import CommentKey, CommentPostKey, ImportKey, PostKey, WaitingMediaKey
 from node.social.media import FAILED, STORED, add_bytes, check_text, has_room, replace
 from node.social.media_jobs import make_job
-from node.social.post_states import is_deleted
+from node.social.post_states import is_deleted, is_trashed
 from node.social.publication import Album, add_post, pending_post, update_ready
 from node.social.published_texts import Published, PublishedProse
 from node.social.records import (
@@ -153,7 +153,7 @@ class ImportPost(msgspec.Struct, array_like=True, frozen=True, tag=400):
 
 class AddImportedPhotos(msgspec.Struct, array_like=True, frozen=True, tag=870):
     """Adds photos that guests had added to an imported post elsewhere. Photos that it has already are passed
-    over. Refused `not_found`, `forbidden`, `invalid_field`, `conflict`."""
+    over, and all if it is in the trash. Refused `not_found`, `forbidden`, `invalid_field`, `conflict`."""
 
     author: int
     post: int
@@ -372,6 +372,8 @@ def _uploaded(apply: Apply, owner: int, file: ImportedFile) -> Media:
 
 def add_imported_photos(apply: Apply, command: AddImportedPhotos) -> None:
     author, post_id = command.author, command.post
+    if (post := POSTS.get(apply, PostKey(post_id))) and post.author == author and is_trashed(post):
+        return
     require_own_post(apply, post_id, author)
     if len(command.photos) > GUEST_PHOTOS_AT_ONCE_MAX:
         raise Refused("invalid_field", f"photos: {len(command.photos)}, at most {GUEST_PHOTOS_AT_ONCE_MAX}")
@@ -420,7 +422,7 @@ def find_imported(rows: Reader, author: int, marks: list[bytes]) -> dict[bytes, 
 
 
 def own_post(rows: Reader, author: int, post_id: int) -> bool:
-    """Return whether the author still has the post with this id."""
+    """Return whether the author still has the post with this id, maybe in the trash."""
     post = POSTS.get(rows, PostKey(post_id)) if partition_of(post_id) == partition_of(author) else None
     return post is not None and post.author == author and not is_deleted(post)
 

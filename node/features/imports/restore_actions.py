@@ -14,7 +14,13 @@ from node.features.accounts.actions import choose_indexing, choose_members_only,
 from node.features.accounts.mention_reads import names_in
 from node.features.album_access.consent_rows import reach_of
 from node.features.album_access.reads import Listed
-from node.features.album_access.rows import Album, AlbumPhotoMore, stored_order
+from node.features.album_access.rows import (
+    TRASHED_ALBUMS,
+    Album,
+    AlbumPhotoMore,
+    TrashedAlbumKey,
+    stored_order,
+)
 from node.features.albums import actions as albums
 from node.features.albums.commands import AlbumChoices
 from node.features.albums.reads import own_albums
@@ -51,6 +57,7 @@ from node.social.keys import UserKey
 from node.social.people import rfc3339
 from node.social.post_states import is_draft
 from node.social.records import USERS, UserMore
+from node.social.trash_rows import TRASH
 from node.social.visibility import find_post, find_posts
 from storage.ids import IdError, parse_id, partition_of
 from storage.rows import Reader
@@ -192,8 +199,8 @@ async def _take_album(
             (post, media, item) for post, item in items if (media := _photo(rows, caller, post, item.number))
         ]
         known = _same_album(rows, caller.user, planned, {media for _, media, _ in found})
-        if known and not _has_reach(rows, known, audience):
-            return False  # its owner has changed who sees it, and would not expect more photos in it
+        if known and (known[1].trashed or not _has_reach(rows, known, audience)):
+            return False  # its owner has trashed it or changed who sees it, and expects no more photos in it
         present = set(stored_order(rows, known[0])) if known else set()
         date = _date_of(rows, caller, planned, [post for post, _, _ in found])
     choices = AlbumChoices(planned.title, None, audience, planned.open, planned.newest_first, date=date)
@@ -233,12 +240,16 @@ def _photo(rows: Reader, caller: Caller, post_id: int, number: int) -> int:
 
 def _same_album(rows: Reader, user: int, planned: PlannedCollection, media: set[int]) -> Listed | None:
     """Return the user's album with this title that has one of the photos and is none of the `namesakes`, or
-    that an interrupted import has left empty."""
-    titled = sorted(listed for listed in own_albums(rows, user) if listed[1].title == planned.title)
+    that an interrupted import has left empty. The first may be in the trash."""
+    trashed = [TrashedAlbumKey(entry.id) for _, entry in TRASH.scan(rows, user) if entry.is_album]
+    in_trash = ((key.album, album) for key, album in TRASHED_ALBUMS.get_many(rows, trashed).items())
+    titled = sorted(
+        listed for listed in (*own_albums(rows, user), *in_trash) if listed[1].title == planned.title
+    )
     same = [listed for listed in titled if not media or not media.isdisjoint(stored_order(rows, listed[0]))]
     if planned.namesakes < len(same):
         return same[planned.namesakes]
-    empty = (listed for listed in titled if media and not listed[1].photos)
+    empty = (listed for listed in titled if media and not (listed[1].photos or listed[1].trashed))
     return next((listed for listed in empty if _has_reach(rows, listed, BY_NAME[planned.audience])), None)
 
 

@@ -103,7 +103,7 @@ def photos_trashed(apply: Apply, _: int, message: AlbumPhotosTrashed) -> None:
     album_id = message.album
     if (album := stored_album(apply, album_id)) is None:
         return
-    full = _full_order(apply, album_id)
+    full = full_order(apply, album_id)
     if message.is_trashed:
         _set_aside(apply, album, message)
     else:
@@ -114,7 +114,7 @@ def photos_trashed(apply: Apply, _: int, message: AlbumPhotosTrashed) -> None:
         FULL_ORDERS.delete(apply, FullOrderKey(album_id))
 
 
-def _full_order(rows: Reader, album_id: int) -> list[int]:
+def full_order(rows: Reader, album_id: int) -> list[int]:
     """Return the order with the trashed photos. Each follows the nearest photo that was before it and is
     still there, so the album may be changed meanwhile, and photos may return in any order."""
     order = stored_order(rows, album_id)

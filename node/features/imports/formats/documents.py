@@ -93,6 +93,7 @@ READERS: Final[dict[Document, Read]] = {
     Document(r"(^|/)data/pinned\.json$", LIST): heliograph.pins,
     ALBUM_DOCUMENT: heliograph.albums,
     Document(r"(^|/)data/highlights\.json$", LIST): heliograph.highlights,
+    Document(r"(^|/)data/trash\.json$", LIST, unused=("post", "album", "places")): heliograph.trash,
     Document(_INSTAGRAM, LIST, single="label_values", singles=("label_values", "media")): instagram.posts,
     Document(_INSTAGRAM_HTML, LIST, is_text=True, separator=instagram_html.BOX): instagram_html.posts,
     Document(_INSTAGRAM, "ig_reels_media"): instagram.posts,

@@ -12,6 +12,7 @@ from node.features.archives.documents import SOURCE, ArchivedMedium, ArchivedPos
 from node.features.imports.commands import COMMENTS_MAX
 from node.features.imports.formats.planned import (
     GUESTS_WAIT,
+    IN_TRASH,
     LIKES,
     NO_MEDIA,
     NOT_CROPPED,
@@ -158,6 +159,12 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
             unguarded=unguarded,
             needs_privacy_of="" if has_flag(item, "private") else SOURCE,
         )
+
+
+def trash(_document: str, items: list[Any]) -> Iterator[Planned]:
+    for item in items:
+        title = item.get("title") if isinstance(item, dict) else None
+        yield SkippedItem(name_of(title if isinstance(title, str) else "", []), IN_TRASH)
 
 
 def _entry_caption(entry: ArchivedPost | _Entry, caption: str = "") -> str:

@@ -29,6 +29,7 @@ NO_MEDIA: Final = "no_media"  # only text
 SHARED: Final = "shared"  # somebody else's post
 DIRECT: Final = "direct"  # a message to single people
 UNREADABLE: Final = "unreadable"
+IN_TRASH: Final = "in_trash"  # when the archive was made
 NO_ADDRESS: Final = "no_address"  # a line in a list of accounts
 BLOCKED_SERVER: Final = "blocked_server"  # only admins block whole servers
 UNKNOWN_BLOCKED: Final = "unknown_blocked"  # an account that this site does not know, or does not show

@@ -55,7 +55,7 @@ FIELDS = {
         **{name: name for name in ("date", "license", "draft", "sensitive", "hidden", "audience", "story")},
         "media": MADE_AGAIN, "shows": "show_facts", "offers_original": "original_download",
         "publish_at_ms": "publish_at", "released_ms": "published_at", "imported": "key",
-        "unpublished": "published_at", "place": "published_at",
+        "unpublished": "published_at", "place": "published_at", "trashed": "an import leaves the trash out",
     },
     Switches: {
         "comments_off": "comments_off", "reposts_off": "reposts_off", "stays_local": "local_only",
