@@ -1,18 +1,28 @@
 """Applies the quotas of accounts to uploads. `quotas/commands.py` has the rules."""
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager
 from itertools import islice
 from typing import Final
 
 import msgspec
 
 from cluster.clock import now_ms
+from cluster.partition.commands import Refused
 from cluster.routing.footprint import own_footprint
 from node.runtime.database import Database
 from node.social.blob_references import blob_partition
 from node.social.feature_levels import Level
 from node.social.records import BLOB_REFERENCES
-from node.social.space_claims import ClaimSpace, WithinQuota, check_quota, claimed_bytes, quota_of
+from node.social.space_claims import (
+    ClaimSpace,
+    WithinQuota,
+    check_quota,
+    claimed_bytes,
+    quota_of,
+    with_trash_advice,
+)
+from node.social.trash_rows import whole_total
 from storage.ids import partition_of
 from storage.rows import Reader
 
@@ -37,6 +47,10 @@ class AccountQuota:
     async def claim(self, owner: int, sizes: Mapping[bytes, int]) -> None:
         """Claim space for blobs before they are stored. Raises Refused `quota_reached`, and the router's
         errors."""
+        with self.naming_whole_trash(owner):
+            await self._claim(owner, sizes)
+
+    async def _claim(self, owner: int, sizes: Mapping[bytes, int]) -> None:
         if not (bytes_max := self.limit(owner)):
             return
         with self._database.read() as rows:
@@ -57,11 +71,23 @@ class AccountQuota:
         if not (bytes_max := self.limit(owner)):
             return
         await self._database.require_current(partition_of(owner))
-        with self._database.read() as rows:
+        with self.naming_whole_trash(owner), self._database.read() as rows:
             if (
                 claimed_bytes(rows, owner, now_ms()) < size
             ):  # otherwise it may be a retry, which has its space
                 check_quota(rows, owner, size, bytes_max, now_ms())
+
+    @contextmanager
+    def naming_whole_trash(self, owner: int) -> Iterator[None]:
+        """Add the trash of the owner's custodians to a refusal, because apply functions cannot read it."""
+        try:
+            yield
+        except Refused as refusal:
+            if refusal.code != "quota_reached":
+                raise
+            with self._database.read() as rows:
+                size = whole_total(rows, owner).size
+            raise Refused(refusal.code, with_trash_advice(refusal.detail, size)) from None
 
     def limited(self, owner: int, command: msgspec.Struct) -> msgspec.Struct:
         """Return the command in a form that is refused if it exceeds the quota."""

@@ -4,6 +4,7 @@ A claim is made before a file is stored (`quotas/commands.py`). It ends when a m
 when the unused file loses its reference. Sites without a quota have no claims.
 """
 
+import re
 from collections.abc import Iterable
 from itertools import islice
 from typing import Any, Final
@@ -14,9 +15,14 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social.keys import USER_ROWS, CountsKey, UserKey
 from node.social.records import COUNTS, USERS
+from node.social.trash_rows import total_of
 from storage.keys import Hash, Id, Key
 from storage.records import Codec
 from storage.rows import Reader, Table
+
+DELETE_ADVICE: Final = "; delete some of them"  # `http/problems.py` replaces it
+# Pages and scripts (`problems.js`) find the number in the detail of a refusal.
+TRASH_ADVICE: Final = re.compile(r"\. Your trash counts too: emptying it frees about (\d+) bytes$")
 
 
 class SpaceClaimKey(Key, kind=0x67, family=USER_ROWS):
@@ -81,8 +87,22 @@ def check_quota(rows: Reader, owner: int, size: int, bytes_max: int, now_ms: int
     used = (counts.uploads if counts else 0) + unfinished_uploads(rows, owner).size
     used += claimed_bytes(rows, owner, now_ms)
     if bytes_max and used + size > bytes_max:
-        detail = f"your photos, videos and unfinished uploads have {used} of {bytes_max} bytes"
-        raise Refused("quota_reached", f"{detail}, and this one has {size}; delete some of them")
+        raise quota_refusal(rows, owner, used, size, bytes_max)
+
+
+def quota_refusal(rows: Reader, owner: int, used: int, size: int, bytes_max: int) -> Refused:
+    """Reads the owner's partition, which lacks the trash of custodians. The detail is not for guests."""
+    detail = f"your photos, videos and unfinished uploads have {used} of {bytes_max} bytes"
+    detail += f", and this one has {size}{DELETE_ADVICE}"
+    return Refused("quota_reached", with_trash_advice(detail, total_of(rows, owner).size))
+
+
+def with_trash_advice(detail: str, trash_bytes: int) -> str:
+    """Return a refusal's detail with this size of the trash, if it is about the quota of bytes."""
+    detail = TRASH_ADVICE.sub("", detail)
+    if trash_bytes and detail.endswith(DELETE_ADVICE):
+        return f"{detail}. Your trash counts too: emptying it frees about {trash_bytes} bytes"
+    return detail
 
 
 class ClaimSpace(msgspec.Struct, array_like=True, frozen=True, tag=1001):

@@ -22,6 +22,7 @@ from node.runtime.problems import Problem, Restoring
 from node.runtime.site_settings import APPROVAL, INVITATION, OPEN, SiteView
 from node.social import people
 from node.social.people import ShortUser, Signed, UserView
+from node.social.space_claims import TRASH_ADVICE
 from node.social.visibility import allows_indexing
 from node.web import packing
 from node.web.i18n import Words
@@ -283,7 +284,7 @@ class Web:
             case "new_account_limit":
                 heading, detail = t("problem"), t("problem_new_account")
             case "quota_reached" if STORAGE_PAGE in problem.detail:  # topics and events have other quotas
-                heading, detail = t("problem"), t("problem_quota")
+                heading, detail = t("problem"), quota_text(t, problem.detail)
                 values.update(back=STORAGE_PAGE, action=t("space_title"))
             case "rate_limited":
                 heading, detail = t("rate_limited"), ""
@@ -366,3 +367,11 @@ def private_page(web: Web, request: Request, template: str, status: int = 200, *
     response = web.page(request, template, status, **values)
     response.headers = [header for header in response.headers if header[0] != "Cache-Control"]
     return response.add("Cache-Control", "no-store")
+
+
+def quota_text(t: Words, detail: str) -> str:
+    """Explain a refusal for an account's full quota."""
+    if advice := TRASH_ADVICE.search(detail):
+        megabytes = max(1, round(int(advice[1]) / 10**6))
+        return f"{t('problem_quota')} {t('problem_quota_trash', megabytes=megabytes)}"
+    return t("problem_quota")

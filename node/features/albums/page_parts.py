@@ -7,7 +7,7 @@ from node.features.member_groups.custody_reads import OUTSIDE
 from node.features.member_groups.sharing_commands import ARCHIVED, NOT_A_MEMBER
 from node.http.request import Request
 from node.runtime.problems import Problem
-from node.web.shell import Web
+from node.web.shell import Web, quota_text
 
 ALBUMS: Final = "/albums"
 ALBUM: Final = f"{ALBUMS}/<id:album_id>"
@@ -17,7 +17,6 @@ REFUSALS: Final = {
     "conflict": "albums_full",
     "text_not_allowed": "text_not_allowed",
     "new_account_limit": "problem_new_account",
-    "quota_reached": "problem_quota",
     "unsupported_media": "problem_no_picture",
     "invalid_media": "photo_unreadable",
 }
@@ -29,6 +28,8 @@ def explain(web: Web, request: Request, refusal: Refused | Problem) -> str:
         return web.words(request)("groups_cannot_share")
     if refusal.detail == OUTSIDE:
         return web.words(request)("albums_outside_group")
+    if refusal.code == "quota_reached":
+        return quota_text(web.words(request), refusal.detail)
     if refusal.code not in REFUSALS:
         raise refusal
     return web.words(request)(REFUSALS[refusal.code])

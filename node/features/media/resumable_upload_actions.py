@@ -30,11 +30,13 @@ async def begin_upload(caller: Caller, size: int, metadata: str, *, is_partial: 
     node, settings = caller.node, caller.node.settings.media
     check_size(node, size, metadata, is_partial=is_partial)
     await node.database.require_space()
+    quota = node.get(UploadReceiver).quota
     command = resumable_upload_commands.BeginUpload(
         caller.user, size, is_partial, metadata, provisional_number(), settings.unfinished_uploads_max,
-        node.get(UploadReceiver).quota.limit(caller.user),
+        quota.limit(caller.user),
     )  # fmt: skip
-    return await caller.do(caller.home, command, Begun)
+    with quota.naming_whole_trash(caller.user):
+        return await caller.do(caller.home, command, Begun)
 
 
 async def join_uploads(caller: Caller, partial_ids: tuple[int, ...], metadata: str) -> Begun:

@@ -28,6 +28,7 @@ from node.social.space_claims import (
     SpaceClaimKey,
     WithinQuota,
     claimed_bytes,
+    quota_refusal,
     unfinished_uploads,
 )
 from node.social.stored_notifications import notify
@@ -112,8 +113,7 @@ def _used_bytes(apply: Apply, owner: int) -> int:
 def _check_growth(apply: Apply, owner: int, before: int, bytes_max: int) -> None:
     after = _used_bytes(apply, owner)
     if after > max(before, bytes_max):
-        detail = f"your photos, videos and unfinished uploads have {before} of {bytes_max} bytes"
-        raise Refused("quota_reached", f"{detail}, and this one has {after - before}; delete some of them")
+        raise quota_refusal(apply, owner, before, after - before, bytes_max)
 
 
 _Functions = dict[type, Callable[..., Any]]

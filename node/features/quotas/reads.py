@@ -1,4 +1,4 @@
-"""Splits the bytes that count against an account's quota by their use. Reads its partition only; pure."""
+"""Splits the bytes that count against an account's quota by their use. Pure."""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
@@ -8,7 +8,13 @@ from typing import Literal, NamedTuple, get_args
 import msgspec
 
 from cluster.row_cache.read_ahead import first_rows
-from node.features.album_access.rows import ALBUMS, WAITING_PHOTOS, WaitingPhotoKey
+from node.features.album_access.rows import (
+    ALBUMS,
+    TRASHED_ALBUMS,
+    WAITING_PHOTOS,
+    TrashedAlbumKey,
+    WaitingPhotoKey,
+)
 from node.social import media, space_sums
 from node.social.album_uses import ALBUM_USES, AlbumKey, guest_of
 from node.social.custody import CUSTODIANS
@@ -16,16 +22,17 @@ from node.social.guest_photos import GUEST_PHOTOS, SHOWN, WAITING, GuestPhoto, G
 from node.social.held_uploads import is_held_upload
 from node.social.keys import CountsKey, MediaKey, PostKey
 from node.social.post_kinds import is_album_only
-from node.social.post_states import is_draft, is_gone
+from node.social.post_states import is_draft, is_gone, is_trashed
 from node.social.records import COUNTS, MEDIA, POSTS, Media, Post
 from node.social.space_claims import claimed_bytes, unfinished_uploads
 from node.social.space_sums import SPACE_SUMS, SpaceSum, SpaceSumKey
+from node.social.trash_rows import is_withheld, total_of
 from storage.ids import ID_MAX, partition_of
 from storage.rows import Reader
 
 Use = Literal[
-    "posts", "album_uploads", "waiting", "drafts", "stories", "messages", "avatar", "unused", "other",
-    "not_itemized",
+    "posts", "album_uploads", "waiting", "drafts", "stories", "messages", "avatar", "trash", "unused",
+    "other", "not_itemized",
 ]  # fmt: skip
 
 
@@ -52,7 +59,9 @@ class MediumUse(NamedTuple):
     use: Use
     size: int
     waits_for: int  # an album or a post; 0 for other uses
-    is_of_guest: bool  # added to a post
+    # Its use can change without a call of `outdate_sums`: a guest added it to a post, or its first post is in
+    # the trash, so that its other uses decide.
+    is_passing: bool
 
 
 class Gap(NamedTuple):
@@ -114,9 +123,15 @@ def uses_of(rows: Reader, stored: Mapping[int, Media]) -> list[MediumUse]:
     for media_id, medium in stored.items():
         post_id, album_id = media.album_of(medium), _awaited_album(rows, media_id, medium)
         of_guest = GUEST_PHOTOS.get(rows, GuestPhotoKey(post_id, media_id)) if post_id else None
-        use = "waiting" if album_id else _use(rows, medium, posts, of_guest)
+        first = posts.get(PostKey(medium.posts[0])) if medium.posts else None
+        use: Use
+        if album_id:  # Emptying the trash deletes what waits for its albums.
+            use = "trash" if TRASHED_ALBUMS.has(rows, TrashedAlbumKey(album_id)) else "waiting"
+        else:
+            use = _use_of_guest(rows, post_id, of_guest) if of_guest else _use(rows, medium, first)
         waits_for = album_id or post_id if use == "waiting" else 0
-        uses.append(MediumUse(media_id, use, _size(medium), waits_for, bool(post_id)))
+        is_passing = bool(post_id or (first and is_trashed(first)))
+        uses.append(MediumUse(media_id, use, _size(medium), waits_for, is_passing))
     return uses
 
 
@@ -124,9 +139,10 @@ def account_space(rows: Reader, user: int, tally: Tally, bytes_max: int, now_ms:
     """`bytes_max`: 0 for no limit. Only uploads that arrived during the tally are not itemized."""
     counts = COUNTS.get(rows, CountsKey(user))
     unfinished = unfinished_uploads(rows, user).size + claimed_bytes(rows, user, now_ms)
-    sizes = tally.sizes + Counter(
-        unused=unfinished, album_uploads=sum(size for _, size in CUSTODIANS.scan(rows, user))
-    )
+    sizes = tally.sizes + Counter(unused=unfinished)
+    for key, size in CUSTODIANS.scan(rows, user):
+        trashed = min(size, total_of(rows, key.custodian).size)
+        sizes.update(album_uploads=size - trashed, trash=trashed)
     sizes["not_itemized"] = max(0, (counts.uploads if counts else 0) + unfinished - sizes.total())
     waiting = [
         WaitingSpace(album.title, f"/albums/{id}/waiting", len(photos), sum(photos), album_id=str(id))
@@ -152,15 +168,23 @@ def _size(medium: Media) -> int:
     return medium.size + media.caption_bytes(medium) if medium.original else 0
 
 
-def _use(rows: Reader, medium: Media, posts: Mapping[PostKey, Post], of_guest: GuestPhoto | None) -> Use:
-    """A medium with several uses counts once, for its first post."""
-    if of_guest:
-        return "waiting" if of_guest.state == WAITING else "posts" if of_guest.state == SHOWN else "other"
+def _use_of_guest(rows: Reader, post_id: int, photo: GuestPhoto) -> Use:
+    if (post := POSTS.get(rows, PostKey(post_id))) and is_trashed(post):
+        return "other" if is_withheld(rows, post_id, post) else "trash"
+    return "waiting" if photo.state == WAITING else "posts" if photo.state == SHOWN else "other"
+
+
+def _use(rows: Reader, medium: Media, first: Post | None) -> Use:
+    """A medium with several uses counts once, for its first post outside of the trash."""
     if not medium.posts:
         return "messages" if media.message_of(medium) else "avatar" if medium.avatar else "unused"
-    post = posts.get(PostKey(medium.posts[0]))
-    if post and post.more and post.more.story:
-        return "stories"
-    if post is None or is_gone(post) or is_held_upload(rows, medium.posts[0], post):
-        return "other"
-    return "drafts" if is_draft(post) else "album_uploads" if is_album_only(post) else "posts"
+    for number, post_id in enumerate(medium.posts):
+        post = POSTS.get(rows, PostKey(post_id)) if number else first
+        if post and is_trashed(post) and not is_withheld(rows, post_id, post):
+            continue
+        if post and post.more and post.more.story:
+            return "stories"
+        if post is None or is_gone(post) or is_held_upload(rows, post_id, post):
+            return "other"
+        return "drafts" if is_draft(post) else "album_uploads" if is_album_only(post) else "posts"
+    return "avatar" if medium.avatar else "trash"

@@ -23,7 +23,7 @@ def sum_space(apply: Apply, work: SumSpace) -> SumSpace | None:
         if is_full or (media and last != ID_MAX):
             sizes, left_out = Counter[str](), list[int]()
             for used in uses_of(apply, media):
-                if used.use in LASTING_USES and not used.is_of_guest:
+                if used.use in LASTING_USES and not used.is_passing:
                     sizes[used.use] += used.size
                 else:
                     left_out.append(used.media)

@@ -71,6 +71,8 @@ export function problemText(error) {
   if (error instanceof Told) return error.message;
   if (error instanceof Unreachable) return t("no_network");
   if (error.code === "conflict" && error.message.includes("/settings/federation")) return t("problem_opt_in");
+  const trashed = error.code === "quota_reached" && error.message.match(/emptying it frees about (\d+) bytes/);
+  if (trashed) return `${t("problem_quota")} ${t("problem_quota_trash", { megabytes: Math.max(1, Math.round(trashed[1] / 1e6)) })}`;
   if (TEXTS[error.code]) return t(TEXTS[error.code]);
   if (error.code === "text_not_allowed") return error.message.includes(USUAL) ? t("text_not_allowed") : error.message;
   const [name] = error.message.split(/[:.[]/);

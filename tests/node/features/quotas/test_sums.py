@@ -6,6 +6,7 @@ from node.features.deletion.commands import DeleteAccount
 from node.features.posts.choices import Choices
 from node.features.posts.commands import EditPost
 from node.features.quotas.reads import Tally, account_space, read_part, unsummed_parts, uses_of
+from node.features.trash.commands import DeleteTrashed, Item, RestoreItems, Span, TrashItems
 from node.social import space_sums
 from node.social.feature_levels import Level
 from node.social.post_states import REMOVED
@@ -59,3 +60,36 @@ def test_sums_follow_their_media(network, ann, monkeypatch):
     network.run(ann, DeleteAccount(ann))
     network.settle()
     assert not {"SpaceSumKey", "SummingKey"} & network.leftovers()
+
+
+def test_only_media_without_another_use_count_for_the_trash(network, ann, monkeypatch):
+    monkeypatch.setattr(space_sums, "SUM_MEDIA", 2)
+    shared = network.ready_medium(ann)
+    first, second = [network.album(ann, shared).post for _ in range(2)]
+    album = Shared(network, ann, ann, "")
+    link = album.run(MakeFullAlbumLink(ann, album.id, 0, "", True, False))
+    offer(network, ann, link)
+    for _ in range(3):
+        network.post(ann)
+
+    def trash(item_id):
+        network.run(ann, TrashItems(ann, (Item(item_id, item_id == album.id),)))
+
+    for change, in_trash, waiting in (
+        (lambda: trash(first), 0, 1),
+        (lambda: network.delete(ann, second), 1, 1),
+        (lambda: hide(network, first, REMOVED), 0, 1),
+        (lambda: show(network, first), 1, 1),
+        (lambda: trash(album.id), 2, 0),
+        (lambda: network.run(ann, RestoreItems(ann, Span(ann), True)), 0, 1),
+        (lambda: (trash(first), trash(album.id)), 2, 0),
+        (lambda: network.album(ann, shared), 1, 0),
+        (lambda: network.run(ann, DeleteTrashed(ann, Span(ann))), 0, 0),
+    ):
+        change()
+        check_space(network, ann)
+        network.settle()
+        check_space(network, ann)
+        tally = Tally()
+        tally.add(uses_of(network.rows, {key.media: row for key, row in MEDIA.scan(network.rows, ann)}))
+        assert (tally.sizes["trash"], len(tally.waiting)) == (1000 * in_trash, waiting)
