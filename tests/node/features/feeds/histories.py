@@ -56,6 +56,7 @@ from node.features.picture_search.commands import ChoosePictureSearch, StoreVect
 from node.features.posts.choices import Choices
 from node.features.posts.commands import Created, CreatePost, DeletePost, EditPost, RetractPost
 from node.features.stories.commands import CreateStory
+from node.features.trash.commands import DeleteTrashed, Item, Passed, RestoreItems, Span, TrashItems
 from node.social.album_uses import AlbumKey
 from node.social.audiences import AUDIENCES, CLOSE, EVERYONE, FOLLOWERS, ME, group_audience, group_of
 from node.social.entry_photos import require_unlocked
@@ -300,6 +301,22 @@ class Site(MediaNetwork):
             self.settle()
         return audience
 
+    # --- the trash ---------------------------------------------------------------------------------------
+    def trash(self, user, item):
+        self._pass(item.id, TrashItems(user, (item,)))
+
+    def restore(self, user, item):
+        self._pass(item.id, RestoreItems(user, (item,), True))
+
+    def empty_trash(self, user):
+        self._pass(user, DeleteTrashed(user, Span(user)))
+
+    def _pass(self, home, command):
+        """These commands succeed even if they refuse an item."""
+        for outcome in self.run(home, command, Passed).outcomes:
+            if outcome.code:
+                raise Refused(outcome.code, outcome.detail)
+
     # --- histories ---------------------------------------------------------------------------------------
     def catch_up(self):
         """Deliver all messages, finish all work, and store the vectors that the indexer would make."""
@@ -474,6 +491,16 @@ CHANGES = {
     "delete an album": Change(
         lambda site, s: site.in_album(s.album, s.owner, albums.DeleteAlbum(s.owner, s.album))
     ),
+    # The trash
+    "trash a post": Change(
+        lambda site, s: site.trash(s.author, Item(s.post, is_album=False)),
+        lambda site, s, _: site.restore(s.author, Item(s.post, is_album=False)),
+    ),
+    "trash an album": Change(
+        lambda site, s: site.trash(s.owner, Item(s.album, is_album=True)),
+        lambda site, s, _: site.restore(s.owner, Item(s.album, is_album=True)),
+    ),
+    "empty the trash": Change(lambda site, s: site.empty_trash(s.author)),
 }
 UNDO = "undo"  # in place of a change: undoes an earlier one, with seed 0 the latest
 

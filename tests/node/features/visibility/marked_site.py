@@ -243,6 +243,7 @@ class MarkedSite:
             (mia, ids["own_album"], post),
         ):
             await owner.call("PATCH", f"/v1/albums/{album_id}", json={"cover_id": cover.media_id})
+        await self._trash_an_album()
         ids["comments"] = []
         for thing, album_id in zip(self.photos, (None, self.album.id, ids["bobs_album"]), strict=True):
             path, place = f"/v1/posts/{thing.id}", {"album_id": album_id} if album_id else {}
@@ -257,6 +258,12 @@ class MarkedSite:
         await mia.call("POST", f"/v1/tags/{COMMON}/follow")
         message = await create(bob, f"/v1/users/{mia.id}/messages", text="Look", post_id=post.id)
         ids["conversation"], ids["message"] = message["conversation_id"], message["id"]
+
+    async def _trash_an_album(self):
+        """Mia's trash shows the post, as the cover of an album."""
+        album = (await create(self.mia, "/v1/albums", title="Old", audience="everyone", open=True))["id"]
+        await create(self.ada, f"/v1/albums/{album}/photos", post_ids=[self.post.id])
+        await create(self.mia, "/v1/trash", album_ids=[album])
 
     async def _note_statuses(self):
         """Mastodon apps know the post, and Bob's repost of it, by other ids."""

@@ -14,6 +14,7 @@ from typing import NamedTuple
 import pytest
 
 from node.public_listener import make_api
+from tests import almost_nothing
 from tests.node.all_routes import API, DOCS, WEB_APP
 from tests.node.features.visibility.inspection import Inspection
 from tests.node.features.visibility.marked_site import ALBUM, ENTRY, JUDGED, POST, marked_site
@@ -26,7 +27,7 @@ from tests.node.features.visibility.route_paths import (
     requests_of,
     template_of,
 )
-from tests.node.features.visibility.ways import PHOTOS, WAYS
+from tests.node.features.visibility.ways import DISTRIBUTED_WAYS, PHOTOS, WAYS
 
 pytestmark = pytest.mark.slow
 
@@ -72,6 +73,8 @@ CONTROL = {
         "/v1/notifications": PHOTOS,
         "/v1/saved": PHOTOS,
         "/v1/topics/<name>/records": {POST},
+        "/v1/trash": {POST},
+        "/trash": {POST},
     },
     GUEST: {"/p/shared/<token>": IN_ALBUMS, "/p/shared/<token>/download": IN_ALBUMS},
     SERVER: {"/ap/users/<id:user>/outbox": {POST}},
@@ -95,11 +98,11 @@ class Allowed(NamedTuple):
 
 ALLOWED = [
     Allowed(
-        "^(only_)?for_|follow|links_|close_friend|group|blocked|^album_(deleted|widened)|from_albums"
+        "^(only_)?for_|follow|links_|close_friend|group|blocked|^album_(deleted|trashed|widened)|from_albums"
         "|^account_(private|for_members|limited|suspended)",
         r"^/media/\w+\.\w+\?viewer=.*signature=", "200",
         "A signed URL that the reader got earlier works for up to an hour (docs/users/sharing.md). Only "
-        "deleting a photo, and moderating it, end that at once.",
+        "deleting, trashing and moderating a photo end that at once.",
     ),
     Allowed(
         "", "^/ap/(posts|comments)/", "410",
@@ -238,7 +241,17 @@ def series_of(ways):
     "series", series_of(WAYS), ids=lambda series: f"{series[0].name}-to-{series[-1].name}"
 )
 async def test_no_route_shows_what_is_hidden(tmp_path, started_nodes, series):
-    async with marked_site(tmp_path, started_nodes) as site:
+    await run_series(tmp_path, started_nodes, series)
+
+
+async def test_no_route_shows_the_trash_with_distributed_rows(tmp_path, started_nodes, monkeypatch):
+    if not almost_nothing.IS_ON:
+        almost_nothing.install(monkeypatch.setattr)
+    await run_series(tmp_path, started_nodes, DISTRIBUTED_WAYS)
+
+
+async def run_series(folder, started_nodes, series):
+    async with marked_site(folder, started_nodes) as site:
         inspections, requests = [Inspection(site, name) for name in READERS], requests_of(site)
         for inspection in inspections:
             await inspection.crawl_control(requests)

@@ -42,16 +42,18 @@ class Way:
 
 
 WAYS = []
+DISTRIBUTED_WAYS = []  # One series, on a node that holds only partition 0. Each site costs seconds.
 
 
-def way(everybody=(), *, visitor=(), guest=(), member=(), server=(), within=None):
+def way(everybody=(), *, visitor=(), guest=(), member=(), server=(), within=None, into=(WAYS,)):
     """Other servers see at most what visitors see."""
 
     def add(run):
         things = {VISITOR: visitor, SERVER: {*visitor, *server}, GUEST: guest, MEMBER: member}
         new = Way(run, {reader: {*everybody, *things[reader]} for reader in READERS})
         assert not (within and new.is_final), "a way within another one must undo what it did"
-        (within.inner if within else WAYS).append(new)
+        for ways in [within.inner] if within else into:
+            ways.append(new)
         return new
 
     return add
@@ -79,6 +81,56 @@ async def decide(site, action, kind, *ids):
 async def undo(site, decisions):
     for decision in decisions:
         await site.admin("POST", f"/v1/admin/decisions/{decision}/undo")
+
+
+# --- the trash -----------------------------------------------------------------------------------------
+async def trash(site, *things):
+    posts = [thing.id for thing in things if thing is not site.album]
+    albums = [thing.id for thing in things if thing is site.album]
+    assert not (await create(site.ada, "/v1/trash", post_ids=posts, album_ids=albums))["failed"]
+    await site.node.settled()
+
+
+async def restore(site):
+    assert not (await create(site.ada, "/v1/trash/restore", all=True, guest_links=True))["failed"]
+
+
+@way(PHOTOS, into=(WAYS, DISTRIBUTED_WAYS))
+async def photos_trashed(site):
+    await trash(site, *site.photos)
+    yield
+    await restore(site)
+
+
+@way({ALBUM, UPLOAD}, into=(WAYS, DISTRIBUTED_WAYS))
+async def album_trashed(site):
+    await trash(site, site.album)
+    yield
+    await restore(site)
+
+
+@way(PHOTOS, into=(DISTRIBUTED_WAYS,))
+async def hidden_by_moderators_in_the_trash_and_restored(site):
+    await trash(site, *site.photos)
+    decisions = await decide(site, "hide", "post", *(thing.id for thing in site.photos))
+    await restore(site)
+    yield
+    await undo(site, decisions)
+
+
+@way(PHOTOS, into=(DISTRIBUTED_WAYS,))
+async def trashed_while_hidden_and_shown_again(site):
+    decisions = await decide(site, "hide", "post", site.post.id, site.upload.id)
+    await trash(site, *site.photos)
+    await undo(site, decisions + await decide(site, "remove", "post", site.contribution.id))
+    yield
+    await restore(site)
+
+
+@way({*PHOTOS, ALBUM}, into=(DISTRIBUTED_WAYS,))
+async def trash_emptied(site):
+    await trash(site, *site.photos, site.album)
+    await create(site.ada, "/v1/trash/empty", all=True)
 
 
 # --- the author's choices ------------------------------------------------------------------------------
