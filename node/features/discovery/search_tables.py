@@ -25,8 +25,8 @@ from node.features.discovery.text import TYPO_LETTERS_MIN, WORD_MAX, folded, wor
 from node.features.follows.reads import plain_names
 from node.social.album_uses import AlbumKey, AlbumUseKey
 from node.social.audiences import ME, audience_of, group_of
-from node.social.grids import grid_key
 from node.social.changes import Returned
+from node.social.grids import grid_key
 from node.social.keys import CommentKey, CommentPostKey, CountsKey, PostKey, RemoteObjectKey, UserKey
 from node.social.post_kinds import is_album_only, is_upload
 from node.social.post_states import is_for_readers, is_gone

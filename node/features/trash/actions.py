@@ -4,8 +4,9 @@ can be read. Raises Refused `conflict` until all nodes are upgraded."""
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from itertools import count
 from typing import Final, Literal, NamedTuple
+
+import msgspec
 
 from cluster.replication.waiters import Postponed
 from node.features.trash.commands import (
@@ -75,11 +76,12 @@ async def empty(caller: Caller, items: Sequence[Item] | Stamps) -> Result:
 
 
 async def _send(caller: Caller, done: Done, command: _Command, chosen: Sequence[Item] | Stamps) -> Result:
-    database, steps, passed = caller.node.database, count(), list[Passed]()
+    database, passed = caller.node.database, list[Passed]()
     database.require_level(Level.VERSION_1_3)
 
     async def do(partition: int, items: tuple[Item, ...] | Span) -> Passed:
-        step = f"{done} {next(steps)}"
+        # A step is named after its beginning, because a repeated request may get further than the first.
+        step = f"{done} {msgspec.structs.astuple(items if isinstance(items, Span) else items[0])}"
         passed.append(
             await caller.do(
                 partition, command(caller.user, items), Passed, grows=False, step=step,

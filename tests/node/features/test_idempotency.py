@@ -102,6 +102,10 @@ class Requests:
             self.fields["highlight_id"] = (await self.ada.call("POST", "/v1/highlights", json=made))["id"]
         if path.startswith("/v1/album"):
             await self.prepare_album(path)
+        if path.startswith("/v1/trash"):
+            self.fields["post_ids"] = [(await self.ada.post_photo())["id"]]
+            if path != "/v1/trash":
+                await self.ada.call("POST", "/v1/trash", json={"post_ids": self.fields["post_ids"]})
         if "{collection_id}" in path:
             made = await self.ada.call("POST", "/v1/saved/collections", json={"name": "Light"})
             self.fields["collection_id"] = made["id"]

@@ -79,6 +79,8 @@ from node.features.topics.state.queues import Available, FinishRecords, Held, Op
 from node.features.topics.state.rows import Segment, TopicSettings, log_id
 from node.features.topics.state.segments import SealSegment
 from node.features.topics.state.topics import CreateTopic
+from node.features.trash.commands import Item as TrashItem
+from node.features.trash.commands import TrashItems
 from node.features.webhooks.commands import CreateWebhook, SaveDeliveries
 from node.features.weekly_mail.commands import StartWeeklyMail
 from node.operations.maintenance.check_rows import every_kind
@@ -190,6 +192,7 @@ def create_every_kind_of_row(network, user, other):
     tell_stories(network, user, other)
     share_albums(network, user, other)
     share_albums(network, other, user)
+    fill_trash(network, user)
     photo = network.photo(user).media[0]
     network.claim(photo)
     network.finish(photo, found=PictureChecks("spam", "", classify=True))
@@ -218,6 +221,12 @@ def hand_album_over(network, owner, heir, other):
     network.run(album, OfferShared(owner, "album", album, heir))
     network.run(album, AcceptOffer("album", album, owner, HandOver(heir, False, True, ())))
     network.run(album, OfferShared(heir, "album", album, other))
+
+
+def fill_trash(network, user):
+    album, post = network.run(user, CreateAlbum(user, AlbumChoices(title="Old"))), network.post(user)
+    network.run(user, AddAlbumPhotos(user, album, ((post, network.row(post).media[0].media),)))
+    network.run(user, TrashItems(user, (TrashItem(post, False), TrashItem(album, True))))
 
 
 def share_albums(network, owner, other):
