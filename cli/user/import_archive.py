@@ -68,6 +68,7 @@ WHY: Final = {
     "shared": "somebody else's post",
     "direct": "a message to single people",
     "unreadable": "unreadable",
+    "in_trash": "was in the trash",
     "no_address": "a line without an address such as ada@photos.example",
     "blocked_server": "not blocked: only admins can block a whole server",
     "unknown_blocked": "not blocked: this site does not know the account",

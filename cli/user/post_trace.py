@@ -75,6 +75,8 @@ def _summary(traced: dict[str, Any]) -> list[str]:
     sentences = [
         f"published at {traced['published_at']}"
         if traced["published_at"]
+        else f"in the trash since {traced['trashed_at']}"
+        if traced.get("trashed_at")
         else "the post is not published yet"
     ]
     if lost := [file for file in files if not file["stored_on"]]:

@@ -199,7 +199,8 @@ def with_held(rows: Reader, user: int) -> list[int]:
 def acting_author(rows: Reader, post_id: int, user: int) -> int:
     """Return the custodian that stores the post for the user, or else the user."""
     post = POSTS.get(rows, PostKey(post_id))
-    return post.author if post and post.author != user and holder_of(rows, post.author) == user else user
+    is_held = post and user not in (0, post.author) and holder_of(rows, post.author) == user  # 0: no holder
+    return post.author if post and is_held else user
 
 
 def put_custodian(apply: Apply, custodian: int, holder: int, downloads: str = "offered") -> None:

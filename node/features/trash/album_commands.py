@@ -48,6 +48,7 @@ from node.features.albums.commands import (
 from node.features.albums.shelf_commands import send_label
 from node.features.member_groups.rows import is_member
 from node.features.member_groups.sharing_commands import note_audience
+from node.features.trash.post_commands import freed_bytes
 from node.social import guest_links, trash_rows
 from node.social.album_uses import AlbumKey, AlbumPhotosTrashed
 from node.social.audiences import ME, group_of
@@ -61,8 +62,10 @@ from storage.rows import Reader
 
 # --- albums --------------------------------------------------------------------------------------------
 def trash_album(apply: Apply, album_id: int, album: Album) -> None:
-    """Contributors are notified as of a deletion."""
-    stamp = trash_rows.add(apply, link_holder(album_id, album), TrashEntry(album_id, is_album=True))
+    """Contributors are notified as of a deletion. Only the photos that wait will be deleted with it."""
+    waiting = WAITING_PHOTOS.scan(apply, album_id)
+    size = sum(freed_bytes(apply, photo.by, photo.post, [key.media]) for key, photo in list(waiting))
+    stamp = trash_rows.add(apply, link_holder(album_id, album), TrashEntry(album_id, True, size))
     ALBUMS.delete(apply, AlbumKey(album_id))
     put_album(apply, album_id, replace(album, trashed=stamp))
     send_label(apply, album_id)

@@ -146,10 +146,8 @@ def _with_room(apply: Apply, items: Iterable[Item]) -> Iterable[Item]:
 
 def _stamps(apply: Apply, user: int, span: Span) -> dict[Item, int]:
     """Return the first items of a span, and one more than a command takes."""
-    if partition_of(span.account) != apply.partition or user not in (
-        span.account,
-        holder_of(apply, span.account),
-    ):
+    is_here = partition_of(span.account) == apply.partition
+    if not is_here or user != (holder_of(apply, span.account) or span.account):
         return {}
     beyond = TrashKey(span.account, span.last + 1) if span.last < ID_MAX else None
     listed = takewhile(lambda row: row[0].stamp >= span.first, TRASH.scan(apply, span.account, beyond=beyond))

@@ -1,7 +1,7 @@
 """Moves posts into the trash and back, and tells their albums. `commands.py` decides who may do so."""
 
 from collections import defaultdict
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import Any, Final
 
@@ -9,7 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
-from node.social import grids, guest_links, media, publication, trash_rows
+from node.social import grids, guest_links, guest_photos, media, publication, trash_rows
 from node.social.album_uses import ALBUM_USES, AlbumPhotosTrashed, AlbumUseKey
 from node.social.keys import DraftKey, PostKey, UnfinishedKey, UserKey
 from node.social.post_states import is_deleted, is_draft, is_trashed, trash_stamp, why_hidden
@@ -35,19 +35,25 @@ class TellAlbums(msgspec.Struct, array_like=True, frozen=True, tag=3093):
 def trash_post(apply: Apply, post_id: int, post: Post) -> None:
     """Take a post out of all lists. It remembers its place, but not the time of a scheduled draft."""
     more, media_ids = post.more or NO_POST_MORE, [entry.media for entry in post.media]
-    own = [medium for media_id in media_ids if (medium := media.get(apply, post.author, media_id))]
-    size = sum(_size(medium) for medium in own if not _has_other_use(apply, medium, post_id))
+    media_ids += [media_id for media_id, _ in guest_photos.photos_of(apply, post_id)]
+    size = freed_bytes(apply, post.author, post_id, media_ids)
     stamp = trash_rows.add(apply, post.author, TrashEntry(post_id, size=size))
     publication.unlist(apply, post_id, post)
     more = replace(more, trashed=stamp, place=more.place or post.published, publish_at_ms=0)
     trashed = replace(post, published=0, more=more)
     POSTS.put(apply, PostKey(post_id), trashed)
-    outdate_sums(apply, post.author, media_ids)
+    outdate_sums(apply, post.author, [entry.media for entry in post.media])
     media.update_shown(apply, trashed)
 
 
-def _size(medium: Media) -> int:
-    return medium.size + media.caption_bytes(medium) if medium.original else 0
+def freed_bytes(rows: Reader, owner: int, post_id: int, media_ids: Iterable[int]) -> int:
+    """Return the size of those media that nothing outside of the trash uses, apart from this post."""
+    return sum(
+        medium.size + media.caption_bytes(medium)
+        for media_id in media_ids
+        if (medium := media.get(rows, owner, media_id)) and medium.original
+        if not _has_other_use(rows, medium, post_id)
+    )
 
 
 def _has_other_use(rows: Reader, medium: Media, post_id: int) -> bool:

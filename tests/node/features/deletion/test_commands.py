@@ -192,7 +192,6 @@ def create_every_kind_of_row(network, user, other):
     tell_stories(network, user, other)
     share_albums(network, user, other)
     share_albums(network, other, user)
-    fill_trash(network, user)
     photo = network.photo(user).media[0]
     network.claim(photo)
     network.finish(photo, found=PictureChecks("spam", "", classify=True))
@@ -444,6 +443,7 @@ def test_deleted_accounts_leave_no_rows(settled, monkeypatch):
             network.run_in(partition, fill)
     create_every_kind_of_row(network, anna, carl)
     hand_album_over(network, carl, anna, ben)
+    fill_trash(network, anna)
     network.run(dora, Follow(dora, anna))
     network.run(anna, BlockUser(anna, emil))
     network.run(emil, BlockUser(emil, anna))
