@@ -40,6 +40,7 @@ LATER_PATHS = (
     "sitemap.xml",
     "stories",
     "tags",
+    "trash",
 )
 
 

@@ -70,6 +70,8 @@ class Web:
         self.pages = pages
         pages.environment.globals["oidc"] = node.settings.oidc
         self.counts: dict[str, Callable[[Reader, Signed], int]] = {}  # that features show in the header
+        # Values for the layout, by the parameter of the address with which a form reports to any page.
+        self.notices: dict[str, Callable[[Request], object]] = {}
         self.is_set_up: Callable[[], bool] = lambda: True  # false while the site awaits its first admin
         self.service_worker = pages.assets.service_worker(pages.href)
         urls = map(urlsplit, (node.settings.http.public_url, node.settings.http.media_url))
@@ -133,6 +135,10 @@ class Web:
         if request.signed is not None and values.get("me", request) is not None:
             with self.node.database.read() if rows is None else nullcontext(rows) as snapshot:
                 values = {**self._reader(request, snapshot), **values}
+            if request.query_string:
+                values |= {
+                    name: read(request) for name, read in self.notices.items() if name in request.query
+                }
         elif (
             request.by_cookie and request.path == "/" and status == 200 and self._is_suspended(request, rows)
         ):

@@ -260,9 +260,8 @@ def test_a_post_can_be_edited_and_deleted(visit, people, url):
         expect(page.get_by_text("Before")).to_be_visible()
         expect(page.get_by_role("img", name="Hills")).to_be_visible()
         open_menu(page)
-        page.get_by_role("button", name="Delete").click()
-        page.get_by_role("dialog").get_by_role("button", name="Delete").click()
-        page.wait_for_url(f"{url}/@{ada.name}")
+        page.get_by_role("button", name="Move post to trash").click()
+        expect(page).to_have_url(f"{url}/@{ada.name}")
         expect(page.get_by_text("No photos yet")).to_be_visible()
 
 

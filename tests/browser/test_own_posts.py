@@ -80,9 +80,8 @@ def test_a_draft_can_be_published_before_its_time_or_deleted(visit, people, url)
         page.wait_for_url(re.compile("/p/[0-9]+$"))
         page.goto(f"{url}/drafts")
         page.get_by_role("link", name="Two").click()
-        page.get_by_role("button", name="Delete").click()
-        page.get_by_role("dialog").get_by_role("button", name="Delete").click()
-        page.wait_for_url(f"{url}/drafts")
+        page.get_by_role("button", name="Move to trash").click()
+        expect(page).to_have_url(f"{url}/drafts")
         expect(page.get_by_text("No drafts")).to_be_visible()
 
 

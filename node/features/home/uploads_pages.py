@@ -29,7 +29,8 @@ routes = Routes(WEB)
 
 @routes.add("GET", UPLOADS, "Your uploads to albums")
 def show_album_uploads(node: Node, web: Web, request: Request) -> Response:
-    return _page(node, web, request, {})
+    lacks_choice = "none" in request.query  # The trash's form has come back without one.
+    return _page(node, web, request, {}, web.words(request)("own_uploads_choose") if lacks_choice else "")
 
 
 def _page(node: Node, web: Web, request: Request, fields: dict[str, str], error: str = "") -> Response:
@@ -40,8 +41,8 @@ def _page(node: Node, web: Web, request: Request, fields: dict[str, str], error:
         title = fields.get("title", "")[:TITLE_MAX].strip()
         albums = list(islice(albums_titled(rows, viewer, title), OFFERED_MAX + 1)) if posts else []
         return web.page(
-            request, "own_uploads.html", 422 if error else 200, rows=rows, posts=posts, error=error,
-            unused=unused, cursor=cursors.next(last), start=request.query.get("cursor", ""),
+            request, "own_uploads.html", 422 if fields and error else 200, rows=rows, posts=posts,
+            error=error, unused=unused, cursor=cursors.next(last), start=request.query.get("cursor", ""),
             all_chosen="all" in request.query and not fields, done="done" in request.query,
             entered={post.id for post in posts if entered_in(rows, int(post.id))},
             albums=albums[:OFFERED_MAX], has_further_albums=len(albums) > OFFERED_MAX, fields=fields,

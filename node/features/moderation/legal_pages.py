@@ -14,13 +14,14 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.runtime.site_settings import KEPT_DAYS_MAX, SiteChanges
+from node.runtime.site_settings import KEPT_DAYS_MAX, TRASH_DAYS_MAX, SiteChanges
 from node.web.admin_shell import DONE, admin_page, error_text
 from node.web.shell import Web
 
 LEGAL: Final = "/admin/legal"
 STALE: Final = (LEGAL, "admin")  # where a stale form leads
 PERIODS: Final = ("addresses_days", "log_days", "decisions_days")
+TRASH_PERIOD: Final = "trash_days"  # Forms of version 1.2 lack it.
 
 routes = Routes(WEB)
 
@@ -35,10 +36,10 @@ def legal_page(node: Node, web: Web, request: Request, fields: dict[str, str], e
     with node.database.read() as rows:
         holds = view_holds(rows)
     site = node.site.view()
-    present = {name: getattr(site, name) for name in PERIODS}
+    present = {name: getattr(site, name) for name in (*PERIODS, TRASH_PERIOD)}
     return admin_page(
         web, request, "admin_legal.html", error, holds=holds, fields={**present, **fields}, periods=PERIODS,
-        days_max=KEPT_DAYS_MAX,
+        days_max=KEPT_DAYS_MAX, trash_days_max=TRASH_DAYS_MAX,
     )  # fmt: skip
 
 
@@ -73,6 +74,8 @@ async def end_hold(caller: Caller, web: Web, request: Request, hold_id: int) -> 
 async def change_retention(node: Node, caller: Caller, web: Web, request: Request) -> Response:
     fields = await web.session_form(request, *STALE)
     texts = {name: fields.get(name, "") for name in PERIODS}
+    if TRASH_PERIOD in fields:
+        texts[TRASH_PERIOD] = fields[TRASH_PERIOD]
     try:
         if not all(text.isascii() and text.isdecimal() and len(text) < 6 for text in texts.values()):
             raise Refused("invalid_field", "want numbers of days")

@@ -1,5 +1,6 @@
 """The trash as the API and the pages show it."""
 
+from collections.abc import Sequence
 from typing import Final, Literal
 
 import msgspec
@@ -10,17 +11,18 @@ from node.features.album_access.rows import Album
 from node.features.albums.reads import find_cover
 from node.features.albums.views import AlbumPhotoFile
 from node.features.posts.views import Renderer
-from node.features.trash.actions import Done, Result
-from node.features.trash.commands import Outcome
+from node.features.trash.actions import Done, Result, items_of
+from node.features.trash.commands import Item, Outcome
 from node.features.trash.reads import Trashed, trashed_items
 from node.runtime.node import ReadNode
 from node.runtime.site_settings import DAY_MS
+from node.social.keys import PostKey
 from node.social.people import rfc3339
-from node.social.post_kinds import is_album_only
+from node.social.post_kinds import is_album_only, kind_of
 from node.social.post_states import is_draft
-from node.social.records import VARIANTS
+from node.social.records import POSTS, VARIANTS, Post
 from node.social.trash_rows import whole_total
-from storage.ids import time_of
+from storage.ids import partition_of, time_of
 from storage.rows import Reader
 
 LIST_NAME: Final = "trash"
@@ -33,7 +35,7 @@ class TrashedView(msgspec.Struct, frozen=True):
     trashed_at: str
     expires_at: str
     days_left: int  # rounded up
-    bytes: int  # that deleting it frees; none for an album, whose photos stay
+    bytes: int  # that deleting it frees; of an album, only the guests' photos that wait
     photo_count: int
     files: tuple[AlbumPhotoFile, ...]  # of its first photo or its cover: 320, 640 and 1080 pixels
     alt: str = ""
@@ -108,6 +110,24 @@ def _view(node: ReadNode, rows: Reader, user: int, item: Trashed, days: int) -> 
         sensitive=bool(post and post.more and post.more.sensitive),
         draft=not isinstance(row, Album) and is_draft(row),
     )
+
+
+def own_entries(node: ReadNode, rows: Reader, user: int, items: Sequence[Item]) -> list[Item]:
+    """Return the user's contest entries among the items. They have no trash."""
+    return items_of(
+        key.post
+        for key, post in _posts(node, rows, items).items()
+        if post.author == user and kind_of(rows, key.post, post) == "entry"
+    )
+
+
+def has_draft(node: ReadNode, rows: Reader, items: Sequence[Item]) -> bool:
+    return any(map(is_draft, _posts(node, rows, items).values()))
+
+
+def _posts(node: ReadNode, rows: Reader, items: Sequence[Item]) -> dict[PostKey, Post]:
+    post_ids = (item.id for item in items if not item.is_album and partition_of(item.id) < node.partitions)
+    return POSTS.get_many(rows, [PostKey(post_id) for post_id in post_ids])
 
 
 def view_answers(result: Result) -> TrashAnswers:

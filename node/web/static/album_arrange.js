@@ -8,9 +8,9 @@ class AlbumArrange extends HTMLElement {
   ends = []; // the indexes of the last two boxes that were clicked
 
   connectedCallback() {
-    this.boxes = [...this.querySelectorAll('[type="checkbox"]')];
+    this.boxes = [...this.querySelectorAll('.album-picks [type="checkbox"]')];
     if (!this.boxes.length) return;
-    const on = (selector, act) => this.querySelector(selector).addEventListener("click", (event) => {
+    const on = (selector, act) => this.querySelector(selector)?.addEventListener("click", (event) => {
       act(event);
       this.show();
     });
@@ -45,9 +45,11 @@ class AlbumArrange extends HTMLElement {
   async confirmRemoval(event) {
     const button = event.currentTarget;
     event.preventDefault();
-    const deletes = button.value === "reject";
-    const title = t(deletes ? "albums_guest_delete_sure" : "albums_remove_sure", { count: this.count });
-    if (await ask({ title, confirm: t(deletes ? "delete" : "albums_remove"), danger: true })) button.form.requestSubmit(button);
+    const { count } = this;
+    const question = button.value === "reject"
+      ? { title: t("albums_guest_delete_sure", { count }), confirm: t("delete"), danger: true }
+      : { title: t("albums_remove_sure", { count }), detail: t("albums_remove_keeps"), confirm: t("albums_remove") };
+    if (await ask(question)) button.form.requestSubmit(button);
   }
 
   fillRange() {

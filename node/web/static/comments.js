@@ -1,9 +1,9 @@
-// <post-comments> and <post-tools>: the comments of a post, and the actions of its author.
+// <post-comments>: the comments of a post.
 
-import { STORED, href } from "./addresses.js";
+import { STORED } from "./addresses.js";
 import { announce, ask } from "./announce.js";
 import { attempt, call } from "./api.js";
-import { feedChanged, recall, retain } from "./device.js";
+import { recall, retain } from "./device.js";
 import { component, conceal, h, me } from "./dom.js";
 import { commentView, threadView } from "./post_view.js";
 import { problemLine, tellProblem } from "./problems.js";
@@ -219,20 +219,4 @@ class PostComments extends HTMLElement {
   }
 }
 
-class PostTools extends HTMLElement {
-  connectedCallback() {
-    this.querySelector('[data-act="delete"]').addEventListener("click", () => this.delete_());
-  }
-
-  async delete_() {
-    const act = async () => {
-      await call("DELETE", `/v1/posts/${this.dataset.post}`);
-      feedChanged();
-      location.assign(href(`/@${me.username}`));
-    };
-    await ask({ title: t("delete_post"), detail: t("delete_post_more"), confirm: t("delete"), danger: true, act });
-  }
-}
-
 component("post-comments", PostComments);
-component("post-tools", PostTools);

@@ -4,10 +4,9 @@
 // saved at once.
 
 import { href } from "./addresses.js";
-import { announce, ask } from "./announce.js";
+import { announce } from "./announce.js";
 import { call, pause } from "./api.js";
 import { NewPost } from "./compose.js";
-import { feedChanged } from "./device.js";
 import { component, me } from "./dom.js";
 import { chooseFocus, saveFocus } from "./focus.js";
 import { Piece } from "./piece.js";
@@ -25,7 +24,11 @@ class EditPost extends NewPost {
   connectedCallback() {
     super.connectedCallback();
     this.querySelector('[data-act="release"]')?.addEventListener("click", () => this.publish({ draft: false }));
-    this.querySelector('[data-act="delete"]').addEventListener("click", () => this.deletePost());
+    document.getElementById("deletion").addEventListener("submit", (event) => {
+      if (this.under) event.preventDefault();
+      else this.saved = true; // so that leaving needs no question
+    });
+    addEventListener("pageshow", ({ persisted }) => persisted && (this.saved = false));
     this.load();
   }
 
@@ -151,19 +154,6 @@ class EditPost extends NewPost {
     piece.forget();
     piece.refuse(why);
     return new Told(why, { cause: error });
-  }
-
-  async deletePost() {
-    if (this.under) return;
-    const { post, draft } = this.dataset;
-    const act = async () => {
-      await call("DELETE", `/v1/posts/${post}`);
-      this.saved = true;
-      feedChanged();
-      location.assign(href(draft ? "/drafts" : `/@${me.username}`));
-    };
-    const [title, detail] = draft ? [t("delete_draft"), t("delete_draft_more")] : [t("delete_post"), t("delete_post_more")];
-    await ask({ title, detail, confirm: t("delete"), danger: true, act });
   }
 }
 

@@ -171,8 +171,10 @@ def test_ranges_of_photos_are_moved_and_removed(visit, people):
         tiles.nth(5).tap()
         press("All in between")
         expect(page.locator("output")).to_have_text("3 selected")
-        press("Remove")
-        press("Remove from album", "removed")
+        press("Remove from album")
+        expect(page.get_by_role("dialog")).to_contain_text("This deletes nothing")
+        page.get_by_role("dialog").get_by_role("button", name="Remove from album").click()
+        page.wait_for_url("**done=removed")
         page.select_option("#by", "name_descending")
         press("Sort", "sorted")
         assert order(ada, album) == "87652"

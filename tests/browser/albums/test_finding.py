@@ -38,7 +38,6 @@ def test_all_uploads_are_selected_and_deleted(visit, people):
         page = browser.sign_in(ada, "/settings/album-uploads")
         page.get_by_text("Select all on this page").click()
         expect(page.locator(".album-picks :checked")).to_have_count(3)
-        page.get_by_text("Delete the selected photos").click()
         assert not serious_findings(page)
-        page.get_by_role("button", name="Delete", exact=True).click()
+        page.get_by_role("button", name="Move to trash").click()
         expect(page.get_by_text("There are no uploads here.")).to_be_visible()

@@ -76,7 +76,6 @@ def test_the_entries_of_the_menu_take_effect(visit, people):
     with visit() as desk:
         expect(choose(desk, ben, "Turn off comments").locator(".say")).to_have_count(0)
     with visit() as desk:
-        page = choose(desk, ben, "Delete")
-        page.get_by_role("dialog").get_by_role("button", name="Delete").click()
-        page.wait_for_url("**/@*")
+        page = choose(desk, ben, "Move to trash")
+        expect(page.locator(".trash-notice")).to_contain_text("moved to the trash")
     assert ben.call("GET", "/v1/album-uploads")["posts"] == []
