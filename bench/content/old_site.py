@@ -57,6 +57,7 @@ from node.features.posts.choices import Choices
 from node.features.posts.commands import CreatePost
 from node.features.posts.comment_commands import AddComment
 from node.features.posts.like_commands import Like
+from node.features.trash.commands import Item, TrashItems
 from node.runtime.tokens import derive, load_secret
 from node.social.audiences import EVERYONE, group_audience
 from node.social.blob_references import PROVISIONAL, Reference, Reserve, blob_partition
@@ -90,6 +91,7 @@ class OldScale(msgspec.Struct, frozen=True):
     conversations: int = 2000
     likes: int = 5000  # of one post, like the comments
     comments: int = 2000
+    trashed: int = 1000  # further uploads of the photographer
 
     def divided(self, divisor: int, *, terms: int) -> "OldScale":
         return OldScale(terms, *(amount // divisor for amount in msgspec.structs.astuple(self)[1:]))
@@ -229,7 +231,7 @@ class OldSiteGenerator:
             await self._do((talk, SendMessage(secretary, talk, "Thank you")) for talk in conversations)
 
     async def _present(self) -> None:
-        """Add the follows of active members, coming events, the large album and the popular post."""
+        """Add the follows of active members, coming events, the large album, the popular post and a trash."""
         scale, photographer, staff = self._scale, self._photographer, self.manifest.staff
         active = self._pupils[-max(len(self.manifest.members), int(ACTIVE_SHARE * scale.accounts)) :]
         await self._do(
@@ -242,6 +244,10 @@ class OldSiteGenerator:
         large, small = await self._create_albums([(photographer, EVERYONE), (staff["deputy"], EVERYONE)])
         await self._upload(
             [(photographer, large)] * scale.large_album + [(staff["deputy"], small)] * UPLOADS_EACH
+        )
+        trashed = await self._photos([photographer] * scale.trashed)
+        await self._do(
+            (post, TrashItems(photographer.user, (Item(post, is_album=False),))) for post, _ in trashed
         )
         post = max(post.post for post in self.manifest.posts if post.author == photographer.user)
         await self._do((post, Like(fan.user, post)) for fan in self._pupils[-scale.likes :])

@@ -56,6 +56,7 @@ BUDGETS = {
     "/contests/{finished}": 5,
     "/contests/{voting}/marking": 5,
     "/contests/seasons/{season}": 5,
+    "/trash": 6,  # 3 without albums, whose covers take the others
 }
 CAPTION = "A bridge at dusk #river #town"
 
@@ -70,6 +71,7 @@ class Club:
     async def found(self):
         self.ada = ada = await self._sign_up("ada")
         self._photo = (post := await ada.post_photo(caption=CAPTION))["media"][0]["id"]
+        self._spare = (await ada.post_photo(picture((1, 2, 3))))["media"][0]["id"]  # for up to 100 posts
         album = await ada.call("POST", "/v1/albums", json={"title": "Walk", "open": True})
         friend, self._stranger = await self._sign_up("friend"), await self._sign_up("stranger")
         await ada.follow(friend), await friend.follow(ada)
@@ -102,6 +104,7 @@ class Club:
             else:
                 self.suggested.append(user.id)
             await ada.call("POST", f"/v1/conversations/{names['conversation']}/messages", json={"text": "Hi"})
+            await self._trash(post)
         self.size = size
         await self._hold_contests()
         await self._node.settled()
@@ -116,6 +119,16 @@ class Club:
         album = f"/v1/albums/{(await owner.call('POST', '/v1/albums', json=body))['id']}"
         await owner.call("PUT", f"{album}/contributors/{self._stranger.id}")
         await self._stranger.call("POST", f"{album}/uploads", files={"photo": picture(size=(20 + number, 9))})
+
+    async def _trash(self, cover):
+        """Give Ada's trash a draft, and at first also an album whose cover is somebody else's."""
+        ada, author = self.ada, self._members[-1]
+        draft = await ada.call("POST", "/v1/posts", json={"media_ids": [self._spare], "draft": True})
+        await ada.call("POST", "/v1/trash", json={"post_ids": [draft["id"]]})
+        if author is self._members[0]:
+            album = (await ada.call("POST", "/v1/albums", json={"title": "Old", "open": True}))["id"]
+            await author.call("POST", f"/v1/albums/{album}/photos", json={"post_ids": [cover]})
+            await ada.call("POST", "/v1/trash", json={"album_ids": [album]})
 
     async def _hold_contests(self):
         organiser = self._members[-1]

@@ -77,6 +77,7 @@ OTHER_PAGES: Final = {
         Page("arranging the full album", "/albums/{album}/arrange", _PHOTOS),
         Page("storage", "/settings/storage", b"own-space"),
         Page("uploads", "/settings/album-uploads", _PHOTOS),
+        Page("trash", "/trash", _PHOTOS),
         Page("guest links", "/settings/links", b'name="days"'),
         SEARCH,
     ),
