@@ -109,6 +109,12 @@ def show(target: Target, as_json: bool) -> None:
     type=DAYS,
     help="Delete decisions of moderators after so many days; 0: keep the newest 10,000.",
 )
+@click.option(
+    "--trash-days",
+    type=click.IntRange(0, 365),
+    help="Keep posts and albums in the trash for so many days, also those that are in it now; 30 on a new "
+    "site. 0 empties everybody's trash and switches it off.",
+)
 @target_options
 @json_option
 def change(
@@ -131,6 +137,7 @@ def change(
     addresses_days: int | None,
     log_days: int | None,
     decisions_days: int | None,
+    trash_days: int | None,
     as_json: bool,
 ) -> None:
     """Change the site's settings. Options that are left out change nothing."""
@@ -155,6 +162,7 @@ def change(
         "addresses_days": addresses_days,
         "log_days": log_days,
         "decisions_days": decisions_days,
+        "trash_days": trash_days,
     }
     if front_posts == "newest":
         changes["front_page"] = front_posts
@@ -212,6 +220,7 @@ def _print_site(site: dict[str, Any], as_json: bool) -> None:
                 "addresses kept": f"{site.get('addresses_days', 7)} days",
                 "log kept": _kept(site.get("log_days", 0)),
                 "decisions kept": _kept(site.get("decisions_days", 0)),
+                "trash kept": f"{site['trash_days']} days" if site.get("trash_days") else "(no trash)",
                 **setup,
             }
         )

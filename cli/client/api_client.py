@@ -6,6 +6,7 @@ a command sees its own writes on any node. Unknown fields in responses are ignor
 send more.
 """
 
+import re
 import threading
 import time
 from collections.abc import Callable, Iterator
@@ -370,6 +371,14 @@ def post_id(written: str) -> str:
     if not number.isascii() or not number.isdigit() or len(number) > ID_DIGITS_MAX:
         raise click.UsageError(f"{written!r} is not a post's id or link")
     return number
+
+
+def album_id(written: str) -> str:
+    """Return the id in an album's id or link. Raises click.UsageError."""
+    match = re.fullmatch(rf"(?:.*/albums/)?([0-9]{{1,{ID_DIGITS_MAX}}})/?", written)
+    if match is None:
+        raise click.UsageError(f"{written!r} is not an album's id or link")
+    return match[1]
 
 
 def comment_id(written: str, *, bare: bool) -> str | None:

@@ -234,10 +234,10 @@ def edit(
 @api_command
 @json_option
 def delete(api: ApiClient, what: str, is_comment: bool, yes: bool, as_json: bool) -> None:
-    """Delete one of your posts or comments.
+    """Delete one of your posts or comments for good.
 
     Give a post's id or link, a comment's link, or --comment and its id. You may also delete other users'
-    comments on your posts.
+    comments on your posts. To keep a post restorable, use `trash add` instead.
     """
     comment = comment_id(what, bare=is_comment)
     kind, number = ("comment", comment) if comment else ("post", post_id(what))

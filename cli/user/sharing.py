@@ -9,7 +9,7 @@ import click
 import msgspec
 
 from cli.client.admin_client import failure
-from cli.client.api_client import ApiClient, api_command, post_id
+from cli.client.api_client import ApiClient, album_id, api_command, post_id
 from cli.client.output import json_option, note, print_json, print_result, print_table, printable, progress
 from cli.client.output import size as size_of
 from cli.client.secret_input import ask_password
@@ -85,11 +85,8 @@ def create(
     """Make a link, and print it."""
     if [bool(post), bool(album), profile].count(True) != 1:
         raise click.UsageError("name a post, or use --profile or --album")
-    of_album = re.fullmatch(r"(?:.*/albums/)?([0-9]{1,20})/?", album or "")
-    if album and not of_album:
-        raise click.UsageError(f"{album!r} is not an album's id or link")
     body = {
-        **({"album_id": of_album[1]} if of_album else {"post_id": post_id(post) if post else None}),
+        **({"album_id": album_id(album)} if album else {"post_id": post_id(post) if post else None}),
         "days": days,
         "password": ask_password(password_stdin) if password or password_stdin else None,
         "may_add": add,
