@@ -5,6 +5,7 @@ from importlib import import_module
 from pathlib import Path
 
 from node.runtime.settings import Settings
+from node.runtime.site_settings import TRASH_DAYS
 from node.social.stored_notifications import LIFE_MS
 from node.social.validation import DAY_MS
 
@@ -72,6 +73,7 @@ def expected_figures():
         "reports that you made": c("moderation.report_commands", "REPORTS_MAX"),
         "the mark *unread*, and its push notification": c("messages.reads", "NEWEST_READ", "SCANNED_MAX"),
         "a conversation in an app": c("messages.reads", "SCANNED_MAX"),
+        "posts, uploads and albums in your [trash](trash.md)": [TRASH_DAYS],
         "reposts": c("feeds.repost_commands", "REPOSTS_MAX"),
         "who reposted a post": c("posts.reposter_rows", "LISTED_MAX"),
         "notifications other than likes, comments and follows": [
