@@ -56,7 +56,7 @@ BUDGETS = {
     "/contests/{finished}": 5,
     "/contests/{voting}/marking": 5,
     "/contests/seasons/{season}": 5,
-    "/trash": 6,  # 3 without albums, whose covers take the others
+    "/trash": 5,
 }
 CAPTION = "A bridge at dusk #river #town"
 
@@ -121,14 +121,13 @@ class Club:
         await self._stranger.call("POST", f"{album}/uploads", files={"photo": picture(size=(20 + number, 9))})
 
     async def _trash(self, cover):
-        """Give Ada's trash a draft, and at first also an album whose cover is somebody else's."""
+        """Give Ada's trash a draft, and an album whose cover is somebody else's."""
         ada, author = self.ada, self._members[-1]
         draft = await ada.call("POST", "/v1/posts", json={"media_ids": [self._spare], "draft": True})
         await ada.call("POST", "/v1/trash", json={"post_ids": [draft["id"]]})
-        if author is self._members[0]:
-            album = (await ada.call("POST", "/v1/albums", json={"title": "Old", "open": True}))["id"]
-            await author.call("POST", f"/v1/albums/{album}/photos", json={"post_ids": [cover]})
-            await ada.call("POST", "/v1/trash", json={"album_ids": [album]})
+        album = (await ada.call("POST", "/v1/albums", json={"title": "Old", "open": True}))["id"]
+        await author.call("POST", f"/v1/albums/{album}/photos", json={"post_ids": [cover]})
+        await ada.call("POST", "/v1/trash", json={"album_ids": [album]})
 
     async def _hold_contests(self):
         organiser = self._members[-1]

@@ -293,7 +293,7 @@ def create_album(apply: Apply, command: CreateAlbum) -> int:
     if apply.level < Level.VERSION_1_3 and count >= ALBUMS_MAX:
         raise Refused("conflict", f"you have {ALBUMS_MAX} albums; delete or leave some first")
     trashed = trash_rows.total_of(apply, owner).albums
-    if count >= OWN_ALBUMS_MAX and len(own_albums(apply, owner)) + trashed >= OWN_ALBUMS_MAX:
+    if count + trashed >= OWN_ALBUMS_MAX and len(own_albums(apply, owner)) + trashed >= OWN_ALBUMS_MAX:
         advice = "empty your trash" if trashed else "delete some"
         raise Refused("conflict", f"you have {OWN_ALBUMS_MAX} albums; {advice} first")
     album_id = apply.mint()

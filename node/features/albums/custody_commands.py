@@ -51,7 +51,7 @@ from node.features.albums.shelf_commands import send_label
 from node.features.member_groups.custody_reads import require_in_charge
 from node.features.member_groups.rows import is_member
 from node.features.member_groups.sharing_commands import LeftGroup
-from node.social import guest_links
+from node.social import guest_links, trash_rows
 from node.social.album_uses import AlbumKey
 from node.social.audiences import EVERYONE, group_of
 from node.social.custody import (
@@ -212,15 +212,24 @@ def leave_albums_piece(apply: Apply, user: int) -> bool:
     room for something else. The user's photos leave other albums with their posts."""
     first = next(USER_ALBUMS.scan(apply, user), None)
     if first is None:
-        return True
+        return _end_trashed_album(apply, user)
     key = first[0]
-    album = stored_album(apply, key.album) if partition_of(key.album) == apply.partition else None
+    album = ALBUMS.get(apply, AlbumKey(key.album)) if partition_of(key.album) == apply.partition else None
     if album is None or album.owner != user:
         USER_ALBUMS.delete(apply, key)
         apply.send(partition_of(key.album), encode(ContributorGone(key.album, user)))
     else:
         lose_owner(apply, key.album, album)
     return False
+
+
+def _end_trashed_album(apply: Apply, user: int) -> bool:
+    """Return whether the user had none. One that the user took over ends with its custodian."""
+    entries = trash_rows.TRASH.scan(apply, user) if trash_rows.total_of(apply, user).albums else ()
+    album_id = next((entry.id for _, entry in entries if entry.is_album), 0)
+    if album := album_id and stored_album(apply, album_id):
+        end_album(apply, album_id, album)
+    return not album
 
 
 def lose_owner(apply: Apply, album_id: int, album: Album) -> None:

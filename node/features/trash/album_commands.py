@@ -1,6 +1,6 @@
 """Moves albums into the trash and back, and keeps the places of trashed photos in albums.
 
-A trashed album or photo has its row in another table, so readers miss it without asking. All other rows stay.
+A trashed album or photo has its row in another table, so readers miss it without asking.
 """
 
 from collections import defaultdict
@@ -17,6 +17,7 @@ from node.features.album_access.rows import (
     FULL_ORDERS,
     TRASHED_ALBUMS,
     TRASHED_PHOTOS,
+    USER_ALBUMS,
     WAITING_PHOTOS,
     Album,
     AlbumOf,
@@ -27,6 +28,7 @@ from node.features.album_access.rows import (
     TrashedAlbumKey,
     TrashedPhoto,
     TrashedPhotoKey,
+    UserAlbumKey,
     WaitingPhotoKey,
     link_holder,
     pack_order,
@@ -38,6 +40,7 @@ from node.features.album_access.rows import (
 from node.features.albums.batch_rows import join_batch
 from node.features.albums.card_commands import RefillCards, day_of
 from node.features.albums.commands import (
+    AlbumJoined,
     end_waiting,
     forget_trashed_photo,
     keep_earlier_consent,
@@ -57,7 +60,8 @@ from node.social.space_sums import outdate_sums
 from node.social.state_machine import encode
 from node.social.stored_notifications import notify, withdraw
 from node.social.trash_rows import TrashEntry
-from storage.rows import Reader
+from storage.ids import partition_of
+from storage.rows import PRESENT, Reader
 
 
 # --- albums --------------------------------------------------------------------------------------------
@@ -68,7 +72,7 @@ def trash_album(apply: Apply, album_id: int, album: Album) -> None:
     stamp = trash_rows.add(apply, link_holder(album_id, album), TrashEntry(album_id, True, size))
     ALBUMS.delete(apply, AlbumKey(album_id))
     put_album(apply, album_id, replace(album, trashed=stamp))
-    send_label(apply, album_id)
+    _list(apply, album_id, album, is_listed=False)
     note_audience(apply, "album", album_id, album.owner, album.audience, ME)
     end_offer(apply, "album_offered", album_id, album.owner)
     for user in (album.owner, *album.contributors):
@@ -95,10 +99,21 @@ def restore_album(apply: Apply, album_id: int, album: Album, *, with_links: bool
     if not with_links:
         guest_links.stop_links(apply, holder, album_id, holder)
     put_album(apply, album_id, replace(album, trashed=0))
-    send_label(apply, album_id)
+    _list(apply, album_id, album, is_listed=True)
     note_audience(apply, "album", album_id, album.owner, ME, album.audience)
     for user in album.contributors:
         withdraw(apply, user, album_id)
+
+
+def _list(apply: Apply, album_id: int, album: Album, *, is_listed: bool) -> None:
+    """Update the lists of albums. A contributor whose account was deleted meanwhile answers by leaving."""
+    send_label(apply, album_id)
+    if not album.custody and is_listed:
+        USER_ALBUMS.put(apply, UserAlbumKey(album.owner, album_id), PRESENT)
+    elif not album.custody:
+        USER_ALBUMS.delete(apply, UserAlbumKey(album.owner, album_id))
+    for user in (album.owner, *album.contributors) if album.custody else album.contributors:
+        apply.send(partition_of(user), encode(AlbumJoined(user, album_id, is_listed)))
 
 
 # --- photos --------------------------------------------------------------------------------------------

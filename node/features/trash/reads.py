@@ -4,7 +4,8 @@ from collections.abc import Iterator
 from heapq import merge
 from typing import NamedTuple
 
-from node.features.album_access.rows import Album
+from cluster.row_cache.exactness import exactness
+from node.features.album_access.rows import Album, stored_order
 from node.features.trash.commands import Item, find_trashed
 from node.social.custody import with_held
 from node.social.records import Post
@@ -23,6 +24,8 @@ def trashed_items(rows: Reader, user: int, after: int | None = None) -> Iterator
     """Yield the items below the stamp `after`, those trashed last first."""
     lists = [_entries(rows, account, after) for account in with_held(rows, user)]
     for stamp, entry in merge(*lists, key=lambda listed: listed[0], reverse=True):
+        if entry.is_album and exactness.attempt:  # Its cover needs the order, which can share this round.
+            stored_order(rows, entry.id)
         if row := find_trashed(rows, user, Item(entry.id, entry.is_album)):
             yield Trashed(stamp, entry.id, row, entry.size)
 
