@@ -16,7 +16,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.social import checked_media, legal_copies, space_claims
+from node.social import checked_media, legal_copies, space_claims, trash_rows
 from node.social.audiences import audience_of
 from node.social.blob_references import send_drop, send_keep
 from node.social.custody import MOVED, MovedKey, send_size
@@ -35,7 +35,7 @@ from node.social.keys import (
     WaitingMediaKey,
 )
 from node.social.picture_vectors import delete_outdated_vector, delete_vector
-from node.social.post_states import is_for_readers
+from node.social.post_states import is_for_readers, is_trashed, trash_stamp
 from node.social.records import (
     COUNTS,
     FAILED_JOBS,
@@ -267,6 +267,12 @@ def put(
         delete_outdated_vector(apply, owner, media_id, before, after)
         if _space_of(before) != _space_of(after):
             outdate_sums(apply, owner, [media_id])
+        if (stored_bytes(before), before.posts, before.avatar) != (
+            stored_bytes(after),
+            after.posts,
+            after.avatar,
+        ):
+            recount_trash(apply, {*before.posts[:1], *after.posts[:1]})
     if growth := caption_bytes(after) - caption_bytes(before):
         add_bytes(apply, owner, growth)
     old = blob_visibility(before) if before else {}
@@ -288,6 +294,27 @@ def _space_of(media: Media) -> tuple[object, ...]:
         message_of(media),
         album_of(media),
     )
+
+
+def stored_bytes(media: Media | None) -> int:
+    """Return what the medium takes of its owner's quota."""
+    return media.size + caption_bytes(media) if media and media.original else 0
+
+
+def recount_trash(apply: Apply, post_ids: Iterable[int]) -> None:
+    """Update the sizes of those posts that are in the trash, with two changes each. A medium counts for its
+    first post, if nothing outside of the trash uses it."""
+    for post_id in sorted(post_ids):
+        if (post := POSTS.get(apply, PostKey(post_id))) and is_trashed(post):
+            media = (get(apply, post.author, entry.media) for entry in post.media)
+            own = (medium for medium in media if medium and medium.posts[:1] == (post_id,))
+            size = sum(stored_bytes(medium) for medium in own if _is_only_in_trash(apply, medium))
+            trash_rows.resize(apply, post.author, trash_stamp(post), size)
+
+
+def _is_only_in_trash(rows: Reader, media: Media) -> bool:
+    posts = (POSTS.get(rows, PostKey(post_id)) for post_id in media.posts)
+    return not media.avatar and all(post and is_trashed(post) for post in posts)
 
 
 def has_room(apply: Apply) -> bool:

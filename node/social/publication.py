@@ -24,6 +24,7 @@ from node.social.changes import (
     Withdrawn,
     announce,
 )
+from node.social.feature_levels import Level
 from node.social.keys import (
     CountsKey,
     DraftKey,
@@ -327,6 +328,8 @@ def show_again(
     if not place:
         post = _update_status(apply, user, post_id, post, entries, album)
     else:
+        if apply.level >= Level.VERSION_1_3:
+            grids.start(apply)  # Otherwise a post from before grids would be found in the timeline, too.
         _show(apply, user, post, album)
         post = _with_media(post, entries, album)
         post = _publish(apply, post_id, post, place, returns=True, notifies=notifies)

@@ -39,7 +39,8 @@ class TrashAgeKey(Key, kind=0x8D):
 class TrashEntry(msgspec.Struct, frozen=True, omit_defaults=True):
     id: int
     is_album: bool = False
-    size: int = 0  # bytes of the media that nothing else used when it was trashed
+    size: int = 0  # bytes that deleting it frees
+    of_guests: int = 0  # those of them that guests have added
     is_withheld: bool = False  # it is kept for moderators: it has no age, and is not in the total
 
 
@@ -69,6 +70,15 @@ def remove(apply: Apply, account: int, stamp: int) -> None:
         TRASH.delete(apply, key)
         if not entry.is_withheld:
             _count(apply, key, entry, -1)
+
+
+def resize(apply: Apply, account: int, stamp: int, own_bytes: int) -> None:
+    key = TrashKey(account, stamp)
+    if (entry := TRASH.get(apply, key)) and (growth := own_bytes + entry.of_guests - entry.size):
+        TRASH.put(apply, key, replace(entry, size=entry.size + growth))
+        if not entry.is_withheld:
+            total = total_of(apply, account)
+            TRASH_TOTALS.put(apply, TrashTotalKey(account), replace(total, size=total.size + growth))
 
 
 def is_withheld(rows: Reader, post_id: int, post: Post) -> bool:

@@ -39,7 +39,7 @@ from node.social.visibility import (
     was_members_only,
 )
 from storage.keys import U64, Id, Key
-from storage.records import Codec
+from storage.records import Codec, GrownCodec
 from storage.rows import Present, Reader, Table
 
 EARLIER: Final = 0  # in place of a medium: all photos that were added below `Level.CONSENT`
@@ -84,10 +84,12 @@ class Reach(msgspec.Struct, array_like=True, frozen=True):
 class Consent(msgspec.Struct, array_like=True, frozen=True):
     id: int  # minted when it was given
     reach: Reach
+    # Agreements up to this id leave the photo out, because it was in the trash. Only from level 13 on.
+    trashed_until: int = 0
 
 
-GIVEN: Final = Table(GivenKey, Codec(Consent))
-AGREED: Final = Table(AgreedKey, Codec(Consent))
+GIVEN: Final = Table(GivenKey, GrownCodec(Consent))
+AGREED: Final = Table(AgreedKey, GrownCodec(Consent))
 FULL_SIZES: Final = Table(FullSizeKey, Codec(Present))
 LISTINGS: Final = Table(ListingKey, Codec(int))  # the day of the agreement, and of their card
 
@@ -126,7 +128,7 @@ def earlier_consent(rows: Reader, album_id: int, album: Album) -> Consent:
 def consent_for(rows: Reader, album_id: int, album: Album, media: int, author: int) -> Consent:
     given = GIVEN.get(rows, GivenKey(album_id, media))
     agreed = AGREED.get(rows, AgreedKey(album_id, author))
-    if agreed is not None and (given is None or agreed.id > given.id):
+    if agreed is not None and (given is None or agreed.id > max(given.id, given.trashed_until)):
         return agreed
     return given or earlier_consent(rows, album_id, album)
 

@@ -128,7 +128,9 @@ class TrashedPhoto(msgspec.Struct, frozen=True, omit_defaults=True):
     photo: AlbumPhoto
     was_waiting: bool = False
     was_cover: bool = False
-    took_part: bool = False  # its author was a contributor, or a member of the album's group
+    was_invited: bool = False  # its author was a contributor or the owner
+    group: int = 0  # the album's, if its author was a member
+    had_custody: bool = False  # the album
 
 
 class AlbumOf(msgspec.Struct, array_like=True, frozen=True):
@@ -203,8 +205,10 @@ def trashed_photo(rows: Reader, key: AlbumPhotoKey) -> AlbumPhoto | None:
 def outlasts_owner(rows: Reader, album_id: int, album: Album) -> bool:
     """Return whether the album stays if its owner leaves: it is a group's, with photos of others."""
     photos = (photo for table in (ALBUM_PHOTOS, WAITING_PHOTOS) for _, photo in table.scan(rows, album_id))
-    return bool(group_of(album.audience)) and any(
-        photo.by != album.owner or photo.guest is not None for photo in photos
+    trashed = (row.photo for _, row in TRASHED_PHOTOS.scan(rows, album_id))
+    return bool(group_of(album.audience)) and (
+        any(photo.by != album.owner or photo.guest is not None for photo in photos)
+        or any(photo.by not in (album.owner, album_id) for photo in trashed)
     )
 
 

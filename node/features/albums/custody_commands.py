@@ -51,6 +51,7 @@ from node.features.albums.shelf_commands import send_label
 from node.features.member_groups.custody_reads import require_in_charge
 from node.features.member_groups.rows import is_member
 from node.features.member_groups.sharing_commands import LeftGroup
+from node.features.posts.commands import begin_deletion
 from node.social import guest_links, trash_rows
 from node.social.album_uses import AlbumKey
 from node.social.audiences import EVERYONE, group_of
@@ -65,7 +66,9 @@ from node.social.custody import (
 )
 from node.social.feature_levels import Level
 from node.social.guest_links import GUEST_LINKS, GuestLinkKey
-from node.social.media import has_room
+from node.social.keys import PostKey
+from node.social.media import MEDIA_PER_PIECE, has_room
+from node.social.records import POSTS
 from node.social.state_machine import encode
 from node.social.stored_notifications import notify, withdraw
 from storage.ids import partition_of
@@ -93,6 +96,13 @@ class PassGuestPhotos(msgspec.Struct, array_like=True, frozen=True, tag=3081):
 
     album: int
     first_owner: int
+
+
+class EmptyHeldTrash(msgspec.Struct, array_like=True, frozen=True, tag=3094):
+    """Work: delete the photos that a custodian's former holder has trashed."""
+
+    custodian: int
+    before: int  # a stamp
 
 
 class TellAuthors(msgspec.Struct, array_like=True, frozen=True, tag=3082):
@@ -128,6 +138,8 @@ def give_album(apply: Apply, album_id: int, album: Album, change: HandOver, *, s
     end_offer(apply, "album_offered", album_id, former)
     withdraw(apply, former, album_id)
     make_custodian(apply, album_id, former, change.to)
+    if trash_rows.total_of(apply, album_id).posts:
+        apply.add_work(encode(EmptyHeldTrash(album_id, apply.mint())))
     guest_links.stop_links(apply, link_holder(album_id, album), album_id, album_id)
     custody, audience = after_hand_over(apply, album_id, album.custody, former, album.audience, change)
     album = replace(album, owner=change.to, audience=audience, contributors=contributors, custody=custody)
@@ -173,6 +185,20 @@ def pass_guest_photos(apply: Apply, work: PassGuestPhotos) -> PassGuestPhotos | 
         passed[key] = photo
     remove_from_cards(apply, album_id, passed)
     return rest
+
+
+def empty_held_trash(apply: Apply, work: EmptyHeldTrash) -> EmptyHeldTrash | None:
+    scan = trash_rows.TRASH.scan(
+        apply, work.custodian, beyond=trash_rows.TrashKey(work.custodian, work.before)
+    )
+    post_ids = (entry.id for _, entry in scan if not (entry.is_album or entry.is_withheld))
+    piece = list(islice(post_ids, MEDIA_PER_PIECE))
+    for post_id in piece:
+        if has_room(apply) and (post := POSTS.get(apply, PostKey(post_id))):
+            trash_rows.follow_moderation(apply, post_id, post)
+            if not trash_rows.is_withheld(apply, post_id, post):
+                begin_deletion(apply, post_id, post)
+    return work if piece else None
 
 
 # --- guest links ---------------------------------------------------------------------------------------
@@ -277,6 +303,7 @@ COMMANDS: Final[_Functions] = {RenewAlbumLink: renew_album_link, RevokeAlbumLink
 MESSAGES: Final[_Functions] = {ContributorGone: contributor_gone}
 WORK: Final[_Functions] = {
     PassGuestPhotos: pass_guest_photos,
+    EmptyHeldTrash: empty_held_trash,
     TellAuthors: tell_authors,
     LeftGroup: left_group,
 }

@@ -15,7 +15,7 @@ from cluster.row_cache.exactness import exactness
 from cluster.row_cache.read_ahead import first_rows
 from node.features.album_access.reaction_rows import noticed_uploads
 from node.features.album_access.reads import find_open_post, open_comment
-from node.features.album_access.rows import ALBUMS, may_see
+from node.features.album_access.rows import ALBUMS, TRASHED_ALBUMS, TrashedAlbumKey, may_see
 from node.features.archives.commands import ARCHIVE_NEWS
 from node.features.booking.rows import BOOKING_EVENTS, EventKey
 from node.features.copies.reads import is_copy
@@ -68,6 +68,7 @@ ABOUT_COMMENTS: Final = ("mention", "reply", "comment_like")  # if they have a s
 ABOUT_SEATS: Final = (
     "seats_offered", "seats_taken_back", "seats_expired", "event_moved", "event_reminder", "draw_lost",
 )  # fmt: skip
+ABOUT_ALBUMS: Final = ("album_invited", "album_photos", "album_guest_photos")  # hidden while it is trashed
 REACTION: Final = "story_reaction"
 PRIVATE_REPLY: Final = "private_reply"  # stored with its message as the subject, shown with its conversation
 # The page to which a notification leads, with its subject.
@@ -219,6 +220,8 @@ def is_shown(rows: Reader, user: int, notification: Notification) -> Notificatio
     """Return the notification with its present text; None if the reader may not see its post or comment any
     more. The caller has checked the user who acted."""
     if notification.kind == "site_is_copy" and not is_copy(rows):
+        return None
+    if notification.kind in ABOUT_ALBUMS and TRASHED_ALBUMS.has(rows, TrashedAlbumKey(notification.subject)):
         return None
     if notification.kind == "album_consent":
         album = ALBUMS.get(rows, AlbumKey(notification.subject))

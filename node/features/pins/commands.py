@@ -8,9 +8,10 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.social.feature_levels import Level
-from node.social.keys import USER_ROWS
-from node.social.post_states import is_draft, why_hidden
+from node.social.keys import USER_ROWS, PostKey
+from node.social.post_states import is_draft, is_trashed, why_hidden
 from node.social.publication import is_imported
+from node.social.records import POSTS
 from node.social.visibility import find_post, require_own_post, require_published_post
 from storage.keys import Id, Key
 from storage.records import Codec
@@ -42,7 +43,7 @@ class PinPost(msgspec.Struct, array_like=True, frozen=True, tag=1320):
 def pinned(rows: Reader, author: int, viewer: int) -> list[int]:
     """Return the author's pinned posts that the viewer may see."""
     pins = PINS.get(rows, PinsKey(author))
-    return [post for post in pins.posts if find_post(rows, post, viewer)] if pins else []
+    return [post for post in pins.posts if find_post(rows, post, viewer)][:PINS_MAX] if pins else []
 
 
 def pin_post(apply: Apply, command: PinPost) -> None:
@@ -51,12 +52,15 @@ def pin_post(apply: Apply, command: PinPost) -> None:
     # Imported posts wait for their variants, long after their import has ended.
     is_coming = apply.level >= Level.CONSENT and is_imported(own) and not (is_draft(own) or why_hidden(own))
     posts = [post for post in pinned(apply, author, author) if post != command.post]
+    earlier = PINS.get(apply, PinsKey(author)) or Pins(())
+    trashed = [id for id in earlier.posts if (post := POSTS.get(apply, PostKey(id))) and is_trashed(post)]
     if command.is_pinned:
         if not is_coming:
             require_published_post(apply, command.post, author)
         if len(posts) >= PINS_MAX:
             raise Refused("conflict", f"you can pin at most {PINS_MAX} posts; unpin one first")
         posts.insert(0, command.post)
+    posts += trashed[:PINS_MAX]  # They are pinned again if they return while there is room.
     if posts:
         PINS.put(apply, PinsKey(author), Pins(tuple(posts)))
     else:

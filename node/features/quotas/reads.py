@@ -131,7 +131,7 @@ def uses_of(rows: Reader, stored: Mapping[int, Media]) -> list[MediumUse]:
             use = _use_of_guest(rows, post_id, of_guest) if of_guest else _use(rows, medium, first)
         waits_for = album_id or post_id if use == "waiting" else 0
         is_passing = bool(post_id or (first and is_trashed(first)))
-        uses.append(MediumUse(media_id, use, _size(medium), waits_for, is_passing))
+        uses.append(MediumUse(media_id, use, media.stored_bytes(medium), waits_for, is_passing))
     return uses
 
 
@@ -162,10 +162,6 @@ def _awaited_album(rows: Reader, media_id: int, medium: Media) -> int:
     albums = [use.album for use, _ in ALBUM_USES.scan(rows, medium.posts[0])]
     own = (album_id for album_id in albums if partition_of(album_id) == partition_of(media_id))
     return next((id for id in own if WAITING_PHOTOS.has(rows, WaitingPhotoKey(id, media_id))), 0)
-
-
-def _size(medium: Media) -> int:
-    return medium.size + media.caption_bytes(medium) if medium.original else 0
 
 
 def _use_of_guest(rows: Reader, post_id: int, photo: GuestPhoto) -> Use:

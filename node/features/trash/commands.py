@@ -36,7 +36,7 @@ from node.social import trash_rows
 from node.social.custody import acting_author, holder_of
 from node.social.keys import PostKey
 from node.social.post_kinds import kind_of
-from node.social.post_states import is_trashed
+from node.social.post_states import is_trashed, trash_stamp
 from node.social.records import POSTS, Post
 from node.social.state_machine import encode
 from node.social.trash_rows import TRASH, TRASH_AGES, TrashKey
@@ -45,9 +45,11 @@ from storage.ids import ID_MAX, partition_of, time_of
 from storage.rows import Reader
 
 ITEMS_MAX: Final = 200  # of one command
-# The changes for which an item needs room, with 100 guest links or contributors, and with `tell_albums`.
-POST_CHANGES: Final = 400 + 2 * USES_AT_ONCE
-ALBUM_CHANGES: Final = 900 + 2 * USES_AT_ONCE
+# The changes for which an item needs room, with 100 guest links or contributors. A post may make more, but
+# leaves the messages for its files to work when room gets short.
+POST_CHANGES: Final = 800
+ALBUM_CHANGES: Final = 1200
+REPEATED_MS: Final = 10_000  # within which trashing an item again counts as the same request
 IS_ENTRY: Final = "this photo was uploaded for a contest, which has no trash; withdraw its entry or delete it"
 
 
@@ -102,7 +104,11 @@ Step = Callable[[Apply, int, Item], None]  # gets the user, and raises Refused
 
 
 def trash_items(apply: Apply, command: TrashItems) -> Passed:
-    return _pass(apply, command, _trash)
+    passed = _pass(apply, command, _trash)
+    rows = (find_trashed(apply, command.user, outcome.item) for outcome in passed.outcomes)
+    stamps = (row.trashed if isinstance(row, Album) else trash_stamp(row) for row in rows if row)
+    recent = (stamp for stamp in stamps if time_of(stamp) > apply.now - REPEATED_MS)
+    return msgspec.structs.replace(passed, first_stamp=min((passed.first_stamp, *recent)))
 
 
 def restore_items(apply: Apply, command: RestoreItems) -> Passed:
@@ -127,7 +133,8 @@ def _pass(apply: Apply, command: TrashItems, step: Step) -> Passed:
         except Refused as refusal:
             outcomes.append(Outcome(item, refusal.code, refusal.detail))
     posts = tuple(outcome.item.id for outcome in outcomes if not (outcome.code or outcome.item.is_album))
-    if untold := tell_albums(apply, TellAlbums(posts)):
+    told = TellAlbums(posts)
+    if untold := tell_albums(apply, told) if apply.has_room(2 * USES_AT_ONCE + 2) else told:
         apply.add_work(encode(untold))
     rest = (
         Span(span.account, span.first, stamps[items[len(outcomes)]])

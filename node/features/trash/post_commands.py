@@ -1,7 +1,7 @@
 """Moves posts into the trash and back, and tells their albums. `commands.py` decides who may do so."""
 
 from collections import defaultdict
-from collections.abc import Callable, Iterable
+from collections.abc import Callable
 from itertools import islice
 from typing import Any, Final
 
@@ -14,15 +14,15 @@ from node.social.album_uses import ALBUM_USES, AlbumPhotosTrashed, AlbumUseKey
 from node.social.keys import DraftKey, PostKey, UnfinishedKey, UserKey
 from node.social.post_states import is_deleted, is_draft, is_trashed, trash_stamp, why_hidden
 from node.social.publication import COMPLETE, NO_POST_MORE, with_post_more
-from node.social.records import DRAFTS, POSTS, UNFINISHED, USERS, Media, Post
+from node.social.records import DRAFTS, POSTS, UNFINISHED, USERS, Post
 from node.social.space_sums import outdate_sums
 from node.social.state_machine import encode
 from node.social.trash_rows import TrashEntry
 from storage.ids import partition_of
-from storage.rows import PRESENT, Reader
+from storage.rows import PRESENT
 
 USES_AT_ONCE: Final = 200  # places in albums; at most a message, which is two changes, for each
-PHOTOS_PER_MESSAGE: Final = 60  # up to twelve changes each
+PHOTOS_PER_MESSAGE: Final = 50  # up to fourteen changes each
 
 
 class TellAlbums(msgspec.Struct, array_like=True, frozen=True, tag=3093):
@@ -34,46 +34,39 @@ class TellAlbums(msgspec.Struct, array_like=True, frozen=True, tag=3093):
 
 def trash_post(apply: Apply, post_id: int, post: Post) -> None:
     """Take a post out of all lists. It remembers its place, but not the time of a scheduled draft."""
-    more, media_ids = post.more or NO_POST_MORE, [entry.media for entry in post.media]
-    media_ids += [media_id for media_id, _ in guest_photos.photos_of(apply, post_id)]
-    size = freed_bytes(apply, post.author, post_id, media_ids)
-    stamp = trash_rows.add(apply, post.author, TrashEntry(post_id, size=size))
+    added = (
+        media.get(apply, post.author, media_id) for media_id, _ in guest_photos.photos_of(apply, post_id)
+    )
+    of_guests = sum(map(media.stored_bytes, added))
+    stamp = trash_rows.add(apply, post.author, TrashEntry(post_id, size=of_guests, of_guests=of_guests))
     publication.unlist(apply, post_id, post)
+    more = post.more or NO_POST_MORE
     more = replace(more, trashed=stamp, place=more.place or post.published, publish_at_ms=0)
     trashed = replace(post, published=0, more=more)
     POSTS.put(apply, PostKey(post_id), trashed)
-    outdate_sums(apply, post.author, [entry.media for entry in post.media])
+    _recount(apply, trashed)
     media.update_shown(apply, trashed)
 
 
-def freed_bytes(rows: Reader, owner: int, post_id: int, media_ids: Iterable[int]) -> int:
-    """Return the size of those media that nothing outside of the trash uses, apart from this post."""
-    return sum(
-        medium.size + media.caption_bytes(medium)
-        for media_id in media_ids
-        if (medium := media.get(rows, owner, media_id)) and medium.original
-        if not _has_other_use(rows, medium, post_id)
-    )
-
-
-def _has_other_use(rows: Reader, medium: Media, post_id: int) -> bool:
-    others = POSTS.get_many(rows, [PostKey(other) for other in medium.posts if other != post_id])
-    return medium.avatar or not all(map(is_trashed, others.values()))
+def _recount(apply: Apply, post: Post) -> None:
+    media_ids = [entry.media for entry in post.media]
+    outdate_sums(apply, post.author, media_ids)
+    own = (media.get(apply, post.author, media_id) for media_id in media_ids)
+    media.recount_trash(apply, {medium.posts[0] for medium in own if medium and medium.posts})
 
 
 def restore_post(apply: Apply, post_id: int, post: Post, *, with_links: bool) -> None:
     """Put a post back into its lists. One that moderators hide stays hidden."""
     more = replace(post.more or NO_POST_MORE, trashed=0)
     trash_rows.remove(apply, post.author, trash_stamp(post))
-    outdate_sums(apply, post.author, [entry.media for entry in post.media])
     if not with_links:
         guest_links.forget_post(apply, post.author, post_id)
     post = with_post_more(post, more if why_hidden(post) else replace(more, place=0))
+    POSTS.put(apply, PostKey(post_id), post)
+    _recount(apply, post)
     if is_draft(post):
-        POSTS.put(apply, PostKey(post_id), post)
         DRAFTS.put(apply, DraftKey(post.author, post_id), PRESENT)
     elif why_hidden(post) or post.status != COMPLETE:
-        POSTS.put(apply, PostKey(post_id), post)
         UNFINISHED.put(apply, UnfinishedKey(post.author, post_id), PRESENT)
         grids.add_withdrawn(apply, post_id, post)
     else:

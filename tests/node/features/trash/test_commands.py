@@ -17,6 +17,7 @@ from node.features.albums import commands as albums
 from node.features.albums.card_rows import SITE_CARDS
 from node.features.albums.commands import (
     AddAlbumPhotos,
+    AgreeToReach,
     AlbumChoices,
     ChangeAlbum,
     CreateAlbum,
@@ -34,6 +35,8 @@ from node.features.follows.commands import Follow
 from node.features.member_groups.commands import RemoveFromMemberGroup
 from node.features.member_groups.rows import GROUP_ALBUMS
 from node.features.moderation.decision_commands import UndoDecision
+from node.features.notifications.reads import Notification, is_shown
+from node.features.pins.commands import PinPost, pinned
 from node.features.posts.choices import Choices
 from node.features.posts.commands import Created, CreatePost, DeletePost
 from node.features.posts.draft_commands import PublishScheduled
@@ -49,6 +52,7 @@ from node.features.trash.commands import (
 )
 from node.features.trash.reads import trashed_items
 from node.social.audiences import ME
+from node.social.feature_levels import Level
 from node.social.guest_links import MakeGuestLink, find_link
 from node.social.post_states import is_for_readers, why_hidden
 from node.social.trash_rows import whole_total
@@ -174,8 +178,38 @@ def test_a_shared_medium_takes_space_once_and_outlasts_the_trash(network, ann):
     trash(network, ann, second)
     assert whole_total(network.rows, ann).size == 1000 and not network.medium(ann, media).shown
     empty(network, ann, first)
+    assert whole_total(network.rows, ann).size == 1000
+    third = network.album(ann, media).post
+    assert whole_total(network.rows, ann).size == 0
+    network.delete(ann, third)
+    assert whole_total(network.rows, ann).size == 1000
     restore(network, ann, second)
     assert network.medium(ann, media).shown
+    network.check()
+
+
+def test_a_repeated_request_is_undone_like_the_first(network, ann):
+    command = TrashItems(ann, (Item(network.post(ann), False),))
+    _, again = (network.run(ann, command, Passed) for _ in range(2))
+    network.run(ann, RestoreItems(ann, Span(ann, again.first_stamp, again.last_stamp), False))
+    assert not listed(network, ann)
+
+
+def test_a_pin_returns(network, ann):
+    first, second = network.post(ann), network.post(ann)
+    network.run(ann, PinPost(ann, first, True))
+    trash(network, ann, first)
+    network.run(ann, PinPost(ann, second, True))
+    restore(network, ann, first)
+    assert pinned(network.rows, ann, NOBODY) == [second, first]
+
+
+def test_a_post_from_before_grids_returns_once(network, ann):
+    level, network.level = network.level, Level.LAYOUTS
+    post = network.post(ann)
+    network.level = level
+    trash(network, ann, post)
+    restore(network, ann, post)
     network.check()
 
 
@@ -215,6 +249,48 @@ def test_restoring_undoes_no_removal(network, removed):
     assert media not in stored_order(network.rows, school.id) and is_for_readers(network.row(post))
     assert not [key for key, _ in rows_with(network.rows, school.id) if f"{media:016x}" in key]
     network.check()
+
+
+def test_an_agreement_leaves_out_the_photos_in_the_trash(network):
+    school = School(network, audience="followers")
+    other = school.upload(school.pupil)
+    trash(network, school.pupil, school.pupils[0])
+    school.run(school.id, ChangeAlbum(school.teacher, school.id, AlbumChoices(audience="")))
+    school.run(school.id, AgreeToReach(school.pupil, school.id, ""))
+    restore(network, school.pupil, school.pupils[0])
+    assert school.seen(NOBODY) == [school.own, school.guests, other]
+    school.run(school.id, AgreeToReach(school.pupil, school.id, ""))
+    assert school.pupils in school.seen(NOBODY)
+
+
+def test_another_audience_is_no_removal(network, school):
+    trash(network, school.pupil, school.pupils[0])
+    school.run(school.id, ChangeAlbum(school.teacher, school.id, AlbumChoices(audience="followers")))
+    restore(network, school.pupil, school.pupils[0])
+    assert school.pupils in school.seen(school.heir)
+
+
+def test_an_owner_who_has_left_the_group_cannot_put_a_photo_back(network, school):
+    trash(network, school.teacher, school.own[0])
+    school.run(0, RemoveFromMemberGroup(school.heir, school.group, school.teacher))
+    restore(network, school.teacher, school.own[0])
+    assert school.own[1] not in stored_order(network.rows, school.id)
+
+
+def test_a_guests_photo_catches_up_with_a_hand_over(network, school):
+    trash(network, school.teacher, school.guests[0])
+    school.hand_over(school.heir)
+    restore(network, school.teacher, school.guests[0])
+    school.run(school.teacher, DeleteAccount(school.teacher))
+    assert school.seen(school.pupil) == [school.pupils, school.guests]
+
+
+def test_a_groups_album_outlasts_its_owner_for_a_photo_in_the_trash(network, school):
+    school.run(school.teacher, DeletePost(school.teacher, school.guests[0]))
+    trash(network, school.pupil, school.pupils[0])
+    school.run(school.teacher, DeleteAccount(school.teacher))
+    restore(network, school.pupil, school.pupils[0])
+    assert school.seen(school.heir) == [school.pupils]
 
 
 def test_a_waiting_photo_waits_again(network, school):
@@ -298,6 +374,28 @@ def test_the_holder_has_the_trash_of_a_custodian(network, school):
     network.run(school.id, RestoreItems(school.heir, Span(school.id), False))
     network.settle()
     assert school.guests in school.seen(school.pupil)
+
+
+@pytest.mark.parametrize("is_deleted", [False, True])
+def test_the_next_holder_does_not_get_the_trash(network, school, is_deleted):
+    school.hand_over(school.heir)
+    trash(network, school.heir, school.guests[0])
+    if is_deleted:
+        school.run(school.heir, DeleteAccount(school.heir))
+    else:
+        school.hand_over(school.pupil)
+    assert school.row and network.row(school.guests[0]) is None
+
+
+def test_the_notifications_about_an_album_return_with_it(network, school):
+    school.send(school.teacher)
+    about_photos = Notification(1, "album_guest_photos", 0, 0, "Trip", subject=school.id)
+    before = news(network, school.teacher)
+    trash(network, school.teacher, school.id)
+    assert not is_shown(network.rows, school.teacher, about_photos)
+    restore(network, school.teacher, school.id)
+    assert is_shown(network.rows, school.teacher, about_photos)
+    assert news(network, school.teacher) == before and about_photos.kind in before
 
 
 def test_a_trashed_album_follows_what_happens_meanwhile(network):
@@ -407,3 +505,18 @@ def test_large_numbers_fit_into_their_steps(network, ann):
         network.settle()
     assert not listed(network, ann) and not list(all_rows(network.rows, ALBUM_PHOTOS))
     network.check()
+
+
+@pytest.mark.slow
+def test_a_large_post_at_the_end_of_a_step_leaves_its_albums_to_work(network, ann):
+    large = network.album(ann, *(network.ready_medium(ann) for _ in range(20)))
+    for _ in range(post_commands.USES_AT_ONCE):
+        album = network.run(ann, CreateAlbum(ann, AlbumChoices(title="Walk")))
+        network.run(ann, AddAlbumPhotos(ann, album, ((large.post, large.media[0]),)))
+    small = [network.post(ann) for _ in range(48)]
+    for count in range(38, 49, 2):
+        for _ in range(100):
+            network.run(ann, MakeGuestLink(ann, large.post, 0, "", False, False, False))
+        trash(network, ann, *small[:count], large.post)
+        restore(network, ann, *small[:count], large.post)
+        assert stored_order(network.rows, album) == [large.media[0]]
