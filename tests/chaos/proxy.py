@@ -59,7 +59,10 @@ class LinkProxy:
 
         async def passed(stream):
             async with stream:
-                ports = stream.socket.getpeername()[1], stream.socket.getsockname()[1]
+                try:
+                    ports = stream.socket.getpeername()[1], stream.socket.getsockname()[1]
+                except OSError:  # The dialer was killed while the connection waited to be accepted.
+                    return
                 dialer = await trio.to_thread.run_sync(self._dialer, *ports)
                 if dialer is None or frozenset((dialer, target)) in self._cut:
                     self.refused += 1
