@@ -12,7 +12,9 @@ from itertools import islice, starmap
 from typing import Final, NamedTuple
 
 from cluster.row_cache.exactness import exactness
+from node.features.album_access.rows import TRASHED_ALBUMS, TrashedAlbumKey
 from node.features.notifications.reads import (
+    ABOUT_ALBUMS,
     OF_OTHERS,
     MergedLists,
     Notification,
@@ -128,6 +130,10 @@ def _shown(
     while batch := list(islice(candidates, likely)):
         actors = {event.user for candidate in batch for event in candidate.checked if event.kind in OF_OTHERS}
         known = visible_users(rows, user, actors - {user, NOBODY})
+        if exactness.attempt:  # `is_shown` needs these rows, which can share the round of the users.
+            newest_events = (candidate.checked[0] for candidate in batch if candidate.checked)
+            album_ids = {event.subject for event in newest_events if event.kind in ABOUT_ALBUMS}
+            TRASHED_ALBUMS.get_many(rows, map(TrashedAlbumKey, album_ids))
         for place, checked, count, others in batch:
             seen = [event for event in checked if event.kind not in OF_OTHERS or event.user in known]
             if not seen and count > len(checked) and exactness.guesses == guesses:

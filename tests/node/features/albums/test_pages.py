@@ -117,5 +117,9 @@ async def test_the_pages_work_without_scripts(node):
         assert "&lt;Walk&gt;" in (await guest.get(link["url"])).text
         await guest.get(f"{link['url']}/{post['media'][0]['id']}")
         await guest.get(f"{link['url']}/{post['id']}", 404)
-        await owner.send(f"{page}/edit", f"{page}/delete")
+        await owner.send(f"{page}/edit", "/trash", **{f"album_{page.rpartition('/')[2]}": "on"})
         assert (await guest.http.get(link["url"])).status_code >= 400
+        await ada.call("POST", "/v1/trash/restore", json={"all": True})
+        await owner.http.post(f"{page}/delete", data={"csrf": await owner.token()})  # This one is for good.
+        await owner.get(page, 404)
+        assert (await ada.call("GET", "/v1/trash"))["items"] == []
