@@ -105,7 +105,8 @@ Step = Callable[[Apply, int, Item], None]  # gets the user, and raises Refused
 
 def trash_items(apply: Apply, command: TrashItems) -> Passed:
     passed = _pass(apply, command, _trash)
-    rows = (find_trashed(apply, command.user, outcome.item) for outcome in passed.outcomes)
+    # A refused item may be in another partition, whose rows this function must not read.
+    rows = (find_trashed(apply, command.user, each.item) for each in passed.outcomes if not each.code)
     stamps = (row.trashed if isinstance(row, Album) else trash_stamp(row) for row in rows if row)
     recent = (stamp for stamp in stamps if time_of(stamp) > apply.now - REPEATED_MS)
     return msgspec.structs.replace(passed, first_stamp=min((passed.first_stamp, *recent)))

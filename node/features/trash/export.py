@@ -1,4 +1,4 @@
-"""What archives contain of the rows of this feature. `archives/export.py` has the items of the trash."""
+"""Leaves the totals and ages of the trash out of archives. `archives/export.py` has its items."""
 
 from node.social.sections import exclude
 from node.social.trash_rows import TRASH_AGES, TRASH_TOTALS

@@ -43,7 +43,7 @@ routes = Routes(WEB)
 
 
 class Notice(msgspec.Struct, array_like=True, frozen=True):
-    """What a form has done. It is sealed like a cursor, so that no link of others can offer an *Undo*."""
+    """The result of a form. It is sealed like a cursor, so that no link of others can offer an *Undo*."""
 
     done: Done
     count: int
