@@ -23,6 +23,7 @@ FEATURES: Final = (
     "saved",
     "albums",
     "trash",
+    "library",
     "album_cards",
     "announcements",
     "people_tags",

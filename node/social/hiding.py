@@ -10,6 +10,7 @@ from typing import Final
 from cluster.partition.apply import Apply
 from node.social import changes, checked_media, grids, media, publication, trash_rows
 from node.social.keys import PostKey, UnfinishedKey, UserKey
+from node.social.library_rows import mark_post
 from node.social.media import replace
 from node.social.post_states import REMOVED, is_draft, is_trashed
 from node.social.publication import COMPLETE, NO_POST_MORE, with_post_more
@@ -38,6 +39,7 @@ def hide_post(apply: Apply, post_id: int, post: Post, why: str) -> Post:
     if more.hidden == why:
         return post
     outdate_sums(apply, post.author, [entry.media for entry in post.media])
+    mark_post(apply, post)
     hidden = with_post_more(post, replace(more, hidden=why, place=more.place or post.published))
     if not post.published:
         POSTS.put(apply, PostKey(post_id), hidden)
@@ -58,6 +60,7 @@ def show_post(apply: Apply, post_id: int, post: Post) -> Post:
     more = post.more or NO_POST_MORE
     if not more.hidden or (more.story is not None and more.story.is_evidence):
         return post
+    mark_post(apply, post)
     if more.hidden == REVIEW:  # moderators have seen its photos
         for entry in post.media:
             checked_media.clear_listed(apply, entry.media)

@@ -13,7 +13,9 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from node.social.feature_levels import Level
+from node.social.keys import PostKey
 from node.social.state_machine import encode
+from storage.ids import compose
 from storage.keys import U16, Key, after
 from storage.records import Codec
 from storage.rows import Reader, Table
@@ -29,6 +31,10 @@ class IndexFillKey(Key, kind=0x7F):
 
 
 INDEX_FILLS: Final = Table(IndexFillKey, Codec(bytes))  # the key at which the fill goes on, or COMPLETE
+
+
+def posts_prefix(partition: int) -> bytes:
+    return PostKey(compose(0, partition, 0)).encode()[:-8]
 
 
 class IndexFill(NamedTuple):

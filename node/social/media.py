@@ -34,6 +34,7 @@ from node.social.keys import (
     UserKey,
     WaitingMediaKey,
 )
+from node.social.library_rows import mark_media, note_unlisted
 from node.social.picture_vectors import delete_outdated_vector, delete_vector
 from node.social.post_states import is_for_readers, is_trashed, trash_stamp
 from node.social.records import (
@@ -49,6 +50,7 @@ from node.social.records import (
     Avatar,
     Media,
     MediaMore,
+    PhotoDescription,
     PhotoEdit,
     Post,
     PostMedia,
@@ -216,6 +218,16 @@ def typed_facts_of(medium: Media | None) -> tuple[str, ...]:
     return medium.more.facts.typed if medium and medium.more and medium.more.facts else ()
 
 
+def keywords_of(media: Media) -> tuple[str, ...]:
+    """Return the keywords that the owner has set, or else those of the file. Neither are published."""
+    more = media.more or NO_MORE
+    return (more.description or PhotoDescription()).keywords if more.keywords is None else more.keywords
+
+
+def copies_of(media: Media) -> tuple[int, ...]:
+    return media.more.copies if media.more else ()
+
+
 def edit_of(media: Media) -> PhotoEdit | None:
     return media.more.edit if media.more else None
 
@@ -263,6 +275,8 @@ def put(
     MEDIA.put(apply, MediaKey(owner, media_id), after)
     if before is None:
         note_new_medium(apply, owner, media_id)
+        if not remote_file(after):
+            note_unlisted(apply, owner)
     else:
         delete_outdated_vector(apply, owner, media_id, before, after)
         if _space_of(before) != _space_of(after):
@@ -273,6 +287,8 @@ def put(
             after.avatar,
         ):
             recount_trash(apply, {*before.posts[:1], *after.posts[:1]})
+    if before is None or _listing_of(before) != _listing_of(after):
+        mark_media(apply, owner, [media_id])
     if growth := caption_bytes(after) - caption_bytes(before):
         add_bytes(apply, owner, growth)
     old = blob_visibility(before) if before else {}
@@ -294,6 +310,13 @@ def _space_of(media: Media) -> tuple[object, ...]:
         message_of(media),
         album_of(media),
     )
+
+
+def _listing_of(media: Media) -> tuple[object, ...]:
+    """Return what decides a medium's entry in its owner's library."""
+    more = media.more or NO_MORE
+    texts = media.alt, more.name, more.keywords, more.description, more.facts, more.video and more.video.taken
+    return media.state, media.type, media.posts, is_apart(media), more.source, *texts
 
 
 def stored_bytes(media: Media | None) -> int:
@@ -367,6 +390,7 @@ def delete_medium(apply: Apply, owner: int, media_id: int, media: Media) -> None
     bytes."""
     MEDIA.delete(apply, MediaKey(owner, media_id))
     outdate_sums(apply, owner, [media_id])
+    mark_media(apply, owner, (media_id, *copies_of(media)))
     if media.state == AWAITING or (has_file(media) and media.expires_ms):
         UPLOAD_EXPIRIES.delete(apply, UploadExpiryKey(apply.partition, media.expires_ms, media_id))
     if media.state == STORED:

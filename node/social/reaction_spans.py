@@ -13,12 +13,12 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
-from node.social.index_fills import IndexFill
+from node.social.index_fills import IndexFill, posts_prefix
 from node.social.keys import USER_ROWS, PostKey
 from node.social.post_states import is_deleted
 from node.social.records import COMMENTS, HELD_COMMENTS, LIKE_LIST, POSTS, Post
 from node.social.visibility import is_remote_post
-from storage.ids import ID_MAX, compose
+from storage.ids import ID_MAX
 from storage.keys import Descending, Id, Key
 from storage.records import Codec
 from storage.rows import Reader, Table
@@ -112,11 +112,7 @@ def _add_earlier_post(apply: Apply, key: bytes, value: bytes) -> None:
         )
 
 
-def _posts_prefix(partition: int) -> bytes:
-    return PostKey(compose(0, partition, 0)).encode()[:-8]
-
-
-REACTIONS_FILL: Final = IndexFill(1, _posts_prefix, _add_earlier_post, changes_per_row=1)
+REACTIONS_FILL: Final = IndexFill(1, posts_prefix, _add_earlier_post, changes_per_row=1)
 
 COMMANDS: Final[dict[type, Callable[..., Any]]] = {FillReactionSpans: REACTIONS_FILL.begin}
 WORK: Final[dict[type, Callable[..., Any]]] = {FillReactionSpans: REACTIONS_FILL.go_on}

@@ -325,6 +325,8 @@ class PostMore(_More, frozen=True):
     audience: str = ""  # who of those who may see the account's posts sees this one (`audiences.py`)
     story: StoryMore | None = None  # a story: in no feed, and only visible for a time
     trashed: int = 0  # its stamp (`trash_rows.py`), whether or not it is hidden. Only from level 13 on
+    # The media whose keywords it publishes, each with those that passed the checks. Only from level 13 on.
+    keywords: tuple[tuple[int, tuple[str, ...]], ...] = ()
 
 
 class Post(_Record, frozen=True, kw_only=True):
@@ -429,6 +431,11 @@ class MediaMore(_More, frozen=True):
     remote: RemoteFile | None = None
     retracted: Retracted | None = None  # it has outlasted a post or a message. Only from level 11 on
     raw_preview: tuple[int, int] | None = None  # its upright size, of a raw file. Only from level 11 on
+    # These four are only for the owner, and only from level 13 on.
+    name: str = ""  # of the uploaded file
+    keywords: tuple[str, ...] | None = None  # as the owner has set them; None: those of `description`
+    source: int = 0  # the medium whose original this one got, for a story or an entry
+    copies: tuple[int, ...] = ()  # the latest media with this one as their source; some may be deleted
 
 
 class Media(_Record, frozen=True):

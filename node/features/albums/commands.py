@@ -98,6 +98,7 @@ from node.social.custody import (
 )
 from node.social.feature_levels import Level
 from node.social.keys import CountsKey, ImportKey, PostKey
+from node.social.library_rows import mark_media
 from node.social.media import check_text, has_room, with_more
 from node.social.post_kinds import UPLOAD_MARK, is_album_only, kind_of
 from node.social.post_states import is_deleted, is_gone, is_trashed
@@ -614,6 +615,7 @@ def reject_waiting(apply: Apply, key: WaitingPhotoKey, photo: AlbumPhoto) -> Non
 def end_waiting(apply: Apply, key: WaitingPhotoKey, photo: AlbumPhoto) -> None:
     WAITING_PHOTOS.delete(apply, key)
     outdate_sums(apply, photo.by, [key.media])
+    mark_media(apply, photo.by, [key.media])
     if not any(WAITING_PHOTOS.scan(apply, key.album)):
         owner = holder_of(apply, photo.by) or photo.by
         forget_news(apply, owner, ("album_guest_photos",), key.album)
@@ -683,6 +685,8 @@ def album_photo_used(apply: Apply, _: int, message: AlbumPhotoUsed) -> None:
         AlbumUseKey(message.post, message.album, message.media),
         POSTS.get(apply, PostKey(message.post)),
     )
+    if post is not None:
+        mark_media(apply, post.author, [message.media])
     if not message.is_used:
         ALBUM_USES.delete(apply, key)
     elif post is not None and not is_deleted(post) and (kind := kind_of(apply, key.post, post)) != "entry":

@@ -24,6 +24,7 @@ from node.social.keys import (
     WaitingMediaKey,
 )
 from node.social.legal_rows import CHANGED
+from node.social.library_rows import mark_media
 from node.social.picture_vectors import (
     PICTURE_OPT_OUTS,
     PictureOptOutKey,
@@ -103,6 +104,7 @@ def _without_texts(apply: Apply, post_id: int, post: Post) -> Post:
 def _move_medium(apply: Apply, media_id: int, medium: Media, former: int, custodian: int) -> None:
     MEDIA.delete(apply, MediaKey(former, media_id))
     outdate_sums(apply, former, [media_id])
+    mark_media(apply, former, (media_id, *media.copies_of(medium)))
     delete_vector(apply, former, media_id, medium.posts)
     media.add_bytes(apply, former, -medium.size - media.caption_bytes(medium))
     MOVED.put(apply, MovedKey(media_id), custodian)

@@ -3,6 +3,7 @@
 from node.features.accounts.actions import BeforeOpening
 from node.features.albums import adding_pages, api, order_pages, pages, photos_api, viewing_pages
 from node.features.albums.actions import before_opening
+from node.features.albums.name_commands import NAMES_FILL, FillFileNames
 from node.features.albums.shelf_actions import open_shelves_when_filled
 from node.features.albums.shelf_commands import SHELVES_FILL, FillShelves
 from node.features.albums.upload_commands import DeleteFailedUploads, next_failed_ms
@@ -17,5 +18,6 @@ def install(app: App) -> None:
     app.add(BeforeOpening(before_opening))
     app.add(UploadTurns(app.node.get(JobRunner).album_pool.settings.workers))
     app.fill(SHELVES_FILL, FillShelves())
+    app.fill(NAMES_FILL, FillFileNames())
     app.run(open_shelves_when_filled, app.node.database, app.partitions)
     app.when_due(next_failed_ms, DeleteFailedUploads(), every_s=2, event="failed_uploads_deleted")

@@ -27,6 +27,7 @@ from node.features.albums.upload_commands import (
 )
 from node.features.albums.upload_turns import UploadTurns, busy
 from node.features.media.actions import wait_for_variants
+from node.features.media.origin_commands import NAME_MAX
 from node.features.posts.actions import delete_post, mentioned
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
@@ -43,7 +44,6 @@ from node.social.records import IMPORTS, POSTS, UNFINISHED, Post
 from storage.part_list import list_name
 from storage.staged_parts import StagedParts
 
-NAME_MAX: Final = 120  # characters of a file's name that are kept
 WAIT_FACTOR: Final = 20  # times `media.photo_wait_s`: only a response can name the cause of a failure
 WAIT_S_MAX: Final = 30.0  # proxies and our scripts give up after a minute
 BACKLOG_MAX: Final = 8  # unprocessed uploads of an account, besides those that have a turn

@@ -41,6 +41,7 @@ from node.features.albums.commands import (
     put_photo,
     reject_waiting,
 )
+from node.features.albums.name_commands import send_name
 from node.features.albums.reads import acceptable_post
 from node.features.member_groups.custody_reads import require_in_charge
 from node.features.posts.commands import CAPTION_MAX, begin_deletion
@@ -51,6 +52,7 @@ from node.social.feature_levels import Level
 from node.social.guest_links import find_link
 from node.social.guest_photos import NAME_MAX
 from node.social.keys import PostKey
+from node.social.library_rows import mark_media
 from node.social.media import check_text, has_room
 from node.social.media_jobs import FAILED_UPLOADS, is_failed_upload
 from node.social.post_states import is_gone
@@ -133,6 +135,7 @@ def add_album_upload(apply: Apply, command: AddAlbumUpload) -> None:
         return
     is_news = user != album.owner and not _was_notified(apply, album.owner, user, album_id)
     _insert(apply, album_id, album, {command.media: AlbumPhoto(command.post, user, command.more)})
+    send_name(apply, command.media, AlbumPhoto(command.post, user, command.more))
     if user == album.owner and command.more.guest is not None and not album.custody:  # as after an import
         _credit_guest(apply, command.post, command.more)
     if is_news:
@@ -212,6 +215,8 @@ def add_guest_upload(apply: Apply, command: AddGuestUpload) -> tuple[int, int]:
             notify(apply, album.owner, "album_guest_photos", by=0, subject=album_id, text=album.title)
         WAITING_PHOTOS.put(apply, WaitingPhotoKey(album_id, media), AlbumPhoto(post, owner, command.more))
         outdate_sums(apply, owner, [media])  # the file may have been sent before
+        mark_media(apply, owner, [media])
+        send_name(apply, media, AlbumPhoto(post, owner, command.more))
         ALBUM_USES.put(apply, AlbumUseKey(post, album_id, media), PRESENT)
     return post, media
 

@@ -11,6 +11,7 @@ from node.features.posts.commands import CAPTION_MAX, begin_deletion
 from node.social.changes import Edited, announce
 from node.social.entry_photos import ENTERED_POSTS, EnteredPostKey, EntryPhotoGone, EntryTexts
 from node.social.keys import PostKey
+from node.social.library_rows import mark_post
 from node.social.post_states import is_deleted, is_gone
 from node.social.records import POSTS
 from node.social.state_machine import encode
@@ -68,6 +69,7 @@ def entry_photo_kept(apply: Apply, source: int, message: EntryPhotoKept) -> None
         # Nothing is cut: a locked post has no caption, and the longest texts fill half of one.
         caption = message.texts.as_caption(post.caption)[:CAPTION_MAX]
         POSTS.put(apply, PostKey(message.post), replace(post, caption=caption))
+        mark_post(apply, post)
     entry_photo_released(apply, source, EntryPhotoReleased(message.post, deletes=False))
 
 

@@ -53,6 +53,7 @@ from node.social.hashtags import HASHTAG_MAX, HASHTAGS_MAX
 from node.social.held_uploads import is_held_medium
 from node.social.keys import PostKey, UserKey
 from node.social.legal_rows import CHANGED, DELETED
+from node.social.library_rows import mark_post
 from node.social.media import (
     ALT_MAX,
     FAILED,
@@ -351,6 +352,7 @@ def edit_post(apply: Apply, command: EditPost) -> None:
         if not is_draft(post):
             grids.move(apply, command.post, post, edited)
         POSTS.put(apply, PostKey(command.post), edited)
+        mark_post(apply, edited)
     if audience_of(edited) != audience_of(post):
         keep_earlier_reach(apply, command.post, post)
     if post.published and audience_of(edited) != audience_of(post):

@@ -57,6 +57,7 @@ from node.social import guest_links, trash_rows
 from node.social.album_uses import AlbumKey, AlbumPhotosTrashed
 from node.social.audiences import ME, group_of
 from node.social.custody import end_offer, owner_blocks
+from node.social.library_rows import mark_media
 from node.social.media import get as get_medium
 from node.social.media import stored_bytes
 from node.social.space_sums import outdate_sums
@@ -212,6 +213,7 @@ def _put_back(apply: Apply, album: Album, message: AlbumPhotosTrashed, full: lis
         if trashed.was_waiting:
             WAITING_PHOTOS.put(apply, WaitingPhotoKey(album_id, media), photo)
             outdate_sums(apply, photo.by, [media])
+            mark_media(apply, photo.by, [media])
         else:
             returned[media] = photo
             _show_again(apply, key, photo)

@@ -12,6 +12,7 @@ from cluster.partition.apply import Apply
 from node.social import grids, guest_links, guest_photos, media, publication, trash_rows
 from node.social.album_uses import ALBUM_USES, AlbumPhotosTrashed, AlbumUseKey
 from node.social.keys import DraftKey, PostKey, UnfinishedKey, UserKey
+from node.social.library_rows import mark_post
 from node.social.post_states import is_deleted, is_draft, is_trashed, trash_stamp, why_hidden
 from node.social.publication import COMPLETE, NO_POST_MORE, with_post_more
 from node.social.records import DRAFTS, POSTS, UNFINISHED, USERS, Post
@@ -51,6 +52,7 @@ def trash_post(apply: Apply, post_id: int, post: Post) -> None:
 def _recount(apply: Apply, post: Post) -> None:
     media_ids = [entry.media for entry in post.media]
     outdate_sums(apply, post.author, media_ids)
+    mark_post(apply, post)
     own = (media.get(apply, post.author, media_id) for media_id in media_ids)
     media.recount_trash(apply, {medium.posts[0] for medium in own if medium and medium.posts})
 

@@ -1,0 +1,9 @@
+"""Leaves the index of the library out of archives."""
+
+from node.social.library_rows import LIBRARIES, LIBRARY_MARKS, LIBRARY_VALUES, SHEET_TEXTS, SHEETS
+from node.social.sections import exclude
+
+exclude(
+    "an index of the media and posts, which are in the archive",
+    LIBRARIES, LIBRARY_MARKS, SHEETS, SHEET_TEXTS, LIBRARY_VALUES,
+)  # fmt: skip

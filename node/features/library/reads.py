@@ -1,0 +1,104 @@
+"""Decides which media are in their owner's library, from the rows of the owner's partition; pure."""
+
+from collections.abc import Iterable, Mapping
+from typing import NamedTuple
+
+from cluster.partition.commands import Refused
+from node.features.album_access.rows import TRASHED_PHOTOS, WAITING_PHOTOS, TrashedPhotoKey, WaitingPhotoKey
+from node.social import media as media_rows
+from node.social.album_uses import ALBUM_USES, guest_of
+from node.social.entry_photos import require_unlocked_medium
+from node.social.keys import MediaKey, PostKey
+from node.social.media import NO_MORE, READY, STORED
+from node.social.post_kinds import is_upload
+from node.social.post_states import is_gone, why_hidden
+from node.social.records import MEDIA, POSTS, Media, Post
+from storage.ids import partition_of
+from storage.rows import Reader
+
+
+class Photo(NamedTuple):
+    """A photo or a video in a library."""
+
+    id: int
+    owner: int  # the member, or a custodian of the member
+    medium: Media
+    posts: dict[int, Post]  # those that are not gone, oldest first; at least one
+    albums: dict[int, int]  # each with the post through which it shows the photo; some may be in the trash
+
+
+def load_photos(rows: Reader, owner: int, media_ids: Iterable[int]) -> dict[int, Photo]:
+    """Return those of the media that are in the library, without copies of other ones."""
+    photos = photos_among(rows, owner, media_ids)
+    return {media_id: photo for media_id, photo in photos.items() if not _is_copy(rows, photo)}
+
+
+def photos_among(rows: Reader, owner: int, media_ids: Iterable[int]) -> dict[int, Photo]:
+    """Like `load_photos`, with copies."""
+    stored = MEDIA.get_many(rows, [MediaKey(owner, media_id) for media_id in media_ids])
+    media = {
+        key.media: medium
+        for key, medium in stored.items()
+        if medium.original and medium.state in (STORED, READY) and not media_rows.is_apart(medium)
+    }
+    posts = POSTS.get_many(rows, [PostKey(post_id) for medium in media.values() for post_id in medium.posts])
+    photos = (_photo(rows, owner, media_id, medium, posts) for media_id, medium in media.items())
+    return {photo.id: photo for photo in photos if photo.posts}
+
+
+def _photo(rows: Reader, owner: int, media_id: int, medium: Media, posts: Mapping[PostKey, Post]) -> Photo:
+    photo = Photo(media_id, owner, medium, {}, {})
+    for post_id in medium.posts:
+        if (post := posts.get(PostKey(post_id))) is None or is_gone(post):
+            continue
+        albums = [use.album for use, _ in ALBUM_USES.scan(rows, post_id) if use.media == media_id]
+        is_from_guest = is_upload(post) and guest_of(rows, post_id) is not None
+        if not is_from_guest or not (why_hidden(post) or any(_waits(rows, id, media_id) for id in albums)):
+            photo.posts[post_id] = post
+            photo.albums.update(dict.fromkeys(albums, post_id))
+    return photo
+
+
+def _waits(rows: Reader, album_id: int, media_id: int) -> bool:
+    if partition_of(album_id) != partition_of(media_id):  # Guests upload to the album's partition.
+        return False
+    if WAITING_PHOTOS.has(rows, WaitingPhotoKey(album_id, media_id)):
+        return True
+    trashed = TRASHED_PHOTOS.get(rows, TrashedPhotoKey(album_id, media_id))
+    return trashed is not None and trashed.was_waiting
+
+
+def _is_copy(rows: Reader, photo: Photo) -> bool:
+    source_id = (photo.medium.more or NO_MORE).source
+    source = media_rows.get(rows, photo.owner, source_id) if source_id else None
+    return source is not None and photo.id in media_rows.copies_of(source)
+
+
+def time_taken(photo: Photo) -> str:
+    """Return the local time, as in `PhotoFacts.taken`: from the photo, or else the date of a post; or ""."""
+    more = photo.medium.more or NO_MORE
+    if more.facts and (more.facts.taken or "taken" in more.facts.typed):
+        return more.facts.taken
+    if more.video and more.video.taken:
+        return more.video.taken[: len("1998-07-12T18:30:05")]
+    return next((post.more.date for post in photo.posts.values() if post.more and post.more.date), "")
+
+
+def not_found(media_id: int) -> Refused:
+    return Refused("not_found", f"your library has no photo {media_id}")
+
+
+def check_reusable(rows: Reader, photo: Photo) -> None:
+    """Raises Refused `conflict` if the photo must not get into another post, album, story or contest."""
+    require_unlocked_medium(rows, photo.medium)
+    posts = POSTS.get_many(rows, [PostKey(post_id) for post_id in photo.medium.posts])
+    if any(map(why_hidden, posts.values())):
+        raise Refused("conflict", "moderators withhold a post with this photo")
+
+
+def require_reusable(rows: Reader, user: int, media_id: int) -> tuple[Media, dict[int, Post]]:
+    """Return a photo of the user with its posts. Raises Refused `not_found`, `conflict`."""
+    if (photo := photos_among(rows, user, [media_id]).get(media_id)) is None:
+        raise not_found(media_id)
+    check_reusable(rows, photo)
+    return photo.medium, photo.posts
