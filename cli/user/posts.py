@@ -5,11 +5,13 @@ interruptions: large files and videos where they stopped (`cli/client/resumable.
 start.
 """
 
+import os
 import re
 import sys
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 from typing import Any, BinaryIO, Final
 from uuid import uuid4
@@ -436,7 +438,13 @@ def _upload(api: ApiClient, photo: LocalPhoto, body: ProgressFile, copy: int) ->
     if photo.is_resumable:
         return upload(api, photo.path, body.file, photo.alt, photo.content_type, body.move, copy)
     promise = {"content_type": photo.content_type, "size": photo.size, "alt": photo.alt}
-    promised = steady_call(api, "POST", "/v1/media/upload", PromisedUpload, json=promise)
+    announce = partial(steady_call, api, "POST", "/v1/media/upload", PromisedUpload)
+    try:
+        promised = announce(json=promise | {"name": os.fsencode(photo.path.name).decode(errors="replace")})
+    except Failure as error:
+        if not error.message.endswith("(unknown_field)"):  # Servers before version 1.3 keep no names.
+            raise
+        promised = announce(json=promise)
     headers = {"Content-Length": str(photo.size), "Content-Type": "application/octet-stream"}
     patience = Patience(api)
     while True:

@@ -74,6 +74,7 @@ class Received(msgspec.Struct, frozen=True):
     type: MediaType | None  # None: not supported
     refusal: str = ""  # in that case: what it is, and which types are supported
     head: bytes = b""  # the first SNIFF_BYTES, for callers that accept more than photos
+    name: str = ""  # as the client sent it, if a form has one
 
 
 class UploadReceiver:

@@ -3,15 +3,17 @@
 The albums that show a post's photos are noted in the post's partition, so that its deletion reaches them.
 """
 
+from collections.abc import Callable
 from itertools import islice
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
 from cluster.partition.apply import Apply
+from node.social.feature_levels import Level
 from node.social.keys import POST_ROWS, PostKey
 from node.social.post_kinds import is_upload
-from node.social.records import POSTS
+from node.social.records import POSTS, Post
 from node.social.state_machine import encode
 from storage.ids import partition_of
 from storage.keys import U64, Id, Key
@@ -56,6 +58,17 @@ class AlbumPhotosTrashed(msgspec.Struct, array_like=True, frozen=True, tag=3093)
     is_trashed: bool
 
 
+class ForgetRemovedPhotos(msgspec.Struct, array_like=True, frozen=True, tag=3130):
+    """Work: take the photos that a post no longer has out of its albums."""
+
+    post: int
+    after: tuple[int, int] = (0, 0)  # the album and medium that were checked last
+
+
+def has_photo(post: Post, media: int) -> bool:
+    return any(entry.media == media for entry in post.media)
+
+
 def is_upload_in_album(rows: Reader, post_id: int) -> bool:
     post = POSTS.get(rows, PostKey(post_id))
     return post is not None and is_upload(post) and any(ALBUM_USES.scan(rows, post_id))
@@ -80,3 +93,26 @@ def forget_post(apply: Apply, post: int) -> bool:
     if guest_of(apply, post) is not None:
         UPLOAD_GUESTS.delete(apply, UploadGuestKey(post))
     return not uses
+
+
+def forget_removed_photos(apply: Apply, post: int) -> None:
+    """Call this when photos have left a post."""
+    if apply.level >= Level.VERSION_1_3 and any(ALBUM_USES.scan(apply, post)):
+        apply.add_work(encode(ForgetRemovedPhotos(post)))
+
+
+def continue_forgetting(apply: Apply, work: ForgetRemovedPhotos) -> ForgetRemovedPhotos | None:
+    if not apply.has_room(3 * FORGOTTEN_AT_ONCE):
+        return work
+    post, beyond = POSTS.get(apply, PostKey(work.post)), AlbumUseKey(work.post, *work.after)
+    uses = [key for key, _ in islice(ALBUM_USES.scan(apply, work.post, beyond=beyond), FORGOTTEN_AT_ONCE)]
+    for key in uses:
+        if post is not None and not has_photo(post, key.media):
+            ALBUM_USES.delete(apply, key)
+            apply.send(partition_of(key.album), encode(AlbumPhotoGone(key.album, key.post, key.media)))
+    if len(uses) < FORGOTTEN_AT_ONCE:
+        return None
+    return ForgetRemovedPhotos(work.post, (uses[-1].album, uses[-1].media))
+
+
+WORK: Final[dict[type, Callable[..., Any]]] = {ForgetRemovedPhotos: continue_forgetting}

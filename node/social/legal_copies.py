@@ -84,7 +84,7 @@ def keep_post(apply: Apply, post_id: int, post: Post, why: str) -> None:
 
 
 def keep_facts(apply: Apply, post_id: int, post: Post, why: str) -> None:
-    """Copy the facts that a post shows of its photos, if it is held."""
+    """Copy the facts and keywords that a post shows of its photos, if it is held."""
     if copy := copy_of_facts(post_id, post, why, apply.now):
         published = post.more.place if post.more and is_trashed(post) else post.published
         for held in _holds(apply, post_id, post.author):
@@ -160,13 +160,20 @@ def copy_of_post(post_id: int, post: Post, why: str, at_ms: int) -> Kept:
 
 
 def copy_of_facts(post_id: int, post: Post, why: str, at_ms: int) -> Kept | None:
-    """Return a copy with lines such as "photo 1, film: HP5"; None if the post shows no facts."""
-    text = "\n".join(
+    """Return a copy with lines such as "photo 1, film: HP5"; None without facts and keywords."""
+    lines = [
         f"photo {number}, {name}: {value}"
         for number, shown in enumerate(post.more.media if post.more else (), 1)
         if shown.facts
         for name, value in msgspec.to_builtins(shown.facts).items()
-    )
+    ]
+    keywords = dict(post.more.keywords) if post.more else {}
+    lines += [
+        f"photo {number}, keywords: {', '.join(keywords[entry.media])}"
+        for number, entry in enumerate(post.media, 1)
+        if keywords.get(entry.media)
+    ]
+    text = "\n".join(lines)
     return (
         Kept("facts", post_id, 0, post.author, "", "", text, (), post.created_ms, why, at_ms)
         if text

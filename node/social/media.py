@@ -224,6 +224,10 @@ def keywords_of(media: Media) -> tuple[str, ...]:
     return (more.description or PhotoDescription()).keywords if more.keywords is None else more.keywords
 
 
+def caption_in_file(more: MediaMore | None) -> str:
+    return (more.description.caption or more.description.title) if more and more.description else ""
+
+
 def copies_of(media: Media) -> tuple[int, ...]:
     return media.more.copies if media.more else ()
 

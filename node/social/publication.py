@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from cluster.partition.apply import Apply
-from node.social import grids, mentions, story_rows
+from node.social import album_uses, grids, mentions, story_rows
 from node.social import media as media_rows
 from node.social.audiences import AUDIENCES, CLOSE, EVERYONE, FOLLOWERS, ME, audience_of
 from node.social.changes import (
@@ -102,6 +102,15 @@ def with_post_more(post: Post, more: PostMore) -> Post:
     return replace(post, more=None if more == NO_POST_MORE else more)
 
 
+def published_keywords(post: Post) -> dict[int, tuple[str, ...]]:
+    """Return the media whose keywords the post publishes, with these."""
+    return dict(post.more.keywords) if post.more else {}
+
+
+def with_keywords(post: Post, keywords: Mapping[int, tuple[str, ...]]) -> Post:
+    return with_post_more(post, replace(post.more or NO_POST_MORE, keywords=tuple(sorted(keywords.items()))))
+
+
 def pending_post(
     *,
     author: int,
@@ -175,7 +184,11 @@ def release(apply: Apply, user: User, post_id: int, post: Post) -> None:
 
 def change_media(apply: Apply, user: User, post_id: int, post: Post, album: Album) -> Post:
     """Write a post with other media, or with the same ones in another order. It may be published by that, if
-    only the ones that it had before were not ready."""
+    only the ones that it had before were not ready. Media that leave the post leave its albums."""
+    if keywords := published_keywords(post):
+        post = with_keywords(
+            post, {media_id: keywords[media_id] for media_id in album if media_id in keywords}
+        )
     before = {entry.media: entry.alt for entry in post.media}
     entries = []
     for media_id, (was, medium) in album.items():
@@ -193,6 +206,8 @@ def change_media(apply: Apply, user: User, post_id: int, post: Post, album: Albu
     write_media(apply, post.author, album)
     removed = [media_id for media_id in before if media_id not in album]
     media_rows.remove_post_from_media(apply, post.author, post_id, removed)
+    if removed:
+        album_uses.forget_removed_photos(apply, post_id)
     return post
 
 

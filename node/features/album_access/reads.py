@@ -232,19 +232,20 @@ def require_open_post(rows: Reader, post_id: int, viewer: int) -> Post:
 
 def cut_down(post: Post, media: set[int], *, is_full_size: bool) -> Post:
     """Return the post with these media alone. Without the full size, they seem to have 1080 pixels, and the
-    post has no original, place, date or facts."""
+    post has no original, place, date, facts or keywords."""
     more = post.more or PostMore()
     kept = [number for number, entry in enumerate(post.media) if entry.media in media]
     entries = tuple(post.media[number] for number in kept)
     if is_full_size:
         details = tuple(more.media[number] for number in kept if more.media)
-        return replace(post, media=entries, more=replace(more, media=details))
+        keywords = tuple(entry for entry in more.keywords if entry[0] in media)
+        return replace(post, media=entries, more=replace(more, media=details, keywords=keywords))
     entries = tuple(
         replace(entry, width=large.width, height=large.height)
         for entry in entries
         for large in entry.variants[-1:]
     )
-    more = replace(more, media=(), date="", shows=(), offers_original=False)
+    more = replace(more, media=(), date="", shows=(), offers_original=False, keywords=())
     return replace(post, media=entries, location="", more=more)
 
 

@@ -77,7 +77,14 @@ from node.features.member_groups.sharing_commands import note_audience
 from node.features.posts.choices import new_more
 from node.features.posts.commands import begin_deletion
 from node.social import findings, grids, guest_links, mentions, newcomers, publication, trash_rows
-from node.social.album_uses import ALBUM_USES, AlbumKey, AlbumPhotoGone, AlbumPhotosTrashed, AlbumUseKey
+from node.social.album_uses import (
+    ALBUM_USES,
+    AlbumKey,
+    AlbumPhotoGone,
+    AlbumPhotosTrashed,
+    AlbumUseKey,
+    has_photo,
+)
 from node.social.audiences import (
     ME,
     checked_audience,
@@ -689,6 +696,8 @@ def album_photo_used(apply: Apply, _: int, message: AlbumPhotoUsed) -> None:
         mark_media(apply, post.author, [message.media])
     if not message.is_used:
         ALBUM_USES.delete(apply, key)
+    elif post is not None and apply.level >= Level.VERSION_1_3 and not has_photo(post, key.media):
+        apply.send(partition_of(key.album), encode(AlbumPhotoGone(key.album, key.post, key.media)))
     elif post is not None and not is_deleted(post) and (kind := kind_of(apply, key.post, post)) != "entry":
         ALBUM_USES.put(apply, key, PRESENT)
         if is_trashed(post):

@@ -2,8 +2,6 @@
 album. That of a guest takes only the first, on behalf of the owner. Each action raises Problem or Refused.
 """
 
-import re
-import unicodedata
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
@@ -26,13 +24,12 @@ from node.features.albums.upload_commands import (
     require_room_for_guest,
 )
 from node.features.albums.upload_turns import UploadTurns, busy
-from node.features.media.actions import wait_for_variants
-from node.features.media.origin_commands import NAME_MAX
+from node.features.media.actions import clean_name, name_medium, wait_for_variants
 from node.features.posts.actions import delete_post, mentioned
+from node.features.posts.text_actions import publish_with_upload, wants_file_texts
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import resolve_mentions
-from node.runtime.text_input import cleaned_name, without_middle
 from node.social.album_uses import ALBUM_USES, guest_of
 from node.social.feature_levels import Level
 from node.social.hashtags import hashtags
@@ -71,6 +68,7 @@ class Upload(NamedTuple):
     rank: int = 0
     guest_name: str = ""
     entry: ForEntry | None = None
+    file_texts: bool | None = None  # publish the file's caption and keywords; None: the caller's default
 
 
 class UploadPost(NamedTuple):
@@ -94,7 +92,8 @@ def admitted(caller: Caller, guest: GuestSender | None = None) -> Iterator[None]
 
 async def upload_photo(caller: Caller, album_id: int, upload: Upload) -> int:
     """Add a file to an album, after `require_room` and within `admitted`, and return its medium."""
-    return await store_and_use(caller, upload, partial(_add_or_delete, caller, album_id, upload))
+    unnamed = upload._replace(name="")  # Adding it to the album names the medium.
+    return await store_and_use(caller, unnamed, partial(_add_or_delete, caller, album_id, upload))
 
 
 async def store_and_use(caller: Caller, upload: Upload, use: Callable[[UploadPost], Awaitable[int]]) -> int:
@@ -134,6 +133,7 @@ async def store_upload(
     it fails later, `DeleteFailedUploads` deletes it."""
     caller.require_accepted_texts()
     node, mime = caller.node, _media_type(upload.file)
+    file_texts = not (guest or upload.entry) and wants_file_texts(caller, upload.file_texts)
     async with node.get(UploadTurns).turn(guest.link if guest else caller.user):
         await node.database.require_current(caller.home)
         stored = None if upload.entry else _earlier_post(caller, upload.file, guest.album if guest else 0)
@@ -145,6 +145,10 @@ async def store_upload(
                 else _create_post(caller, upload, mime)
             )
         on_stored(stored)
+        if file_texts and (stored.is_new or upload.file_texts):  # A default does not change earlier uploads.
+            await publish_with_upload(caller, stored.post, [stored.media], is_new=stored.is_new)
+        if guest is None:
+            await name_medium(caller, stored.media, upload.name)
         post = await _processed(caller, stored.post, stored.media)
     if post is None:
         raise Problem("invalid_media", "the file could not be processed, or its post was deleted")
@@ -169,12 +173,6 @@ def _details(caller: Caller, upload: Upload) -> AlbumPhotoMore:
         rank=upload.rank,
         is_listed=caller.node.database.level >= Level.VERSION_1_2,
     )
-
-
-def clean_name(name: str) -> str:
-    """Return a file's name without folders and invisible characters."""
-    name = unicodedata.normalize("NFC", re.split(r"[/\\]", name)[-1])
-    return without_middle(cleaned_name(name, 10 * NAME_MAX), NAME_MAX)
 
 
 def _media_type(file: Received) -> str:

@@ -12,10 +12,10 @@ from node.features.albums.upload_actions import (
     GuestSender,
     Upload,
     admitted,
-    clean_name,
     limit_key,
 )
 from node.features.albums.upload_types import VIDEO_REFUSALS, FileTooLarge, receive_file, video_refusal
+from node.features.media.actions import clean_name
 from node.features.posts.photo_form import OVERHEAD_BYTES, file_chunks
 from node.http.bodies import FileStart, FormEvent, form
 from node.http.request import Request

@@ -24,8 +24,13 @@ UPLOAD_FORM: Final[dict[str, dict[str, Any]]] = {
         "type": "string", "maxLength": 6, "pattern": "^[0-9]*$",
         "description": "orders the files of a batch, whenever each arrives",
     },
+    "file_texts": {
+        "type": "string", "maxLength": 5, "enum": ["true", "false", ""],
+        "description": "publishes the file's keywords, and its caption if you send none; else your default",
+    },
 }  # fmt: skip
 WRONG_FILE: Final = ("malformed_form", "unknown_field", "invalid_field", "invalid_media")
+CHOICES: Final = {"true": True, "false": False, "": None}
 NO_FILE: Final = "photo: the form has no file with this name"
 TEXTS_MAX: Final = {name: field["maxLength"] for name, field in UPLOAD_FORM.items() if name != "photo"}
 
@@ -44,7 +49,11 @@ async def received_upload(
         index = fields.pop("index", "") or "0"
         if not (index.isascii() and index.isdigit()):
             raise Problem("invalid_field", "index: want a whole number from 0")
-        yield Upload(upload.file, upload.name, rank=int(index), entry=None, **fields)
+        if (choice := fields.pop("file_texts", "")) not in CHOICES:
+            raise Problem("invalid_field", "file_texts: want true or false")
+        yield Upload(
+            upload.file, upload.name, rank=int(index), entry=None, file_texts=CHOICES[choice], **fields
+        )
 
 
 @asynccontextmanager

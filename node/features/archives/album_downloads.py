@@ -32,6 +32,8 @@ from node.features.archives.bundle_responses import (
 from node.features.archives.downloads import DownloadItem, bundled, missing_file
 from node.features.media.derived_files import DerivedFiles
 from node.features.media.derived_queue import Photo
+from node.features.media.described_files import description_for
+from node.features.media.described_responses import answer_described
 from node.features.video.plain_files import PlainFiles
 from node.http.part_files import answer_parts
 from node.http.request import Request, Response
@@ -103,6 +105,8 @@ async def _send_file(node: Node, request: Request, item: DownloadItem, viewer: i
     if file is None or blob is None:
         raise Problem("not_found", "the photo was deleted")
     headers, parts = dict(attachment_headers(file.name, blob.type)), StoredFile(file)
+    if file.described:
+        return await answer_described(request, file.described, partial(open_blob, node), headers)
     return await answer_parts(request, parts, partial(open_blob, node), etag=file.blob.hex(), headers=headers)
 
 
@@ -144,7 +148,14 @@ def album_items(
                 PurePosixPath(file_name(shown, viewer)).stem, NAME_BYTES_MAX - len(start.encode())
             )
             name = f"{start}-{stem}" if stem else start
-            items[photo.media] = DownloadItem(name, photo, medium, offers_originals(shown.post), True)
+            items[photo.media] = DownloadItem(
+                name,
+                photo,
+                medium,
+                offers_originals(shown.post),
+                True,
+                description=description_for(shown.post, photo.media),
+            )
     return list(items.values())
 
 

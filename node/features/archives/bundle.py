@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from blake3 import blake3
 
 from node.features.archives.zip_format import ZipWriter
+from node.features.media.described_files import DescribedFile, spans_within
 from storage.part_list import Part, Span
 
 ETAG_BYTES: Final = 16
@@ -26,9 +27,17 @@ class BundledFile(NamedTuple):
     # A long video is no blob, and has no `parts`. It consists of a head, and of ranges of its tracks' files.
     head: bytes = b""
     ranges: tuple[Span, ...] = ()
+    described: DescribedFile | None = None  # of a JPEG file that gets texts: it makes the head
+
+    @property
+    def digest(self) -> bytes:
+        """Identifies the bytes that are sent."""
+        return self.described.digest if self.described else self.blob
 
     def spans(self) -> Iterable[Span]:
-        """Return the stored bytes, which follow `head`."""
+        """Return the stored bytes, which follow the head."""
+        if self.described:
+            return self.described.rest()
         return self.ranges or (Span(digest, 0, size) for digest, size in self.parts)
 
 
@@ -42,7 +51,7 @@ class StoredFile(NamedTuple):
         return self.file.size
 
     def spans(self, start: int, length: int) -> Iterator[Span]:
-        return _spans(self.file.spans(), start, length)
+        return spans_within(self.file.spans(), start, length)
 
 
 class Made(NamedTuple):
@@ -64,7 +73,7 @@ class Bundle:
         for file in self.files:
             self._starts.append(writer.offset)
             writer.header(file.name, file.at, 0, file.size)
-            names.update(f"{file.name}\0{file.at.isoformat()}\0".encode() + file.blob)
+            names.update(f"{file.name}\0{file.at.isoformat()}\0".encode() + file.digest)
         self._starts.append(writer.offset)
         self.directory_start = writer.offset
         writer.end()
@@ -83,14 +92,18 @@ class Bundle:
                 yield Made(number, start - begin, taken)
                 start += taken
             if not is_last:
-                for span in _spans(self.files[number].spans(), start - contents, end - start):
+                for span in spans_within(self.files[number].spans(), start - contents, end - start):
                     yield span
                     start += span.length
             number += 1
 
     def _stored_start(self, number: int) -> int:
         file = self.files[number]
-        return self._starts[number + 1] - file.size + len(file.head)
+        return (
+            self._starts[number + 1]
+            - file.size
+            + (file.described.head_size if file.described else len(file.head))
+        )
 
     def checksummed(self, start: int, length: int) -> tuple[BundledFile, ...]:
         """Return the files whose checksums are in these bytes of the ZIP file: those of all are at its
@@ -104,7 +117,7 @@ class Bundle:
         return self.files[number : bisect_left(self._starts, end)]
 
     def header(self, number: int, crc: int) -> bytes:
-        """Return the bytes before the stored contents of a file."""
+        """Return the bytes before the stored contents of a file, without a head that is still to be made."""
         file = self.files[number]
         return ZipWriter().header(file.name, file.at, crc, file.size) + file.head
 
@@ -114,13 +127,3 @@ class Bundle:
         for file, crc in zip(self.files, crcs, strict=True):
             writer.header(file.name, file.at, crc, file.size)
         return writer.end()
-
-
-def _spans(spans: Iterable[Span], start: int, length: int) -> Iterator[Span]:
-    """Yield up to `length` bytes of the spans from `start` on."""
-    for digest, offset, size in spans:
-        taken = min(size - start, length)
-        if taken > 0:
-            yield Span(digest, offset + start, taken)
-            length -= taken
-        start = max(0, start - size)

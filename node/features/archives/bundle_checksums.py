@@ -7,6 +7,7 @@ requests, few are read at a time, and requests that have much more read than the
 
 import zlib
 from collections.abc import Iterable
+from functools import partial
 from typing import Final
 
 import trio
@@ -15,6 +16,7 @@ from cluster.clock import now_s
 from node.blobs.opening import open_blob
 from node.features.archives.bundle import BundledFile
 from node.features.archives.file_checksums import file_crc32
+from node.features.media.described_responses import made_head
 from node.runtime.node import Node
 from node.runtime.rate_limits import Limit, refused
 
@@ -28,11 +30,15 @@ UNSENT_WINDOW_S: Final = 3600.0
 CLIENTS_MAX: Final = 10_000  # whose requests are counted
 
 
+async def described_head(node: Node, file: BundledFile) -> bytes:
+    return await made_head(file.described, partial(open_blob, node)) if file.described else b""
+
+
 class Checksums:
     """Keeps checksums, so that a download that continues need not read its files again. One per listener."""
 
     def __init__(self) -> None:
-        self._kept: dict[bytes, int] = {}  # by blob
+        self._kept: dict[bytes, int] = {}  # by `BundledFile.digest`
         self._being_read: dict[bytes, trio.Event] = {}
         self._threads = trio.CapacityLimiter(READERS_MAX)
         self._limit = Limit(UNSENT_COUNT, UNSENT_WINDOW_S, CLIENTS_MAX)
@@ -40,7 +46,7 @@ class Checksums:
     def check(self, client: str, files: Iterable[BundledFile], sent: int) -> None:
         """Count a request for `sent` bytes that contain the checksums of `files`, if much more must be read.
         Raises Problem rate_limited."""
-        unread = sum(file.size for file in files if file.blob not in self._kept)
+        unread = sum(file.size for file in files if file.digest not in self._kept)
         if unread - sent > UNSENT_BYTES_MAX:
             verdict = self._limit.take(client, now_s())
             if not verdict.allowed:
@@ -48,21 +54,21 @@ class Checksums:
 
     async def find(self, node: Node, file: BundledFile) -> int:
         """Raises Problem unavailable."""
-        while (crc := self._kept.get(file.blob)) is None:
-            other = self._being_read.get(file.blob)
+        while (crc := self._kept.get(file.digest)) is None:
+            other = self._being_read.get(file.digest)
             if other is not None:
                 await other.wait()  # if that request has ended early, this one reads the file
                 continue
-            done = self._being_read[file.blob] = trio.Event()
+            done = self._being_read[file.digest] = trio.Event()
             try:
-                self._keep(file.blob, await self._read(node, file))
+                self._keep(file.digest, await self._read(node, file))
             finally:
-                del self._being_read[file.blob]
+                del self._being_read[file.digest]
                 done.set()
         return crc
 
     async def _read(self, node: Node, file: BundledFile) -> int:
-        crc = zlib.crc32(file.head)
+        crc = zlib.crc32(file.head + await described_head(node, file))
         for span in file.spans():
             opened = await open_blob(node, span.hash)
             try:
@@ -73,7 +79,7 @@ class Checksums:
                 opened.close()
         return crc
 
-    def _keep(self, blob: bytes, crc: int) -> None:
-        self._kept[blob] = crc
+    def _keep(self, digest: bytes, crc: int) -> None:
+        self._kept[digest] = crc
         if len(self._kept) > KEPT_MAX:
             del self._kept[next(iter(self._kept))]

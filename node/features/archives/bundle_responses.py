@@ -11,7 +11,7 @@ import trio
 from node.blobs.opening import open_blob, require_restored
 from node.blobs.restores import PER_USER_MAX
 from node.features.archives.bundle import Bundle, Made
-from node.features.archives.bundle_checksums import Checksums
+from node.features.archives.bundle_checksums import Checksums, described_head
 from node.features.archives.downloads import (
     POSTS_MAX,
     ZIP,
@@ -80,7 +80,8 @@ class BundleBody:
         """Return the header of a file, or the directory."""
         files = self._bundle.files
         if number < len(files):
-            return self._bundle.header(number, await self._checksums.find(self._node, files[number]))
+            crc = await self._checksums.find(self._node, files[number])
+            return self._bundle.header(number, crc) + await described_head(self._node, files[number])
         return self._bundle.directory([await self._checksums.find(self._node, file) for file in files])
 
 

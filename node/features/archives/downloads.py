@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 from node.features.archives.bundle import BundledFile
 from node.features.archives.documents import EXTENSIONS
 from node.features.media.derived_queue import Photo
+from node.features.media.described_files import DescribedFile, description_for
 from node.features.media.rights_commands import require_download
 from node.features.posts.guest_consent_rows import is_given_for
 from node.social import blob_references, grids
@@ -44,6 +45,7 @@ class DownloadItem(NamedTuple):
     offers_original: bool
     is_full_size: bool = False
     joined: BundledFile | None = None  # a video that has no ordinary file
+    description: bytes = b""  # the XMP that a JPEG file gets, unless it is its owner's original
 
 
 def profile_posts(rows: Reader, user: int, viewer: int, year: int | None = None) -> Iterator[tuple[int, int]]:
@@ -104,7 +106,8 @@ def _of_post(
     for media_id, file in names.items():
         medium = media.get(MediaKey(post.author, media_id))
         if medium is not None and medium.variants:
-            yield DownloadItem(file, Photo(post.author, media_id), medium, offers_originals(post))
+            photo, description = Photo(post.author, media_id), description_for(post, media_id)
+            yield DownloadItem(file, photo, medium, offers_originals(post), description=description)
 
 
 def missing_file(item: DownloadItem, viewer: int) -> str:
@@ -129,7 +132,11 @@ def bundled(rows: Reader, media: Iterable[DownloadItem], viewer: int) -> Iterato
             continue
         digest, extension = _chosen(rows, item, viewer)
         at = datetime.fromisoformat(rfc3339(item.medium.created_ms))
-        if file := bundled_blob(rows, f"{item.name}.{extension}", at, digest):
+        file = bundled_blob(rows, f"{item.name}.{extension}", at, digest)
+        if file and item.description and extension == "jpg" and item.photo.owner != viewer:
+            described = DescribedFile(digest, file.parts, item.description)
+            file = file._replace(size=described.size, described=described)
+        if file:
             yield file
 
 

@@ -1,12 +1,14 @@
 """Locks what waits for a moderator, who must see what was reported and approve nothing unseen."""
 
 from collections.abc import Callable, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.social.keys import SITE_PARTITION
 from storage.rows import Reader
+
+LOCKED: Final = "this cannot be edited until a moderator has looked at it"
 
 
 class EditLocks(NamedTuple):
@@ -22,4 +24,4 @@ async def require_unlocked(caller: Caller, subjects: Sequence[int]) -> None:
     await database.require_current(SITE_PARTITION)
     with database.read() as rows:
         if caller.node.get(EditLocks).has_open_item(rows, caller.user, subjects):
-            raise Problem("edit_locked", "this cannot be edited until a moderator has looked at it")
+            raise Problem("edit_locked", LOCKED)

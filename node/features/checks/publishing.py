@@ -87,6 +87,10 @@ async def use_allowance(
         await node.database.do(partition_of(viewer), command, by=viewer, retry=caller.retry, step=step)
 
 
+def has_links(text: str) -> bool:
+    return any(isinstance(link, Address) for link in find_links(text))
+
+
 def _links(texts: Iterable[MarkedText]) -> Counter[str]:
     links = (link for _, mark, text in texts if mark.counts_links for link in find_links(text))
     return Counter(link.href for link in links if isinstance(link, Address))

@@ -374,9 +374,11 @@ class _Update:
             self._remove("uploads", number)
 
     def _change_upload(self, number: int, post: Post) -> None:
-        """Index only the texts that everybody gets who sees the upload in an album."""
+        """Index only the texts that everybody gets who sees the upload in an album, and its keywords.
+        `search_views.py` checks who gets those."""
         alt = post.media[0].alt if len(post.media) == 1 else ""  # of several, an album may show only one
-        if (text := f"{post.caption}\n{alt}").strip():
+        keywords = _keywords(post) if len(post.media) == 1 else ()
+        if (text := "\n".join((post.caption, alt, *keywords))).strip():
             self._put("uploads", number, text, (post.author, post.likes, _dated_ms(number, post)))
         else:
             self._remove("uploads", number)
@@ -624,7 +626,11 @@ def event_text(event: Event) -> str:
 
 def text_of(post: Post) -> str:
     """Return all texts with which a post is found."""
-    return "\n".join((post.caption, post.location, *(medium.alt for medium in post.media)))
+    return "\n".join((post.caption, post.location, *(medium.alt for medium in post.media), *_keywords(post)))
+
+
+def _keywords(post: Post) -> list[str]:
+    return [keyword for _, keywords in post.more.keywords for keyword in keywords] if post.more else []
 
 
 def _restriction(audience: str) -> int:

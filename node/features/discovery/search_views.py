@@ -11,7 +11,7 @@ import msgspec
 import trio
 
 from cluster.clock import now_ms
-from node.features.album_access.reads import listed_uploads
+from node.features.album_access.reads import find_open_post, listed_uploads
 from node.features.album_access.rows import ALBUMS, may_see
 from node.features.albums.views import AlbumView, view_albums
 from node.features.booking.coming import ComingEvent, short_event
@@ -20,7 +20,7 @@ from node.features.booking.rows import BOOKING_EVENTS, EventKey
 from node.features.discovery.index import NotReady
 from node.features.discovery.result_walk import ResultWalk
 from node.features.discovery.search import DATED, EXAMPLES_MAX, Kind, Match, Order, Rank, enough
-from node.features.discovery.search_tables import event_text
+from node.features.discovery.search_tables import event_text, text_of
 from node.features.discovery.site_index import SiteIndex
 from node.features.discovery.site_search import SiteSearch
 from node.features.discovery.tag_examples import Examples, find_examples, unused_tags
@@ -41,9 +41,10 @@ from node.social import people, visibility
 from node.social.album_uses import AlbumKey
 from node.social.feature_levels import Level
 from node.social.hashtags import hashtags
-from node.social.keys import CommentPostKey
+from node.social.keys import CommentPostKey, PostKey
 from node.social.people import NOBODY, ShortUser, UserView
-from node.social.records import COMMENT_POSTS, Comment
+from node.social.publication import published_keywords
+from node.social.records import COMMENT_POSTS, POSTS, Comment
 from storage.rows import Reader
 
 # How many results of each kind a search without `kind` shows, in the order of the page.
@@ -99,7 +100,7 @@ class _Visible:
         self._suggests = suggests
         self._rules = tag_rule_commands.all_rules(rows)
         self._unsuggested = self._rules.keys() - {tag_rule_commands.tag_named(text)} if suggests else set()
-        query_terms = terms(text)
+        self._terms = query_terms = terms(text)
         self._all_banned = {tag for tag, rule in self._rules.items() if rule == tag_rule_commands.BANNED}
         self._banned = {
             tag
@@ -205,9 +206,20 @@ class _Visible:
 
     def _uploads(self, matches: Sequence[Match]) -> Mapping[int, bytes]:
         rows, viewer = self._rows, self._viewer
-        post_ids = list(listed_uploads(rows, [match.id for match in matches], viewer))
+        listed = listed_uploads(rows, [match.id for match in matches], viewer)
+        post_ids = [post_id for post_id in listed if not self._needs_withheld_keywords(post_id)]
         posts = self._node.get(Feeds).render(rows, viewer, post_ids, now_ms())
         return self._not_banned(matches, covered_by_id(self._rules, posts))
+
+    def _needs_withheld_keywords(self, post_id: int) -> bool:
+        """Return whether the viewer gets an upload without its keywords, and its other texts do not match."""
+        post = POSTS.get(self._rows, PostKey(post_id))
+        if post is None or not any(published_keywords(post).values()):
+            return False
+        shown = find_open_post(self._rows, post_id, self._viewer)
+        if shown is None or published_keywords(shown):
+            return False
+        return not has_all(" ".join(words(text_of(shown))), self._terms)
 
     def _not_banned(self, matches: Sequence[Match], visible: Mapping[int, bytes]) -> Mapping[int, bytes]:
         """Leave out the posts that a banned hashtag of the search text would find."""

@@ -24,7 +24,6 @@ from node.features.album_access.rows import (
 from node.features.albums import actions as albums
 from node.features.albums.commands import AlbumChoices
 from node.features.albums.reads import own_albums
-from node.features.albums.upload_actions import clean_name
 from node.features.blocks.actions import block
 from node.features.discovery.actions import choose_feed_order, follow_tag
 from node.features.follows.actions import mute
@@ -38,7 +37,7 @@ from node.features.imports.formats.planned import (
     SkippedItem,
 )
 from node.features.imports.restore_commands import ExpectForeignText, ImportHighlight, KeepFromServers
-from node.features.media.actions import set_rights
+from node.features.media.actions import clean_name, set_rights
 from node.features.media.rights_commands import Downloads
 from node.features.messages.actions import set_read_receipts
 from node.features.people_tags.actions import require_approval

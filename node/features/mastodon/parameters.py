@@ -73,7 +73,8 @@ async def uploaded(
                 pairs.append((event.name, event.value))
             elif isinstance(event, FileStart) and event.name in bytes_max and event.name not in files:
                 receiver = node.get(UploadReceiver)
-                files[event.name] = await receiver.receive(file_chunks(events), bytes_max[event.name])
+                file = await receiver.receive(file_chunks(events), bytes_max[event.name])
+                files[event.name] = msgspec.structs.replace(file, name=event.file_name or "")
         parameters = _converted(_query(request) | nested(pairs), kind)
         yield parameters, {name: file for name, file in files.items() if file.size}
     finally:

@@ -1,6 +1,8 @@
 """Receiving photos and videos, and changing them. The actions raise Refused, Problem, TypeNotAccepted and
 TooLarge."""
 
+import re
+import unicodedata
 from collections.abc import AsyncIterable, Sequence
 from typing import Final, NamedTuple
 
@@ -18,6 +20,7 @@ from node.features.media.fact_commands import SetFacts, editable_facts
 from node.features.media.focal_point_commands import SetFocus
 from node.features.media.imported_facts import facts_as_shown
 from node.features.media.job_runner import JobRunner
+from node.features.media.origin_commands import NAME_MAX, NameMedium
 from node.features.media.part_receiver import PartReceiver
 from node.features.media.remaker import Remaker
 from node.features.media.rights_commands import Downloads, LimitDownloads, SetRights, rights_of
@@ -29,6 +32,7 @@ from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.runtime.text_input import cleaned_name, without_middle
 from node.social import media as media_rows
 from node.social.feature_levels import Level
 from node.social.findings import Review
@@ -106,11 +110,31 @@ async def wait_for_media(node: Node, owner: int, media: Sequence[int]) -> None:
                 nursery.start_soon(wait_for_variants, node, media_id)
 
 
-async def promise_upload(caller: Caller, content_type: str, size: int, alt: str = "") -> Promise:
+def clean_name(name: str) -> str:
+    """Return a file's name without folders and invisible characters."""
+    name = unicodedata.normalize("NFC", re.split(r"[/\\]", name)[-1])
+    return without_middle(cleaned_name(name, 10 * NAME_MAX), NAME_MAX)
+
+
+async def name_medium(caller: Caller, media: int, name: str) -> None:
+    """Keep the name of an uploaded file for its owner. The upload exists already, so an error does not fail
+    it."""
+    if name and caller.node.database.level >= Level.VERSION_1_3 and (name := clean_name(name)):
+        try:
+            await caller.do(caller.home, NameMedium(caller.user, media, name), retry=None)
+        except (Refused, Postponed) as error:
+            log.warning("medium_not_named", media=str(media), reason=str(error))
+
+
+async def promise_upload(
+    caller: Caller, content_type: str, size: int, alt: str = "", name: str = ""
+) -> Promise:
     """Create a medium whose file is sent next, with `receive_upload`."""
     content_type, size = declared_upload(caller.node, content_type, size)
     command = PromiseUpload(caller.user, content_type, size, alt, upload_lifetime_ms(caller.node))
-    return Promise(await caller.do(caller.home, command, Promised), content_type, size)
+    promised = await caller.do(caller.home, command, Promised)
+    await name_medium(caller, promised.media, name)
+    return Promise(promised, content_type, size)
 
 
 async def receive_upload(
@@ -142,7 +166,7 @@ async def store_temporary(caller: Caller, received: Received, alt: str = "") -> 
     shows it after a day. Abandon the staged file afterwards, whatever the outcome."""
     kind = _accepted_type(caller.node, received)
     await caller.check(SetAlt(caller.user, 0, alt))  # the same rule as in `set_alt`
-    media = (await promise_upload(caller, kind.mime, received.size, alt)).promised.media
+    media = (await promise_upload(caller, kind.mime, received.size, alt, received.name)).promised.media
     await _store(caller, caller.user, media, received)
     if caller.node.engine.level >= Level.STRICT:
         await make_temporary(caller, media)
@@ -210,6 +234,8 @@ async def edit_photo(caller: Caller, media: int, edit: PhotoEdit, keeps_credits:
         return
     focus = medium.more.focus if medium.more and is_same_picture else None
     command = await caller.node.get(PhotoEditor).edited(caller.user, media, medium, edit, focus)
+    if (await _processed(caller, media)).original != medium.original:
+        raise Problem("conflict", "the photo's file was replaced meanwhile; edit it again")
     if medium.posts:  # checked last, because a report may arrive while the variants are made
         await require_unlocked(caller, medium.posts)
     await caller.do(caller.home, command, delivered_to=ALL_DESTINATIONS)

@@ -28,6 +28,7 @@ from node.features.video.early_copies import EarlyCopies
 from node.features.video.remake import VideoRemaker
 from node.features.video.tasks import VideoTasks
 from node.images.worker_pool import Pool
+from node.social.newcomers import DAY_MS
 
 
 def install_reads(app: ReadApp) -> None:
@@ -46,6 +47,7 @@ def install(app: App) -> None:
         f"{directory.identity.node_id}/{directory.boots}", settings.workers or max(2, photos.workers),
         Tries(settings.job_attempts_max, int(settings.job_backoff_s * 1000)), video_tasks,
         node.get(SiteChecks), node.get(EarlyCopies).prepare,
+        int(node.settings.moderation.new_account_days * DAY_MS),
     )  # fmt: skip
     pool = app.open_pool(DERIVED_POOL)  # its own, so that new photos never wait for larger sizes
     derived = DerivedFiles(database, receiver, files, pool, work, jobs.running_for_posts)

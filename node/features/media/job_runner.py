@@ -44,9 +44,11 @@ from node.blobs.worker_files import (
     remove_folder,
     store_variants,
 )
+from node.features.checks.publishing import has_links
 from node.features.checks.site_checks import SiteChecks
 from node.features.media.imported_facts import facts_as_shown, shown_by_imports
 from node.features.media.rights_commands import rights_of
+from node.features.media.text_commands import CompleteDescribedJob, FileTexts
 from node.features.video import support as video_support
 from node.features.video.commands import CompleteVideo
 from node.features.video.recipes import VIDEO_SETTINGS, steps
@@ -60,12 +62,12 @@ from node.runtime import supervision
 from node.runtime.database import ALL_DESTINATIONS, Database
 from node.runtime.logs import get_logger
 from node.social import media as media_rows
-from node.social import media_jobs
+from node.social import media_jobs, newcomers
 from node.social.album_uses import guest_of
 from node.social.feature_levels import Level
-from node.social.keys import JobDueKey, JobKey
+from node.social.keys import JobDueKey, JobKey, UserKey
 from node.social.media_jobs import STALE, DueJob
-from node.social.records import JOBS, Job, PhotoDescription, PhotoEdit, Video
+from node.social.records import JOBS, USERS, Job, MediaMore, PhotoDescription, PhotoEdit, Video
 from storage.blobs import Blobs
 from storage.ids import partition_of
 from storage.rows import Reader
@@ -142,7 +144,9 @@ class JobRunner:
         videos: VideoTasks,
         checks: SiteChecks,
         prepare: Callable[[Medium, int], None],
+        new_account_ms: int,
     ) -> None:
+        self._new_account_ms = new_account_ms
         self._prepare = prepare  # a video of so many milliseconds, which can be copied and is published soon
         self._videos = videos
         self._lists = checks.lists  # of forbidden pictures
@@ -490,7 +494,7 @@ class JobRunner:
 
     async def _outcome(
         self, media: int, job: Job, claimed: media_jobs.Claimed, folder: Path
-    ) -> media_jobs.CompleteJob | CompleteVideo | media_jobs.FailJob:
+    ) -> media_jobs.CompleteJob | CompleteDescribedJob | CompleteVideo | media_jobs.FailJob:
         """Return the result of an attempt. Raises the errors in HINDERED."""
         owner = claimed.owner
         try:
@@ -541,12 +545,25 @@ class JobRunner:
                     msgspec.structs.replace(more, video=video),
                     listed if listed.match else loop.listed,
                 )
-        return media_jobs.CompleteJob(
+        done = media_jobs.CompleteJob(
             media, job.attempt, processed.width, processed.height, processed.placeholder, variants,
             more,
             self._lists.result(lists, listed),
             processed.raw_type(self._engine.level),
         )  # fmt: skip
+        texts = self._allowed_texts(owner, more) if self._engine.level >= Level.VERSION_1_3 else FileTexts()
+        return done if texts == FileTexts() else CompleteDescribedJob(done, texts)
+
+    def _allowed_texts(self, owner: int, more: MediaMore) -> FileTexts:
+        """Return the texts of a file that a post may publish. A job cannot count a new account's links."""
+        caption = self._texts.allowed(media_rows.caption_in_file(more))
+        if has_links(caption):
+            with self._database.read() as rows:
+                account = USERS.get(rows, UserKey(owner))
+            if account is None or newcomers.is_new(account, now_ms(), self._new_account_ms):
+                caption = ""
+        keywords = more.description.keywords if more.description else ()
+        return FileTexts(caption, tuple(filter(self._texts.allowed, keywords)))
 
     async def _make_loop(self, media: int, owner: int, folder: Path, lists: tuple[Path, ...]) -> Loop | None:
         """Store the video of an animation. Returns None if it stays a still photo, which its owner sees."""

@@ -11,6 +11,8 @@ from typing import Final
 from node.blobs.opening import open_blob, require_restored
 from node.features.media.derived_files import DerivedFiles
 from node.features.media.derived_queue import Photo
+from node.features.media.described_files import DescribedFile, description_for
+from node.features.media.described_responses import answer_described
 from node.http.files import answer_file
 from node.http.media_files import FILE_POLICY, PRIVATE
 from node.http.part_files import answer_parts
@@ -23,6 +25,7 @@ from node.social import media as media_rows
 from node.social.keys import UserKey
 from node.social.records import USERS, Post, PostMedia
 from node.social.visibility import offers_originals
+from storage.part_list import Part
 
 MADE_WITHIN_S: Final = 20.0  # a large original may first have to come from another node
 RETRY_AFTER_S: Final = "5"
@@ -60,6 +63,9 @@ async def original_file(
         "Content-Security-Policy": FILE_POLICY,
     }
     open_part = partial(open_blob, node, reader=lambda: viewer, post=post_id)
+    if served and kind == JPEG and (description := description_for(post, entry.media)):
+        file = DescribedFile(digest, parts.parts if parts else [Part(digest, served.size)], description)
+        return await answer_described(request, file, open_part, headers)
     if parts is not None:
         return await answer_parts(request, parts, open_part, etag=digest.hex(), headers=headers)
     return answer_file(request, await open_part(digest), etag=digest.hex(), headers=headers)

@@ -70,6 +70,8 @@ class OwnMedium(msgspec.Struct, frozen=True):
     # Of an animated GIF, WebP or PNG file. It is still if it is too long, or if the server has no videos.
     animation: Literal["loop", "still"] | None
     raw_preview: RawPreview | None
+    name: str  # of the uploaded file; empty if it is unknown
+    keywords: tuple[str, ...]  # as you have set them, or else those of the file
 
 
 def own_medium_view(rows: Reader, owner: int, media_id: int) -> OwnMedium:
@@ -84,6 +86,7 @@ def own_medium_view(rows: Reader, owner: int, media_id: int) -> OwnMedium:
         Description(**msgspec.structs.asdict(more.description or PhotoDescription())),
         ("loop" if more.video else "still") if more.animated else None,
         more.raw_preview and RawPreview(*more.raw_preview, max(more.raw_preview) < SENSOR_EDGE_MIN),
+        more.name, media.keywords_of(row),
     )  # fmt: skip
 
 

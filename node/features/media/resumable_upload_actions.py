@@ -6,9 +6,10 @@ from collections.abc import AsyncIterator
 from node.blobs.receiver import TooLarge, UploadReceiver, provisional_number
 from node.features.media import resumable_upload_commands
 from node.features.media.accepted_types import TypeNotAccepted
+from node.features.media.actions import name_medium
 from node.features.media.job_runner import JobRunner
 from node.features.media.part_receiver import Checksum, PartReceiver
-from node.features.media.resumable_upload_commands import Begun
+from node.features.media.resumable_upload_commands import RESUMABLE, Begun, ResumableKey
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 
@@ -47,6 +48,7 @@ async def join_uploads(caller: Caller, partial_ids: tuple[int, ...], metadata: s
     command = await caller.node.get(PartReceiver).join(caller.user, partial_ids, metadata)
     begun = await caller.do(caller.home, command, Begun, checked=checked, retry=None)
     caller.node.get(JobRunner).wake(begun.upload)
+    await _name(caller, begun.upload, metadata)
     return begun
 
 
@@ -65,6 +67,15 @@ async def continue_upload(
     if done is not None:
         caller.wrote(done.token)
         node.get(JobRunner).wake(upload)
+        with node.database.read() as rows:
+            resumable = RESUMABLE.get(rows, ResumableKey(caller.user, upload))
+        if resumable is not None and resumable.form == resumable_upload_commands.WHOLE:
+            await _name(caller, upload, resumable.metadata)
+
+
+async def _name(caller: Caller, media: int, metadata: str) -> None:
+    described = resumable_upload_commands.described(metadata)
+    await name_medium(caller, media, described.get("filename") or described.get("name", ""))
 
 
 async def delete_upload(caller: Caller, upload: int) -> None:

@@ -11,7 +11,7 @@ import msgspec
 from cluster.clock import now_s
 from node.features.checks.publishing import CHECKED
 from node.features.media import actions
-from node.features.media.views import UPLOAD, PromisedUpload, promise_url
+from node.features.media.views import UPLOAD, FileName, PromisedUpload, promise_url
 from node.http.bodies import stream
 from node.http.problems import Body
 from node.http.request import Request, Response, render
@@ -29,6 +29,7 @@ class NewUpload(Body, frozen=True):
     content_type: str
     size: int
     alt: Annotated[str, msgspec.Meta(max_length=media.ALT_MAX)] = ""
+    name: FileName = ""  # of the file; only you see it
 
 
 class UploadQuery(Body, frozen=True):
@@ -51,7 +52,7 @@ class StoredUpload(msgspec.Struct, frozen=True):
     problems=("invalid_field", "too_large", "unsupported_media", *CHECKED), idempotent_by_key=True,
 )  # fmt: skip
 async def promise_upload(caller: Caller, body: NewUpload) -> Response:
-    promise = await actions.promise_upload(caller, body.content_type, body.size, body.alt)
+    promise = await actions.promise_upload(caller, body.content_type, body.size, body.alt, body.name)
     return render(promise_url(caller.node, caller.user, *promise), 201)
 
 

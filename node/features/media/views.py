@@ -1,6 +1,6 @@
 """Upload URLs, and the facts and the focal point of a photo, as the API shows them."""
 
-from typing import Final
+from typing import Annotated, Final
 from urllib.parse import quote
 
 import msgspec
@@ -10,6 +10,8 @@ from node.runtime.node import Node
 from node.social.people import rfc3339
 
 UPLOAD: Final = "upload"  # the purpose of the signatures
+
+FileName = Annotated[str, msgspec.Meta(max_length=1000)]  # a longer one than `NAME_MAX` is shortened
 
 
 class PromisedUpload(msgspec.Struct, frozen=True):

@@ -18,6 +18,7 @@ from node.features.checks.publishing import allowed_text
 from node.features.media.actions import (
     Promise,
     declared_upload,
+    name_medium,
     review_descriptions,
     set_alt,
     upload_lifetime_ms,
@@ -50,6 +51,7 @@ from node.features.posts.comment_commands import (
 from node.features.posts.like_commands import Like, Likes, Unlike
 from node.features.posts.preference_commands import Preferences, SetPreferences
 from node.features.posts.recall_commands import ResendPost
+from node.features.posts.text_actions import publish_with_upload, wants_file_texts
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
@@ -84,13 +86,23 @@ class AddedComment(NamedTuple):
 
 # --- posts ---------------------------------------------------------------------------------------------
 async def publish_media(
-    caller: Caller, media: Sequence[int], *, caption: str = "", location: str = "", choices: Choices = NONE
+    caller: Caller,
+    media: Sequence[int],
+    *,
+    caption: str = "",
+    location: str = "",
+    choices: Choices = NONE,
+    file_texts: bool | None = None,
 ) -> Created:
     """Create a post of one or more media that the caller has uploaded. It appears once they are processed."""
+    file_texts = wants_file_texts(caller, file_texts)
     review = await review_descriptions(caller, media)
     command = CreatePost(caller.user, caption, location, hashtags(caption), tuple(media), choices, review)
     command = await _prepare(caller, command)
-    return await caller.do(caller.home, command, Created, checked=command)
+    created = await caller.do(caller.home, command, Created, checked=command)
+    if file_texts:
+        await publish_with_upload(caller, created.post, created.media, is_new=True)
+    return created
 
 
 async def publish_photo(
@@ -101,10 +113,12 @@ async def publish_photo(
     location: str = "",
     alt: str = "",
     choices: Choices = NONE,
+    file_texts: bool | None = None,
 ) -> Created:
     """Create a post of a photo that has arrived. Abandon its staged file afterwards, whatever the outcome."""
     if photo.type is None:
         raise Problem("unsupported_media", photo.refusal)
+    file_texts = wants_file_texts(caller, file_texts)
     checked = await _prepare(caller, CreatePhoto(
         caller.user, caption, location, hashtags(caption), alt, photo.hash, photo.type.mime, photo.size,
         provisional=0, choices=choices,
@@ -113,7 +127,11 @@ async def publish_photo(
     stored = await receiver.store(photo, caller.user)
     command = msgspec.structs.replace(checked, hash=stored.hash, provisional=stored.media)
     limited = receiver.quota.limited(caller.user, command)
-    return await caller.do(caller.home, limited, Created, checked=checked, step=CreatePhoto.__name__)
+    created = await caller.do(caller.home, limited, Created, checked=checked, step=CreatePhoto.__name__)
+    if file_texts:
+        await publish_with_upload(caller, created.post, created.media, is_new=True)
+    await name_medium(caller, created.media[0], photo.name)
+    return created
 
 
 async def promise_post(
@@ -125,15 +143,22 @@ async def promise_post(
     location: str = "",
     alt: str = "",
     choices: Choices = NONE,
+    name: str = "",
+    file_texts: bool | None = None,
 ) -> Promise:
     """Create a post whose only file is sent next, with `receive_upload`."""
     content_type, size = declared_upload(caller.node, content_type, size)
+    file_texts = wants_file_texts(caller, file_texts)
     command = PromisePost(
         caller.user, caption, location, hashtags(caption), alt, content_type, size,
         upload_lifetime_ms(caller.node), choices,
     )  # fmt: skip
     command = await _prepare(caller, command)
-    return Promise(await caller.do(caller.home, command, Promised, checked=command), content_type, size)
+    promised = await caller.do(caller.home, command, Promised, checked=command)
+    if file_texts:
+        await publish_with_upload(caller, promised.post, [promised.media], is_new=True)
+    await name_medium(caller, promised.media, name)
+    return Promise(promised, content_type, size)
 
 
 async def edit_post(
@@ -269,7 +294,7 @@ async def resend_post(caller: Caller, post: int) -> None:
     await caller.do(partition_of(post), ResendPost(caller.user, post), grows=False)
 
 
-async def change_preferences(caller: Caller, choices: Choices) -> None:
+async def change_preferences(caller: Caller, choices: Choices, file_texts: bool | None = None) -> None:
     """Make these choices of licence, facts, originals and audience the defaults of the caller's new posts."""
     _require_known_facts(caller.node, choices)
     with caller.node.database.read() as rows:
@@ -279,6 +304,7 @@ async def change_preferences(caller: Caller, choices: Choices) -> None:
         before.shows if choices.shows is None else checked_facts(choices.shows, caller.node.database.level),
         before.offers_original if choices.offers_original is None else choices.offers_original,
         before.audience if choices.audience is None else choices.audience,
+        wants_file_texts(caller, file_texts),
     )
     await caller.do(caller.home, SetPreferences(caller.user, after))
     await caller.node.database.require_visible(caller.home)

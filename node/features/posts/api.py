@@ -6,7 +6,7 @@ import msgspec
 
 from node.features.checks.publishing import CHECKED
 from node.features.media.actions import wait_for_variants
-from node.features.media.views import promise_url
+from node.features.media.views import FileName, promise_url
 from node.features.posts import actions, reads
 from node.features.posts import commands as posts
 from node.features.posts.compact import CompactPhotos, CompactPosts, FormQuery
@@ -14,6 +14,7 @@ from node.features.posts.field_types import Alt, Caption, Location
 from node.features.posts.fields import PostOptions, choices_of
 from node.features.posts.photo_form import PHOTO_FORM, options_of, receive_photo
 from node.features.posts.reads import GridCursor, year_cursor
+from node.features.posts.text_actions import choose_file_texts
 from node.features.posts.viewing import render_grid, view_post, view_posts
 from node.features.posts.views import MediaUrls, PostList, PostView, post_array
 from node.http.callers import caller_of
@@ -45,6 +46,7 @@ class NewPost(PostOptions, frozen=True):
     alt: Alt = ""
     content_type: str | None = None
     size: int | None = None
+    name: FileName = ""  # of the file that is uploaded next; only you see it
     media_ids: Annotated[list[str], msgspec.Meta(max_length=posts.ALBUM_MAX)] | None = None
 
 
@@ -91,10 +93,11 @@ async def post_photo(node: Node, request: Request, idempotency: IdempotencyKeys)
     fingerprint = received.hash + msgspec.msgpack.encode(sorted(fields.items()))
     caption, location, alt = (fields.get(name, "") for name in ("caption", "location", "alt"))
     try:
+        options = options_of(fields)
         async with idempotency.once(request, fingerprint) as retry:
             created = await actions.publish_photo(
                 caller_of(node, request, retry), received, caption=caption, location=location, alt=alt,
-                choices=choices_of(options_of(fields)),
+                choices=choices_of(options), file_texts=options.file_texts,
             )  # fmt: skip
     finally:
         received.staged.abandon()
@@ -117,14 +120,19 @@ async def create_post(caller: Caller, body: NewPost) -> Response:
             )
         media = [checked_id("media_ids", text) for text in body.media_ids]
         created = await actions.publish_media(
-            caller, media, caption=body.caption, location=body.location, choices=choices_of(body)
+            caller,
+            media,
+            caption=body.caption,
+            location=body.location,
+            choices=choices_of(body),
+            file_texts=body.file_texts,
         )
         return render(await own_post(caller.node, caller.user, created.post), 201)
     if body.content_type is None or body.size is None:
         raise Problem("invalid_field", "want content_type and size, or media_ids")
     promise = await actions.promise_post(
         caller, body.content_type, body.size, caption=body.caption, location=body.location, alt=body.alt,
-        choices=choices_of(body),
+        choices=choices_of(body), name=body.name, file_texts=body.file_texts,
     )  # fmt: skip
     upload = promise_url(caller.node, caller.user, *promise)
     return render(
@@ -147,6 +155,8 @@ async def edit_post(caller: Caller, body: PostChange, post_id: int) -> Response:
         caller, post_id, caption=body.caption, location=body.location, alts=alts, media=media,
         choices=choices_of(body),
     )  # fmt: skip
+    if body.file_texts is not None:
+        await choose_file_texts(caller, post_id, body.file_texts)
     return render(await own_post(caller.node, caller.user, post_id))
 
 

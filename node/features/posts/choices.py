@@ -112,5 +112,6 @@ def usual_choices(rows: Reader, viewer: int) -> dict[str, Any]:
         "original_download": usual.offers_original,
         "audience": NAMES[usual.audience],
         "date": None,
+        "file_texts": usual.file_texts,
         "rights": rights_of(rows, viewer),
     }

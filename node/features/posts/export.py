@@ -75,6 +75,7 @@ def settings(rows: Reader, user: int) -> Iterator[Any]:
         "show_facts": usual.shows,
         "original_download": usual.offers_original,
         "audience": NAMES[usual.audience],
+        "file_texts": usual.file_texts,
     }
 
 

@@ -18,7 +18,8 @@ class PostOptions(Body, frozen=True):
     "1954-07-12T18:30". `show_facts` names the facts about the photos that others see. `original_download`
     lets others download the originals, without private data. `draft` hides a new post until it is set to
     false, or until `publish_at`. `local_only` keeps a post from other servers; it cannot be changed once the
-    post is published.
+    post is published. `file_texts` publishes the photos' keywords, and a file's caption if the post has none;
+    false withdraws the keywords.
     """
 
     date: Date | msgspec.UnsetType | None = msgspec.UNSET  # null removes it
@@ -29,6 +30,7 @@ class PostOptions(Body, frozen=True):
     publish_at: Moment | msgspec.UnsetType | None = msgspec.UNSET  # null removes it
     audience: AudienceName | None = None  # who sees the post
     local_only: bool | None = None
+    file_texts: bool | None = None
 
 
 def choices_of(options: PostOptions) -> Choices:

@@ -40,14 +40,14 @@ async def receive_photo(node: Node, request: Request) -> tuple[Received, dict[st
     events = form(request, photo_bytes_max + OVERHEAD_BYTES, files=("photo",), texts=TEXTS_MAX)
     fields: dict[str, str] = {}
     received: Received | None = None
-    has_file_name = False
+    name = ""
     try:
         async for event in events:
             match event:
                 case Field() if event.name in TEXTS_MAX and event.name not in fields:
                     fields[event.name] = text(event.value, event.name, TEXTS_MAX[event.name])
                 case FileStart() if event.name == "photo" and received is None:
-                    has_file_name = bool(event.file_name)
+                    name = event.file_name or ""
                     received = await node.get(UploadReceiver).receive(file_chunks(events), photo_bytes_max)
                 case Field() | FileStart():
                     names = ", ".join(("photo", *TEXTS_MAX))
@@ -56,11 +56,11 @@ async def receive_photo(node: Node, request: Request) -> tuple[Received, dict[st
             raise Problem("invalid_field", "photo: the form has no file with this name")
         if not received.size:
             raise Problem("invalid_field", "photo: the file is empty")
-        if received.type is None and not has_file_name:
+        if received.type is None and not name:
             raise Problem("unknown_field", "photo: this is text, not a file; with curl, use photo=@FILE")
         if received.type is None:
             raise Problem("unsupported_media", received.refusal)
-        return received, fields
+        return msgspec.structs.replace(received, name=name), fields
     except BaseException:
         if received is not None:
             with trio.CancelScope(shield=True):

@@ -24,6 +24,9 @@ class Preferences(msgspec.Struct, frozen=True, omit_defaults=True):
     shows: tuple[str, ...] = ()  # names of PhotoFacts
     offers_original: bool = False
     audience: str = ""  # one of `audiences.AUDIENCES`; only from `audiences.LEVEL` on
+    file_texts: bool = (
+        False  # uploads publish the captions and keywords of their files. Only from level 13 on
+    )
 
 
 PREFERENCES: Final = Table(PreferencesKey, Codec(Preferences))

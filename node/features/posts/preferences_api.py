@@ -33,6 +33,7 @@ class PreferencesView(Body, frozen=True):
     downloads: Downloads = "profile"  # what others may download, also of older posts
     keep_credits: bool = False  # the files of new photos name their creator and copyright
     search_engines: bool = True  # they may list the profile and all public posts
+    file_texts: bool = False  # new posts and uploads publish the captions and keywords of their files
 
 
 class PreferencesChange(Body, frozen=True):
@@ -43,6 +44,7 @@ class PreferencesChange(Body, frozen=True):
     downloads: Downloads | None = None
     keep_credits: bool | None = None
     search_engines: bool | None = None
+    file_texts: bool | None = None
 
 
 @routes.add(
@@ -59,6 +61,7 @@ def show_preferences(rows: Reader, viewer: int) -> Response:
         downloads=cast(Downloads, rights.downloads),
         keep_credits=rights.keeps_credits,
         search_engines=wants_indexing(rows, viewer),
+        file_texts=usual.file_texts,
     )
     return render(view)
 
@@ -74,7 +77,7 @@ async def change_preferences(caller: Caller, body: PreferencesChange) -> Respons
         offers_original=body.original_download,
         audience=audience_given(body.audience),
     )
-    await actions.change_preferences(caller, choices)
+    await actions.change_preferences(caller, choices, body.file_texts)
     await set_rights(caller, body.downloads, body.keep_credits)
     if body.search_engines is not None:
         await choose_indexing(caller, is_allowed=body.search_engines)

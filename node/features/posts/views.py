@@ -107,6 +107,7 @@ class MediaView(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     video: VideoView | None  # None for photos, and before there is a poster
     facts: FactsView | None = None  # those that the author shows
     focus: Focus | None = None  # None: the centre
+    keywords: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET  # absent unless the author publishes them
 
 
 class FeedReason(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -359,6 +360,12 @@ class Renderer:
                 for entry, more in zip(post.media, shown, strict=False)
             ]
         )
+        if post.more and post.more.keywords:
+            keywords = {str(media_id): published for media_id, published in post.more.keywords}
+            media = tuple(
+                msgspec.structs.replace(medium, keywords=keywords.get(medium.id, msgspec.UNSET))
+                for medium in media
+            )
         first = media[0].urls if media else None
         return PostView(
             id=str(post_id),

@@ -9,7 +9,7 @@ const isSwitched = (box) => box.checked !== box.defaultChecked;
 
 /** The changed options, as the API takes them. */
 export function changedOptions(form) {
-  const { audience, date, license, local_only: local, original_download: original, publish_at: at } = form.elements;
+  const { audience, date, file_texts: texts, license, local_only: local, original_download: original, publish_at: at } = form.elements;
   const facts = [...form.querySelectorAll('[name="fact"]')];
   const wanted = {};
   if (date && date.value.trim() !== date.defaultValue) wanted.date = date.value.trim() || null;
@@ -18,6 +18,7 @@ export function changedOptions(form) {
   }
   if (facts.some(isSwitched)) wanted.show_facts = facts.filter((box) => box.checked).map((box) => box.value);
   if (isSwitched(original)) wanted.original_download = original.checked;
+  if (isSwitched(texts)) wanted.file_texts = texts.checked;
   if (local && isSwitched(local)) wanted.local_only = local.checked;
   if (at && at.value !== at.defaultValue) wanted.publish_at = instantOf(at);
   return wanted;
@@ -25,9 +26,9 @@ export function changedOptions(form) {
 
 /** The options that are also preferences, as the API takes them. */
 function usualOptions(form) {
-  const { audience, license, original_download: original } = form.elements;
+  const { audience, file_texts: texts, license, original_download: original } = form.elements;
   const facts = [...form.querySelectorAll('[name="fact"]:checked')].map((box) => box.value);
-  return { audience: audience.value, license: license.value, show_facts: facts, original_download: original.checked };
+  return { audience: audience.value, license: license.value, show_facts: facts, original_download: original.checked, file_texts: texts.checked };
 }
 
 /** All preferences, as the API takes them. */

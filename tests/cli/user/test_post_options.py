@@ -71,5 +71,6 @@ def test_preferences(ada):
         "downloads": "posts",
         "keep_credits": False,
         "search_engines": True,
+        "file_texts": False,
     }
     assert "camera, lens" in ada.type("preferences").stdout

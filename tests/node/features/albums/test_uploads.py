@@ -6,6 +6,7 @@ import trio
 from cluster.members import meta_rows
 from node.features.albums import photos_api, upload_actions, upload_turns
 from node.features.media.job_runner import JobRunner
+from node.features.media.origin_commands import NAME_MAX
 from tests.node.node_fixture import large_picture, picture, running
 from tests.node.web.visitors import Visitor, csrf_of
 
@@ -177,7 +178,7 @@ async def test_the_form_skips_sidecars_and_hidden_files(node):
 
 def test_names_lose_folders_and_invisible_characters():
     assert upload_actions.clean_name("C:\\photos/\u202eA\u0308\0\n 1.jpg") == "Ä 1.jpg"
-    assert len(upload_actions.clean_name("x" * 999)) == upload_actions.NAME_MAX
+    assert len(upload_actions.clean_name("x" * 999)) == NAME_MAX
 
 
 @pytest.mark.slow
