@@ -27,11 +27,11 @@ from node.social.audiences import COMMENT_AUDIENCES, NAMES, AudienceName, audien
 from node.social.grids import Place
 from node.social.held_uploads import is_held_upload
 from node.social.keys import CommentAudienceKey, CommentKey, MediaKey, PostKey, UserKey
-from node.social.media import edit_of, focus_of, is_photo, message_of, typed_facts_of
+from node.social.media import NO_MORE, edit_of, focus_of, is_photo, message_of, typed_facts_of
 from node.social.media import get as get_medium
 from node.social.people import rfc3339, usernames
 from node.social.post_states import is_gone, is_trashed, why_hidden
-from node.social.publication import is_imported
+from node.social.publication import is_imported, published_keywords
 from node.social.records import (
     COMMENTS,
     LATER_FACTS,
@@ -84,7 +84,9 @@ class ArchivedMedium(msgspec.Struct, frozen=True):
     edit: PhotoEdit | None = None  # what others saw of `file`, which is the whole original
     accepted: bool | None = None  # of a guest's photo: all readers of the post see it. Null in older archives
     facts: PhotoFacts | None = None  # of a post's photo, in place of those in `file`. Null in older archives
-    name: str = ""  # of the file, if it was uploaded to an album
+    name: str = ""  # of the uploaded file
+    keywords: tuple[str, ...] | None = None  # as the author has set them; null: those in `file`
+    published_keywords: tuple[str, ...] | None = None  # null unless the post publishes the file's texts
 
 
 class ArchivedComment(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -258,7 +260,12 @@ def _archived(
         if medium is not None:
             file = archived_medium(entry.media, medium, entry.alt, files, folder)
             name = upload.name if (upload := upload_details(rows, post_id, entry.media)) else ""
-            media.append(msgspec.structs.replace(file, facts=_facts(medium), name=name))
+            own = medium.more or NO_MORE
+            file = msgspec.structs.replace(
+                file, facts=_facts(medium), name=own.name or name, keywords=own.keywords,
+                published_keywords=published_keywords(post).get(entry.media),
+            )  # fmt: skip
+            media.append(file)
             guarded.update(typed_facts_of(medium))
     newest_comments = list(islice(comments_of(rows, post_id, post.author), COMMENTS_MAX))
     texts = next(filter(None, (find(rows, post.author, post_id) for find in POST_TEXTS)), None)

@@ -39,7 +39,13 @@ from node.features.imports.files import (
 from node.features.imports.formats.planned import NO_CHOICES, PostChoices, iso_ms
 from node.features.imports.linked_post_commands import AddLinkedPost, ClearLinkedPosts
 from node.features.imports.restore_actions import expect_foreign_text
-from node.features.media.actions import edit_photo, facts_in_file, review_descriptions, wait_for_variants
+from node.features.media.actions import (
+    clean_name,
+    edit_photo,
+    facts_in_file,
+    review_descriptions,
+    wait_for_variants,
+)
 from node.features.media.part_receiver import PartReceiver
 from node.features.media.rights_commands import rights_of
 from node.features.media.typed_facts import stored_values
@@ -48,12 +54,13 @@ from node.features.posts.commands import ALBUM_MAX
 from node.features.posts.comment_commands import COMMENT_MAX
 from node.features.posts.field_types import Caption, Date, Facts, License, Location, audience_given
 from node.features.video.actions import WEBVTT, store_captions
+from node.images.descriptions import KEYWORD_MAX
 from node.images.probe import SNIFF_BYTES
 from node.runtime.caller import Caller
 from node.runtime.guarded_client import RequestFailed, UrlNotAllowed
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.runtime.text_input import cut
+from node.runtime.text_input import cleaned, cut
 from node.social import media as media_rows
 from node.social import validation
 from node.social.audiences import EVERYONE, AudienceName
@@ -184,7 +191,17 @@ def _command(node: Node, viewer: int, post: ImportedPost) -> ImportPost:
         post.sensitive, choices, None, details, comments,
         post.unpublished, caption_sizes(node, viewer, post.files), post.choices.comments_off,
         post.choices.reposts_off, edits, audiences if any(audiences) else (), tuple(facts.items()),
+        _texts(post) if node.database.level >= Level.VERSION_1_3 else (),
     )  # fmt: skip
+
+
+def _texts(post: ImportedPost) -> tuple[imports.ImportedTexts, ...]:
+    texts = []
+    for given in post.choices.texts if len(post.choices.texts) == len(post.files) else ():
+        keywords = tuple(filter(None, (cleaned(keyword, KEYWORD_MAX) for keyword in given.keywords or ())))
+        own = keywords if given.is_published or given.keywords is not None else None
+        texts.append(imports.ImportedTexts(clean_name(given.name), own, own if given.is_published else None))
+    return tuple(texts)
 
 
 async def store_subtitles(caller: Caller, content: bytes) -> StoredFile:

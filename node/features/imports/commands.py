@@ -53,10 +53,10 @@ from node.social.guest_photos import (
 )
 from node.social.hashtags import HASHTAG_MAX, HASHTAGS_MAX
 from node.social.keys import CommentKey, CommentPostKey, ImportKey, PostKey, WaitingMediaKey
-from node.social.media import FAILED, STORED, add_bytes, check_text, has_room, replace
+from node.social.media import FAILED, NO_MORE, STORED, add_bytes, check_text, has_room, replace
 from node.social.media_jobs import make_job
 from node.social.post_states import is_deleted, is_trashed
-from node.social.publication import Album, add_post, pending_post, update_ready
+from node.social.publication import Album, add_post, pending_post, update_ready, with_keywords
 from node.social.published_texts import Published, PublishedProse
 from node.social.records import (
     COMMENT_POSTS,
@@ -115,6 +115,12 @@ class FileDetails(msgspec.Struct, array_like=True, frozen=True):
 NO_DETAILS: Final = FileDetails()
 
 
+class ImportedTexts(msgspec.Struct, array_like=True, frozen=True):
+    name: str
+    keywords: tuple[str, ...] | None  # as in `MediaMore`
+    published: tuple[Published, ...] | None  # the same, if the post publishes them
+
+
 class ImportedComment(msgspec.Struct, array_like=True, frozen=True):
     text: Published
     created_ms: int
@@ -147,6 +153,7 @@ class ImportPost(msgspec.Struct, array_like=True, frozen=True, tag=400):
     # In the order of the comments; empty if none is restricted. Only from `Level.VERSION_1_1` on.
     comment_audiences: tuple[str, ...] = ()
     facts: tuple[tuple[int, PhotoFacts], ...] = ()  # by the number of a file; checked as for `SetFacts`
+    texts: tuple[ImportedTexts, ...] = ()  # of all files, or of none. Only from level 13 on
 
     COUNTS_AS: ClassVar[str] = newcomers.POSTS
 
@@ -196,6 +203,8 @@ def import_post(apply: Apply, command: ImportPost) -> Imported:
         return Imported(known.post, False)
     new = _new(apply, command)
     album, provisional, captions = _album(apply, command)
+    if command.texts and apply.level >= Level.VERSION_1_3:
+        new = _with_texts(new, album, command.texts)
     _check_comments(command)
     grids.start(apply)
     post_id = apply.mint()
@@ -244,6 +253,17 @@ def _new(apply: Apply, command: ImportPost) -> Post:
         created_ms=command.created_ms,
         more=more,
     )
+
+
+def _with_texts(new: Post, album: Album, texts: tuple[ImportedTexts, ...]) -> Post:
+    """Give the album's media their names and keywords. Returns the post with those that it publishes."""
+    published = {}
+    for (media_id, (before, medium)), own in zip(list(album.items()), texts, strict=False):
+        name = own.name or (medium.more or NO_MORE).name
+        album[media_id] = (before, media_rows.with_more(medium, name=name, keywords=own.keywords))
+        if own.published is not None:
+            published[media_id] = own.published
+    return with_keywords(new, published)
 
 
 def _with_switches(apply: Apply, post_id: int, new: Post, command: ImportPost) -> Post:

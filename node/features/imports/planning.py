@@ -159,6 +159,8 @@ def _guarded(node: Node, post: PlannedPost, *, restores: bool, is_closed: bool) 
     more of it, or show it to more people."""
     if post.members_only and node.site.view().readers != MEMBERS:
         post = replace(post, choices=replace(post.choices, private=True))
+    if node.database.level < Level.VERSION_1_3:
+        post = replace(post, choices=replace(post.choices, texts=()))
     if node.database.level < Level.VERSION_1_1:  # the files may have facts that their owner cleared
         post = replace(
             post,

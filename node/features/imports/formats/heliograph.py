@@ -32,6 +32,7 @@ from node.features.imports.formats.planned import (
     PlannedPost,
     PlannedProfile,
     PlannedSettings,
+    PlannedTexts,
     PostChoices,
     SkippedItem,
     Unguarded,
@@ -154,6 +155,7 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
                 archived.federates,
                 bool(shows) and any(file.facts is not None for file in files),
                 members_only=archived.account_members_only,
+                texts=_texts(archived.media),
             ),
             members_only=archived.members_only and not archived.account_members_only,
             unguarded=unguarded,
@@ -182,6 +184,17 @@ def _files(media: Iterable[ArchivedMedium]) -> Iterator[PlannedFile]:
             yield PlannedFile(
                 medium.file, medium.alt, focus=medium.focus, captions=captions, edit=edit, facts=medium.facts
             )
+
+
+def _texts(media: Iterable[ArchivedMedium]) -> tuple[PlannedTexts, ...]:
+    """Texts that no node has written are left out, so that they do not fail their post."""
+    texts = []
+    for medium in (medium for medium in media if medium.file):
+        is_published = medium.published_keywords is not None
+        keywords = medium.published_keywords if is_published else medium.keywords
+        fields = {"name": medium.name, "keywords": keywords, "is_published": is_published}
+        texts.append(convert(fields, PlannedTexts) or PlannedTexts())
+    return tuple(texts) if any(each != PlannedTexts() for each in texts) else ()
 
 
 def _is_cropped(archived: ArchivedPost) -> bool:

@@ -81,6 +81,17 @@ class PlannedGuestPhoto(msgspec.Struct, frozen=True):
     waiting: bool = False  # until the author accepts it
 
 
+Keywords = Annotated[tuple[Annotated[str, Meta(max_length=64)], ...], Meta(max_length=50)]
+
+
+class PlannedTexts(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
+    """The name and the keywords of a file."""
+
+    name: Annotated[str, Meta(max_length=200)] = ""
+    keywords: Keywords | None = None  # None: those in the file
+    is_published: bool = False
+
+
 class PostChoices(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):
     """Further choices for a post. Clients send them back as they are, so a new one needs no new client."""
 
@@ -92,6 +103,8 @@ class PostChoices(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
     has_facts: bool = False  # it shows the `facts` of its files, or none if the client does not send them
     members_only: bool = False  # it becomes a draft unless the account is for members only
     caption: Annotated[str, Meta(max_length=CAPTION_MAX)] = ""  # if the post has none. Only from level 13 on
+    # Of all files, in their order. They are ignored if the client leaves a file out. Only from level 13 on.
+    texts: Annotated[tuple[PlannedTexts, ...], Meta(max_length=20)] = ()
 
 
 NO_CHOICES: Final = PostChoices()

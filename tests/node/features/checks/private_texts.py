@@ -6,7 +6,7 @@ REASONS = {
         UnfollowTag.tag MakeApiKey.name PutCollection.name QueueMail.to
         CreateWebhook.url,topic,types,keys,description ChangeWebhook.url,types,keys,description
         PhotoDescription.title,caption,keywords,alt OpenTerminalSession.device
-        NewKeywords.keywords MediaMore.name,keywords NameMedium.name
+        NewKeywords.keywords MediaMore.name,keywords NameMedium.name ImportedTexts.name,keywords
     """,
     "only moderators and admins read it, and it may have to quote forbidden words": """
         Appeal.text Application.answer,email ForwardReport.text InviteAsMember.note MakeReport.text

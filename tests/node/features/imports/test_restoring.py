@@ -56,6 +56,7 @@ FIELDS = {
         "media": MADE_AGAIN, "shows": "show_facts", "offers_original": "original_download",
         "publish_at_ms": "publish_at", "released_ms": "published_at", "imported": "key",
         "unpublished": "published_at", "place": "published_at", "trashed": "an import leaves the trash out",
+        "keywords": "published_keywords",
     },
     Switches: {
         "comments_off": "comments_off", "reposts_off": "reposts_off", "stays_local": "local_only",
@@ -72,7 +73,8 @@ FIELDS = {
         "raw_preview": MADE_AGAIN,
         "video": "captions", "caption_sizes": "captions", "focus": "focus", "edit": "edit", "facts": "facts",
         "album": "guest_photos", "message": "messages need their readers", "remote": "only of other servers",
-        "retracted": "only for a redraft on this site",
+        "retracted": "only for a redraft on this site", "name": "name", "keywords": "keywords",
+        **dict.fromkeys(("source", "copies"), "stories and entries come back as photos of their own"),
     },
     UserMore: {
         **dict.fromkeys(("invited_by", "invitation", "accepted_terms", "quota_bytes"), MODERATED),
@@ -96,7 +98,7 @@ OTHER_VALUES = {
     "publish_at": "2096-01-01T00:00:00Z", "warning": "a", "guest_photos": [{"file": "g.jpg"}],
     "federates": False, "alt": "a", "file": "b.jpg", "focus": [1, 2], "edit": {"turns": 1},
     "captions": [{"language": "en", "label": "", "file": "a.vtt"}], "downloads": "posts",
-    "search_engines": False, "facts": {},
+    "search_engines": False, "facts": {}, "name": "a", "keywords": [], "published_keywords": [],
 }  # fmt: skip
 
 
@@ -420,7 +422,7 @@ async def test_a_private_account_comes_back_with_all_its_choices(node, tmp_path,
         assert preferences["audience"] == "followers"
         assert (await user.call("GET", "/v1/users/me/picture-search"))["allowed"] == (name == "old")
         if name == "new":
-            assert preferences == PREFERENCES
+            assert preferences == PREFERENCES | {"file_texts": False}  # It is chosen again for each site.
             assert (album["cover"]["caption"], album["order"]) == ("Quiet", "newest_first")
 
 
