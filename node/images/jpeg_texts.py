@@ -38,7 +38,7 @@ def description(caption: str, keywords: Sequence[str]) -> bytes:
 
 
 def growth(element: bytes) -> int:
-    return len(_segment(XMP + _BEGIN + element + _END))
+    return len(_packet(element))
 
 
 def with_description(head: bytes, element: bytes) -> bytes:
@@ -59,7 +59,7 @@ def with_description(head: bytes, element: bytes) -> bytes:
             return head[:start] + _segment(body.replace(_END, element.ljust(added) + _END, 1)) + head[end:]
         if start == place and (marker == APP0 or body.startswith(exif.PREFIX)):  # These must come first.
             place = end
-    return head[:place] + _segment(XMP + _BEGIN + element + _END) + head[place:]
+    return head[:place] + _packet(element) + head[place:]
 
 
 def _segments(head: bytes) -> Iterator[tuple[int, int, int]]:
@@ -82,6 +82,11 @@ def _with_larger_picture(head: bytes, start: int, end: int, added: int) -> bytes
         return head
     at = start + index.index(entries.data) + 4
     return head[:at] + struct.pack(">I", int.from_bytes(head[at : at + 4], "big") + added) + head[at + 4 :]
+
+
+def _packet(element: bytes) -> bytes:
+    wrapper = '<?xpacket begin="\ufeff" id="W5M0MpCehiHzreSzNTczkc9d"?>'.encode()
+    return _segment(XMP + wrapper + _BEGIN + element + _END + b'<?xpacket end="w"?>')
 
 
 def _segment(body: bytes) -> bytes:

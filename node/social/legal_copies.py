@@ -10,7 +10,7 @@ Everything that is older than the hold is kept, which the account's quota has bo
 up to COPIES_MAX and BYTES_MAX, so that nobody can fill the disk by posting and deleting again and again.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from itertools import islice
 from typing import Any, Final
 
@@ -73,9 +73,12 @@ class ForgetKept(msgspec.Struct, array_like=True, frozen=True, tag=330):
 
 
 # --- what other modules call ---------------------------------------------------------------------------
-def keep_post(apply: Apply, post_id: int, post: Post, why: str) -> None:
-    """Copy a post before it is changed or deleted, if it is held."""
-    media = {entry.original: entry.media for entry in post.media}
+def keep_post(
+    apply: Apply, post_id: int, post: Post, why: str, moved: Mapping[int, int] | None = None
+) -> None:
+    """Copy a post before it is changed or deleted, if it is held. `moved` names the media that have the files
+    of others by now."""
+    media = {entry.original: (moved or {}).get(entry.media, entry.media) for entry in post.media}
     for held in _holds(apply, post_id, post.author):
         copy = copy_of_post(post_id, post, why, apply.now)
         _keep(apply, held, copy, media, is_newer=_is_newer(post_id, post, held))

@@ -1,0 +1,1 @@
+"""Replaces the file of a photo with a new edit."""

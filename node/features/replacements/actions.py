@@ -1,0 +1,75 @@
+"""Replaces a photo's file. The action raises Refused and Problem, and returns when its result can be read."""
+
+from contextlib import suppress
+from typing import Final
+
+from cluster.partition.commands import Refused
+from node.blobs.receiver import Received
+from node.features.checks.edit_locks import require_unlocked
+from node.features.media.actions import discard_medium, store_temporary, wait_for_variants
+from node.features.media.edit_commands import own_medium
+from node.features.replacements.commands import NOT_A_PHOTO, ReplaceFile, replaceable
+from node.features.trash import actions as trash
+from node.runtime.caller import Caller
+from node.runtime.database import ALL_DESTINATIONS
+from node.runtime.problems import Problem
+from node.social.feature_levels import Level
+from node.social.media import FAILED, READY
+from node.social.records import Media
+
+PROCESSED_WITHIN_S: Final = 30.0  # proxies usually give up after a minute
+RETRY_AFTER_S: Final = "30"
+
+
+async def require_replaceable(caller: Caller, media_id: int) -> Media:
+    """Call this before a file is read, too."""
+    database = caller.node.database
+    database.require_level(Level.VERSION_1_3)
+    caller.require_accepted_texts()
+    await database.require_current(caller.home)
+    with database.read() as rows:
+        medium, _ = replaceable(rows, caller.user, media_id)
+    await require_unlocked(caller, (*medium.posts, *([caller.user] if medium.avatar else [])))
+    return medium
+
+
+async def replace_file(caller: Caller, media_id: int, file: Received) -> int | None:
+    """Return the post in the trash that has the old file. None if the site has no trash, or if the photo has
+    this file already. Abandon the staged file afterwards."""
+    if not file.size:
+        raise Problem("invalid_field", "photo: the file is empty")
+    if file.type is None or not file.type.mime.startswith("image/"):
+        raise Problem("unsupported_media", file.refusal or NOT_A_PHOTO)
+    if (await require_replaceable(caller, media_id)).original == file.hash:
+        return None
+    new_id = await store_temporary(caller, file)
+    try:
+        new = await _processed(caller, new_id)
+        # A report may have arrived meanwhile. And a file of several parts is known by another hash.
+        if (await require_replaceable(caller, media_id)).original == new.original:
+            await discard_medium(caller, new_id)
+            return None
+        command = ReplaceFile(caller.user, media_id, new_id)
+        old_post = await caller.do(caller.home, command, int, delivered_to=ALL_DESTINATIONS)
+    except (Refused, Problem):
+        with suppress(Refused):  # It expires anyway.
+            await discard_medium(caller, new_id)
+        raise
+    await caller.node.database.require_visible(caller.home)
+    if (await caller.node.site.current_view()).trash_days:
+        return old_post
+    await trash.empty(caller, trash.items_of([old_post]))
+    return None
+
+
+async def _processed(caller: Caller, media_id: int) -> Media:
+    await wait_for_variants(caller.node, media_id, PROCESSED_WITHIN_S)
+    await caller.node.database.require_current(caller.home)
+    with caller.node.database.read() as rows:
+        medium = own_medium(rows, caller.user, media_id)
+    if medium.state == FAILED:
+        raise Problem("invalid_media", medium.failure)
+    if medium.state != READY:
+        detail = "the site is too busy to process this file now; nothing was changed, so send it again later"
+        raise Problem("unavailable", detail, {"Retry-After": RETRY_AFTER_S})
+    return medium
