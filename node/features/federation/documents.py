@@ -126,7 +126,7 @@ class Documents:
             return None
         warning, caption = split_caption(rows, post_id, post)
         unlinked = mention_reads.in_caption(rows, self._node.find_user, post_id, post)
-        text, url = self._text(caption, unlinked), self.post_id(post_id)
+        text, url = self._text(caption, unlinked, has_hashtags=bool(post.hashtags)), self.post_id(post_id)
         attached = self._attachments.of_post(post_id, post, is_public=reach == EVERYONE)
         # Only those who may see the post here get it because of a mention.
         addressed = tuple(
@@ -313,14 +313,16 @@ class Documents:
         return [tag for tag in tags if tag["href"] not in others]
 
     # --- texts -----------------------------------------------------------------------------------------
-    def _text(self, text: str, unlinked: tuple[str, ...], answered: Iterable[int] = ()) -> _Text:
+    def _text(
+        self, text: str, unlinked: tuple[str, ...], answered: Iterable[int] = (), *, has_hashtags: bool = True
+    ) -> _Text:
         """Return user text as HTML, with its tags. People who are `answered` get a `Mention`, because
-        Mastodon notifies nobody else."""
+        Mastodon notifies nobody else. A caption from a file has no hashtags, whatever it looks like."""
         base, tags = self.addresses.base, list[Json]()
         people = {user: account for user in answered if (account := self._known(user))}
         parts, position = [], 0
         for link in sorted(
-            chain[Mention | Address | Hashtag](find_links(text), find_hashtags(text)),
+            chain[Mention | Address | Hashtag](find_links(text), find_hashtags(text) if has_hashtags else ()),
             key=lambda link: link.start,
         ):
             if link.start < position or (isinstance(link, Mention) and link.name.lower() in unlinked):
