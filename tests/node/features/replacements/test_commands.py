@@ -14,6 +14,7 @@ from node.features.media.text_commands import (
 from node.features.posts.commands import EditPost
 from node.features.replacements.commands import ReplaceFile
 from node.social.findings import PictureChecks
+from node.social.legal_copies import copy_of_facts
 from node.social.media_jobs import CompleteJob
 from node.social.post_states import is_trashed, why_hidden
 from node.social.publication import published_keywords
@@ -77,6 +78,7 @@ def test_texts_arrive_with_the_file_and_follow_its_keywords(network, ann):
     outcomes = network.run(ann, SetKeywords(ann, items), list[Outcome])
     assert [outcome.code for outcome in outcomes] == ["", "conflict", "not_found"]
     assert published_keywords(network.row(post)) == {media: ("b",)}
+    assert copy_of_facts(post, network.row(post), "changed", 0).text == "photo 1, keywords: b"
     network.settle()
     network.check()
 
