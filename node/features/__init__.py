@@ -24,6 +24,8 @@ FEATURES: Final = (
     "albums",
     "trash",
     "library",
+    "reuse",
+    "replacements",
     "album_cards",
     "announcements",
     "people_tags",

@@ -34,12 +34,14 @@ COMPRESSED: Final = (".css", ".js", ".svg")
 WORDS: Final = b'import { learn } from "../words.js"; learn(%s);'  # the module of a language
 # Texts that only some pages load: those about the cluster, about archives, with videos, of explore, for
 # messages, of stories, about notifications on devices, of events, of live matches, of the composer, of
-# albums, and of contests. Their keys begin with these words.
+# albums, of contests, of the uploader, and of the library. Their keys begin with these words.
 PARTS: Final = (
     *("cluster", "archives", "video", "explore", "found", "messages", "push", "story", "booking", "live"),
     "compose",
     "albums",
     "contests",
+    "uploader",
+    "library",
 )
 QUOTED: Final = re.compile(r"""["'](\w+)["']""")  # in scripts: among others, all keys of texts
 PUT_TOGETHER: Final = re.compile(r"`(\w+_)\$\{")  # beginnings of keys that scripts put together

@@ -113,7 +113,7 @@ def take_phones(browser, url):
     kept(phone, "profile-phone")
     phone = signed_in(browser, url, GUEST, "/new", **SMALL, color_scheme="light")
     phone.set_input_files("#files", [drawn(number) for number in (21, 5, 12)])
-    phone.get_by_label("Caption").fill("Three from the weekend")
+    phone.get_by_label("Caption", exact=True).fill("Three from the weekend")
     kept(phone, "new-phone")
 
 

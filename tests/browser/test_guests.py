@@ -96,10 +96,13 @@ def test_a_contributor_uploads_photos_and_the_owner_arranges_them(visit, people,
             "#photo", [*files, {"name": "notes.jpg", "mimeType": "image/jpeg", "buffer": b"a"}]
         )
         expect(page.get_by_text("4 photos were added")).to_be_visible(timeout=60_000)
-        expect(page.locator(".album-errors")).to_contain_text("notes.jpg: ")
+        expect(page.locator(".upload-errors")).to_contain_text("notes.jpg: ")
         assert not serious_findings(page)
+        page.get_by_role("link", name="Choose from your photos").click()
         page.get_by_role("checkbox", name="From before").check()
-        page.get_by_role("button", name="Add chosen posts").click()
+        page.get_by_role("button", name="Add", exact=True).click()
+        expect(page.get_by_text("5 photos were added")).to_be_visible()
+        page.get_by_role("link", name="Show album").click()
         expect(page.locator(".album-wall a")).to_have_count(5)
         path = f"/v1{page.url.removeprefix(url)}/photos"
         while any(photo["state"] != "shown" for photo in ada.call("GET", path)["photos"]):

@@ -253,7 +253,7 @@ def test_a_post_can_be_edited_and_deleted(visit, people, url):
         page = browser.sign_in(ada, f"/p/{post['id']}")
         open_menu(page)
         page.get_by_role("link", name="Edit").click()
-        page.get_by_label("Caption").fill("Before")
+        page.get_by_label("Caption", exact=True).fill("Before")
         page.get_by_label("Alt text").fill("Hills")
         page.get_by_role("button", name="Save").click()
         page.wait_for_url(f"{url}/p/{post['id']}")

@@ -41,7 +41,7 @@ def test_deleted_things_wait_in_the_trash(visit, people, url, device):
         press(page, "Undo")
         expect(page.get_by_text("Dusk")).to_be_visible()
         page.goto(f"{url}/p/{post}/edit")
-        page.get_by_label("Caption").fill("Not saved")
+        page.get_by_label("Caption", exact=True).fill("Not saved")
         press(page, "Move to trash")
 
         page.goto(f"{url}/albums/{album}")

@@ -517,12 +517,12 @@ def test_a_failed_edit_keeps_the_typed_text(visit, people, url):
         open_menu(page)
         page.get_by_role("link", name="Edit").click()
         expect(page.locator(".piece")).to_have_count(1)
-        page.get_by_label("Caption").fill("After")
+        page.get_by_label("Caption", exact=True).fill("After")
         page.route(f"**/v1/posts/{post['id']}", lambda route: route.abort())
         page.get_by_role("button", name="Save").click()
         expect(page.locator(".posting > .wrong")).to_have_text("No internet connection.")
         expect(page.get_by_role("button", name="Save")).to_be_focused()
-        expect(page.get_by_label("Caption")).to_have_value("After")
+        expect(page.get_by_label("Caption", exact=True)).to_have_value("After")
         page.unroute_all()
         page.get_by_role("button", name="Save").click()
         expect(page.locator(".caption")).to_have_text("After")
@@ -647,10 +647,10 @@ def test_an_older_browser_shows_all_lines_and_offers_a_link(visit, people, url):
         page.get_by_role("link", name="Edit").click()
         expect(page.locator(".piece")).to_have_count(1)
         whole = "field => field.scrollHeight <= field.clientHeight && field.clientHeight"
-        six = page.get_by_label("Caption").evaluate(whole)
+        six = page.get_by_label("Caption", exact=True).evaluate(whole)
         assert six > 100
-        page.get_by_label("Caption").fill("One\nTwo\nThree")
-        assert 50 < page.get_by_label("Caption").evaluate(whole) < six
+        page.get_by_label("Caption", exact=True).fill("One\nTwo\nThree")
+        assert 50 < page.get_by_label("Caption", exact=True).evaluate(whole) < six
 
 
 @pytest.mark.release

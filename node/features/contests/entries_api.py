@@ -24,7 +24,7 @@ from node.features.contests.entry_views import (
     view_entry,
     view_own_entries,
 )
-from node.features.contests.fields import ContestTitle, RowId
+from node.features.contests.fields import ContestTitle
 from node.features.contests.photo_files import anonymous_outages, contest_blob, requested_entry
 from node.features.contests.report_actions import report_entry
 from node.features.contests.requests import CONTEST_API, ENTRY_API, FOR_JUDGES, JudgeQuery, access_of
@@ -88,7 +88,6 @@ routes = Routes("contests")
 
 class NewEntry(EntryChanges, frozen=True, kw_only=True):
     title: ContestTitle
-    post_id: RowId
 
 
 class EntriesQuery(PageQuery, frozen=True):
@@ -149,11 +148,13 @@ async def replace_entry_photo(
 
 @routes.add(
     "POST", f"{CONTEST_API}/entries",
-    "Enter a private copy of a photo in one of your posts. Whoever has seen the post can recognise it",
+    "Enter a private copy of one of your photos. Whoever has seen the photo can recognise it",
     body=NewEntry, answers={201: NamedEntry}, problems=ENTERING, idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def enter_post_in_contest(caller: Caller, body: NewEntry, contest_id: int) -> Response:
-    entry_id = await entry_actions.save_entry(caller, contest_id, None, body.fields(), body.source())
+    if (photo := body.source()) is None:
+        raise Problem("invalid_field", "want media_id, post_id or both")
+    entry_id = await entry_actions.save_entry(caller, contest_id, None, body.fields(), photo)
     return _render_own(caller.node, caller.user, contest_id, entry_id, 201)
 
 

@@ -23,10 +23,11 @@ from node.features.contests.entry_commands import (
     require_own_entry,
     require_room,
 )
-from node.features.contests.photo_sources import PostPhoto, copy_of_post, request_files
+from node.features.contests.photo_sources import OwnPhoto, request_files, staged_copy
 from node.features.contests.rows import NOTE_MAX, TITLE_MAX, EntryPhoto
 from node.features.media.derived_queue import Photo
 from node.features.posts.actions import delete_post
+from node.features.reuse.actions import link_copy
 from node.runtime.caller import Caller
 from node.runtime.database import dedup_scope
 from node.runtime.text_input import cleaned
@@ -67,7 +68,7 @@ async def save_entry(
     contest_id: int,
     entry_id: int | None,
     fields: EntryFields,
-    photo: Upload | PostPhoto | None,
+    photo: Upload | OwnPhoto | None,
 ) -> int:
     """Add an entry (`entry_id` None) or change one, and return its id. With an upload, call this within
     `admitted`."""
@@ -80,11 +81,11 @@ async def save_entry(
         return int(await send(caller, contest_id, command))
     caller.node.limits.take("album_uploads", [limit_key(caller, None)], now_s())
     with admitted(caller):
-        async with copy_of_post(caller, photo) as copy:
-            return await _save_with_photo(caller, command, copy)
+        async with staged_copy(caller, photo) as (source, copy):
+            return await _save_with_photo(caller, command, copy, source)
 
 
-async def _save_with_photo(caller: Caller, command: PutEntry, upload: Upload) -> int:
+async def _save_with_photo(caller: Caller, command: PutEntry, upload: Upload, source: int = 0) -> int:
     with caller.node.database.read() as rows:
         access, _ = check_entry(rows, replace(command, photo=EntryPhoto(0, 0, upload.file.hash)), now_ms())
     await caller.check(command)
@@ -101,6 +102,8 @@ async def _save_with_photo(caller: Caller, command: PutEntry, upload: Upload) ->
                 await delete_post(caller, stored.post)
             raise
         request_files(caller.node, access.contest.terms, Photo(caller.user, stored.media))
+        if source:
+            await link_copy(caller, source, stored.media)
         return entry_id
 
     return await store_and_use(caller, upload, enter)

@@ -15,7 +15,7 @@ from node.features.contests.entry_commands import (
     require_own_entry,
 )
 from node.features.contests.fields import ClassName, ContestTitle, EntryCount, EntryNote, RowId
-from node.features.contests.photo_sources import NO_VIDEOS, PostPhoto
+from node.features.contests.photo_sources import NO_VIDEOS, OwnPhoto
 from node.features.contests.rows import (
     PARTICIPANTS,
     Participant,
@@ -37,7 +37,7 @@ class EntryChanges(Body, frozen=True):
     public: Annotated[bool, Meta(description="Whether visitors may see it in the results")] | None = None
     priority: Annotated[EntryCount, Meta(description="1 is dropped last on a crowded night")] | None = None
     post_id: Annotated[RowId, Meta(description="A post of yours, whose photo is copied")] | None = None
-    media_id: Annotated[RowId, Meta(description="One of its photos; else the first")] | None = None
+    media_id: Annotated[RowId, Meta(description="One of its photos, or of your library")] | None = None
 
     def fields(self) -> EntryFields:
         return EntryFields(
@@ -45,12 +45,12 @@ class EntryChanges(Body, frozen=True):
             priority=self.priority,
         )  # fmt: skip
 
-    def source(self) -> PostPhoto | None:
+    def source(self) -> OwnPhoto | None:
         """Raises Problem invalid_field."""
         if self.post_id is None and self.media_id is None:
             return None
-        return PostPhoto(
-            checked_id("post_id", self.post_id or ""), checked_id("media_id", self.media_id or "0")
+        return OwnPhoto(
+            checked_id("post_id", self.post_id or "0"), checked_id("media_id", self.media_id or "0")
         )
 
 

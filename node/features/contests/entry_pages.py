@@ -14,6 +14,7 @@ from node.features.contests.entry_forms import EntryChanges, changes_in_form, en
 from node.features.contests.entry_views import named_entries
 from node.features.contests.page_parts import explain_refusal
 from node.features.contests.photo_files import requested_entry
+from node.features.contests.reads import open_contests
 from node.features.contests.report_actions import report_entry, require_reporter
 from node.features.contests.requests import CONTEST_PAGE, FOR_JUDGES
 from node.features.contests.rows import (
@@ -21,10 +22,9 @@ from node.features.contests.rows import (
     TITLE_MAX,
 )
 from node.features.moderation.report_commands import USER_CATEGORIES
-from node.features.posts.reads import GridCursor, post_page
-from node.features.posts.viewing import render_grid, view_post
-from node.features.posts.views import MediaView, decode_post
-from node.http.pagination import PAGE_LIMIT
+from node.features.posts.commands import ALBUM_MAX
+from node.features.reuse.requests import chosen_ids
+from node.features.reuse.views import Picked, view_chosen
 from node.http.problems import checked_id
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
@@ -32,8 +32,8 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.social.feature_levels import Level
 from node.social.findings import TEXT_MAX
-from node.web.lists import list_of
 from node.web.shell import StaleForm, Web, form_fields
 from storage.rows import Reader
 
@@ -42,6 +42,14 @@ ENTRY_PAGE: Final = f"{CONTEST_PAGE}/entries/<id:entry_id>"
 TEXTS_MAX: Final = dict.fromkeys(("csrf", *EntryChanges.__struct_fields__), 2 * NOTE_MAX)
 
 routes = Routes(WEB)
+
+
+@routes.add("GET", "/contests/enter", "Choose a contest for a photo of your library")
+def contest_choice_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
+    return web.page(
+        request, "contest_choice.html", rows=rows, contests=open_contests(rows, viewer, now_ms()),
+        photos=_chosen_photos(node, rows, viewer, chosen_ids(request)[:ALBUM_MAX]),
+    )  # fmt: skip
 
 
 @routes.add("GET", f"{CONTEST_PAGE}/enter", "Enter a contest: the form")
@@ -126,27 +134,19 @@ def _entry_page(
     except Refused as refusal:
         obstacle = explain_refusal(web, request, refusal)
     up = f"/contests/{contest_id}", access.contest.terms.theme
-    if not (obstacle or error) and request.query.keys() & {"posts", "cursor"}:
-        cursors, after = list_of(node, request, f"photos/{viewer}", GridCursor)
-        posts, last = render_grid(node, rows, viewer, viewer, after, PAGE_LIMIT)
-        return web.page(
-            request, "contest_entry_posts.html", rows=rows, up=up, posts=list(map(decode_post, posts)),
-            cursor=cursors.next(last),
-        )  # fmt: skip
-    form = typed or form | {name: request.query.get(name, "") for name in ("post_id", "media_id")}
+    form = typed or form
+    media_ids = [checked_id("media_id", form["media_id"])] if form.get("media_id") else chosen_ids(request)
     return web.page(
         request, "contest_entry_form.html", 422 if error else 200, rows=rows, up=up, form=form, error=error,
         obstacle=obstacle, terms=access.contest.terms, is_for_group=bool(access.season.audience),
         entry_id=entry_id, shown=named_entries(node, rows, access, [entry_id] if entry_id else []),
-        source=_chosen_photo(node, rows, viewer, form), title_max=TITLE_MAX, note_max=NOTE_MAX, **choices,
+        photos=_chosen_photos(node, rows, viewer, media_ids[:1]), title_max=TITLE_MAX, note_max=NOTE_MAX,
+        has_library=node.database.level >= Level.VERSION_1_3, **choices,
     )  # fmt: skip
 
 
-def _chosen_photo(node: Node, rows: Reader, viewer: int, form: dict[str, str]) -> MediaView | None:
-    if not form.get("post_id"):
-        return None
-    post = view_post(node, rows, viewer, post_page(rows, checked_id("post_id", form["post_id"]), viewer))
-    return next((photo for photo in post.media if photo.urls and photo.id == form.get("media_id")), None)
+def _chosen_photos(node: Node, rows: Reader, viewer: int, media_ids: list[int]) -> list[Picked]:
+    return [photo for photo in view_chosen(node, rows, viewer, media_ids) if photo["kind"] == "photo"]
 
 
 # --- reports -------------------------------------------------------------------------------------------

@@ -1,27 +1,23 @@
-"""Copies the photo of a member's post for an entry, and has the files of an entry's photo made."""
+"""Copies a member's photo for an entry, and has the files of an entry's photo made."""
 
-import os
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager, closing
+from contextlib import asynccontextmanager
 from typing import Final, NamedTuple
 
-import trio
 from msgspec.structs import replace
 
-from node.blobs.opening import open_blob
-from node.blobs.receiver import UploadReceiver
-from node.blobs.worker_files import COPY_BYTES
 from node.features.albums.commands import ForEntry
 from node.features.albums.upload_actions import Upload
 from node.features.albums.upload_types import VIDEO_REFUSALS
 from node.features.contests.rows import ContestTerms
+from node.features.library.reads import require_reusable
 from node.features.media.derived_files import DerivedFiles
 from node.features.media.derived_queue import Photo
+from node.features.reuse.actions import staged_original
 from node.images.variant_specs import contest_file_name
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social import blob_references
 from node.social import media as media_rows
 from node.social.post_states import why_hidden
 from node.social.records import Media, Post
@@ -32,9 +28,9 @@ NO_VIDEOS: Final = "contests_entry_video"
 THUMBNAIL_EDGE: Final = 480  # pixels
 
 
-class PostPhoto(NamedTuple):
-    post: int
-    media: int  # 0: the first
+class OwnPhoto(NamedTuple):
+    post: int  # 0: any photo of the library
+    media: int  # 0: the first of the post
 
 
 def file_name(terms: ContestTerms, *, thumbnail: bool) -> str:
@@ -49,43 +45,30 @@ def request_files(node: Node, terms: ContestTerms, photo: Photo) -> bool:
     return all(node.get(DerivedFiles).request(photo, name) for name in names)
 
 
-def _require_source(rows: Reader, user: int, post_id: int, media_id: int) -> tuple[Post, Media]:
-    post = require_own_post(rows, post_id, user)
-    chosen = [shown.media for shown in post.media if media_id in (0, shown.media)]
-    medium = media_rows.get(rows, user, chosen[0]) if chosen else None
-    if medium is None:
-        raise Problem("invalid_field", "media_id: want a photo of this post")
+def _require_source(
+    rows: Reader, user: int, post_id: int, media_id: int
+) -> tuple[int, Media, dict[int, Post]]:
+    if post_id:
+        posts = {post_id: require_own_post(rows, post_id, user)}
+        media_id = next((shown.media for shown in posts[post_id].media if media_id in (0, shown.media)), 0)
+        if (medium := media_rows.get(rows, user, media_id)) is None:
+            raise Problem("invalid_field", "media_id: want a photo of this post")
+    else:
+        medium, posts = require_reusable(rows, user, media_id)
     if not media_rows.is_photo(medium):
         raise Problem("unsupported_media", VIDEO_REFUSALS[NO_VIDEOS])
-    if medium.state != media_rows.READY or why_hidden(post):
+    if medium.state != media_rows.READY or any(map(why_hidden, posts.values())):
         raise Problem("conflict", "this post is not processed yet, or moderators withhold it")
-    return post, medium
+    return media_id, medium, posts
 
 
 @asynccontextmanager
-async def copy_of_post(caller: Caller, photo: PostPhoto) -> AsyncIterator[Upload]:
-    """Stage the original of the caller's photo as if it were uploaded again. Raises Refused, Problem."""
+async def staged_copy(caller: Caller, photo: OwnPhoto) -> AsyncIterator[tuple[int, Upload]]:
+    """Yield the id of the caller's medium, and its original as an upload. Raises Refused, Problem."""
     await caller.node.database.require_current(caller.home)
     with caller.node.database.read() as rows:
-        post, medium = _require_source(rows, caller.user, *photo)
+        media_id, medium, posts = _require_source(rows, caller.user, *photo)
     edit = media_rows.edit_of(medium)
-    entry = ForEntry(edit and replace(edit, credits=False), bool(post.more and post.more.sensitive))
-    file = await caller.node.get(UploadReceiver).receive(_chunks(caller, medium, photo.post), medium.size)
-    try:
-        yield Upload(file, entry=entry)
-    finally:
-        file.staged.abandon()
-
-
-async def _chunks(caller: Caller, medium: Media, post_id: int) -> AsyncIterator[bytes]:
-    node = caller.node
-    await node.database.require_current(blob_references.blob_partition(medium.original))
-    with node.database.read() as rows:
-        blob = blob_references.served(rows, medium.original)
-        listed = blob_references.part_list(rows, medium.original, blob) if blob else None
-    for digest in [part.hash for part in listed.parts] if listed else [medium.original]:
-        with closing(await open_blob(node, digest, lambda: caller.user, post_id)) as file:
-            start = 0
-            while chunk := await trio.to_thread.run_sync(os.pread, file.fileno(), COPY_BYTES, start):
-                start += len(chunk)
-                yield chunk
+    is_covered = any(post.more and post.more.sensitive for post in posts.values())
+    async with staged_original(caller, medium, next(iter(posts))) as file:
+        yield media_id, Upload(file, entry=ForEntry(edit and replace(edit, credits=False), is_covered))

@@ -31,6 +31,7 @@ from node.features.contests.rows import (
     all_entries,
     published_placings,
 )
+from node.social.entry_photos import entered_in
 from node.social.keys import PostKey, UserKey
 from node.social.people import rfc3339
 from node.social.post_states import is_for_readers
@@ -80,6 +81,14 @@ def current_contests(rows: Reader, viewer: int, now_ms: int) -> tuple[ContestTea
     by_state["published"].reverse()
     in_turns = chain.from_iterable(zip_longest(*by_state.values()))
     return tuple(map(_teaser, islice(filter(None, in_turns), CURRENT_SHOWN_MAX)))
+
+
+def open_contests(rows: Reader, viewer: int, now_ms: int) -> list[ContestTeaser]:
+    """Return the contests that take entries, by their deadlines."""
+    current = CURRENT_CONTESTS.scan(rows, SITE, beyond=CurrentContestKey(SITE, now_ms, 0))
+    is_for_viewer = cache(partial(is_in_audience, rows, viewer=viewer))
+    contests = _visible(rows, [key.contest for key, audience in current if is_for_viewer(audience)], viewer)
+    return [_teaser(access) for access in contests if access.contest.state == "open"]
 
 
 def _first_organiser(rows: Reader, season: Season) -> int:
@@ -147,3 +156,10 @@ def withheld_entries(rows: Reader, access: ContestAccess) -> tuple[int, ...]:
 def suspended_voters(rows: Reader, access: ContestAccess) -> tuple[int, ...]:
     voters = {key.marker for key, _ in BALLOTS.scan(rows, access.id)} if access.contest.voters else set()
     return tuple(sorted(voters - active_people(rows, voters)))
+
+
+def contest_of_entry(rows: Reader, post_id: int, author: int) -> tuple[int, str]:
+    """Return the id and the theme of the contest in which the post is entered, for its author."""
+    contest_id = entered_in(rows, post_id)
+    accesses = _visible(rows, [contest_id], author) if contest_id else []
+    return contest_id, next((access.contest.terms.theme for access in accesses), "")

@@ -74,8 +74,8 @@ def _form_page(
         album = msgspec.structs.replace(album, reach=view_reach(node, rows, listed, guest.owner))
     return guest_page(
         web, request, "album_add.html", 422 if errors else 200, album=album, guest=guest, guest_name=name,
-        errors=errors, added=added, name_max=NAME_MAX, posts=(), cursor=None,
-        **form_values(node, is_guest=True),
+        errors=errors, added=added, name_max=NAME_MAX, has_library=False,
+        limits=form_values(node, is_guest=True),
     )  # fmt: skip
 
 

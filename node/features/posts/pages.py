@@ -1,4 +1,4 @@
-"""The pages on which authors write, change and keep their posts, and the page with all replies to a
+"""The pages on which authors change and keep their posts, and the page with all replies to a
 comment."""
 
 from typing import Any
@@ -6,7 +6,7 @@ from typing import Any
 from cluster.clock import now_ms
 from node.features.posts import reads
 from node.features.posts.album_reads import viewers_in_albums
-from node.features.posts.choices import ALL_RIGHTS_RESERVED, usual_choices
+from node.features.posts.choices import ALL_RIGHTS_RESERVED
 from node.features.posts.commands import album_max
 from node.features.posts.recall_commands import may_have_left
 from node.features.posts.switch_rows import switches_of
@@ -39,15 +39,8 @@ def _choices_of(post: PostView) -> dict[str, Any]:
 
 
 def _limits(node: Node) -> dict[str, Any]:
-    return {**bytes_max(node), "media_max": album_max(node.database.level)}
-
-
-@routes.add("GET", "/new", "The form for a new post")
-def new_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
-    if accept := web.accept_page(request):  # before people choose photos that they could not post
-        return web.redirect(accept)
-    chosen = usual_choices(rows, viewer)
-    return web.page(request, "new.html", rows=rows, chosen=chosen, **_limits(node))
+    level = node.database.level
+    return {**bytes_max(node), "media_max": album_max(level), "has_library": level >= Level.VERSION_1_3}
 
 
 @routes.add("GET", "/p/<id:post_id>/edit", "The form to change a post or a draft")

@@ -1,10 +1,9 @@
-"""The pages of stories: a person's stories, a highlight, who has seen a story, and the form for a new one."""
+"""The pages of stories: a person's stories, a highlight, and who has seen a story."""
 
 from typing import Any
 
 from cluster.clock import now_ms
-from node.features.posts.viewing import bytes_max
-from node.features.stories.commands import CAPTION_MAX, REACTIONS
+from node.features.stories.commands import REACTIONS
 from node.features.stories.tray import find_authors
 from node.features.stories.views import (
     StoryView,
@@ -91,10 +90,3 @@ def viewers_page(
     cursors, after = list_of(node, request, f"stories/{story_id}", int)
     viewers, last = find_viewers(node, rows, viewer, story_id, after, PAGE_LIMIT)
     return web.page(request, "story_viewers.html", rows=rows, viewers=viewers, cursor=cursors.next(last))
-
-
-@routes.add("GET", "/stories/new", "The form for a new story")
-def new_story_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
-    if accept := web.accept_page(request):  # before people choose photos that they could not post
-        return web.redirect(accept)
-    return web.page(request, "new_story.html", rows=rows, caption_max=CAPTION_MAX, **bytes_max(node))

@@ -145,9 +145,9 @@ export async function put(url, file, { onprogress, signal }) {
 
 /**
  * Send a body, and return the finished XMLHttpRequest: `fetch` does not tell how much was sent. `onprogress` gets the number
- * of bytes. Rejects like `put`.
+ * of bytes. Rejects like `put`; with `isForPage`, the response is a document, and may have any status.
  */
-function transfer(method, url, body, { headers = {}, onprogress, signal } = {}) {
+export function transfer(method, url, body, { headers = {}, onprogress, signal, isForPage } = {}) {
   const address = new URL(url, location.href);
   return new Promise((resolve, reject) => {
     const stopped = () => new DOMException("stopped", "AbortError");
@@ -167,6 +167,7 @@ function transfer(method, url, body, { headers = {}, onprogress, signal } = {}) 
     };
     const stop = () => request.abort();
     request.open(method, address.pathname + address.search);
+    if (isForPage) request.responseType = "document";
     for (const [name, value] of Object.entries(headers)) request.setRequestHeader(name, value);
     request.upload.onprogress = (event) => {
       moved();
@@ -180,7 +181,7 @@ function transfer(method, url, body, { headers = {}, onprogress, signal } = {}) 
       signal?.removeEventListener("abort", stop);
     };
     request.onload = () => {
-      if (request.status < 300) {
+      if (request.status < 300 || isForPage) {
         remember(request.getResponseHeader("Heliograph-Token"));
         resolve(request);
         return;

@@ -16,6 +16,7 @@ import { changedOptions, chosenOptions } from "./post_options.js";
 import { Told, failureText, problemText } from "./problems.js";
 import { forgetUploads } from "./resumable.js";
 import { showLocalTime } from "./time_fields.js";
+import "./uploader.js";
 import { t } from "./words.js";
 
 const LOOK_MS = 400;
@@ -26,26 +27,20 @@ const REFUSED = ["not_found", "conflict", "invalid_field", "invalid_media", "ide
 const AWAY_LOOK_MS = 2000; // between retries while the server does not respond
 const isAway = (error) => error instanceof Unreachable || error.status === 503;
 
-const DRAGS = ["dragenter", "dragover", "dragleave", "drop"];
-
 export class NewPost extends PieceList {
   connectedCallback() {
     this.pieces = [];
     this.uploads = Promise.resolve(); // one after the other, from the moment of their selection
     this.form = this.querySelector("form");
     this.list = this.querySelector(".chosen");
-    this.area = this.querySelector(".drop");
+    this.uploader = this.querySelector("photo-uploader");
     this.wrong = this.querySelector(".posting > .wrong");
     this.status = this.querySelector(".progress");
     this.submit = this.form.querySelector("button:not([type])");
     this.stop = this.querySelector('[data-act="cancel"]');
-    this.choosers = [...this.querySelectorAll('input[type="file"]')];
     this.querySelector('[data-act="draft"]')?.addEventListener("click", () => this.publish({ draft: true }));
     if (this.form.elements.publish_at) showLocalTime(this.form.elements.publish_at);
     complete(this.form.elements.caption);
-    for (const chooser of this.choosers) {
-      chooser.addEventListener("change", () => this.take(chooser));
-    }
     this.form.addEventListener("submit", (event) => {
       event.preventDefault();
       this.publish();
@@ -56,33 +51,10 @@ export class NewPost extends PieceList {
       this.under?.abort();
       this.status.textContent = t("stopping");
     });
-    document.addEventListener("paste", this.paste);
-    for (const name of DRAGS) document.addEventListener(name, this.dropped); // otherwise the browser would open them
     for (const name of ["beforeunload", "heliograph-ended"]) addEventListener(name, this.leave);
     this.restore();
-    this.choosers.forEach((chooser) => this.take(chooser)); // files that were selected before this script was loaded
+    this.uploader.handTo(this);
   }
-
-  disconnectedCallback() {
-    document.removeEventListener("paste", this.paste);
-    for (const name of DRAGS) document.removeEventListener(name, this.dropped);
-    for (const name of ["beforeunload", "heliograph-ended"]) removeEventListener(name, this.leave);
-  }
-
-  paste = (event) => {
-    const files = [...(event.clipboardData?.files ?? [])];
-    if (!files.length) return;
-    event.preventDefault();
-    this.add(files);
-  };
-
-  dropped = (event) => {
-    if (this.dragged && event.type === "drop") event.preventDefault(); // otherwise the file's name would be inserted as text
-    if (this.dragged || !event.dataTransfer?.types.includes("Files")) return;
-    event.preventDefault();
-    this.area.classList.toggle("over", event.type === "dragenter" || event.type === "dragover");
-    if (event.type === "drop") this.add([...event.dataTransfer.files]);
-  };
 
   leave = (event) => {
     if (this.unsent) event.preventDefault();
@@ -160,7 +132,7 @@ export class NewPost extends PieceList {
     for (const button of this.form.querySelectorAll(SUBMITS)) hold(button, is);
     if (document.activeElement === this.stop) this.submit.focus();
     this.stop.hidden = !is;
-    for (const chooser of this.choosers) chooser.disabled = is;
+    this.uploader.disabled = is;
     if (!is) this.lock(false);
     this.form.setAttribute("aria-busy", String(is));
   }
@@ -204,7 +176,7 @@ export class NewPost extends PieceList {
    */
   async check() {
     const until = Date.now() + PROCESSING_MS;
-    if (this.pieces.reduce((sum, { file }) => sum + file.size, 0) < CHECKED_BYTES) return;
+    if (this.pieces.reduce((sum, { file }) => sum + (file?.size ?? 0), 0) < CHECKED_BYTES) return;
     if (this.isDraft && !this.wanted.publish_at) return; // the page of a draft shows which photos failed
     if (this.pieces.length === 1 && !isVideo(this.pieces[0].file)) return;
     const whys = new Map();

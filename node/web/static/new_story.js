@@ -1,13 +1,15 @@
-// <new-story>: select a photo or video, upload it, and post it as a story.
+// <new-story>: select a photo or video, upload or copy it, and post it as a story.
 
 import { href } from "./addresses.js";
 import { announce } from "./announce.js";
 import { attempt, call, pause } from "./api.js";
 import { component, hold, isHeld } from "./dom.js";
+import { LibraryPiece } from "./library_piece.js";
 import { isVideo, look, notTaken, tooLarge, typeOf } from "./photo_types.js";
 import { Piece } from "./piece.js";
 import { Told, failureText, tellProblem } from "./problems.js";
 import { forgetUploads } from "./resumable.js";
+import "./uploader.js";
 import { t } from "./words.js";
 
 const PROCESSING_MS = 120000;
@@ -17,34 +19,36 @@ class NewStory extends HTMLElement {
   connectedCallback() {
     this.form = this.querySelector("form");
     this.list = this.querySelector(".chosen");
-    this.wrong = this.querySelector(".wrong");
+    this.wrong = this.querySelector(".posting > .wrong");
     this.status = this.querySelector(".progress");
     this.button = this.form.querySelector(".choice:last-child .button");
-    for (const chooser of this.querySelectorAll('input[type="file"]')) {
-      chooser.addEventListener("change", () => {
-        if (chooser.files.length) this.take(chooser.files[0]);
-        chooser.value = "";
-      });
-    }
     this.form.addEventListener("submit", (event) => {
       event.preventDefault();
       this.publish();
     });
+    this.querySelector("photo-uploader").handTo(this);
   }
 
-  async take(file) {
+  /** A video is not copied, because it would have to be encoded again. */
+  reuse([photo]) {
+    if (!this.under) this.show(new LibraryPiece(this, photo, { isCopied: photo.kind === "photo" }));
+  }
+
+  async add([file]) {
     if (isHeld(this.button)) return;
     await look(file);
     const videoBytes = isVideo(file) ? Number(this.dataset.videoBytes) : 0; // 0: not accepted
     if (!(typeOf(file) || videoBytes) || !file.size) tellProblem(this.wrong, new Told(notTaken(file, Number(this.dataset.videoBytes) > 0)));
     else if (videoBytes && file.size > videoBytes) tellProblem(this.wrong, tooLarge(file.name, videoBytes));
-    else {
-      this.drop();
-      this.piece = new Piece(this, file, videoBytes || Number(this.dataset.bytes));
-      for (const button of [this.piece.up, this.piece.down, this.piece.focal]) button?.remove();
-      this.list.replaceChildren(this.piece.row);
-      this.button.disabled = false;
-    }
+    else this.show(new Piece(this, file, videoBytes || Number(this.dataset.bytes)));
+  }
+
+  show(piece) {
+    this.drop();
+    this.piece = piece;
+    for (const button of [piece.up, piece.down, piece.focal]) if (button) button.remove();
+    this.list.replaceChildren(piece.row);
+    this.button.disabled = false;
   }
 
   // --- called by the piece

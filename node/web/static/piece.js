@@ -324,6 +324,7 @@ export class Piece {
 
   async uploadSmall(signal) {
     const body = { content_type: typeOf(this.file), size: this.file.size, alt: this.sentAlt };
+    if ("names" in this.form.dataset) body.name = this.file.name; // older nodes reject the field
     const promise = await call("POST", "/v1/media/upload", { body, key: attempt(), signal });
     await put(promise.upload_url, this.file, { signal, onprogress: (share) => (this.bar.value = share) });
     return promise.media_id;

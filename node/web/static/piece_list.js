@@ -5,6 +5,7 @@ import { announce } from "./announce.js";
 import { h } from "./dom.js";
 import * as draft from "./draft.js";
 import { chooseFocus } from "./focus.js";
+import { LibraryPiece } from "./library_piece.js";
 import { choosePeople } from "./people_tags.js";
 import { isVideo, look, notTaken, tooLarge, typeOf } from "./photo_types.js";
 import { Piece } from "./piece.js";
@@ -15,9 +16,23 @@ export const SUBMITS = 'button:not([type]), [data-act="draft"], [data-act="relea
 const SHOWN = ["image/jpeg", "image/png", "image/gif"]; // formats that every browser can show
 
 export class PieceList extends HTMLElement {
-  take(chooser) {
-    if (chooser.files.length) this.add([...chooser.files]);
-    chooser.value = "";
+  get room() {
+    return Number(this.dataset.most) - this.pieces.length;
+  }
+
+  /** Add photos of the library. Their details may have been meant for fewer people, so the author has to tick them again. */
+  reuse(photos) {
+    const added = photos.filter(({ id }) => !this.pieces.some(({ media }) => media === id)).slice(0, this.room);
+    const { alts = {} } = draft.kept();
+    for (const photo of added) {
+      const piece = new LibraryPiece(this, photo);
+      piece.alt.value = alts[piece.mark] ?? piece.alt.value;
+      this.pieces.push(piece);
+    }
+    const facts = added.length ? this.form.querySelectorAll(':is([name="fact"], [name="file_texts"]):checked') : [];
+    for (const box of facts) box.checked = false;
+    if (facts.length) this.pieces.at(-1).note.textContent = t("uploader_facts_hidden");
+    this.draw();
   }
 
   async add(files) {

@@ -41,7 +41,7 @@ def test_an_upload_outlasts_the_connection_and_names_unusable_files(visit, peopl
     with visit(PHONE) as phone:
         phone.expected += ["Failed to load resource"]
         page = phone.sign_in(ada, f"{album}/add")
-        status = page.locator("album-upload [role=status]")
+        status = page.locator("photo-uploader [role=status]")
         phone.context.set_offline(True)
         unusable = [file("cut.png", CUT_SHORT), file("film.mp4", VIDEO), file("none.jpg", b"")]
         page.set_input_files("#photo", FILES[:4] + unusable + FILES[4:])
@@ -55,7 +55,7 @@ def test_an_upload_outlasts_the_connection_and_names_unusable_files(visit, peopl
             "film.mp4: The file is damaged",
             "none.jpg: The file is empty",
         ):
-            expect(page.locator(".album-errors")).to_contain_text(line)
+            expect(page.locator(".upload-errors")).to_contain_text(line)
         assert order(ada, album) == "123456789" and not serious_findings(page)
 
 
@@ -73,7 +73,7 @@ def test_the_same_files_fill_the_gaps_after_a_reload(visit, people):
             };
         }""")
         page.set_input_files("#photo", FILES)
-        expect(page.locator("album-upload [role=status]")).to_have_text("7 of 8", timeout=PATIENCE_MS)
+        expect(page.locator("photo-uploader [role=status]")).to_have_text("7 of 8", timeout=PATIENCE_MS)
         page.reload()
         page.set_input_files("#photo", FILES)
         page.wait_for_url(f"**{album}", timeout=PATIENCE_MS)
@@ -89,7 +89,7 @@ def folder_with(folder, files):
 
 def drop(page, *paths):
     """Drop files and folders as a file manager does."""
-    page.wait_for_selector("album-upload:defined")
+    page.wait_for_selector("photo-uploader:defined")
     session = page.context.new_cdp_session(page)
     data = {"items": [], "files": list(map(str, paths)), "dragOperationsMask": 1}
     for step in ("dragEnter", "dragOver", "drop"):
@@ -115,11 +115,11 @@ def test_a_folder_adds_each_photo_once(visit, people, tmp_path, way):
             with page.expect_file_chooser() as chooser:
                 page.get_by_role("button", name="Choose a folder").click()
             chooser.value.set_files(folder)
-        expect(page.locator("album-upload [role=status]")).to_contain_text("6 photos", timeout=PATIENCE_MS)
-        expect(page.locator(".album-errors p")).to_contain_text(["card/a/3.jpg: This file isn’t"])
-        expect(page.locator(".album-errors p")).to_have_count(1)
+        expect(page.locator("photo-uploader [role=status]")).to_contain_text("6 photos", timeout=PATIENCE_MS)
+        expect(page.locator(".upload-errors p")).to_contain_text(["card/a/3.jpg: This file isn’t"])
+        expect(page.locator(".upload-errors p")).to_have_count(1)
         for words in ("2 raw files were skipped", "1 Live Photo"):
-            expect(page.locator(".album-skipped")).to_contain_text(words)
+            expect(page.locator(".upload-skipped")).to_contain_text(words)
     photos = ada.call("GET", f"/v1{album}/photos")["photos"]
     assert [photo["name"] for photo in photos] == [path.rpartition("/")[2] for path in added]
 
@@ -136,11 +136,11 @@ def test_a_guest_drops_a_folder_and_sees_thumbnails(visit, people, tmp_path):
         page, held = desk.context.new_page(), []
         page.goto(f"{link['url']}/add")
         drop(page, tmp_path / "empty")
-        expect(page.locator("album-upload [role=status]")).to_contain_text("0 photos")
+        expect(page.locator("photo-uploader [role=status]")).to_contain_text("0 photos")
         page.route(UPLOADS, lambda route: held.append(route))
         drop(page, folder)
-        expect(page.locator(".album-running li")).to_have_text(["0.tif", "1.jpg", "2.jpg"])
-        expect(page.locator(".album-running img")).to_have_count(2)
+        expect(page.locator(".upload-previews li")).to_have_text(["0.tif", "1.jpg", "2.jpg"])
+        expect(page.locator(".upload-previews img")).to_have_count(2)
         assert not serious_findings(page)
         page.unroute(UPLOADS)
         page.wait_for_url("**?sent=1", timeout=PATIENCE_MS)

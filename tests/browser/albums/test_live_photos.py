@@ -12,7 +12,7 @@ IDENTIFIER = "0A1B2C3D-0000-4000-8000-000000000022"
 ADD_INPUT = """() => document.body.append(
     Object.assign(document.createElement("input"), { id: "export", type: "file", webkitdirectory: true }))"""
 SELECT = """async (input) => {
-    const script = performance.getEntriesByType("resource").find(({ name }) => name.includes("album_files"));
+    const script = performance.getEntriesByType("resource").find(({ name }) => name.includes("upload_files"));
     const { listFiles, selectFiles } = await import(script.name);
     const { selected, skipped } = await selectFiles((await listFiles([...input.files], /^$/)).files, /^$/);
     return [selected.map(({ file }) => file.name), skipped.live];
@@ -47,7 +47,7 @@ def test_only_clips_are_skipped(visit, people, tmp_path):
     ada = people("ada")
     with visit() as desk:
         page = desk.sign_in(ada, f"{new_album(ada)}/add")
-        page.wait_for_selector("album-upload:defined")
+        page.wait_for_selector("photo-uploader:defined")
         page.evaluate(ADD_INPUT)
         page.set_input_files("#export", folder)
         names, skipped = page.locator("#export").evaluate(SELECT)

@@ -32,8 +32,10 @@ def test_an_outing_from_a_dropped_folder_to_a_guests_download(visit, people, tmp
     with visit(DESK) as bens, visit(DESK) as cems, visit(PHONE) as phone:
         author = bens.sign_in(ben, f"{album}/add")
         drop(author, folder_with(tmp_path / "card", files))
-        expect(author.locator("album-upload [role=status]")).to_contain_text("3 photos", timeout=PATIENCE_MS)
-        expect(author.locator(".album-skipped")).to_contain_text("1 raw file was skipped")
+        expect(author.locator("photo-uploader [role=status]")).to_contain_text(
+            "3 photos", timeout=PATIENCE_MS
+        )
+        expect(author.locator(".upload-skipped")).to_contain_text("1 raw file was skipped")
 
         follower = cems.sign_in(cem, "/")
         follower.locator(".day-card").get_by_role("link", name="Outing").first.click()

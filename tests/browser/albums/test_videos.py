@@ -31,7 +31,7 @@ def test_a_video_plays_in_the_viewer_the_slideshow_and_on_its_page(visit, people
             phone.context.clear_cookies()
             page.goto(f"{link['url']}/add")
             page.set_input_files("#photo", [clip])
-            expect(page.locator(".album-errors")).to_contain_text("Guests can send only photos")
+            expect(page.locator(".upload-errors")).to_contain_text("Guests can send only photos")
             page.goto(link["url"])
         tile, position = page.locator(".album-wall a:has(.album-length)"), page.locator("dialog header p")
         tile.click()

@@ -94,5 +94,5 @@ def test_the_caption_and_the_button_stay_in_sight(visit, people, device):
         for number in (*range(6), *reversed(range(5))):
             page.get_by_label("Alt text").nth(number).focus()
             assert page.evaluate(IS_FOCUS_UNCOVERED)
-            expect(page.get_by_label("Caption")).to_be_in_viewport(ratio=1)
+            expect(page.get_by_label("Caption", exact=True)).to_be_in_viewport(ratio=1)
             expect(page.get_by_role("button", name="Post", exact=True)).to_be_in_viewport(ratio=1)

@@ -152,5 +152,6 @@ def test_main_buttons_are_in_sight_with_tall_pictures(visit, people, url, device
         expect(page.locator(".added-photos img")).to_have_count(10)
         require_in_sight(page.get_by_role("button", name="Send", exact=True), "message")
         page.goto(f"{url}{album_with(ada, [])[0]}/add")
-        page.locator(".album-picks input").check()
-        require_in_sight(page.locator(".album-posts button"), "album")
+        page.get_by_role("link", name="Choose from your photos").click()
+        page.get_by_role("dialog").get_by_role("checkbox").check()
+        require_in_sight(page.get_by_role("button", name="Add", exact=True), "album")

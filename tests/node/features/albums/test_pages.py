@@ -105,7 +105,7 @@ async def test_the_pages_work_without_scripts(node):
         assert (await owner.http.post(f"{page}/upload", data={"csrf": "x"}, files=files)).status_code == 403
         sent = await owner.http.post(f"{page}/upload", data={"csrf": csrf}, files=files)
         assert "notes.txt: " in sent.text and "1 photo was added" in sent.text
-        await owner.send(f"{page}/add", f"{page}/add", **{f"post_{post['id']}": "on"})
+        await ada.call("POST", f"/v1{page}/photos", json={"post_ids": [post["id"]]})
         photo = f"{page}/{post['media'][0]['id']}"
         await owner.send(photo, photo, position="1")
         assert "1 of 2" in (await owner.get(photo)).text

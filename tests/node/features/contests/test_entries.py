@@ -103,9 +103,8 @@ async def test_the_forms_work_without_scripts(node):
         assert (await submit(f"{page}/enter", picture(), public="true")).headers["location"] == page
         [entry] = await entries_of(ada, contest)
         path, before = f"{page}/entries/{entry['id']}", await browser.get(entry["photo_url"])
-        links = Elements((await browser.get(f"{path}/edit?posts=1")).text).named("a")
-        [choice] = [link["href"] for link in links if "post_id" in link["href"]]
-        inputs = Elements((await browser.get(choice)).text).named("input")
+        [photo] = (await ada.call("GET", f"/v1/users/{ada.id}/photos"))["photos"][0]["media"]
+        inputs = Elements((await browser.get(f"{path}/edit?media={photo['id']}")).text).named("input")
         hidden = {field["name"]: field["value"] for field in inputs if field.get("name", "").endswith("_id")}
         assert (await submit(f"{path}/edit", **hidden)).status_code == 303
         assert (await browser.get(entry["photo_url"])).content != before.content

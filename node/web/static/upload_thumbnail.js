@@ -1,5 +1,5 @@
 // @ts-check
-// Shows a file while it is uploaded. Only running uploads have a thumbnail, which bounds the memory.
+// Shows a chosen file. Of a queue, only the running uploads have a thumbnail, which bounds the memory.
 
 import { h, icon } from "./dom.js";
 

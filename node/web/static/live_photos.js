@@ -2,7 +2,7 @@
 // Finds the clips of Live Photos and motion photos. A name alone is not enough: each export has its own names for clips, and
 // people and cameras also put a photo next to an ordinary video.
 
-/** @typedef {import("./album_files.js").Chosen} Chosen */
+/** @typedef {import("./upload_files.js").Chosen} Chosen */
 
 const CLIP_BYTES_MAX = 15e6;
 const CLIP_SECONDS_MAX = 4; // most have three

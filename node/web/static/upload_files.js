@@ -1,5 +1,5 @@
 // @ts-check
-// Lists the files of dropped folders, and selects those that belong into an album.
+// Lists the files of dropped folders, and selects those that are worth sending.
 
 import { livePhotoClips } from "./live_photos.js";
 import { isVideo, look, typeOf } from "./photo_types.js";

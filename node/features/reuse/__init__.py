@@ -1,0 +1,1 @@
+"""Uses photos of a member's library again: in posts, stories and entries."""

@@ -1,0 +1,127 @@
+// @ts-check
+// Keeps the photos of an uploader until their form is submitted, and sends the form with its progress. After a failure,
+// the photos and the texts are still there, and can be sent again.
+
+import { transfer } from "./api.js";
+import { h, hold, icon } from "./dom.js";
+import { Told, problemText } from "./problems.js";
+import { showThumbnail } from "./upload_thumbnail.js";
+import { t } from "./words.js";
+
+/** @typedef {import("./library_picker.js").Picked} Picked */
+
+export class UploadForm {
+  /** @type {{ item: Element, remove: () => void, file?: File }[]} */
+  chosen = [];
+  isSending = false;
+
+  /** @param {HTMLElement} uploader */
+  constructor(uploader) {
+    /** @type {(selector: string) => any} */
+    this.part = (selector) => uploader.querySelector(selector);
+    this.most = Number(uploader.dataset.most) || Infinity;
+    this.fragment = uploader.dataset.next ?? "";
+    this.input = this.part(".upload-input");
+    this.isRequired = this.input.required || "chosen" in uploader.dataset;
+    this.form = /** @type {HTMLFormElement} */ (uploader.closest("form"));
+    this.form.addEventListener("submit", (event) => {
+      if (!this.chosen.some(({ file }) => file)) return;
+      event.preventDefault();
+      this.send();
+    });
+    this.part("[data-retry] button").addEventListener("click", () => this.form.requestSubmit());
+  }
+
+  /** @param {File[]} files */
+  add(files) {
+    if (this.isSending) return;
+    if (this.most === 1) this.chosen.forEach((photo) => this.drop(photo));
+    const taken = files.slice(0, this.most - this.chosen.length);
+    for (const file of taken) this.keep(file.name, showThumbnail(this.part(".upload-previews"), file), file);
+    this.tell(taken.length < files.length ? t("uploader_most", { count: this.most }) : "");
+  }
+
+  /** @param {Picked[]} photos only one, because no form takes more */
+  reuse([{ id, name, preview }]) {
+    if (this.isSending) return;
+    this.chosen.forEach((photo) => this.drop(photo));
+    const label = name || t("photos", { count: 1 });
+    const item = h("li", {}, h("img", { src: preview, alt: label }), h("input", { type: "hidden", name: "media_id", value: id }));
+    this.part(".upload-previews").append(item);
+    this.keep(label, () => item.remove());
+    this.tell("");
+  }
+
+  /**
+   * Note the photo whose preview was added last.
+   * @param {string} name
+   * @param {() => void} remove
+   * @param {File} [file]
+   */
+  keep(name, remove, file) {
+    const photo = { item: this.part(".upload-previews").lastElementChild, remove, file };
+    const onclick = () => {
+      if (this.isSending) return;
+      this.drop(photo);
+      this.tell("");
+      this.input.focus();
+    };
+    photo.item.append(h("button", { type: "button", "aria-label": `${t("remove")}: ${name}`, onclick }, icon("close")));
+    this.chosen.push(photo);
+    this.input.required = false;
+  }
+
+  /** @param {UploadForm["chosen"][number]} photo */
+  drop(photo) {
+    photo.remove();
+    this.chosen = this.chosen.filter((other) => other !== photo);
+    this.input.required = this.isRequired && !this.chosen.length;
+  }
+
+  /** @param {string} error */
+  tell(error, offersRetry = false) {
+    this.part(".upload-errors").replaceChildren(...(error ? [h("p", { class: "wrong", dir: "auto" }, error)] : []));
+    this.part("[data-retry]").hidden = !offersRetry;
+  }
+
+  async send() {
+    if (this.isSending) return;
+    const body = new FormData(this.form);
+    const files = this.chosen.flatMap(({ file }) => file ?? []);
+    body.delete("photo");
+    for (const file of files) body.append("photo", file); // The server reads the texts first.
+    const [bar, status] = [this.part("progress"), this.part('[role="status"]')];
+    const button = this.form.querySelector("button:not([type])");
+    const max = files.reduce((sum, { size }) => sum + size, 1);
+    const show = (/** @type {boolean} */ isSending) => {
+      this.isSending = isSending;
+      hold(button, isSending);
+      Object.assign(bar, { max, value: 0, hidden: !isSending });
+      status.textContent = isSending ? t("uploader_sending") : "";
+    };
+    this.tell("");
+    show(true);
+    status.scrollIntoView({ block: "center" });
+    try {
+      const onprogress = (/** @type {number} */ bytes) => (bar.value = bytes);
+      const response = await transfer("POST", this.form.action, body, /** @type {any} */ ({ onprogress, isForPage: true }));
+      if (response.status >= 300) throw new Told(causeOf(response));
+      const isHere = response.responseURL === location.href.split("#")[0];
+      location.assign(response.responseURL + this.fragment);
+      if (isHere) location.reload(); // A fragment alone loads nothing.
+    } catch (error) {
+      this.tell(problemText(error), true);
+      this.part("[data-retry] button").focus();
+    }
+    show(false);
+  }
+}
+
+/**
+ * Return the explanation on the page with which a form was refused. That of a proxy has none.
+ * @param {XMLHttpRequest} response
+ */
+function causeOf({ responseXML: page, status }) {
+  const lines = [".wrong[role=alert]", "p", "h1"].map((selector) => page?.querySelector(`#main ${selector}`)?.textContent?.trim());
+  return lines.find(Boolean) ?? t(status === 413 ? "problem_too_large" : "problem_more");
+}
