@@ -31,6 +31,7 @@ LATER_PATHS = (
     "events",
     "explore",
     "groups",
+    "library",
     "live",
     "messages",
     "nodeinfo",

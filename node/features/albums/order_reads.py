@@ -41,9 +41,9 @@ def sortable(rows: Reader, listed: Listed, media: int, by: SortedBy) -> Sortable
     if by == "name":
         return Sortable(name) if name else None
     post, medium = shown.post, media_rows.get(rows, shown.post.author, media)
-    if medium and medium.more and medium.more.video and medium.more.video.taken:
-        return _sortable_video(name, medium.more.video.taken)
     facts = (medium.more.facts if medium and medium.more else None) or PhotoFacts()
+    if medium and medium.more and medium.more.video and medium.more.video.taken and not facts.typed:
+        return _sortable_video(name, medium.more.video.taken)
     taken = facts.taken or (post.more.date if post.more else "")
     if not taken:
         return None if is_upload(post) else Sortable(name, utc_us=1000 * post.created_ms)

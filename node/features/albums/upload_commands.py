@@ -133,11 +133,23 @@ def add_album_upload(apply: Apply, command: AddAlbumUpload) -> None:
     album, key = require_open_album(apply, album_id, user), AlbumPhotoKey(album_id, command.media)
     if ALBUM_PHOTOS.has(apply, key):
         return
-    is_news = user != album.owner and not _was_notified(apply, album.owner, user, album_id)
+    is_news = _is_news(apply, album_id, album, user)
     _insert(apply, album_id, album, {command.media: AlbumPhoto(command.post, user, command.more)})
     send_name(apply, command.media, AlbumPhoto(command.post, user, command.more))
     if user == album.owner and command.more.guest is not None and not album.custody:  # as after an import
         _credit_guest(apply, command.post, command.more)
+    if is_news:
+        notify(apply, album.owner, "album_photos", by=user, subject=album_id, text=album.title)
+
+
+def _is_news(apply: Apply, album_id: int, album: Album, user: int) -> bool:
+    return user != album.owner and not _was_notified(apply, album.owner, user, album_id)
+
+
+def add_many(apply: Apply, album_id: int, album: Album, user: int, photos: dict[int, AlbumPhoto]) -> None:
+    """Append up to DECIDED_MAX photos of the user, by their media."""
+    is_news = _is_news(apply, album_id, album, user)
+    _insert(apply, album_id, album, photos)
     if is_news:
         notify(apply, album.owner, "album_photos", by=user, subject=album_id, text=album.title)
 

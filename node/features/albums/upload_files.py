@@ -17,14 +17,14 @@ from node.features.albums.upload_actions import (
 from node.features.albums.upload_types import VIDEO_REFUSALS, FileTooLarge, receive_file, video_refusal
 from node.features.media.actions import clean_name
 from node.features.posts.photo_form import OVERHEAD_BYTES, file_chunks
-from node.http.bodies import FileStart, FormEvent, form
+from node.http.bodies import Field, FileStart, FormEvent, form
 from node.http.request import Request
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.feature_levels import Level
 from node.social.media import VIDEO_SECONDS_MAX
-from node.web.shell import Web
+from node.web.shell import StaleForm, Web
 
 AT_ONCE_MAX: Final = 50  # files of one form without scripts
 PARTS_MAX: Final = 4 * AT_ONCE_MAX + 1  # each may have a sidecar, and a Mac adds a hidden file to both
@@ -80,6 +80,19 @@ def form_events(node: Node, request: Request, field: str) -> AsyncIterator[FormE
     media = node.settings.media
     bytes_max = AT_ONCE_MAX * media.photo_bytes_max + media.video_bytes_max + OVERHEAD_BYTES
     return form(request, bytes_max, files=("photo",), texts=(field,), parts_max=PARTS_MAX)
+
+
+async def checked_events(node: Node, web: Web, request: Request, page: str) -> AsyncIterator[FormEvent]:
+    """Parse a member's form of that page, whose field `csrf` comes first. Raises StaleForm."""
+    events = form_events(node, request, "csrf")
+    first = await anext(events, None)
+    try:
+        web.cookies.check(
+            request, f"session:{request.session.session}", first.value if isinstance(first, Field) else ""
+        )
+    except Problem:
+        raise StaleForm(page, "albums_add") from None
+    return events
 
 
 async def add_files(

@@ -9,7 +9,7 @@ import msgspec
 from cluster.clock import now_ms
 from node.features.accounts import mention_reads
 from node.features.album_access.consent_rows import reach_of, version_of
-from node.features.album_access.reads import Listed, Shown
+from node.features.album_access.reads import Listed
 from node.features.album_access.rows import album_date, album_links, count_waiting, may_add, require_album
 from node.features.albums.consent_reads import count_held_back, count_reduced, count_unlisted
 from node.features.albums.photographers import media_by, own_photos
@@ -42,7 +42,7 @@ from node.social.keys import LikeGivenKey
 from node.social.media import FAILED
 from node.social.people import ShortUser, rfc3339, short_users
 from node.social.photo_sizes import EDGES, LARGER, has_size
-from node.social.records import LIKES_GIVEN, VARIANTS, Post
+from node.social.records import LIKES_GIVEN, VARIANTS, Post, PostMedia
 from node.social.visibility import GUESTS, NOBODY, account_access, find_post, is_public
 from storage.ids import time_of
 from storage.rows import Reader
@@ -153,7 +153,7 @@ def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> A
         media = renderer.view(post_id, post, account, viewer, False, now).media
         video = media[post.media.index(medium)].video
     elif files and is_full_size:
-        files += _larger_files(renderer, photo.shown, viewer, signed, now)
+        files += larger_files(renderer, post_id, post, medium, viewer, signed, now)
     is_member = viewer not in (NOBODY, GUESTS)
     return AlbumPhotoView(
         id=str(photo.media),
@@ -204,12 +204,11 @@ def _is_sensitive(rows: Reader, post: Post) -> bool:
     return is_marked or any(rule_of(rows, tag) == SENSITIVE for tag in post.hashtags)
 
 
-def _larger_files(
-    renderer: Renderer, shown: Shown, viewer: int, signed: bool, now: int
+def larger_files(
+    renderer: Renderer, post_id: int, post: Post, medium: PostMedia, viewer: int, signed: bool, now: int
 ) -> tuple[AlbumPhotoFile, ...]:
     """Return the sizes that are made on request."""
-    post, medium = shown.post, shown.medium
-    url = renderer.template(str(shown.post_id), str(medium.media), viewer, signed, now)
+    url = renderer.template(str(post_id), str(medium.media), viewer, signed, now)
     if post.more and post.more.media and (edition := post.more.media[post.media.index(medium)].edition):
         url += f"{'&' if signed else '?'}edition={edition}"
     files = []

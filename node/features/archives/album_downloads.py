@@ -85,14 +85,14 @@ async def send_album(
     if selected and not seen:
         raise Problem("not_found", "the album has no such photo")
     if len(selected) == 1 and items:
-        return await _send_file(node, request, items[0], viewer)
+        return await send_file(node, request, items[0], viewer)
     name = (safe_name(listed[1].title) or str(listed[0])) + (
         f" ({len(items)} of {seen})" if len(items) < seen else ""
     )
     return await send_full_sizes(node, request, checksums, items, viewer, name)
 
 
-async def _send_file(node: Node, request: Request, item: DownloadItem, viewer: int) -> Response:
+async def send_file(node: Node, request: Request, item: DownloadItem, viewer: int) -> Response:
     """Send the bytes that a ZIP file would have of this photo or video."""
     if tracks := _tracks(item, viewer):
         headers = dict(attachment_headers(f"{item.name}.mp4", "video/mp4"))

@@ -33,6 +33,8 @@ from storage.rows import Reader
 
 LARGE: Final = -1  # the index of the largest variant
 ZIP: Final = "application/zip"
+ANY_FILE: Final = "application/octet-stream"
+IDS_CHARACTERS_MAX: Final = 7000  # 350 ids; proxies usually limit a URL to 8 KB
 POSTS_MAX: Final = 1000  # in one file: up to 20,000 files, each with 300 bytes of memory
 
 

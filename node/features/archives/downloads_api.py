@@ -4,7 +4,7 @@ The ZIP file is made while it is sent (`bundle.py`), so it takes no space and li
 Browsers and `heliograph download` can continue it.
 """
 
-from typing import Annotated, Final
+from typing import Annotated
 
 from msgspec import Meta
 
@@ -15,7 +15,7 @@ from node.features.albums.photographers import By
 from node.features.archives.album_downloads import album_items, send_album, send_full_sizes
 from node.features.archives.bundle_checksums import Checksums
 from node.features.archives.bundle_responses import send_post, send_profile
-from node.features.archives.downloads import POSTS_MAX, ZIP
+from node.features.archives.downloads import ANY_FILE, IDS_CHARACTERS_MAX, POSTS_MAX, ZIP
 from node.features.media.rights_commands import require_download
 from node.features.posts import reads as post_pages
 from node.http.problems import Body, checked_id
@@ -26,9 +26,6 @@ from node.runtime.node import Node
 from node.social.visibility import find_post
 
 routes = Routes("posts")
-
-ANY_FILE: Final = "application/octet-stream"
-IDS_CHARACTERS_MAX: Final = 7000  # 350 ids; proxies usually limit a URL to 8 KB
 
 
 class AlbumDownloadQuery(Body, frozen=True, forbid_unknown_fields=False):  # Version 1.1 ignored any query.

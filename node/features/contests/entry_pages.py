@@ -21,9 +21,9 @@ from node.features.contests.rows import (
     NOTE_MAX,
     TITLE_MAX,
 )
+from node.features.library.forms import chosen_ids
 from node.features.moderation.report_commands import USER_CATEGORIES
 from node.features.posts.commands import ALBUM_MAX
-from node.features.reuse.requests import chosen_ids
 from node.features.reuse.views import Picked, view_chosen
 from node.http.problems import checked_id
 from node.http.request import Request, Response

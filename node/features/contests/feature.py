@@ -16,8 +16,10 @@ from node.features.contests import (
     seasons_api,
 )
 from node.features.contests.commands import CloseDueContests, next_deadline_ms
+from node.features.contests.reads import contest_of_entry
 from node.features.contests.score_html import by_class, league_cells, points
 from node.features.installation import App
+from node.features.library.views import EntryContests
 
 
 def install(app: App) -> None:
@@ -27,4 +29,5 @@ def install(app: App) -> None:
     app.serve(entries_api.routes, entry_pages.routes)
     app.serve(marking_api.routes, marking_pages.routes)
     app.serve(night_api.routes, night_pages.routes)
+    app.add(EntryContests(contest_of_entry))
     app.when_due(next_deadline_ms, CloseDueContests(), every_s=1, event="contests_closed")

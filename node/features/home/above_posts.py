@@ -10,7 +10,6 @@ from node.features.albums.views import AlbumView, view_covers
 from node.features.announcements.views import AnnouncementView, view_announcements
 from node.features.booking.coming import ComingEvent, coming_in_feed, coming_of
 from node.features.contests.reads import ContestTeaser, current_contests
-from node.features.home.upload_views import has_uploads
 from node.runtime.node import ReadNode
 from node.social.media import signed_until
 from storage.rows import Reader
@@ -28,7 +27,6 @@ class FeedTop(msgspec.Struct, frozen=True):
 class ProfileTop(msgspec.Struct, frozen=True):
     events: tuple[ComingEvent, ...]
     albums: tuple[AlbumView, ...]
-    has_uploads: bool  # to albums; only on the viewer's own profile
 
 
 def read_feed_top(node: ReadNode, rows: Reader, viewer: int) -> FeedTop:
@@ -50,7 +48,7 @@ def read_profile_top(node: ReadNode, rows: Reader, user: int, viewer: int) -> Pr
     def read(rows: Reader) -> ProfileTop:
         albums, _ = user_albums(rows, user, viewer, None, ALBUMS_SHOWN)
         events, cards = coming_of(rows, user, viewer, since_ms), view_covers(node, rows, albums, viewer)
-        return ProfileTop(events, cards, user == viewer and has_uploads(rows, user))
+        return ProfileTop(events, cards)
 
     stamp = since_ms, signed_until(now)
     return node.hot.values_for(rows).get(rows, ("profile top", user, viewer), read, stamp, _size)

@@ -18,10 +18,6 @@ def list_name(*, unused: bool) -> str:
     return "album-uploads/unused" if unused else "album-uploads"
 
 
-def has_uploads(rows: Reader, user: int) -> bool:
-    return next(upload_places(rows, user, TOP), None) is not None
-
-
 def _is_in_album(rows: Reader, post_id: int) -> bool:
     """Uploads still name an album that is in the trash."""
     return any(is_album(rows, use.album) for use, _ in ALBUM_USES.scan(rows, post_id))

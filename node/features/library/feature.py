@@ -1,8 +1,10 @@
 """Installs the routes and pages of the library, and the index of earlier photos."""
 
 from node.features.installation import App
+from node.features.library import api, change_pages, pages
 from node.features.library.index_commands import LIBRARIES_FILL, FillLibraries
 
 
 def install(app: App) -> None:
+    app.serve(api.routes, pages.routes, change_pages.routes)
     app.fill(LIBRARIES_FILL, FillLibraries())

@@ -84,6 +84,12 @@ def time_taken(photo: Photo) -> str:
     return next((post.more.date for post in photo.posts.values() if post.more and post.more.date), "")
 
 
+def guest_name(rows: Reader, photo: Photo) -> str | None:
+    """Return the name, maybe empty, of the guest who sent the photo; None if none did."""
+    names = (guest_of(rows, post_id) for post_id, post in photo.posts.items() if is_upload(post))
+    return next((name for name in names if name is not None), None)
+
+
 def not_found(media_id: int) -> Refused:
     return Refused("not_found", f"your library has no photo {media_id}")
 

@@ -45,12 +45,18 @@ def set_facts(apply: Apply, command: SetFacts) -> None:
     values = {
         name: value for name, value in msgspec.structs.asdict(command.facts).items() if name in command.names
     }
+    editable_facts(medium)
+    write_facts(apply, owner, command.media, medium, values)
+
+
+def write_facts(apply: Apply, owner: int, media_id: int, medium: Media, values: dict[str, Any]) -> None:
+    """Change facts of a ready medium, and the posts that show them."""
     values["typed"] = tuple(sorted({*values, *media_rows.typed_facts_of(medium)}))
     if "taken" in values:
         values["exact_time"] = None
-    after = media_rows.with_more(medium, facts=replace(editable_facts(medium), **values))
+    after = media_rows.with_more(medium, facts=replace((medium.more or NO_MORE).facts or PhotoFacts(), **values))
     posts_before = {post_id: POSTS.get(apply, PostKey(post_id)) for post_id in medium.posts}
-    update_ready(apply, owner, command.media, medium, after)
+    update_ready(apply, owner, media_id, medium, after)
     for post_id, before in posts_before.items():
         post = POSTS.get(apply, PostKey(post_id))
         if post is None or before is None or post == before:

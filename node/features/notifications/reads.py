@@ -86,7 +86,7 @@ PAGES: Final = {
     "event_accepted": "/events/{}",
     "album_offered": "/albums/{}/hand-over",
     "event_offered": "/events/{}/hand-over",
-    "album_deleted": "/settings/album-uploads?unused=true",
+    "album_deleted": "/library?in_no_album=true",
     "access_ending": "/settings/provider",
     "membership_granted": "/groups/{}",
     "membership_requested": "/groups/{}/members",

@@ -7,6 +7,7 @@ from typing import Any, Final
 from cluster.partition.commands import Refused
 from node.features.albums.page_parts import explain
 from node.features.library.finding import Catalogue, Filter
+from node.features.library.forms import chosen_ids
 from node.features.library.views import find_photos
 from node.features.posts.choices import usual_choices
 from node.features.posts.commands import ALBUM_MAX, album_max
@@ -14,7 +15,6 @@ from node.features.posts.fields import choices_of
 from node.features.posts.photo_form import options_of
 from node.features.posts.viewing import bytes_max
 from node.features.reuse import actions
-from node.features.reuse.requests import chosen_ids
 from node.features.reuse.views import view_chosen, view_picked
 from node.features.stories.commands import CAPTION_MAX
 from node.http.problems import checked_id

@@ -7,63 +7,32 @@ A form names its items with fields `post_ID` and `album_ID`. It leads to its `ne
 from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, Final
-from urllib.parse import parse_qsl, urlencode
-
-import msgspec
 
 from cluster.partition.commands import Refused
 from node.features.albums.actions import delete_album
-from node.features.member_groups.custody_reads import OUTSIDE
 from node.features.posts.actions import delete_post
 from node.features.trash import actions
-from node.features.trash.actions import Done, Result, Stamps
+from node.features.trash.actions import Result, Stamps
 from node.features.trash.commands import Item, Outcome
+from node.features.trash.notices import TRASH, path_in, report, with_parameter
 from node.features.trash.reads import trashed_items
-from node.features.trash.views import LIST_NAME, has_draft, own_entries, trash_page
-from node.http.pagination import ListCursors
+from node.features.trash.views import LIST_NAME, own_entries, trash_page
 from node.http.problems import checked_id
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
-from node.runtime.problems import Problem
 from node.social.trash_rows import whole_total
 from node.web.lists import list_of
-from node.web.shell import Web, safe_path
+from node.web.shell import Web
 from storage.ids import partition_of
 from storage.rows import Reader
 
-TRASH: Final = "/trash"
 SHOWN: Final = 100  # items on a page; one form can name them all
-NOTICE: Final = "trash_notice"  # the parameter of the address, and the value of the layout
 FOR_GOOD: Final = "for_good"  # the value of an item's field once the user has answered the question
 
 routes = Routes(WEB)
-
-
-class Notice(msgspec.Struct, array_like=True, frozen=True):
-    """The result of a form. It is sealed like a cursor, so that no link of others can offer an *Undo*."""
-
-    done: Done
-    count: int
-    failed: int
-    reason: str  # the key of the text that explains the first failure
-    has_drafts: bool  # among the restored posts
-    stamps: Stamps
-    back: str
-
-
-def _seals(node: ReadNode, request: Request) -> ListCursors:
-    return ListCursors(node.cursors, NOTICE, request.viewer)
-
-
-def notice_of(node: ReadNode, request: Request) -> Notice | None:
-    """Return the notice in the address, unless it is old or another user's."""
-    try:
-        return _seals(node, request).position(request.query[NOTICE], Notice)
-    except Problem:
-        return None
 
 
 @routes.add("GET", TRASH, "Your trash")
@@ -91,10 +60,10 @@ async def trash_chosen(node: Node, caller: Caller, web: Web, request: Request) -
         return _ask(web, request, fields, final, has_entries=bool(entries), kept=len(chosen) - len(final))
     deleted = await _delete(caller, [item for item in chosen if chosen[item] == FOR_GOOD])
     if not (kept := [item for item in chosen if chosen[item] != FOR_GOOD]):
-        return await _report(caller, web, request, fields, deleted)
+        return await report(caller, web, request, fields, deleted)
     trashed = await actions.trash(caller, kept)
     failures = [outcome for outcome in deleted.outcomes if outcome.code]
-    return await _report(caller, web, request, fields, trashed._replace(outcomes=trashed.outcomes + failures))
+    return await report(caller, web, request, fields, trashed._replace(outcomes=trashed.outcomes + failures))
 
 
 @routes.add("POST", f"{TRASH}/restore", "Restore items from the trash, or undo a deletion")
@@ -103,7 +72,7 @@ async def restore_chosen(caller: Caller, web: Web, request: Request) -> Response
     if not (chosen := _stamps(fields) or list(_chosen(fields))):
         return _ask_to_choose(web, fields)
     restored = await actions.restore(caller, chosen, with_links="guest_links" in fields)
-    return await _report(caller, web, request, fields, restored)
+    return await report(caller, web, request, fields, restored)
 
 
 @routes.add("POST", f"{TRASH}/delete", "Delete items of the trash for good, after a question")
@@ -113,14 +82,14 @@ async def delete_chosen(caller: Caller, web: Web, request: Request) -> Response:
         return _ask_to_choose(web, fields)
     if any(value != FOR_GOOD for value in chosen.values()):
         return _ask(web, request, fields, list(chosen))
-    return await _report(caller, web, request, fields, await actions.empty(caller, list(chosen)))
+    return await report(caller, web, request, fields, await actions.empty(caller, list(chosen)))
 
 
 @routes.add("POST", f"{TRASH}/empty", "Empty the trash, after a question")
 async def empty_whole_trash(node: Node, caller: Caller, web: Web, request: Request) -> Response:
     fields = await web.session_form(request, TRASH, "trash")
     if stamps := _stamps(fields):
-        return await _report(caller, web, request, fields, await actions.empty(caller, stamps))
+        return await report(caller, web, request, fields, await actions.empty(caller, stamps))
     return await node.database.whole(partial(_ask_to_empty, node, web, request))
 
 
@@ -145,15 +114,6 @@ def _stamps(fields: Mapping[str, str]) -> Stamps | None:
     return Stamps(checked_id("first", fields.get("first", "0")), checked_id("last", fields["last"]))
 
 
-def _path(fields: Mapping[str, str], name: str) -> str:
-    return safe_path(fields.get(name) or fields.get("back") or TRASH)
-
-
-def _with_parameter(path: str, name: str, value: str) -> str:
-    path, _, query = path.partition("#")[0].partition("?")
-    return f"{path}?{urlencode({**dict(parse_qsl(query)), name: value})}"
-
-
 async def _delete(caller: Caller, items: Sequence[Item]) -> Result:
     """Delete items for good, without the trash. This works at every level of the cluster."""
     outcomes = []
@@ -169,7 +129,7 @@ async def _delete(caller: Caller, items: Sequence[Item]) -> Result:
 
 # --- responses -----------------------------------------------------------------------------------------
 def _ask_to_choose(web: Web, fields: Mapping[str, str]) -> Response:
-    return web.redirect(_with_parameter(_path(fields, "back"), "none", "1"))
+    return web.redirect(with_parameter(path_in(fields, "back"), "none", "1"))
 
 
 def _ask(
@@ -177,7 +137,7 @@ def _ask(
 ) -> Response:
     """Return the question whether to delete the `final` items for good. It sends the same form again."""
     answer = {_field_name(item): FOR_GOOD if item in final else "on" for item in _chosen(fields)}
-    answer |= {name: _path(fields, name) for name in ("back", "next")}
+    answer |= {name: path_in(fields, name) for name in ("back", "next")}
     return web.page(
         request, "trash_question.html", answer=answer, count=len(final),
         albums=sum(item.is_album for item in final), **values,
@@ -194,26 +154,3 @@ def _ask_to_empty(node: Node, web: Web, request: Request) -> Response:
             request, "trash_question.html", rows=rows, answer={"last": newest.stamp, "back": TRASH},
             count=total.posts + total.albums, albums=total.albums,
         )  # fmt: skip
-
-
-async def _report(
-    caller: Caller, web: Web, request: Request, fields: Mapping[str, str], result: Result
-) -> Response:
-    """Lead to the next page, with a notice. If nothing has changed, that is the page of the form."""
-    node, back = caller.node, _path(fields, "back")
-    passed = [outcome.item for outcome in result.outcomes if not outcome.code]
-    failures = [outcome for outcome in result.outcomes if outcome.code]
-    has_drafts = result.done == "restored" and await node.database.with_rows(
-        lambda rows: has_draft(node, rows, passed)
-    )
-    reason = _reason(failures[0]) if failures else ""
-    notice = Notice(result.done, len(passed), len(failures), reason, has_drafts, result.stamps, back)
-    sealed = _seals(node, request).next(notice) or ""
-    return web.redirect(_with_parameter(_path(fields, "next") if passed else back, NOTICE, sealed))
-
-
-def _reason(failure: Outcome) -> str:
-    if failure.detail == OUTSIDE:
-        return "trash_why_group"
-    reasons = {"not_found": "trash_why_gone", "outcome_unknown": "problem_outcome_unknown"}
-    return reasons.get(failure.code, "trash_why_refused")

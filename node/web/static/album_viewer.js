@@ -40,9 +40,11 @@ function countOnTiles({ post, state }) {
 // A response may arrive after the viewer has closed.
 for (const name of COUNT_EVENTS) addEventListener(name, ({ detail }) => countOnTiles(detail));
 
+const request = (album, id) => album.request?.(id) ?? call("GET", album.slides + id + album.query);
+
 /** Request a photo, and begin to load the file that fills the screen. */
 async function load(album, id) {
-  const slide = await call("GET", album.slides + id + album.query);
+  const slide = await request(album, id);
   const { photo } = slide;
   if (!photo.files.length) return slide;
   if (album.by && album.by !== photographerOf(photo)) return slide; // A node of version 1.1 ignores the filter.
@@ -131,6 +133,7 @@ class AlbumViewer extends Viewer {
     this.setCovered(photo.sensitive);
     conceal(this.back, !slide.previous_id, this.stage);
     conceal(this.on, !slide.next_id, this.stage);
+    this.album.presented?.(this, photo);
     const id = by < 0 ? slide.previous_id : slide.next_id;
     this.ahead = id && { id, at: Date.now(), slide: load(this.album, id).catch(() => null) };
   }
@@ -177,7 +180,7 @@ class AlbumViewer extends Viewer {
     const from = (slide) => this.find(by < 0 ? slide.previous_id : slide.next_id, by);
     const unlessRemoved = (error) => (error.status === 404 ? null : Promise.reject(error));
     // Without a neighbour, the album may have changed since this slide was requested.
-    return (await from(this.slide).catch(unlessRemoved)) ?? call("GET", this.album.slides + this.slide.photo.id + this.album.query).then(from).catch(unlessRemoved);
+    return (await from(this.slide).catch(unlessRemoved)) ?? request(this.album, this.slide.photo.id).then(from).catch(unlessRemoved);
   }
 
   turn(by, isAutomatic = false) {
@@ -307,7 +310,8 @@ class AlbumViewer extends Viewer {
   }
 }
 
-/** Show an album from one photo on, until the viewer closes. `album` has the data of `album_data`, `first` and `query`. */
+/** Show an album from one photo on, until the viewer closes. `album` has the data of `album_data`, `first` and `query`.
+ * The library adds `request` for its slides, and `presented` for its own texts. */
 export async function viewAlbum(album, photo, plays) {
   const viewer = new AlbumViewer(album);
   const first = await viewer.find(photo, 1);

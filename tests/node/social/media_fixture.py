@@ -7,13 +7,15 @@ from blake3 import blake3
 from node.features.album_access.rows import TRASHED_ALBUMS, link_holder
 from node.features.archives import commands as archives
 from node.features.imports import commands as imports
+from node.features.library import sheets
+from node.features.library.reads import load_photos
 from node.features.media import resumable_upload_commands as resumable_uploads
 from node.features.media import upload_commands as uploads
 from node.features.posts import commands as posts
 from node.features.video import commands as videos
 from node.operations.maintenance import check_rows
 from node.social import blob_references as blobs
-from node.social import grids, legal_rows, media, publication, story_rows, trash_rows
+from node.social import grids, legal_rows, library_rows, media, publication, story_rows, trash_rows
 from node.social import media_jobs as jobs
 from node.social import records as tables
 from node.social.audiences import COMMENT_AUDIENCES, audience_of
@@ -298,6 +300,23 @@ class MediaNetwork(SocialNetwork):
         self._check_comments()
         self._check_media()
         self._check_blobs()
+        self._check_libraries()
+
+    def _check_libraries(self):
+        """The sheets and values must be those that the rows give now."""
+        rows, expected, values = self.rows, {}, Counter()
+        for key, library in all_rows(rows, library_rows.LIBRARIES):
+            covered = [k.media for k, _ in tables.MEDIA.scan(rows, key.owner) if k.media <= library.last]
+            assert covered and not library.is_updating
+            for photo in load_photos(rows, key.owner, covered).values():
+                expected[key.owner, photo.id], names = sheets.line_of(photo)
+                values.update((key.owner, tag) for tag in names)
+        keys = [key for key, _ in all_rows(rows, library_rows.SHEETS)]
+        lines = [((k.owner, id), line) for k in keys for id, line in sheets.read_sheet(rows, k).items()]
+        assert sorted(lines) == sorted(expected.items())
+        assert {tuple(k): row.photos for k, row in all_rows(rows, library_rows.LIBRARY_VALUES)} == values
+        assert len(list(all_rows(rows, library_rows.SHEET_TEXTS))) == 4 * len(keys)
+        assert not list(all_rows(rows, library_rows.LIBRARY_MARKS))
 
     def _check_posts(self):
         rows, t = self.rows, tables

@@ -1,0 +1,94 @@
+"""What a change would do and what it has done, as the API and the pages show it."""
+
+from collections.abc import Mapping
+from typing import Final, Literal
+
+import msgspec
+
+from cluster.partition.commands import Refused
+from node.features.library.actions import Changed, Planned
+from node.features.library.changes import LibraryChange
+from node.features.library.reads import Photo
+from node.features.trash.actions import Done, has_trash
+from node.runtime.node import Node
+from node.social.media import NO_MORE
+
+NAME_MAX: Final = 80  # characters of a caption that name a photo
+
+Reason = Literal[
+    "gone", "entry", "story", "guest", "moderation", "processing", "no_time", "full", "words", "other"
+]
+# Words of a refusal's code or detail, and its reason.
+REASONS: Final[dict[str, Reason]] = {
+    "not_found": "gone",
+    "for a contest": "entry",
+    "in a story": "story",
+    "a guest's photo": "guest",
+    "moderator": "moderation",
+    "being processed": "processing",
+    "be shifted": "no_time",
+    "an album has at most": "full",
+    "text_not_allowed": "words",
+}
+
+
+class LibraryProblem(msgspec.Struct, frozen=True):
+    code: str
+    detail: str
+    reason: Reason  # for a text in the user's language
+
+
+class LibraryResult(msgspec.Struct, frozen=True):
+    id: str
+    name: str  # of the file, or else the beginning of a caption; may be empty
+    error: LibraryProblem | None
+
+
+class LibraryResults(msgspec.Struct, frozen=True):
+    results: tuple[LibraryResult, ...]
+    failed: int
+    # After `trash`: these posts restore the photos with `POST /v1/trash/restore`, unless they are `deleted`.
+    post_ids: tuple[str, ...] = ()
+    done: Done | None = None
+
+
+class LibraryPreview(msgspec.Struct, frozen=True):
+    photos: int  # that would change
+    other_ids: tuple[str, ...]  # other photos of the same posts: they change too, or stay after `trash`
+    widened: int  # photos that more people would see, or whose texts others would
+    still_shared: int  # photos that albums would still show to people outside of the new audience
+    deletes: bool  # the site has no trash
+    failures: tuple[LibraryResult, ...]
+
+
+def _result(media_id: int, photos: Mapping[int, Photo], refusal: Refused | None) -> LibraryResult:
+    name, problem = "", None
+    if photo := photos.get(media_id):
+        captions = (post.caption[:NAME_MAX] for post in photo.posts.values())
+        name = (photo.medium.more or NO_MORE).name or next(filter(None, captions), "")
+    if refusal:
+        reasons = (reason for words, reason in REASONS.items() if words in f"{refusal.code} {refusal.detail}")
+        problem = LibraryProblem(refusal.code, refusal.detail, next(reasons, "other"))
+    return LibraryResult(str(media_id), name, problem)
+
+
+def view_preview(node: Node, change: LibraryChange, planned: Planned) -> LibraryPreview:
+    plans = planned.plans.values()
+    return LibraryPreview(
+        photos=len(plans),
+        other_ids=() if change.action == "add_to_album" else tuple(map(str, planned.other_media())),
+        widened=sum(plan.widens for plan in plans),
+        still_shared=sum(plan.stays_shared for plan in plans),
+        deletes=change.action == "trash" and not has_trash(node),
+        failures=tuple(_result(id, planned.photos, refusal) for id, refusal in planned.failures.items()),
+    )
+
+
+def view_results(changed: Changed) -> LibraryResults:
+    outcomes = changed.trashed.outcomes if changed.trashed else ()
+    return LibraryResults(
+        tuple(_result(id, changed.photos, changed.failures.get(id)) for id in changed.media),
+        len(changed.failures),
+        tuple(dict.fromkeys(str(outcome.item.id) for outcome in outcomes if not outcome.code)),
+        changed.trashed.done if changed.trashed else None,
+    )

@@ -1,0 +1,53 @@
+"""The changes that a selection of photos can get, as clients describe them."""
+
+from typing import Annotated, Final, Literal
+
+from msgspec import Meta, Struct
+
+from node.features.media.typed_facts import Text
+from node.features.posts.commands import CAPTION_MAX
+from node.features.posts.text_actions import KEYWORDS_MAX
+from node.images.descriptions import KEYWORD_MAX
+from node.runtime.problems import Problem
+from node.social.audiences import AudienceName
+from storage.ids import IdError, parse_id
+
+CHANGED_MAX: Final = 1000  # photos of one request
+SHIFT_S_MAX: Final = 200 * 366 * 86_400
+
+Action = Literal[
+    "add_to_album", "trash", "caption", "keywords", "license", "audience", "taken", "shift", "file_texts"
+]
+Id = Annotated[str, Meta(max_length=20)]
+Keyword = Annotated[str, Meta(max_length=KEYWORD_MAX)]
+
+
+class LibraryChange(Struct, frozen=True, forbid_unknown_fields=True):
+    """Each action needs the field of its name, except `trash`, `add_to_album` (`album_id`) and `shift`
+    (`shift_s`). `file_texts` publishes the captions and keywords of the files, or withdraws the keywords."""
+
+    media_ids: Annotated[tuple[Id, ...], Meta(min_length=1, max_length=CHANGED_MAX)]
+    action: Action
+    album_id: Id | None = None
+    caption: Annotated[str, Meta(max_length=CAPTION_MAX)] | None = None
+    keywords: Annotated[tuple[Keyword, ...], Meta(max_length=KEYWORDS_MAX)] | None = None
+    keyword_mode: Literal["set", "add", "remove"] = "set"
+    license: Annotated[str, Meta(max_length=40)] | None = None
+    audience: AudienceName | None = None
+    taken: Text | None = None  # such as "1998", "1998-07-12" or "1998-07-12 18:30"; "" removes it
+    shift_s: Annotated[int, Meta(ge=-SHIFT_S_MAX, le=SHIFT_S_MAX)] | None = None
+    file_texts: bool | None = None
+
+    def media(self) -> list[int]:
+        """Return each id once. Raises Problem invalid_field, like `album`."""
+        return list(dict.fromkeys(_parsed("media_ids", text) for text in self.media_ids))
+
+    def album(self) -> int:
+        return _parsed("album_id", self.album_id or "")
+
+
+def _parsed(field: str, text: str) -> int:
+    try:
+        return parse_id(text)
+    except IdError as error:
+        raise Problem("invalid_field", f"{field}: {error}") from None

@@ -1,0 +1,221 @@
+"""Changes many photos or posts at once, and decides about each one by itself.
+
+A command passes as many items as one apply can, and returns a `Step` for each. Refusing one rolls nothing
+back, so each step checks before it writes.
+"""
+
+from collections.abc import Callable, Iterable
+from contextlib import suppress
+from datetime import datetime, timedelta
+from itertools import islice, takewhile
+from typing import Any, Final, TypeVar
+
+import msgspec
+from msgspec.structs import replace
+
+from cluster.partition.apply import Apply
+from cluster.partition.commands import Refused
+from node.features.album_access.rows import ALBUM_PHOTOS, AlbumPhoto, AlbumPhotoKey, require_open_album
+from node.features.albums.commands import MARK_BYTES, upload_mark
+from node.features.albums.upload_commands import add_many
+from node.features.library.reads import Photo, check_reusable, guest_name, not_found, photos_among, time_taken
+from node.features.media.fact_commands import write_facts
+from node.features.posts.choices import Choices, changed_more, new_more
+from node.features.posts.commands import CAPTION_MAX, EditPost, edit_post
+from node.social import grids, publication
+from node.social.album_uses import UPLOAD_GUESTS, UploadGuestKey
+from node.social.audiences import ME
+from node.social.checked_media import listed_category
+from node.social.custody import acting_author
+from node.social.entry_photos import require_unlocked, require_unlocked_medium
+from node.social.keys import ImportKey
+from node.social.media import POSTS_PER_MEDIUM_MAX, READY, check_text
+from node.social.published_texts import PublishedProse
+from node.social.records import FIRST_YEAR, IMPORTS, PostMore, PostOf
+from node.social.visibility import require_active_user, require_own_post
+from storage.ids import partition_of
+
+ITEMS_MAX: Final = 100  # of one command
+ITEM_CHANGES: Final = 1000  # for which an item needs room: a photo that 100 posts show with its time
+DAY_S: Final = 86_400
+IS_HELD: Final = "a guest's photo that came with an album can only get a caption, or be trashed"
+
+T = TypeVar("T")
+
+
+class Step(msgspec.Struct, array_like=True, frozen=True):
+    code: str = ""  # of the problem, if the item was refused
+    detail: str = ""
+    post: int = 0  # a new upload
+
+
+class EditPosts(msgspec.Struct, array_like=True, frozen=True, tag=3101):
+    """Like `EditPost` for each item. Returns their `Step`s, like the next three. It has no review, so a
+    caption that a moderator must read is refused."""
+
+    user: int
+    items: tuple[int, ...]
+    caption: PublishedProse | None = None
+    hashtags: tuple[str, ...] = ()
+    license: str | None = None
+    audience: str | None = None
+
+
+class TakeOutPhotos(msgspec.Struct, array_like=True, frozen=True, tag=3102):
+    """Removes media from posts that keep at least one."""
+
+    user: int
+    items: tuple[tuple[int, tuple[int, ...]], ...]
+
+
+class SetTimesTaken(msgspec.Struct, array_like=True, frozen=True, tag=3103):
+    """Gives media a time that the proposer has checked, or else shifts theirs."""
+
+    user: int
+    items: tuple[int, ...]
+    taken: str | None
+    shift_s: int
+
+
+class MakeUploads(msgspec.Struct, array_like=True, frozen=True, tag=3104):
+    """Gives each medium a further post: a private upload with its alt text, cover and guest's name."""
+
+    user: int
+    items: tuple[int, ...]
+
+
+class AddLibraryPhotos(msgspec.Struct, array_like=True, frozen=True, tag=3105):
+    """Like `AddAlbumUpload` for up to ITEMS_MAX media, and for the album's partition."""
+
+    user: int
+    album: int
+    photos: tuple[tuple[int, AlbumPhoto], ...]
+
+
+def _pass(apply: Apply, user: int, items: Iterable[T], step: Callable[[T], int | None]) -> list[Step]:
+    if partition_of(user) == apply.partition:  # Otherwise it has only the photos of custodians.
+        require_active_user(apply, user)
+    steps = []
+    for item in takewhile(lambda _: apply.has_room(ITEM_CHANGES), islice(items, ITEMS_MAX)):
+        try:
+            steps.append(Step(post=step(item) or 0))
+        except Refused as refusal:
+            steps.append(Step(refusal.code, refusal.detail))
+    return steps
+
+
+def _require_here(apply: Apply, post_id: int) -> None:
+    if partition_of(post_id) != apply.partition:
+        raise Refused("not_found", f"there is no post {post_id}")
+
+
+def _require_photo(apply: Apply, user: int, media_id: int) -> Photo:
+    is_here = partition_of(user) == apply.partition
+    if not is_here or (photo := photos_among(apply, user, [media_id]).get(media_id)) is None:
+        raise not_found(media_id)
+    require_unlocked_medium(apply, photo.medium)
+    if photo.medium.state != READY:
+        raise Refused("conflict", "this photo is still being processed")
+    return photo
+
+
+def edit_posts(apply: Apply, command: EditPosts) -> list[Step]:
+    check_text("caption", command.caption or "", CAPTION_MAX)
+    choices = Choices(license=command.license, audience=command.audience)
+    changed_more(PostMore(), choices, apply.level)
+    if command.caption is not None:  # One request must not notify somebody a thousand times.
+        choices = replace(choices, mentions=())
+    edit_each = EditPost(0, 0, command.caption, command.hashtags, None, (), choices=choices)
+
+    def edit(post_id: int) -> None:
+        _require_here(apply, post_id)
+        author = acting_author(apply, post_id, command.user)
+        if author != command.user and (command.license, command.audience) != (None, None):
+            raise Refused("forbidden", IS_HELD)
+        require_own_post(apply, post_id, author)
+        require_unlocked(apply, post_id)
+        edit_post(apply, replace(edit_each, actor=author, post=post_id))
+
+    return _pass(apply, command.user, command.items, edit)
+
+
+def take_out_photos(apply: Apply, command: TakeOutPhotos) -> list[Step]:
+    def take_out(item: tuple[int, tuple[int, ...]]) -> None:
+        post_id, media_ids = item
+        _require_here(apply, post_id)
+        post = require_own_post(apply, post_id, command.user)
+        if not (rest := tuple(entry.media for entry in post.media if entry.media not in media_ids)):
+            raise Refused("conflict", "its post has changed meanwhile; try again")
+        edit_post(apply, EditPost(command.user, post_id, None, (), None, (), rest))
+
+    return _pass(apply, command.user, command.items, take_out)
+
+
+def set_times_taken(apply: Apply, command: SetTimesTaken) -> list[Step]:
+    def set_time(media_id: int) -> None:
+        photo = _require_photo(apply, command.user, media_id)
+        taken = shifted(time_taken(photo), command.shift_s) if command.taken is None else command.taken
+        write_facts(apply, command.user, media_id, photo.medium, {"taken": taken})
+
+    return _pass(apply, command.user, command.items, set_time)
+
+
+def shifted(taken: str, shift_s: int) -> str:
+    """Raises Refused `conflict`."""
+    is_day = len(taken) == len("1998-07-12")
+    if len(taken) < len("1998-07-12") or (is_day and shift_s % DAY_S):
+        raise Refused("conflict", "this photo has no time of day that could be shifted; set one first")
+    with suppress(OverflowError, ValueError):
+        if (time := datetime.fromisoformat(taken) + timedelta(seconds=shift_s)).year >= FIRST_YEAR:
+            return time.date().isoformat() if is_day else time.isoformat()
+    raise Refused("conflict", f"the time would not be between the years {FIRST_YEAR} and 9999")
+
+
+def make_uploads(apply: Apply, command: MakeUploads) -> list[Step]:
+    return _pass(apply, command.user, command.items, lambda item: _make_upload(apply, command.user, item))
+
+
+def _make_upload(apply: Apply, user: int, media_id: int) -> int:
+    photo = _require_photo(apply, user, media_id)
+    check_reusable(apply, photo)
+    if listed_category(apply, media_id):
+        raise Refused("in_review", "a moderator must see this photo first")
+    if len(photo.medium.posts) >= POSTS_PER_MEDIUM_MAX:
+        raise Refused("conflict", f"this photo is in {POSTS_PER_MEDIUM_MAX} posts already")
+    posts, mark = photo.posts.values(), upload_mark(apply.random(MARK_BYTES))
+    is_covered = any(post.more and post.more.sensitive for post in posts)
+    more = replace(new_more(apply, user, None), audience=ME, imported=mark, sensitive=is_covered)
+    alts = (entry.alt for post in posts for entry in post.media if entry.media == media_id)
+    media: publication.Album = {media_id: (photo.medium, replace(photo.medium, alt=max(alts, key=len)))}
+    grids.start(apply)
+    post_id = apply.mint()
+    IMPORTS.put(apply, ImportKey(user, mark), PostOf(post_id))
+    if (guest := guest_name(apply, photo)) is not None:
+        UPLOAD_GUESTS.put(apply, UploadGuestKey(post_id), guest)
+    new = publication.pending_post(author=user, caption="", created_ms=apply.now, more=more)
+    publication.add_post(apply, require_active_user(apply, user), post_id, new, media)
+    publication.write_media(apply, user, media)
+    return post_id
+
+
+def add_library_photos(apply: Apply, command: AddLibraryPhotos) -> None:
+    album_id, user = command.album, command.user
+    album = require_open_album(apply, album_id, user)
+    if len(command.photos) > ITEMS_MAX or any(photo.by != user for _, photo in command.photos):
+        raise Refused("invalid_field", f"media_ids: want at most {ITEMS_MAX} photos of your own")
+    new = {
+        media: photo
+        for media, photo in command.photos
+        if not ALBUM_PHOTOS.has(apply, AlbumPhotoKey(album_id, media))
+    }
+    if new:
+        add_many(apply, album_id, album, user, new)
+
+
+COMMANDS: Final[dict[type, Callable[..., Any]]] = {
+    EditPosts: edit_posts,
+    TakeOutPhotos: take_out_photos,
+    SetTimesTaken: set_times_taken,
+    MakeUploads: make_uploads,
+    AddLibraryPhotos: add_library_photos,
+}

@@ -1,0 +1,141 @@
+"""Decides what a change does to one photo: which posts it reaches, and whether more people will see
+something. The preview and the change both follow these plans; pure."""
+
+from collections.abc import Container
+from typing import Final, NamedTuple
+
+from cluster.partition.commands import Refused
+from node.features.album_access.rows import ALBUM_PHOTOS, Album, AlbumPhotoKey, AlbumPhotoMore
+from node.features.albums.reads import require_room_in_albums
+from node.features.library.commands import IS_HELD, shifted
+from node.features.library.reads import Photo, check_reusable, guest_name, time_taken
+from node.features.library.viewers import Circle, Uses
+from node.features.trash.commands import IS_ENTRY
+from node.social import media as media_rows
+from node.social.audiences import audience_of
+from node.social.entry_photos import is_locked, require_unlocked_medium
+from node.social.media import NO_MORE
+from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey
+from node.social.post_kinds import is_album_only, is_upload
+from node.social.post_states import is_draft
+from node.social.publication import NO_POST_MORE
+from node.social.records import PhotoDescription, Post
+from node.social.visibility import story_of
+
+IS_STORY: Final = "this photo is in a story, which can only be deleted where it is shown"
+
+
+class Plan(NamedTuple):
+    posts: dict[int, Post] = {}  # that change, or through which an album gets the photo
+    needs_upload: bool = False
+    widens: bool = False
+    stays_shared: bool = False  # An album shows the photo to people outside of its new audience.
+    details: AlbumPhotoMore | None = None  # for an album
+    parts: dict[int, Post] = {}  # posts that lose the photo, and keep others
+
+
+def _require_own(uses: Uses, photo: Photo) -> None:
+    if photo.owner != uses.user:
+        raise Refused("forbidden", IS_HELD)
+    require_unlocked_medium(uses.rows, photo.medium)
+
+
+def for_texts(uses: Uses, photo: Photo) -> Plan:
+    """The plan for a caption or a licence."""
+    require_unlocked_medium(uses.rows, photo.medium)
+    if not (posts := {post_id: post for post_id, post in photo.posts.items() if not story_of(post)}):
+        raise Refused("conflict", IS_STORY)
+    return Plan(posts)
+
+
+def for_medium(uses: Uses, photo: Photo) -> Plan:
+    """The plan for keywords or a time, which belong to the photo itself."""
+    _require_own(uses, photo)
+    return Plan()
+
+
+def for_shift(shift_s: int, uses: Uses, photo: Photo) -> Plan:
+    plan = for_medium(uses, photo)
+    shifted(time_taken(photo), shift_s)
+    return plan
+
+
+def for_file_texts(publishes: bool, uses: Uses, photo: Photo) -> Plan:
+    _require_own(uses, photo)
+    described = (photo.medium.more or NO_MORE).description or PhotoDescription()
+    posts = for_texts(uses, photo).posts if publishes else {}
+    captioned = {
+        id: post for id, post in posts.items() if not post.caption and (described.caption or described.title)
+    }
+    is_shared = any(not Circle(uses.user).contains(use.circle, uses.user) for use in uses.of(photo))
+    has_texts = bool(captioned or (posts and media_rows.keywords_of(photo.medium)))
+    return Plan(captioned, widens=is_shared and has_texts)
+
+
+def for_audience(audience: str, uses: Uses, photo: Photo) -> Plan:
+    """An upload gets an audience of its own only if the photo has no post, so that a profile has it once."""
+    _require_own(uses, photo)
+    posts, circle = for_texts(uses, photo).posts, uses.of_audience(audience)
+    own = {post_id: post for post_id, post in posts.items() if not is_album_only(post)}
+    chosen = own or dict([next(iter(posts.items()))])
+    changed = {post_id: post for post_id, post in chosen.items() if audience_of(post) != audience}
+    in_albums = (use.circle for use in uses.of(photo) if use.kind == "album" and is_upload(use.post))
+    return Plan(
+        changed,
+        widens=any(not uses.is_seen_by(photo, circle, post_id) for post_id in changed),
+        stays_shared=any(not circle.contains(other, uses.user) for other in in_albums),
+    )
+
+
+def for_album(album_id: int, album: Album, uses: Uses, photo: Photo) -> Plan:
+    """The album gets the photo through a post that its viewers see already, or that has nothing to hide."""
+    rows, circle = uses.rows, uses.of_album(album_id, album)
+    _require_own(uses, photo)
+    if album_id in photo.albums and ALBUM_PHOTOS.has(rows, AlbumPhotoKey(album_id, photo.id)):
+        return Plan()
+    check_reusable(rows, photo)
+    fitting = (
+        (post_id, post)
+        for post_id, post in photo.posts.items()
+        if not story_of(post)
+        if (uses.is_seen_by(photo, circle, post_id) and (post.published or is_upload(post)))
+        or (is_upload(post) and _has_nothing_to_hide(uses, photo, post_id, post))
+    )
+    post_id, post = next(fitting, (0, None))
+    if post:
+        require_room_in_albums(rows, post_id, album_id)
+    name, guest = (photo.medium.more or NO_MORE).name, guest_name(rows, photo)
+    details = AlbumPhotoMore(name, is_full_size=True, guest=guest, is_listed=True)
+    return Plan(
+        {post_id: post} if post else {},
+        needs_upload=post is None,
+        widens=not uses.is_seen_by(photo, circle),
+        details=details if post is None or is_upload(post) else None,
+    )
+
+
+def _has_nothing_to_hide(uses: Uses, photo: Photo, post_id: int, upload: Post) -> bool:
+    """The texts and facts of an upload that is in no album are those of the photo, and come along."""
+    more, people = upload.more or NO_POST_MORE, PEOPLE_TAGS.get(uses.rows, PeopleTagsKey(post_id))
+    if upload.likes or upload.comments or upload.location or (people and people.tags) or is_draft(upload):
+        return False
+    is_private = is_album_only(upload) and post_id not in photo.albums.values()
+    return is_private or not (
+        upload.caption or more.shows or more.date or more.keywords or more.offers_original
+    )
+
+
+def for_trash(selected: Container[int], uses: Uses, photo: Photo) -> Plan:
+    if any(map(story_of, photo.posts.values())):
+        raise Refused("conflict", IS_STORY)
+    if any(is_locked(uses.rows, post_id) for post_id in photo.posts):
+        raise Refused("conflict", IS_ENTRY)
+    parts = {
+        post_id: post
+        for post_id, post in photo.posts.items()
+        if any(entry.media not in selected for entry in post.media)
+    }
+    if parts:
+        check_reusable(uses.rows, photo)
+    whole = {post_id: post for post_id, post in photo.posts.items() if post_id not in parts}
+    return Plan(whole, needs_upload=not whole, parts=parts)

@@ -1,0 +1,177 @@
+// @ts-check
+// Changes the selected photos of the library: asks for the value, warns, and sends the photos in parts with a progress
+// bar. The fields are those of the page without scripts.
+
+import { href } from "./addresses.js";
+import { ask } from "./announce.js";
+import { Refused, Unreachable, attempt, call, pause } from "./api.js";
+import { h } from "./dom.js";
+import { Told, problemText } from "./problems.js";
+import { loadPage } from "./steps.js";
+import { t } from "./words.js";
+
+const PART = 100; // photos of one request, and so of one step of the progress bar
+const LARGE_PART = 500; // of a selection with more than ten of these
+const REQUEST_MAX = 1000;
+const TRIES = 5;
+const AGAIN_MS = 3000;
+const UNITS_S = { days: 86400, hours: 3600, minutes: 60, seconds: 1 };
+
+/** @typedef {{id: string, name: string, error: {reason: string, detail: string} | null}} Result */
+/** @typedef {{action: string, results: Result[], posts: string[], done: string, problem: string}} Outcome */
+
+/** The body of a change, as `forms.py` reads it. @param {string} action @param {HTMLFormElement} form */
+function changeOf(action, form) {
+  const { keywords, direction, file_texts: texts, ...fields } = Object.fromEntries([...new FormData(form)].map(([name, value]) => [name, String(value)]));
+  delete fields.title; // It only filters the albums.
+  if (direction) {
+    const seconds = Object.entries(UNITS_S).reduce((sum, [name, unit]) => sum + Number(fields[name]) * unit, 0);
+    return { action, shift_s: direction === "earlier" ? -seconds : seconds };
+  }
+  const words = keywords?.split(",").map((word) => word.trim()).filter(Boolean);
+  return { action, ...fields, keywords: words, file_texts: texts && texts === "true" };
+}
+
+/** A repeated request has the same key, so no time is shifted twice. @param {string} path @param {object} body */
+export async function send(path, body) {
+  const key = attempt();
+  for (let tries = 1; ; tries += 1) {
+    try {
+      return await call("POST", path, { body, key });
+    } catch (error) {
+      const mayPass = error instanceof Unreachable || (error instanceof Refused && [429, 503].includes(error.status));
+      if (!mayPass || tries === TRIES) throw error;
+      await pause(AGAIN_MS * tries);
+    }
+  }
+}
+
+/** @param {string[]} ids @param {number} size */
+export const partsOf = (ids, size) => Array.from({ length: Math.ceil(ids.length / size) }, (_, at) => ids.slice(at * size, (at + 1) * size));
+
+/** @param {string} action @param {string} title */
+async function fieldsOf(action, title = "") {
+  const page = await loadPage(href(`/library/change?${new URLSearchParams({ action, title })}`));
+  const fields = page?.querySelector("[data-fields]");
+  if (!fields) throw new Told(t("load_failed"));
+  fields.querySelector("noscript")?.remove();
+  return /** @type {HTMLElement} */ (fields);
+}
+
+class Change {
+  progress = /** @type {HTMLProgressElement} */ (h("progress", { "aria-label": t("library_progress"), hidden: true }));
+  /** @type {string[]} */
+  warnings = [];
+  /** @type {string[][]} parts of the selection; the photos of one post are in the same part */
+  parts = [];
+  /** @type {object} */
+  body = {};
+
+  /** @param {string} action @param {string[]} ids */
+  constructor(action, ids) {
+    this.ids = [...ids];
+    /** @type {Outcome} */
+    this.outcome = { action, results: [], posts: [], done: "changed", problem: "" };
+  }
+
+  /** @param {number} done */
+  show(done) {
+    Object.assign(this.progress, { hidden: false, max: this.ids.length, value: done });
+  }
+
+  /** Learn what the change would do. @param {object} body */
+  async check(body) {
+    const { action } = this.outcome;
+    const [left, selected, others] = [new Set(this.ids), new Set(this.ids), new Set()];
+    const counts = { widened: 0, still_shared: 0, for_good: 0, will_fail: 0 };
+    [this.body, this.parts] = [body, []];
+    for (const all of partsOf(this.ids, this.ids.length > 10 * LARGE_PART ? LARGE_PART : PART)) {
+      const part = all.filter((id) => left.delete(id));
+      if (!part.length) continue;
+      this.show(selected.size - left.size - part.length);
+      let preview = await send("/v1/library/preview", { ...body, media_ids: part });
+      const related = preview.other_ids.filter((/** @type {string} */ id) => left.has(id)).slice(0, REQUEST_MAX - part.length);
+      if (related.length) {
+        for (const id of related) left.delete(id);
+        part.push(...related);
+        preview = await send("/v1/library/preview", { ...body, media_ids: part });
+      }
+      this.parts.push(part);
+      for (const id of preview.other_ids) if (!selected.has(id)) others.add(id);
+      counts.widened += preview.widened;
+      counts.still_shared += preview.still_shared;
+      counts.for_good += preview.deletes ? preview.photos : 0;
+      counts.will_fail += preview.failures.length;
+    }
+    this.progress.hidden = true;
+    const { widened, will_fail: failing, ...rest } = counts;
+    const named = { [action === "trash" ? "others_stay" : "others"]: others.size, [action === "file_texts" ? "widened_texts" : "widened"]: widened, ...rest };
+    const told = Object.entries(named).filter(([, count]) => count);
+    if (told.length && failing) told.push(["will_fail", failing]);
+    this.warnings = told.map(([key, count]) => t(`library_${key}`, { count }));
+  }
+
+  /** A problem of the first part is thrown, so that its dialog stays. A later one ends the change. */
+  async act() {
+    const { outcome } = this;
+    for (const part of this.parts) {
+      this.show(outcome.results.length);
+      try {
+        const answer = await send("/v1/library/change", { ...this.body, media_ids: part });
+        outcome.results.push(...answer.results);
+        outcome.posts.push(...answer.post_ids);
+        outcome.done = answer.done ?? outcome.done;
+      } catch (error) {
+        this.progress.hidden = true;
+        if (!outcome.results.length) throw error;
+        outcome.problem = problemText(error);
+        return;
+      }
+    }
+  }
+}
+
+/** Run `act` while a dialog shows its progress. Closing the dialog does not stop it. @param {Change} change */
+function watched(change, /** @type {(dialog: HTMLFormElement) => Promise<void>} */ act, /** @type {object} */ options) {
+  /** @type {Promise<void>} */
+  let running = Promise.resolve();
+  const warn = (/** @type {Event} */ event) => event.preventDefault();
+  const run = async (/** @type {any} */ form) => {
+    addEventListener("beforeunload", warn);
+    await (running = act(form).finally(() => removeEventListener("beforeunload", warn)));
+  };
+  const read = (/** @type {any} */ dialog) => dialog.querySelector("form");
+  const asked = ask(/** @type {any} */ ({ detail: t("library_selected", { count: change.ids.length }), read, act: run, ...options }));
+  return asked.then((answer) => Promise.allSettled([running]).then(() => answer));
+}
+
+/**
+ * Resolves with the outcome, or with null if nothing was changed.
+ * @param {string} action @param {string} title @param {string[]} ids @param {HTMLElement} place for the progress of `trash`
+ */
+export async function changePhotos(action, title, ids, place) {
+  const change = new Change(action, ids);
+  const checkAndAct = async (/** @type {object} */ body) => {
+    await change.check(body);
+    if (!change.warnings.length && change.progress.isConnected) await change.act();
+  };
+  if (action === "trash") {
+    place.replaceChildren(change.progress);
+    place.hidden = false;
+    await checkAndAct({ action }).finally(() => (place.hidden = true));
+  } else {
+    const fields = await fieldsOf(action);
+    fields.querySelector("#title")?.addEventListener("input", async ({ target }) => {
+      const { value } = /** @type {HTMLInputElement} */ (target);
+      const albums = (await fieldsOf(action, value).catch(() => null))?.querySelector("[data-albums]");
+      if (albums && value === /** @type {HTMLInputElement} */ (target).value) fields.querySelector("[data-albums]")?.replaceWith(albums);
+    });
+    const options = { title, confirm: t("library_continue"), fields: [fields, change.progress] };
+    if (!(await watched(change, (form) => checkAndAct(changeOf(action, form)), options))) change.warnings = [];
+  }
+  if (change.warnings.length) {
+    const list = h("ul", { class: "library-warnings" }, ...change.warnings.map((text) => h("li", {}, text)));
+    await watched(change, () => change.act(), { title, confirm: title, danger: action === "trash", fields: [list, change.progress] });
+  }
+  return change.outcome.results.length ? change.outcome : null;
+}

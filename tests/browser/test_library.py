@@ -1,0 +1,165 @@
+"""A photographer finds, changes, reuses and trashes photos in the library."""
+
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.browser.conftest import DESK, PHONE
+from tests.browser.test_explore import PICTURES
+from tests.browser.test_quality import serious_findings
+from tests.node.features.library.test_api import photo
+
+pytestmark = pytest.mark.no_service_worker
+
+COUNT = 200  # in March 2020; one more is from 2021, and has another lens
+
+
+def photographer(people):
+    ada = people("ada", "Ada")
+
+    def upload(number, **facts):
+        files = {"photo": (f"IMG_{number:04}.jpg", photo(number, **facts))}
+        return ada.call("POST", "/v1/library", files=files)["id"]
+
+    def upload_usual(number):
+        upload(number, taken=f"2020:03:01 10:{number // 60:02}:{number % 60:02}", lens="35mm")
+
+    with ThreadPoolExecutor(2) as threads:
+        list(threads.map(upload_usual, range(COUNT)))
+    album = ada.call("POST", "/v1/albums", json={"title": "Harbour"})["id"]
+    return ada, upload(999, taken="2021:06:01 10:00:00", lens="85mm"), album
+
+
+def found(ada, **query):
+    return ada.call("GET", "/v1/library/ids", params=query)["media_ids"]
+
+
+def check(page, name):
+    assert not serious_findings(page)
+    assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
+    if PICTURES:
+        page.screenshot(path=f"{PICTURES}/library-{page.viewport_size['width']}-{name}.png")
+
+
+def press(page, target):
+    """Use only the keyboard on the desk: walk to the element with Tab, and press Enter."""
+    if page.viewport_size == PHONE["viewport"]:
+        return target.tap()
+    expect(target).to_be_visible()
+    is_before = "element => element.compareDocumentPosition(document.activeElement) & 4"
+    for _ in range(40):
+        if target.evaluate("element => element === document.activeElement"):
+            return page.keyboard.press("Enter")
+        page.keyboard.press("Shift+Tab" if target.evaluate(is_before) else "Tab")
+    raise AssertionError(f"Tab does not lead to {target}")
+
+
+def test_find_change_reuse_and_undo(visit, people):
+    ada, special, album = photographer(people)
+    for device in (PHONE, DESK):
+        with visit(device) as browser:
+            journey(browser.sign_in(ada, f"/@{ada.name}"), ada, special, album, is_phone=device is PHONE)
+
+
+def journey(page, ada, special, album, *, is_phone):
+    tiles, count = page.locator("[data-photo]"), page.locator("output")
+    report, dialog = page.locator(".library-report"), page.get_by_role("dialog")
+
+    def button(name, within=page):
+        press(page, within.get_by_role("button", name=name, exact=True).first)
+
+    def from_menu(name):
+        press(page, page.locator(".library-actions summary"))
+        button(name)
+
+    def go(target):
+        with page.expect_navigation():
+            press(page, target)
+        page.wait_for_load_state()
+
+    def tick_first():
+        if is_phone:
+            return tiles.first.locator("input").tap()
+        press(page, tiles.first.locator("a"))
+        expect(dialog).to_contain_text("IMG_0999.jpg")
+        page.keyboard.press("Escape")
+        expect(tiles.first.locator("a")).to_be_focused()
+        page.keyboard.press("Space")
+        page.keyboard.press("Escape")
+
+    go(page.get_by_role("link", name="Your photos"))
+    expect(page.get_by_role("heading", level=2)).to_have_text(["June 2021", "March 2020"])
+    press(page, page.get_by_role("button", name="Select month").last)
+    expect(count).to_have_text(f"{COUNT} selected")
+    check(page, "selected")
+    from_menu("Set caption")
+    expect(dialog).to_be_visible()
+    page.keyboard.type(caption := f"Regatta{int(is_phone)}")
+    check(page, "caption")
+    button("Continue")
+    expect(report).to_contain_text(f"{COUNT} photos were changed.")
+    assert len(found(ada, q=caption)) == COUNT
+
+    press(page, page.get_by_text("Filters and order"))
+    page.get_by_label("Lens").select_option("85mm")
+    go(page.get_by_role("button", name="Show photos"))
+    expect(tiles).to_have_count(1)
+    tick_first()
+    button("Add to album")
+    button("Continue")
+    expect(dialog).to_contain_text("More people will see 1 photo.")
+    check(page, "warning")
+    button("Add to album", dialog)
+    expect(tiles.get_by_role("img", name="Album “Harbour”: Everyone")).to_be_visible()
+    assert [each["id"] for each in ada.call("GET", f"/v1/albums/{album}/photos")["photos"]] == [special]
+
+    tick_first()
+    from_menu("Move to trash")
+    expect(tiles).to_have_count(0)
+    assert found(ada, lens="85mm") == []
+    check(page, "trashed")
+    go(page.get_by_role("button", name="Undo"))
+    expect(report).to_contain_text("1 photo was restored.")
+    expect(tiles).to_have_count(1)
+    ada.call("DELETE", f"/v1/albums/{album}/photos/{special}")
+
+
+@pytest.mark.release
+def test_a_selection_outlasts_paging_and_failures_are_named(visit, people):
+    ada, special, _ = photographer(people)
+    ada.call("POST", "/v1/library/change", json={"media_ids": [special], "action": "taken", "taken": "2021"})
+    with visit(DESK) as browser:
+        page = browser.sign_in(ada, "/library")
+        tiles, count, last = (
+            page.locator("[data-photo]"),
+            page.locator("output"),
+            page.get_by_alt_text("IMG_0000"),
+        )
+        tiles.first.locator("input").click()
+        while not last.count():
+            page.keyboard.press("End")
+        expect(page.locator(f'[data-photo="{special}"]')).to_have_count(1)  # It has the focus.
+        last.click(modifiers=["Shift"])
+        expect(count).to_have_text(f"{COUNT + 1} selected")
+        expect(page.locator(f'[data-photo="{special}"]')).to_have_count(0)
+        assert tiles.count() < COUNT
+        page.keyboard.press("ArrowLeft")
+        page.keyboard.press("Space")
+        page.goto(page.url + "?q=IMG_000")
+        expect(count).to_have_text(f"{COUNT} selected")
+        expect(page.get_by_label("Select: IMG_0001.jpg")).not_to_be_checked()
+        page.locator(".library-actions summary").click()
+        page.get_by_role("button", name="Shift time taken").click()
+        page.get_by_label("Days").fill("31")
+        with page.expect_navigation():
+            page.get_by_role("button", name="Continue").click()
+        report = page.locator(".library-report")
+        expect(report).to_contain_text(f"{COUNT - 1} photos were changed. 1 photo failed.")
+        expect(report.get_by_role("listitem")).to_contain_text("IMG_0999.jpg: It has no time")
+        expect(count).to_have_text("1 selected")
+        assert len(found(ada, month="2020-04")) == COUNT - 1
+        page.locator(".library-actions summary").click()
+        with page.expect_download() as download:
+            page.get_by_role("button", name="Download").click()
+        assert download.value.suggested_filename == "IMG_0999.jpg"
