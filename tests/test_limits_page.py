@@ -30,6 +30,11 @@ def expected_figures():
         "a caption": c("posts.commands", "CAPTION_MAX"),
         "a comment": c("posts.comment_commands", "COMMENT_MAX"),
         "posts with the same photo": c("social.media", "POSTS_PER_MEDIUM_MAX"),
+        "keywords of a photo": c("posts.text_actions", "KEYWORDS_MAX"),
+        "photos in a download from your library": c("archives.library_downloads", "PHOTOS_MAX"),
+        "distinct words by which your library finds a photo": [
+            size >> 10 for size in c("library.sheets", "WORDS_BYTES_MAX")
+        ],
         "pinned posts": c("pins.commands", "PINS_MAX"),
         "saved posts, including deleted ones": c("saved.commands", "OWN_SAVED_MAX", "COLLECTIONS_MAX"),
         "running stories": c("stories.commands", "RUNNING_MAX"),
