@@ -50,7 +50,7 @@ def update_library(apply: Apply, work: UpdateLibrary) -> UpdateLibrary | None:
             LIBRARY_MARKS.delete(apply, LibraryMarkKey(owner, media_id))
         LIBRARIES.put(apply, key, Library(max(last, *done), is_updating=True))
         return work
-    if any(MEDIA.scan(apply, owner)):
+    if any(MEDIA.scan(apply, owner)) or any(SHEETS.scan(apply, owner)):  # Marks may still wait as work.
         LIBRARIES.put(apply, key, Library(last))
     else:  # That is also how the library of a deleted account ends.
         LIBRARIES.delete(apply, key)
