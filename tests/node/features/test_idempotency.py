@@ -10,6 +10,7 @@ import pytest
 
 from node.features.archives.builder import ArchiveBuilder
 from tests.node.features.contests.clubs import enter, in_days, new_contest
+from tests.node.features.library.test_api import upload
 from tests.node.features.member_groups.groups import new_group
 from tests.node.features.stories.test_api import post_story, uploaded
 from tests.node.node_fixture import PASSWORD, picture
@@ -102,6 +103,14 @@ class Requests:
             self.fields["highlight_id"] = (await self.ada.call("POST", "/v1/highlights", json=made))["id"]
         if path.startswith("/v1/album"):
             await self.prepare_album(path)
+        if path in (
+            "/v1/library/preview",
+            "/v1/library/change",
+        ):  # A second shift would change the time again.
+            photo = await upload(self.ada, 1, taken="2020:03:01 10:00:00")
+            self.fields |= {"media_ids": [photo["id"]], "action": "shift", "shift_s": 3600}
+        if path.startswith("/v1/library/"):
+            await self.node.settled()
         if path.startswith("/v1/trash"):
             self.fields["post_ids"] = [(await self.ada.post_photo())["id"]]
             if path != "/v1/trash":

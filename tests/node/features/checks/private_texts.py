@@ -25,7 +25,7 @@ REASONS = {
     "an app names itself, to the member who signs in with it": "Registration.name,website",
     "it repeats a part of a marked text": """
         Choices.warning CreateCaptionedAlbumPost.hashtags CreatePhoto.hashtags CreatePost.hashtags
-        EditHeldPost.hashtags
+        EditHeldPost.hashtags EditPosts.hashtags
         EditPost.hashtags ImportPost.hashtags PromisePost.hashtags StorePost.hashtags ExpectForeignText.text
         JoinGroup.topic_name OpenQueue.topic_name GroupChoices.folded_name EntryFields.folded_title
         EntryTexts.title,description
@@ -63,7 +63,7 @@ REASONS = {
         Repost.reach Result.type Review.source ServerRule.level SetFacts.names SetMarker.timeline
         SetRights.downloads SetTagRule.rule StoreLogo.pictures Terms.sale TopicSettings.readers,writers
         CompleteJob.raw_type ReplaceVariants.raw_type StoreActor.on_web AddLogo.pictures *.class_name
-        AlbumChoices.date
+        AlbumChoices.date SetTimesTaken.taken
         *.audience,category,kind,language,license,mime,outcome,password_hash,placeholder,role,shows,standing
     """,
 }

@@ -42,4 +42,4 @@ async def test_the_preview_counts_what_goes_and_what_stays(node, monkeypatch):
     assert [await code_of(bob, "GET", path) for path in (alone, public, unbooked)] == ["not_found"] * 3
     (news,) = (await bob.call("GET", "/v1/notifications"))["notifications"][:1]
     assert (news["type"], news["text"]) == ("album_deleted", "Open day")
-    assert "/settings/album-uploads" in (await page_of(bob, "/notifications")).text
+    assert "/library?in_no_album=true" in (await page_of(bob, "/notifications")).text

@@ -18,12 +18,12 @@ from node.social.media_jobs import FAILED_UPLOAD_MS
 from storage.ids import partition_of
 from tests.node.features.albums.test_pages import upload
 from tests.node.features.discovery.test_search import until
+from tests.node.features.library.test_api import change
+from tests.node.features.library.test_pages import tiles
 from tests.node.node_fixture import running
 from tests.node.social.media_fixture import JPEG
 from tests.node.social.social_fixture import avatar_url, rows_with
 from tests.node.web.visitors import Visitor
-
-PAGE = "/settings/album-uploads"
 
 
 def stored(network, user, *, is_ready=True):
@@ -121,7 +121,6 @@ async def test_the_author_finds_reuses_and_deletes_uploads(node):
     album = f"/v1/albums/{album_id}"
     async with Visitor(node) as visitor:
         await visitor.sign_in("ada")
-        assert PAGE not in (await visitor.get("/@ada")).text
         photos = [await upload(ada, album, colour) for colour in (0, 100, 200)]
         first, second, third = (photo["post_id"] for photo in photos)
         await ada.post_photo(caption="Dusk")
@@ -133,18 +132,16 @@ async def test_the_author_finds_reuses_and_deletes_uploads(node):
         assert (await node.admin.get("/v1/admin/overview")).json()["posts"] == 1
         assert (await ada.call("GET", "/api/v1/accounts/verify_credentials"))["statuses_count"] == 1
         assert len(await ada.call("GET", f"/api/v1/accounts/{ada.id}/statuses")) == 1
-        html = (await visitor.get("/@ada")).text
-        assert PAGE in html and first not in html and PAGE not in (await node.http.get("/@ada")).text
+        assert first not in (await visitor.get("/@ada")).text
+        assert '"/library"' not in (await node.http.get("/@ada")).text
         await ada.call("DELETE", f"{album}/photos/{photos[0]['id']}")
         await ben.call("POST", "/v1/album-uploads/delete", json={"post_ids": [first]})
         await node.settled()
         cursor = (await ada.call("GET", "/v1/album-uploads?limit=1"))["next_cursor"]
         assert await listed(ada, cursor=cursor) == [second, first] and await listed(ben) == []
         assert await listed(ada, unused="true") == [first]
-        form = f"{PAGE}?unused=false"
-        assert (await visitor.send(PAGE, form, do="delete")).status_code == 422
-        await visitor.send(PAGE, form, do="add", album=album_id, **{f"post_{first}": "on"})
-        await visitor.send(PAGE, form, do="delete", **{f"post_{second}": "on"})
+        assert tiles(await visitor.get("/library?in_no_album=true"))[1:] == [photos[0]["id"]]
+    assert not await change(ada, [photos[0]["id"]], "add_to_album", album_id=album_id)
     await ada.call("POST", "/v1/album-uploads/delete", json={"post_ids": [second, third]})
     await node.settled()
     assert await listed(ada) == [first] and (await ada.call("GET", album))["photo_count"] == 1
