@@ -13,7 +13,7 @@ import msgspec
 
 from cluster.partition.commands import Refused
 from node.features.library import sheets
-from node.features.library.reads import Photo, load_photos
+from node.features.library.reads import Photo, load_photos, photos_among
 from node.features.library.sheets import ALBUM, PLACE, Line, line_of, split_tags, tag_of, time_number
 from node.social.album_uses import AlbumKey
 from node.social.custody import with_held
@@ -118,6 +118,12 @@ class _Account:
         lines = sorted((line for line, _ in self._pending), reverse=True)
         return _Sheet(0, ID_MAX, sheets.places_of(lines), sheets.columns_of(lines).get)
 
+    def tags(self, kind: bytes) -> Iterator[bytes]:
+        """Yield the tags of a kind, maybe with outdated ones. That is faster than `values`."""
+        prefix = LibraryValueKey(self.owner, kind).encode()
+        yield from (key[len(prefix) - len(kind) :] for key, _ in self.rows.scan(prefix, after(prefix)))
+        yield from (tag for _, names in self._pending for tag in names if tag.startswith(kind))
+
     def values(self, prefix: bytes, beyond: bytes) -> Iterator[tuple[bytes, LibraryValue]]:
         """Yield the tags with this beginning in order. One may come thrice, with parts of its count."""
         start = max(
@@ -165,7 +171,8 @@ class Catalogue:
         photos = dict[int, Photo]()
         for owner, account in self._accounts.items():
             ids = {place[1] for place, other in found if other == owner}
-            photos |= account.photos | load_photos(self._rows, owner, ids - account.photos.keys())
+            stored = photos_among(self._rows, owner, ids - account.photos.keys(), are_listed=True)
+            photos |= account.photos | stored
         return [photos[place[1]] for place, _ in found if place[1] in photos]
 
     def values(
@@ -180,7 +187,8 @@ class Catalogue:
 
     def _no_albums(self) -> set[bytes]:
         """Return the tag for no album, and those of trashed albums, which their photos still name."""
-        keys = {tag: AlbumKey(int(tag[1:])).encode() for tag, _ in self.values(ALBUM) if tag[1:].isdigit()}
+        tags = {tag for account in self._accounts.values() for tag in account.tags(ALBUM)}
+        keys = {tag: AlbumKey(int(tag[1:])).encode() for tag in tags if tag[1:].isdigit()}
         present = self._rows.get_many(keys.values())
         return {tag for tag, key in keys.items() if key not in present} | {tag_of(ALBUM, sheets.NO_ALBUM)}
 
@@ -254,12 +262,13 @@ class _Search:
         return [] if text is None else text.split(b"\n")
 
     def _may_have_tags(self, all_tags: bytes) -> bool:
-        if self._no_albums is not None and self._no_albums.isdisjoint(_ALBUM_TAGS.findall(all_tags)):
+        albums = all_tags.partition(b"\t" + sheets.CAMERA)[0].split(b"\t") if self._no_albums else []
+        if self._no_albums is not None and self._no_albums.isdisjoint(albums):  # They are sorted first.
             return False
         return all(tag in all_tags for tag in self._tags)
 
 
 def _containing(lines: list[bytes], indexes: Sequence[int], needles: list[bytes]) -> Sequence[int]:
     for needle in needles if lines else ():
-        indexes = [index for index in indexes if needle in lines[index]]
+        indexes = [index for index in indexes if lines[index].find(needle) >= 0]  # Faster than `in`.
     return indexes if lines else ()

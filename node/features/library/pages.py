@@ -29,8 +29,8 @@ from node.web.lists import list_of
 from node.web.shell import Web
 from storage.rows import Reader
 
-SHOWN: Final = 60  # photos on a page
-OFFERED_MAX: Final = 150  # cameras, lenses or keywords in a list; others can be typed
+SHOWN: Final = 30  # photos on a page; twice as many on those that scripts add
+OFFERED_MAX: Final = 100  # cameras, lenses or keywords in a list; others can be typed
 YEARS_MAX: Final = 10_000
 
 routes = Routes(WEB)
@@ -44,19 +44,17 @@ def _month_of(sort: Sort, photo: LibraryPhoto) -> str:
 @routes.add("GET", LIBRARY, "Your photos and videos")
 def show_library(node: Node, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
     """Scripts add `more` for the further pages, which then have only their tiles."""
-    query = query_of(fields := query_fields(request))
+    query, is_further = query_of(fields := query_fields(request)), "more" in request.query
     cursors, after = list_of(node, request, query.list_name(), tuple[int, int])
     catalogue, uses = Catalogue(rows, viewer), Uses(rows, viewer)
-    photos, last = find_photos(catalogue, query.filter(), after or query.start(), SHOWN)
+    photos, last = find_photos(catalogue, query.filter(), after or query.start(), SHOWN * (1 + is_further))
     views = (view_photo(node, uses, photo, is_tile=True) for photo in photos)
     months = [(month, list(tiles)) for month, tiles in groupby(views, partial(_month_of, query.sort))]
     facets: dict[str, tuple[Facet, int]] = {
         "year": ("year" if query.sort == "taken" else "upload_year", YEARS_MAX),
         **{name: (name, OFFERED_MAX) for name in ("camera", "lens", "keyword", "kind")},
     }
-    offered = {
-        name: view_values(catalogue, *facet) for name, facet in facets.items() if "more" not in request.query
-    }
+    offered = {name: view_values(catalogue, *facet) for name, facet in facets.items() if not is_further}
     here = fields | ({"cursor": request.query["cursor"]} if after else {})
     return web.page(
         request, "library.html", rows=rows, months=months, fields=fields, offered=offered,

@@ -33,8 +33,10 @@ def load_photos(rows: Reader, owner: int, media_ids: Iterable[int]) -> dict[int,
     return {media_id: photo for media_id, photo in photos.items() if not _is_copy(rows, photo)}
 
 
-def photos_among(rows: Reader, owner: int, media_ids: Iterable[int]) -> dict[int, Photo]:
-    """Like `load_photos`, with copies."""
+def photos_among(
+    rows: Reader, owner: int, media_ids: Iterable[int], *, are_listed: bool = False
+) -> dict[int, Photo]:
+    """Like `load_photos`, with copies. Media that `are_listed` in the library need fewer reads."""
     stored = MEDIA.get_many(rows, [MediaKey(owner, media_id) for media_id in media_ids])
     media = {
         key.media: medium
@@ -42,18 +44,21 @@ def photos_among(rows: Reader, owner: int, media_ids: Iterable[int]) -> dict[int
         if medium.original and medium.state in (STORED, READY) and not media_rows.is_apart(medium)
     }
     posts = POSTS.get_many(rows, [PostKey(post_id) for medium in media.values() for post_id in medium.posts])
-    photos = (_photo(rows, owner, media_id, medium, posts) for media_id, medium in media.items())
+    photos = (
+        _photo(rows, Photo(id, owner, medium, {}, {}), posts, are_listed) for id, medium in media.items()
+    )
     return {photo.id: photo for photo in photos if photo.posts}
 
 
-def _photo(rows: Reader, owner: int, media_id: int, medium: Media, posts: Mapping[PostKey, Post]) -> Photo:
-    photo = Photo(media_id, owner, medium, {}, {})
-    for post_id in medium.posts:
+def _photo(rows: Reader, photo: Photo, posts: Mapping[PostKey, Post], is_listed: bool) -> Photo:
+    """Give the photo its posts and albums."""
+    for post_id in photo.medium.posts:
+        # These are read first, so that a node that lacks the post fetches them in the same round.
+        albums = [use.album for use, _ in ALBUM_USES.scan(rows, post_id) if use.media == photo.id]
         if (post := posts.get(PostKey(post_id))) is None or is_gone(post):
             continue
-        albums = [use.album for use, _ in ALBUM_USES.scan(rows, post_id) if use.media == media_id]
-        is_from_guest = is_upload(post) and guest_of(rows, post_id) is not None
-        if not is_from_guest or not (why_hidden(post) or any(_waits(rows, id, media_id) for id in albums)):
+        is_from_guest = not is_listed and is_upload(post) and guest_of(rows, post_id) is not None
+        if not is_from_guest or not (why_hidden(post) or any(_waits(rows, id, photo.id) for id in albums)):
             photo.posts[post_id] = post
             photo.albums.update(dict.fromkeys(albums, post_id))
     return photo

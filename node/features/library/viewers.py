@@ -63,7 +63,7 @@ class Uses:
 
     def of(self, photo: Photo) -> Iterator[Use]:
         for post_id, post in photo.posts.items():
-            if is_upload(post) and is_locked(self.rows, post_id):
+            if is_upload(post) and not photo.albums and is_locked(self.rows, post_id):
                 yield Use("contest", post_id, post_id, post, Circle(self.user))
             elif not is_album_only(post):
                 kind: UseKind = "story" if story_of(post) else "draft" if is_draft(post) else "post"

@@ -31,6 +31,8 @@ from node.social.visibility import story_of
 from storage.ids import time_of
 from storage.rows import Reader
 
+TILE: Final = slice(VARIANTS.index("medium"), VARIANTS.index("large"))
+
 Facet = Literal["year", "upload_year", "camera", "lens", "keyword", "kind"]
 TAGS: Final[dict[Facet, bytes]] = {
     "year": sheets.TAKEN_IN,
@@ -135,7 +137,7 @@ def view_values(
 
 
 def view_photo(node: ReadNode, uses: Uses, photo: Photo, *, is_tile: bool = False) -> LibraryPhoto:
-    """A tile has only its two smallest files as WebP, and is not `reusable`: the rest costs most."""
+    """A tile has only one file, as WebP, no `guest`, and is not `reusable`: these cost most."""
     medium, more, posts = photo.medium, photo.medium.more or NO_MORE, photo.posts
     post_id, post = min(posts.items(), key=lambda entry: (bool(story_of(entry[1])), is_album_only(entry[1])))
     entry = next(entry for entry in post.media if entry.media == photo.id)
@@ -148,7 +150,7 @@ def view_photo(node: ReadNode, uses: Uses, photo: Photo, *, is_tile: bool = Fals
         AlbumPhotoFile(
             size.width, size.height, url(size.webp, "webp"), "" if is_tile else url(size.jpeg, "jpeg")
         )
-        for size in medium.variants[VARIANTS.index("small") : -1 if is_tile else None]
+        for size in medium.variants[TILE if is_tile else slice(VARIANTS.index("small"), None)]
     )
     video, account = None, uses.account(user)
     if account and entry.variants and not media_rows.is_photo(medium):
@@ -176,7 +178,7 @@ def view_photo(node: ReadNode, uses: Uses, photo: Photo, *, is_tile: bool = Fals
         lens=facts.lens,
         license=(post.more and post.more.license) or ALL_RIGHTS_RESERVED,
         sensitive=any(other.more and other.more.sensitive for other in posts.values()),
-        guest=guest_name(uses.rows, photo),
+        guest=None if is_tile else guest_name(uses.rows, photo),
         reusable=not is_tile and photo.owner == user and _is_reusable(uses.rows, photo),
         uses=view_uses(node, uses, photo),
     )
