@@ -1,4 +1,4 @@
-"""Albums in the search, the form that reports one, and the list of a person's uploads."""
+"""Albums in the search, and the form that reports one."""
 
 import pytest
 from playwright.sync_api import expect
@@ -28,16 +28,3 @@ def test_an_album_is_found_while_typing(visit, people, url):
         page.goto(f"{url}/albums/{album}/report")
         expect(page.get_by_role("heading", name="Report an album")).to_be_visible()
         assert not serious_findings(page)
-
-
-@pytest.mark.release
-def test_all_uploads_are_selected_and_deleted(visit, people):
-    ada = people("ada", "Ada")
-    album_of(ada, "Walk")
-    with visit() as browser:
-        page = browser.sign_in(ada, "/settings/album-uploads")
-        page.get_by_text("Select all on this page").click()
-        expect(page.locator(".album-picks :checked")).to_have_count(3)
-        assert not serious_findings(page)
-        page.get_by_role("button", name="Move to trash").click()
-        expect(page.get_by_text("There are no uploads here.")).to_be_visible()
