@@ -9,10 +9,11 @@ from node.http.routes import Routes
 
 ROOT = Path(__file__).parents[2]
 ONLY_FOR_OPERATOR = "operator"
+FILE_NAMES = ("*api.py", "*pages.py", "library_downloads.py")
 
 _modules = [
     import_module(".".join(path.relative_to(ROOT).with_suffix("").parts))
-    for path in sorted([*ROOT.glob("node/**/*api.py"), *ROOT.glob("node/**/*pages.py")])
+    for path in sorted(path for name in FILE_NAMES for path in ROOT.glob(f"node/**/{name}"))
 ]
 _routes = [value for module in _modules for value in vars(module).values() if isinstance(value, Routes)]
 API = [routes for routes in _routes if routes.tag not in (WEB, ONLY_FOR_OPERATOR)]

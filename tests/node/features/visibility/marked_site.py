@@ -7,22 +7,27 @@ follows both, is in Ada's group, and has one of everything, so that the pages of
 import re
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
+from io import BytesIO
 from itertools import count
 
 import trio
 from blake3 import blake3
+from PIL import Image
 
 from node.features.discovery.index import DiscoveryIndex
 from node.features.discovery.trend_watch import TrendWatch
 from tests.node.features.contests.clubs import enter, mark, new_contest
 from tests.node.features.federation.peers import base_of, federating, now
+from tests.node.features.library.test_api import change
 from tests.node.features.member_groups.groups import new_group
 from tests.node.features.picture_search.progress import ALL_MATCH, index_with_tiny_model
+from tests.node.features.posts.test_file_texts import described
 from tests.node.node_fixture import POLL_S, SETTLED_TIMEOUT_S, picture
 
 POST, UPLOAD, ALBUM = "post", "upload", "album"  # the upload is in that album
 CONTRIBUTION, ENTRY = "contribution", "entry"  # to Bob's album, and in Bob's contest
 JUDGED = "judged"  # an entry in Mia's contest; the visitor has the link of its judge
+PART, OLD_FILE = "part", "old file"  # a photo in a post of two, and the file of the other one
 # Each word of a thing begins with its stem, so a search for the stem repeats none of them.
 STEMS = {
     POST: "quokka",
@@ -31,7 +36,10 @@ STEMS = {
     CONTRIBUTION: "wallaby",
     ENTRY: "potoroo",
     JUDGED: "bettong",
+    PART: "quoll",
+    OLD_FILE: "kowari",
 }
+PRIVATE = "bilby"  # the stem of the words that only Ada gets, whatever she shows
 COMMON = "dusk"  # a word and a hashtag of all things, marked or not
 SUSPECT = "contraband"  # a word that a check holds for review
 _HASH = re.compile(r"/media/([0-9a-f]{64})")
@@ -74,7 +82,9 @@ class MarkedSite:
     def __init__(self, node, services, remote):
         self.node, self.services, self.remote, self.base = node, services, remote, base_of(node)
         self.things = {name: Thing(stem) for name, stem in STEMS.items()}
-        self.post, self.upload, self.album, self.contribution, self.entry, self.judged = self.things.values()
+        *others, self.part, self.old_file = self.things.values()
+        self.post, self.upload, self.album, self.contribution, self.entry, self.judged = others
+        self.private = Thing(PRIVATE)  # names and texts of files, and a photo that is only in the library
         self.photos = (self.post, self.upload, self.contribution)
         self.ids = {}  # of what is not marked
         self.links = {}  # for guests: tokens by id, also of revoked ones
@@ -104,6 +114,7 @@ class MarkedSite:
         await self.node.settled()
         await self._note_files()
         await self._spread()
+        await self._use_library()
         await self.befriend()
         await self._note_statuses()
         await self.link()
@@ -117,6 +128,19 @@ class MarkedSite:
     def _picture(self):
         number = next(self._colours)
         return picture((number * 40 % 256, number * 23 % 256, 90))
+
+    def described_picture(self):
+        """Return a new picture whose file has a caption and a keyword that Ada does not publish."""
+        texts = described(0, self.private.word("caption"), [self.private.word("keyword")], (8, 8))
+        file = BytesIO()
+        Image.open(BytesIO(self._picture())).save(file, "JPEG", xmp=Image.open(BytesIO(texts)).info["xmp"])
+        return file.getvalue()
+
+    def private_file(self):
+        return {"photo": (f"{self.private.word('file')}.jpg", self.described_picture(), "image/jpeg")}
+
+    async def change_in_library(self, things, action, **values):
+        assert not await change(self.ada, [thing.media_id for thing in things], action, **values)
 
     async def _add_people(self):
         await self.admin("POST", "/v1/admin/site", search_engines="allowed", invitations_each=5)
@@ -159,7 +183,7 @@ class MarkedSite:
         return event
 
     def _file(self, thing):
-        data = self._picture()
+        data = self.described_picture()
         name = thing.word("file")
         thing.authors_marks = {name, blake3(data).hexdigest()}
         thing.marks |= thing.authors_marks
@@ -173,7 +197,9 @@ class MarkedSite:
         await self.node.settled()
         self.ids["event"] = await self._event(ada, post_id=post.id)
         texts = {"title": album.text("title"), "text": album.word("text")}
-        made = await create(ada, "/v1/albums", **texts, audience="everyone", event_id=self.ids["event"])
+        made = await create(
+            ada, "/v1/albums", **texts, audience="everyone", open=True, event_id=self.ids["event"]
+        )
         album.id = made["id"]
         album.marks.add(album.id)
         for thing, album_id in ((self.upload, album.id), (self.contribution, self.ids["bobs_album"])):
@@ -192,11 +218,12 @@ class MarkedSite:
         running = await new_contest(self.mia, judging="judges", season_id=own_season["id"])
         judged = await new_contest(self.mia, judging="judges", season_id=own_season["id"])
         fields = {"description": entry.word("text"), "public": "true"}
-        entry.id = (await enter(self.ada, self.contest, entry.text("title"), self._picture(), **fields))["id"]
+        photo = self.described_picture()
+        entry.id = (await enter(self.ada, self.contest, entry.text("title"), photo, **fields))["id"]
         entry.marks.add(entry.id)
         entries = [
             await enter(self.mia, running, "Rain"),
-            await enter(self.ada, judged, self.judged.text("title"), self._picture()),
+            await enter(self.ada, judged, self.judged.text("title"), self.described_picture()),
         ]
         await enter(self.bob, judged, "Snow")
         self.judged.id, self.judged_contest = entries[1]["id"], judged
@@ -235,7 +262,8 @@ class MarkedSite:
 
     async def _spread(self):
         ada, bob, mia, post, ids = self.ada, self.bob, self.mia, self.post, self.ids
-        for album_id in (self.album.id, ids["bobs_album"], ids["own_album"]):
+        await self.change_in_library([post], "add_to_album", album_id=self.album.id)
+        for album_id in (ids["bobs_album"], ids["own_album"]):
             await create(ada, f"/v1/albums/{album_id}/photos", post_ids=[post.id])
         for owner, album_id, cover in (
             (ada, self.album.id, self.upload),
@@ -258,6 +286,32 @@ class MarkedSite:
         await mia.call("POST", f"/v1/tags/{COMMON}/follow")
         message = await create(bob, f"/v1/users/{mia.id}/messages", text="Look", post_id=post.id)
         ids["conversation"], ids["message"] = message["conversation_id"], message["id"]
+
+    async def _use_library(self):
+        """Ada posts two of her three new uploads. Mia's library names Ada's album, which has her photo."""
+        ada, pair = self.ada, (self.part, self.old_file)
+        for thing in (self.private, *pair):
+            texts = {} if thing is self.old_file else {"alt": thing.word("alt")}
+            photo = await ada.call("POST", "/v1/library", files=self.private_file(), data=texts)
+            thing.id, thing.media_id = photo["post_id"], photo["id"]
+        await self.node.settled()
+        for thing in (self.private, *pair):
+            (medium,) = (await ada.call("GET", f"/v1/posts/{thing.id}"))["media"]
+            thing.marks |= {medium["placeholder"].lower(), *_HASH.findall(str(medium["urls"]))}
+            thing.authors_marks.update(_HASH.findall(medium["urls"]["original"]))
+        self.private.marks |= {self.private.id, self.private.media_id}
+        self.part.marks.add(self.part.media_id)
+        post = await create(
+            ada, "/v1/posts", media_ids=[thing.media_id for thing in pair], caption=f"#{COMMON}"
+        )
+        await create(ada, "/v1/album-uploads/delete", post_ids=[thing.id for thing in pair])
+        self.part.id = self.old_file.id = post["id"]
+        await create(ada, f"/v1/albums/{self.ids['bobs_album']}/photos", post_ids=[post["id"]])
+        await self.mia.call("PUT", f"/v1/posts/{post['id']}/save", json={})
+        keywords = {"keywords": [self.private.word("typed")], "keyword_mode": "add"}
+        await self.change_in_library([*self.photos, *pair, self.private], "keywords", **keywords)
+        assert len((await ada.call("GET", f"/v1/library/ids?q={PRIVATE}keyword"))["media_ids"]) >= 6
+        assert not await change(self.mia, [self.ids["own_media"]], "add_to_album", album_id=self.album.id)
 
     async def _trash_an_album(self):
         """Mia's trash shows the post, as the cover of an album."""

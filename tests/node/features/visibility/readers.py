@@ -52,6 +52,7 @@ class Reader:
 
     def __init__(self, site, name):
         self.site, self.name = site, name
+        self.private_marks = {}  # a path for each route and private mark that the reader has ever got
 
     def _headers(self, path):
         if self.name == SERVER:
@@ -91,10 +92,13 @@ class Reader:
             await connection.aclose()
 
     def sightings(self, responses):
-        """Return the marks by thing and path."""
+        """Return the marks by thing and path, and note the private ones."""
         owners = {mark: name for name, thing in self.site.things.items() for mark in thing.marks}
         seen = defaultdict(lambda: defaultdict(list))
         for path, response in responses.items():
-            for mark in secrets_in(path, response, owners):
-                seen[owners[mark]][path].append(mark)
+            for mark in secrets_in(path, response, [*owners, *self.site.private.marks]):
+                if mark in owners:
+                    seen[owners[mark]][path].append(mark)
+                else:
+                    self.private_marks[template_of(path), mark] = path
         return seen

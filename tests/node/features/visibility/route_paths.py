@@ -18,7 +18,7 @@ from node.server.direct_routes import CONVERTERS, Paths
 from node.server.endpoints import Endpoint
 from tests.node.all_routes import API, DOCS, WEB_APP
 from tests.node.features.test_every_route import plain
-from tests.node.features.visibility.marked_site import COMMON, STEMS
+from tests.node.features.visibility.marked_site import COMMON, PRIVATE, STEMS
 
 HANDLERS = {
     route.path: (route, handler)
@@ -88,6 +88,13 @@ NOT_VARIED = {
     *("viewer", "expires", "signature", "passing", "avatar", "again", "edition", "access"),
     *("separator", "class_name", "class", "part", "partition", "key", "number", "next", "done"),
     *("timeline", "exclude_types", "none", "audience", "form", "code", "ended", "state", "request"),
+    *("camera", "lens", "changed", "most"),
+}
+# Parameters that pages read in a loop or a list, where their source does not show the names.
+READ_INDIRECTLY = {
+    "/library": ("q", "keyword"),
+    "/library/change": ("action", "title"),
+    **dict.fromkeys(("/library/add", "/library/pick", "/new", "/stories/new"), ("media",)),
 }
 _source = cache(inspect.getsource)
 _READ_FROM_QUERY = re.compile(r"""request\.query\.get\(["'](\w+)["']""")
@@ -101,17 +108,18 @@ def path_values(site):
     users = [site.ada.id, site.bob.id, site.mia.id]
     posts = [*(thing.id for thing in photos), ids["own_post"]]
     media = [*(thing.media_id for thing in photos), ids["own_media"]]
+    of_library = [(thing.id, thing.media_id) for thing in (site.part, site.old_file, site.private)]
     tags = [*(f"{thing.stem}tag" for thing in photos), COMMON]
     replies = [reply for _, _, reply in ids["comments"]]
     return {
         **dict.fromkeys(("user_id", "user"), users),
         "username": ["ada", "bob", "mia"],
-        "post_id": posts,
+        "post_id": [*posts, site.part.id, site.private.id],
         "/scheduled_statuses/<id:post_id>": [*posts, ids["scheduled"]],
         "/api/v1/notifications/<id:event_id>": ids["notifications"],
         "status_id": [*posts, *replies, *ids["statuses"]],
-        "media_id": media,
-        "post_id media_id": list(zip(posts, media, strict=True)),
+        "media_id": [*media, site.private.media_id],
+        "post_id media_id": [*zip(posts, media, strict=True), *of_library],
         "post_id comment_id": [(post_id, comment) for post_id, comment, _ in ids["comments"]],
         "album_id": [site.album.id, ids["bobs_album"], ids["own_album"]],
         "album_id media_id": [
@@ -120,6 +128,7 @@ def path_values(site):
             (ids["bobs_album"], site.contribution.media_id),
             (ids["bobs_album"], post.media_id),
             (ids["own_album"], post.media_id),
+            *((ids["bobs_album"], thing.media_id) for thing in (site.part, site.old_file)),
         ],
         "event_id": [ids["event"], ids["own_event"]],
         "number": [ids["ticket"]],
@@ -160,7 +169,7 @@ def query_values(site):
     media = [thing.media_id for thing in site.photos]
     urls = [f"{site.base}/p/{post_id}" for post_id in posts[:2]] + [f"{site.base}/ap/posts/{site.post.id}"]
     return {
-        "q": [COMMON, *STEMS.values(), *urls],
+        "q": [COMMON, *STEMS.values(), PRIVATE, *urls],
         **dict.fromkeys(("by", "user_id", "organiser", "account_id", "id"), users),
         **dict.fromkeys(("name", "acct", "username"), ("ada",)),
         **dict.fromkeys(("album_id", "album"), albums),
@@ -168,8 +177,13 @@ def query_values(site):
         "posts": [",".join(posts)],
         "media_id": media[:1],
         "photo_ids": [",".join(media), *media],
+        **dict.fromkeys(("media", "media_ids"), (*media, site.private.media_id, ids["own_media"])),
+        **dict.fromkeys(("keyword", "begins"), (f"{PRIVATE}keyword",)),
+        "action": ["add_to_album"],
+        "title": [site.album.stem],
         "uri": urls,
-        "year": [datetime.now(UTC).year],
+        **dict.fromkeys(("year", "until"), (datetime.now(UTC).year,)),
+        "month": [f"{datetime.now(UTC):%Y-%m}"],
         "page": ["true", "posts-1", "people-1"],
         "from": ["start"],
         "collection": [ids["collection"]],
@@ -253,7 +267,8 @@ def _fields(template):
             for field in types.type_info(kind).fields
         }
     else:
-        fields = dict.fromkeys(sorted(_names_read(handler, set())), (False, ()))
+        names = _names_read(handler, set()).union(READ_INDIRECTLY.get(template, ()))
+        fields = dict.fromkeys(sorted(names), (False, ()))
     return {name: field for name, field in fields.items() if name not in NOT_VARIED or field[1]}
 
 
@@ -282,7 +297,7 @@ def _queries(fields, known):
     """Return a query for each value of each parameter. The others are left out, unless they are required or
     are the text of a search."""
     values = {name: listed or known.get(name, ()) for name, (_, listed) in fields.items()}
-    needed = [name for name, (is_required, _) in fields.items() if is_required or name == "q"]
+    needed = [name for name, (is_required, _) in fields.items() if is_required or name in ("q", "action")]
     usual = {name: value for name in needed for value in values[name][:1]}
     queries = [{}, usual, *(usual | {name: value} for name in values for value in values[name])]
     return list(dict.fromkeys(f"?{urlencode(query)}" if query else "" for query in queries))

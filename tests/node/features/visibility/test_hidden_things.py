@@ -17,7 +17,7 @@ from node.public_listener import make_api
 from tests import almost_nothing
 from tests.node.all_routes import API, DOCS, WEB_APP
 from tests.node.features.visibility.inspection import Inspection
-from tests.node.features.visibility.marked_site import ALBUM, ENTRY, JUDGED, POST, marked_site
+from tests.node.features.visibility.marked_site import ALBUM, ENTRY, JUDGED, POST, PRIVATE, marked_site
 from tests.node.features.visibility.readers import GUEST, MEMBER, READERS, SERVER, VISITOR
 from tests.node.features.visibility.route_paths import (
     HANDLERS,
@@ -64,12 +64,14 @@ CONTROL = {
         "/": IN_ALBUMS,
         "/api/v1/favourites": {POST},
         "/api/v1/timelines/home": {POST},
+        "/library": {ALBUM},
         "/messages/<id:conversation_id>": {POST},
         "/v1/albums/<id:album_id>/download": IN_ALBUMS,
         "/v1/archives/<id:archive_id>/file": PHOTOS,
         "/v1/contests/<id:contest_id>/entries": {JUDGED},
         "/v1/feed": IN_ALBUMS,
         "/v1/groups/<id:group_id>/posts": {POST},
+        "/v1/library": {ALBUM},
         "/v1/notifications": PHOTOS,
         "/v1/saved": PHOTOS,
         "/v1/topics/<name>/records": {POST},
@@ -99,7 +101,7 @@ class Allowed(NamedTuple):
 ALLOWED = [
     Allowed(
         "^(only_)?for_|follow|links_|close_friend|group|blocked|^album_(deleted|trashed|widened)|from_albums"
-        "|^account_(private|for_members|limited|suspended)",
+        "|^account_(private|for_members|limited|suspended)|^restored_to_the_library",
         r"^/media/\w+\.\w+\?viewer=.*signature=", "200",
         "A signed URL that the reader got earlier works for up to an hour (docs/users/sharing.md). Only "
         "deleting, trashing and moderating a photo end that at once.",
@@ -123,6 +125,15 @@ ALLOWED = [
     Allowed(
         "", r"^(/v1)?/albums/{own_album}(/photos|/arrange)?(/\d+)?($|\?)", "id|200",
         "An album's owner gets a placeholder for a hidden photo, to be able to remove it.", (MEMBER,),
+    ),
+    Allowed(
+        "", r"^/v1/library(/\d+)?($|\?)", "id",
+        "The library lists every album that has the member's own photo, but not a hidden one's title.",
+        (MEMBER,),
+    ),
+    Allowed(
+        "^account_deleted", "^(/v1)?/notifications", "word",
+        "Those who added photos to an album learn by its title that it has been deleted.", (MEMBER,),
     ),
     Allowed(
         "^(member|author)_blocked", r"/feed\.atom$|^/media/(\w+\.\w+$|apps/\d+/\d+/0/)", ".*",
@@ -265,7 +276,22 @@ async def run_series(folder, started_nodes, series):
             problems += await problems_of(way, site, inspections, lost)
             if way.is_final:
                 lost = {reader: lost[reader] | way.hides[reader] for reader in READERS}
+        problems += [line for inspection in inspections for line in private_leaks(inspection)]
     assert not problems, "\n".join(["", *problems])
+
+
+def private_leaks(inspection):
+    """Return a line for each private mark that the reader has got, or by which it has found something."""
+    name, search = inspection.name, f"/v1/search?q={PRIVATE}"
+    marks = inspection.reader.private_marks.items()
+    return [
+        *(f"the {name} gets the private {mark} in {path}" for (_, mark), path in marks),
+        *(
+            f"the {name} finds the {thing} in {search}"
+            for thing, paths in inspection.seen.items()
+            if search in paths
+        ),
+    ]
 
 
 def unseen_marks(site, inspections):

@@ -13,6 +13,8 @@ from tests.node.features.visibility.marked_site import (
     CONTRIBUTION,
     ENTRY,
     JUDGED,
+    OLD_FILE,
+    PART,
     POST,
     SUSPECT,
     UPLOAD,
@@ -102,6 +104,13 @@ async def photos_trashed(site):
     await restore(site)
 
 
+@way(PHOTOS, into=(WAYS, DISTRIBUTED_WAYS))
+async def photos_trashed_in_the_library(site):
+    await site.change_in_library(site.photos, "trash")
+    yield
+    await restore(site)
+
+
 @way({ALBUM, UPLOAD}, into=(WAYS, DISTRIBUTED_WAYS))
 async def album_trashed(site):
     await trash(site, site.album)
@@ -124,6 +133,12 @@ async def trashed_while_hidden_and_shown_again(site):
     await trash(site, *site.photos)
     await undo(site, decisions + await decide(site, "remove", "post", site.contribution.id))
     yield
+    await restore(site)
+
+
+@way({PART}, into=(DISTRIBUTED_WAYS,))
+async def restored_to_the_library_only(site):
+    await site.change_in_library([site.part], "trash")
     await restore(site)
 
 
@@ -185,6 +200,13 @@ async def only_for_the_author(site):
     await set_audience(site, "everyone")
 
 
+@way({POST})
+async def only_for_the_author_in_the_library(site):
+    await site.change_in_library([site.post], "audience", audience="me")
+    yield
+    await site.change_in_library([site.post], "audience", audience="everyone")
+
+
 @way(visitor={ALBUM, UPLOAD})
 async def for_a_group(site):
     path = f"/v1/albums/{site.album.id}"
@@ -237,6 +259,16 @@ async def disqualified(site):
     await site.mia.call("PUT", path, json={"status": "disqualified", "reason": "Late"})
     yield
     await site.mia.call("PUT", path, json={"status": "entered"})
+
+
+@way({OLD_FILE})
+async def file_replaced(site):
+    await site.ada.call("PUT", f"/v1/media/{site.old_file.media_id}/file", files=site.private_file())
+
+
+@way({PART})
+async def trashed_out_of_its_post(site):
+    await site.change_in_library([site.part], "trash")
 
 
 @way({POST, ENTRY})
