@@ -6,7 +6,7 @@ from their own rows. So they always see the present state, and a library without
 """
 
 from collections.abc import Callable, Iterable, Iterator
-from itertools import islice
+from itertools import chain, islice
 from typing import Any, Final
 
 import msgspec
@@ -14,7 +14,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from node.social.feature_levels import Level
 from node.social.keys import MediaKey
-from node.social.records import Post
+from node.social.records import MEDIA, Post
 from node.social.state_machine import encode
 from storage.keys import U16, U64, Id, Key, Tail, after
 from storage.records import Codec
@@ -104,7 +104,10 @@ def mark_later(apply: Apply, work: MarkMedia) -> None:
 
 
 def mark_post(apply: Apply, post: Post) -> None:
-    mark_media(apply, post.author, (entry.media for entry in post.media))
+    """Mark the post's media, and the copies that are listed in their place when they leave the library."""
+    media = (MEDIA.get(apply, MediaKey(post.author, entry.media)) for entry in post.media)
+    copies = (copy for medium in media if medium and medium.more for copy in medium.more.copies)
+    mark_media(apply, post.author, chain((entry.media for entry in post.media), copies))
 
 
 def unlisted_media(rows: Reader, owner: int, last: int) -> Iterator[int]:

@@ -292,7 +292,7 @@ def put(
         ):
             recount_trash(apply, {*before.posts[:1], *after.posts[:1]})
     if before is None or _listing_of(before) != _listing_of(after):
-        mark_media(apply, owner, [media_id])
+        mark_media(apply, owner, (media_id, *copies_of(after)))
     if growth := caption_bytes(after) - caption_bytes(before):
         add_bytes(apply, owner, growth)
     old = blob_visibility(before) if before else {}

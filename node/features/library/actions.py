@@ -139,11 +139,16 @@ async def _planner(caller: Caller, change: LibraryChange, selected: set[int]) ->
             return partial(plans.for_file_texts, _given("file_texts", change.file_texts))
         case "license":
             checked_license(_given("license", change.license))
+            return plans.for_license
         case "taken":
             _taken(change)
-        case "caption" | "keywords":
-            _given(change.action, getattr(change, change.action))
-    return plans.for_texts if change.action in ("caption", "license") else plans.for_medium
+            return plans.for_medium
+        case "keywords":
+            adds = _given("keywords", change.keywords) and change.keyword_mode != "remove"
+            return plans.for_keywords if adds else plans.for_medium
+        case "caption":
+            _given("caption", change.caption)
+            return plans.for_texts
 
 
 def _taken(change: LibraryChange) -> str:
@@ -230,10 +235,10 @@ async def _set_times(caller: Caller, planned: Planned, command: SetTimesTaken) -
         _fail(planned, media_id, [step])
 
 
-async def _make_uploads(caller: Caller, planned: Planned, *, grows: bool) -> dict[int, int]:
+async def _make_uploads(caller: Caller, planned: Planned, *, is_shared: bool) -> dict[int, int]:
     """Return the new uploads by their media."""
     lacking = {id: id for id, plan in planned.plans.items() if plan.needs_upload}
-    steps = await _send(caller, MakeUploads(caller.user, ()), lacking, grows=grows)
+    steps = await _send(caller, MakeUploads(caller.user, (), is_shared), lacking, grows=is_shared)
     for media_id, step in steps.items():
         _fail(planned, media_id, [step])
     return {media_id: step.post for media_id, step in steps.items() if step.post}
@@ -247,7 +252,7 @@ async def _add_to_album(caller: Caller, planned: Planned, album_id: int) -> None
     for media_id in new[room:]:
         planned.failures[media_id] = is_full
         del planned.plans[media_id]
-    uploads, photos = await _make_uploads(caller, planned, grows=True), list[tuple[int, AlbumPhoto]]()
+    uploads, photos = await _make_uploads(caller, planned, is_shared=True), list[tuple[int, AlbumPhoto]]()
     for media_id in (media_id for media_id in new if media_id not in planned.failures):
         plan = planned.plans[media_id]
         details = plan.details and allowed_details(caller, plan.details)
@@ -266,7 +271,7 @@ async def _add_to_album(caller: Caller, planned: Planned, album_id: int) -> None
 
 async def _trash(caller: Caller, planned: Planned) -> trash.Result:
     """A photo leaves a post of several only when another post keeps its medium."""
-    uploads = await _make_uploads(caller, planned, grows=False)
+    uploads = await _make_uploads(caller, planned, is_shared=False)
     leaving = defaultdict[int, list[int]](list)
     for media_id, plan in planned.plans.items():
         for post_id in plan.parts if media_id not in planned.failures else ():

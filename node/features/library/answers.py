@@ -56,7 +56,7 @@ class LibraryPreview(msgspec.Struct, frozen=True):
     photos: int  # that would change
     other_ids: tuple[str, ...]  # other photos of the same posts: they change too, or stay after `trash`
     widened: int  # photos that more people would see, or whose texts others would
-    still_shared: int  # photos that albums would still show to people outside of the new audience
+    still_shared: int  # photos that albums, stories or contests would still show to other people
     deletes: bool  # the site has no trash
     failures: tuple[LibraryResult, ...]
 

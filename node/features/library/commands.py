@@ -7,6 +7,7 @@ back, so each step checks before it writes.
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from datetime import datetime, timedelta
+from functools import partial
 from itertools import islice, takewhile
 from typing import Any, Final, TypeVar
 
@@ -18,11 +19,20 @@ from cluster.partition.commands import Refused
 from node.features.album_access.rows import ALBUM_PHOTOS, AlbumPhoto, AlbumPhotoKey, require_open_album
 from node.features.albums.commands import MARK_BYTES, upload_mark
 from node.features.albums.upload_commands import add_many
-from node.features.library.reads import Photo, check_reusable, guest_name, not_found, photos_among, time_taken
+from node.features.library.reads import (
+    Photo,
+    check_reusable,
+    common_license,
+    guest_name,
+    not_found,
+    photos_among,
+    time_taken,
+)
 from node.features.media.fact_commands import write_facts
-from node.features.posts.choices import Choices, changed_more, new_more
+from node.features.posts.choices import Choices, changed_more
 from node.features.posts.commands import CAPTION_MAX, EditPost, edit_post
 from node.social import grids, publication
+from node.social import media as media_rows
 from node.social.album_uses import UPLOAD_GUESTS, UploadGuestKey
 from node.social.audiences import ME
 from node.social.checked_media import listed_category
@@ -78,10 +88,11 @@ class SetTimesTaken(msgspec.Struct, array_like=True, frozen=True, tag=3103):
 
 
 class MakeUploads(msgspec.Struct, array_like=True, frozen=True, tag=3104):
-    """Gives each medium a further post: a private upload with its alt text, cover and guest's name."""
+    """Gives each medium a further post: a private upload with its licence, cover and guest's name."""
 
     user: int
     items: tuple[int, ...]
+    is_shared: bool = False  # It is for an album, so it gets no alt text, which fewer people may have seen.
 
 
 class AddLibraryPhotos(msgspec.Struct, array_like=True, frozen=True, tag=3105):
@@ -172,11 +183,11 @@ def shifted(taken: str, shift_s: int) -> str:
 
 
 def make_uploads(apply: Apply, command: MakeUploads) -> list[Step]:
-    return _pass(apply, command.user, command.items, lambda item: _make_upload(apply, command.user, item))
+    return _pass(apply, command.user, command.items, partial(_make_upload, apply, command))
 
 
-def _make_upload(apply: Apply, user: int, media_id: int) -> int:
-    photo = _require_photo(apply, user, media_id)
+def _make_upload(apply: Apply, command: MakeUploads, media_id: int) -> int:
+    photo = _require_photo(apply, user := command.user, media_id)
     check_reusable(apply, photo)
     if listed_category(apply, media_id):
         raise Refused("in_review", "a moderator must see this photo first")
@@ -184,9 +195,10 @@ def _make_upload(apply: Apply, user: int, media_id: int) -> int:
         raise Refused("conflict", f"this photo is in {POSTS_PER_MEDIUM_MAX} posts already")
     posts, mark = photo.posts.values(), upload_mark(apply.random(MARK_BYTES))
     is_covered = any(post.more and post.more.sensitive for post in posts)
-    more = replace(new_more(apply, user, None), audience=ME, imported=mark, sensitive=is_covered)
+    more = PostMore(license=common_license(photo), audience=ME, imported=mark, sensitive=is_covered)
     alts = (entry.alt for post in posts for entry in post.media if entry.media == media_id)
-    media: publication.Album = {media_id: (photo.medium, replace(photo.medium, alt=max(alts, key=len)))}
+    described = replace(photo.medium, alt="" if command.is_shared else max(alts, key=len))
+    media: publication.Album = {media_id: (photo.medium, described)}
     grids.start(apply)
     post_id = apply.mint()
     IMPORTS.put(apply, ImportKey(user, mark), PostOf(post_id))
@@ -194,7 +206,7 @@ def _make_upload(apply: Apply, user: int, media_id: int) -> int:
         UPLOAD_GUESTS.put(apply, UploadGuestKey(post_id), guest)
     new = publication.pending_post(author=user, caption="", created_ms=apply.now, more=more)
     publication.add_post(apply, require_active_user(apply, user), post_id, new, media)
-    publication.write_media(apply, user, media)
+    media_rows.put(apply, user, media_id, photo.medium, replace(media[media_id][1], alt=photo.medium.alt))
     return post_id
 
 

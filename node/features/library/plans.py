@@ -1,24 +1,32 @@
 """Decides what a change does to one photo: which posts it reaches, and whether more people will see
 something. The preview and the change both follow these plans; pure."""
 
-from collections.abc import Container
+from collections.abc import Container, Iterable, Iterator
+from itertools import chain
 from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
 from node.features.album_access.rows import ALBUM_PHOTOS, Album, AlbumPhotoKey, AlbumPhotoMore
 from node.features.albums.reads import require_room_in_albums
 from node.features.library.commands import IS_HELD, shifted
-from node.features.library.reads import Photo, check_reusable, guest_name, time_taken
+from node.features.library.reads import (
+    Photo,
+    check_reusable,
+    common_license,
+    guest_name,
+    photos_among,
+    time_taken,
+)
 from node.features.library.viewers import Circle, Uses
 from node.features.trash.commands import IS_ENTRY
 from node.social import media as media_rows
-from node.social.audiences import audience_of
+from node.social.audiences import EVERYONE, audience_of, is_wider
 from node.social.entry_photos import is_locked, require_unlocked_medium
 from node.social.media import NO_MORE
 from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey
 from node.social.post_kinds import is_album_only, is_upload
 from node.social.post_states import is_draft
-from node.social.publication import NO_POST_MORE
+from node.social.publication import NO_POST_MORE, published_keywords
 from node.social.records import PhotoDescription, Post
 from node.social.visibility import story_of
 
@@ -29,7 +37,7 @@ class Plan(NamedTuple):
     posts: dict[int, Post] = {}  # that change, or through which an album gets the photo
     needs_upload: bool = False
     widens: bool = False
-    stays_shared: bool = False  # An album shows the photo to people outside of its new audience.
+    stays_shared: bool = False  # Albums, stories or contests go on showing it to other people.
     details: AlbumPhotoMore | None = None  # for an album
     parts: dict[int, Post] = {}  # posts that lose the photo, and keep others
 
@@ -41,15 +49,30 @@ def _require_own(uses: Uses, photo: Photo) -> None:
 
 
 def for_texts(uses: Uses, photo: Photo) -> Plan:
-    """The plan for a caption or a licence."""
+    """The plan for a caption."""
     require_unlocked_medium(uses.rows, photo.medium)
     if not (posts := {post_id: post for post_id, post in photo.posts.items() if not story_of(post)}):
         raise Refused("conflict", IS_STORY)
     return Plan(posts)
 
 
+def for_license(uses: Uses, photo: Photo) -> Plan:
+    _require_own(uses, photo)
+    return for_texts(uses, photo)
+
+
+def for_keywords(uses: Uses, photo: Photo) -> Plan:
+    """New keywords follow into the posts that publish the present ones."""
+    publishing = (use for use in uses.of(photo) if photo.id in published_keywords(use.post))
+    return for_medium(uses, photo)._replace(widens=_is_shared(uses, (use.circle for use in publishing)))
+
+
+def _is_shared(uses: Uses, circles: Iterable[Circle]) -> bool:
+    return any(not Circle(uses.user).contains(circle, uses.user) for circle in circles)
+
+
 def for_medium(uses: Uses, photo: Photo) -> Plan:
-    """The plan for keywords or a time, which belong to the photo itself."""
+    """The plan for a change that reaches no other photo."""
     _require_own(uses, photo)
     return Plan()
 
@@ -67,7 +90,7 @@ def for_file_texts(publishes: bool, uses: Uses, photo: Photo) -> Plan:
     captioned = {
         id: post for id, post in posts.items() if not post.caption and (described.caption or described.title)
     }
-    is_shared = any(not Circle(uses.user).contains(use.circle, uses.user) for use in uses.of(photo))
+    is_shared = _is_shared(uses, (use.circle for use in uses.of(photo)))
     has_texts = bool(captioned or (posts and media_rows.keywords_of(photo.medium)))
     return Plan(captioned, widens=is_shared and has_texts)
 
@@ -79,11 +102,14 @@ def for_audience(audience: str, uses: Uses, photo: Photo) -> Plan:
     own = {post_id: post for post_id, post in posts.items() if not is_album_only(post)}
     chosen = own or dict([next(iter(posts.items()))])
     changed = {post_id: post for post_id, post in chosen.items() if audience_of(post) != audience}
-    in_albums = (use.circle for use in uses.of(photo) if use.kind == "album" and is_upload(use.post))
+    others = (use for use in uses.of(photo) if use.kind == "story" or (use.album and is_upload(use.post)))
+    staying = chain((use.circle for use in others), _copy_circles(uses, photo))
+    if any(is_wider(audience, audience_of(post)) for post in changed.values()):
+        check_reusable(uses.rows, photo)
     return Plan(
         changed,
         widens=any(not uses.is_seen_by(photo, circle, post_id) for post_id in changed),
-        stays_shared=any(not circle.contains(other, uses.user) for other in in_albums),
+        stays_shared=any(not circle.contains(other, uses.user) for other in staying),
     )
 
 
@@ -94,14 +120,17 @@ def for_album(album_id: int, album: Album, uses: Uses, photo: Photo) -> Plan:
     if album_id in photo.albums and ALBUM_PHOTOS.has(rows, AlbumPhotoKey(album_id, photo.id)):
         return Plan()
     check_reusable(rows, photo)
-    fitting = (
+    # An album that nobody else sees yet may be shared with anybody.
+    later = circle if _is_shared(uses, [circle]) else Circle(uses.user, EVERYONE)
+    posts = [
         (post_id, post)
         for post_id, post in photo.posts.items()
-        if not story_of(post)
-        if (uses.is_seen_by(photo, circle, post_id) and (post.published or is_upload(post)))
-        or (is_upload(post) and _has_nothing_to_hide(uses, photo, post_id, post))
-    )
-    post_id, post = next(fitting, (0, None))
+        if not story_of(post) and (is_upload(post) or (post.published and audience_of(post) == EVERYONE))
+        if _is_covered(post) or not any(map(_is_covered, photo.posts.values()))
+    ]
+    seen = (entry for entry in posts if uses.is_seen_by(photo, later, entry[0]))
+    bare = (entry for entry in posts if is_upload(entry[1]) and _has_nothing_to_hide(uses, photo, *entry))
+    post_id, post = next(chain(seen, bare), (0, None))
     if post:
         require_room_in_albums(rows, post_id, album_id)
     name, guest = (photo.medium.more or NO_MORE).name, guest_name(rows, photo)
@@ -114,15 +143,26 @@ def for_album(album_id: int, album: Album, uses: Uses, photo: Photo) -> Plan:
     )
 
 
+def _is_covered(post: Post) -> bool:
+    return post.more is not None and post.more.sensitive
+
+
 def _has_nothing_to_hide(uses: Uses, photo: Photo, post_id: int, upload: Post) -> bool:
-    """The texts and facts of an upload that is in no album are those of the photo, and come along."""
+    """The texts and facts of a photo that is used nowhere are its own, and come along."""
     more, people = upload.more or NO_POST_MORE, PEOPLE_TAGS.get(uses.rows, PeopleTagsKey(post_id))
     if upload.likes or upload.comments or upload.location or (people and people.tags) or is_draft(upload):
         return False
-    is_private = is_album_only(upload) and post_id not in photo.albums.values()
-    return is_private or not (
-        upload.caption or more.shows or more.date or more.keywords or more.offers_original
-    )
+    if is_album_only(upload) and len(photo.posts) == 1 and not photo.albums:
+        return True
+    texts = upload.caption, upload.media[0].alt, more.keywords, more.date, more.shows
+    return not (any(texts) or more.offers_original or more.license != common_license(photo))
+
+
+def _copy_circles(uses: Uses, photo: Photo) -> Iterator[Circle]:
+    """Yield who sees the copies. A contest decides that itself, so it may be anybody."""
+    for copy in photos_among(uses.rows, photo.owner, media_rows.copies_of(photo.medium)).values():
+        for use in uses.of(copy):
+            yield Circle(uses.user, EVERYONE) if use.kind == "contest" else use.circle
 
 
 def for_trash(selected: Container[int], uses: Uses, photo: Photo) -> Plan:
@@ -138,4 +178,5 @@ def for_trash(selected: Container[int], uses: Uses, photo: Photo) -> Plan:
     if parts:
         check_reusable(uses.rows, photo)
     whole = {post_id: post for post_id, post in photo.posts.items() if post_id not in parts}
-    return Plan(whole, needs_upload=not whole, parts=parts)
+    is_shared = _is_shared(uses, _copy_circles(uses, photo))
+    return Plan(whole, needs_upload=not whole, stays_shared=is_shared, parts=parts)

@@ -75,8 +75,8 @@ def _waits(rows: Reader, album_id: int, media_id: int) -> bool:
 
 def _is_copy(rows: Reader, photo: Photo) -> bool:
     source_id = (photo.medium.more or NO_MORE).source
-    source = media_rows.get(rows, photo.owner, source_id) if source_id else None
-    return source is not None and photo.id in media_rows.copies_of(source)
+    source = photos_among(rows, photo.owner, [source_id]).get(source_id) if source_id else None
+    return source is not None and photo.id in media_rows.copies_of(source.medium)
 
 
 def time_taken(photo: Photo) -> str:
@@ -93,6 +93,20 @@ def guest_name(rows: Reader, photo: Photo) -> str | None:
     """Return the name, maybe empty, of the guest who sent the photo; None if none did."""
     names = (guest_of(rows, post_id) for post_id, post in photo.posts.items() if is_upload(post))
     return next((name for name in names if name is not None), None)
+
+
+def common_license(photo: Photo) -> str:
+    """Return the licence of all its posts. If they differ, all rights are reserved."""
+    first, *others = {post.more.license if post.more else "" for post in photo.posts.values()}
+    return "" if others else first
+
+
+def is_reusable(rows: Reader, photo: Photo) -> bool:
+    try:
+        check_reusable(rows, photo)
+    except Refused:
+        return False
+    return True
 
 
 def not_found(media_id: int) -> Refused:

@@ -7,12 +7,11 @@ from typing import Final, Literal, NamedTuple
 import msgspec
 
 from cluster.clock import now_ms
-from cluster.partition.commands import Refused
 from node.features.album_access.rows import may_see
 from node.features.albums.views import AlbumPhotoFile, larger_files
 from node.features.library import sheets
 from node.features.library.finding import TOP, Catalogue, Filter, Place
-from node.features.library.reads import Photo, check_reusable, guest_name, not_found, photos_among, time_taken
+from node.features.library.reads import Photo, guest_name, is_reusable, not_found, photos_among, time_taken
 from node.features.library.viewers import Use, UseKind, Uses
 from node.features.member_groups.audience_views import group_fields
 from node.features.posts.choices import ALL_RIGHTS_RESERVED
@@ -179,17 +178,9 @@ def view_photo(node: ReadNode, uses: Uses, photo: Photo, *, is_tile: bool = Fals
         license=(post.more and post.more.license) or ALL_RIGHTS_RESERVED,
         sensitive=any(other.more and other.more.sensitive for other in posts.values()),
         guest=None if is_tile else guest_name(uses.rows, photo),
-        reusable=not is_tile and photo.owner == user and _is_reusable(uses.rows, photo),
+        reusable=not is_tile and photo.owner == user and is_reusable(uses.rows, photo),
         uses=view_uses(node, uses, photo),
     )
-
-
-def _is_reusable(rows: Reader, photo: Photo) -> bool:
-    try:
-        check_reusable(rows, photo)
-    except Refused:
-        return False
-    return True
 
 
 def view_uses(node: ReadNode, uses: Uses, photo: Photo) -> tuple[LibraryUse, ...]:

@@ -54,7 +54,8 @@ def write_facts(apply: Apply, owner: int, media_id: int, medium: Media, values: 
     values["typed"] = tuple(sorted({*values, *media_rows.typed_facts_of(medium)}))
     if "taken" in values:
         values["exact_time"] = None
-    after = media_rows.with_more(medium, facts=replace((medium.more or NO_MORE).facts or PhotoFacts(), **values))
+    facts = (medium.more or NO_MORE).facts or PhotoFacts()
+    after = media_rows.with_more(medium, facts=replace(facts, **values))
     posts_before = {post_id: POSTS.get(apply, PostKey(post_id)) for post_id in medium.posts}
     update_ready(apply, owner, media_id, medium, after)
     for post_id, before in posts_before.items():

@@ -108,12 +108,8 @@ def posts_with_texts(
     """Return the posts that change by `PublishFileTexts`, before and after. Raises Refused `conflict`."""
     posts = {id: post for id, post in _posts_of(rows, medium).items() if only in (0, id)}
     if texts is not None:
-        posts = {
-            id: post
-            for id, post in posts.items()
-            if not is_gone(post) and story_of(post) is None and guest_of(rows, id) is None
-        }
-        if not posts:
+        posts = {id: post for id, post in posts.items() if not is_gone(post) and story_of(post) is None}
+        if not posts or any(guest_of(rows, id) is not None for id in medium.posts):
             raise Refused("conflict", "only your own posts and uploads can publish the texts of a file")
     pairs = {id: (post, _with_texts(post, media_id, texts)) for id, post in posts.items()}
     return {id: (before, after) for id, (before, after) in pairs.items() if before != after}

@@ -29,7 +29,7 @@ from node.features.posts.like_commands import end_likes
 from node.features.posts.recall_commands import send_for_audience, withdraw_from_servers
 from node.features.posts.reposter_rows import forget_reposters
 from node.features.posts.switch_rows import put_switches, switches_of
-from node.features.posts.warning_rows import covered, forget_cover
+from node.features.posts.warning_rows import covered, forget_cover, is_covered_by_moderators
 from node.social import (
     album_uses,
     changes,
@@ -282,6 +282,9 @@ def make_post(
 ) -> tuple[int, Post]:
     """Create a post from media of its author. Raises Refused `invalid_field`, `conflict`."""
     album = _album(apply, new.author, media, None)
+    others = (post_id for _, medium in album.values() for post_id in medium.posts)
+    if apply.level >= Level.VERSION_1_3 and any(is_covered_by_moderators(apply, other) for other in others):
+        new = replace(new, more=replace(new.more or NO_POST_MORE, sensitive=True))
     post_id, post = _make(apply, new, album, review, choices)
     write_media(apply, new.author, album)
     return post_id, post

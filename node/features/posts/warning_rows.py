@@ -9,10 +9,10 @@ from typing import Final
 import msgspec
 
 from cluster.partition.apply import Apply
-from node.social.keys import POST_ROWS
+from node.social.keys import POST_ROWS, PostKey
 from node.social.media import replace
 from node.social.publication import NO_POST_MORE
-from node.social.records import Post
+from node.social.records import POSTS, Post
 from storage.keys import Id, Key
 from storage.records import Codec
 from storage.rows import Reader, Table
@@ -54,6 +54,14 @@ def covered(apply: Apply, post_id: int, post: Post, is_covered: bool, warning: s
         forget_cover(apply, post_id)
     more = replace(more, sensitive=is_covered or by_moderators)
     return replace(post, more=None if more == NO_POST_MORE else more)
+
+
+def is_covered_by_moderators(rows: Reader, post_id: int) -> bool:
+    post = POSTS.get(rows, PostKey(post_id))
+    if post is None or not (post.more and post.more.sensitive):
+        return False
+    cover = COVERS.get(rows, CoverKey(post_id))
+    return cover is None or cover.by_moderators
 
 
 def note_moderators(apply: Apply, post_id: int) -> None:

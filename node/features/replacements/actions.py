@@ -6,7 +6,7 @@ from typing import Final
 from cluster.partition.commands import Refused
 from node.blobs.receiver import Received
 from node.features.checks.edit_locks import require_unlocked
-from node.features.media.actions import discard_medium, store_temporary, wait_for_variants
+from node.features.media.actions import discard_medium, edit_photo, store_temporary, wait_for_variants
 from node.features.media.edit_commands import own_medium
 from node.features.replacements.commands import NOT_A_PHOTO, ReplaceFile, replaceable
 from node.features.trash import actions as trash
@@ -14,8 +14,8 @@ from node.runtime.caller import Caller
 from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.problems import Problem
 from node.social.feature_levels import Level
-from node.social.media import FAILED, READY
-from node.social.records import Media
+from node.social.media import FAILED, READY, edit_of
+from node.social.records import Media, PhotoEdit
 
 PROCESSED_WITHIN_S: Final = 30.0  # proxies usually give up after a minute
 RETRY_AFTER_S: Final = "30"
@@ -40,11 +40,13 @@ async def replace_file(caller: Caller, media_id: int, file: Received) -> int | N
         raise Problem("invalid_field", "photo: the file is empty")
     if file.type is None or not file.type.mime.startswith("image/"):
         raise Problem("unsupported_media", file.refusal or NOT_A_PHOTO)
-    if (await require_replaceable(caller, media_id)).original == file.hash:
+    if (old := await require_replaceable(caller, media_id)).original == file.hash:
         return None
     new_id = await store_temporary(caller, file)
     try:
         new = await _processed(caller, new_id)
+        if _has_credits(new) and not _has_credits(old) and not (new.more and new.more.animated):
+            await edit_photo(caller, new_id, PhotoEdit(), keeps_credits=False)
         # A report may have arrived meanwhile. And a file of several parts is known by another hash.
         if (await require_replaceable(caller, media_id)).original == new.original:
             await discard_medium(caller, new_id)
@@ -60,6 +62,10 @@ async def replace_file(caller: Caller, media_id: int, file: Received) -> int | N
         return old_post
     await trash.empty(caller, trash.items_of([old_post]))
     return None
+
+
+def _has_credits(medium: Media) -> bool:
+    return (edit_of(medium) or PhotoEdit()).credits
 
 
 async def _processed(caller: Caller, media_id: int) -> Media:

@@ -10,7 +10,7 @@ from node.http.request import Request, Response, render
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 
-routes = Routes("media")
+routes = Routes("posts")
 
 
 class ReplacedFile(msgspec.Struct, frozen=True):

@@ -46,7 +46,7 @@ async def post_again(
 
 
 async def copy_photo(caller: Caller, media_id: int) -> int:
-    """Return a new temporary medium with the original and the crop of a photo, and nothing else of it."""
+    """Return a new temporary medium with the original, the crop and the credits of a photo."""
     caller.node.database.require_level(Level.VERSION_1_3)
     await caller.node.database.require_current(caller.home)
     with caller.node.database.read() as rows:
@@ -57,8 +57,9 @@ async def copy_photo(caller: Caller, media_id: int) -> int:
         copy = await store_temporary(caller, file)
     await link_copy(caller, media_id, copy)
     await wait_for_variants(caller.node, copy, PROCESSED_WITHIN_S)
-    if (edit := media_rows.edit_of(medium)) and replace(edit, credits=False) != PhotoEdit():
-        await edit_photo(caller, copy, edit)
+    if not (medium.more and medium.more.animated):
+        edit = media_rows.edit_of(medium) or PhotoEdit()
+        await edit_photo(caller, copy, edit, keeps_credits=edit.credits)
     await caller.node.database.require_visible(caller.home)
     return copy
 

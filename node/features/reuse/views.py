@@ -3,8 +3,7 @@
 from collections.abc import Iterable
 from typing import TypedDict
 
-from cluster.partition.commands import Refused
-from node.features.library.reads import Photo, check_reusable, photos_among
+from node.features.library.reads import Photo, is_reusable, photos_among
 from node.features.posts.viewing import signed_urls
 from node.runtime.node import ReadNode
 from node.social.media import NO_MORE, READY, is_photo
@@ -32,18 +31,10 @@ def view_picked(
             preview=url_of(photo.medium.variants[size].webp, "webp", viewer),
         )
         for photo in photos
-        if photo.owner == viewer and _is_offered(rows, photo)
+        if photo.owner == viewer and photo.medium.state == READY and is_reusable(rows, photo)
     ]  # fmt: skip
 
 
 def view_chosen(node: ReadNode, rows: Reader, viewer: int, media_ids: list[int]) -> list[Picked]:
     photos = photos_among(rows, viewer, media_ids)
     return view_picked(node, rows, viewer, (photos[media_id] for media_id in media_ids if media_id in photos))
-
-
-def _is_offered(rows: Reader, photo: Photo) -> bool:
-    try:
-        check_reusable(rows, photo)
-    except Refused:
-        return False
-    return photo.medium.state == READY and len(photo.medium.variants) == len(VARIANTS)

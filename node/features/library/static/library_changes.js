@@ -105,7 +105,7 @@ class Change {
     }
     this.progress.hidden = true;
     const { widened, will_fail: failing, ...rest } = counts;
-    const named = { [action === "trash" ? "others_stay" : "others"]: others.size, [action === "file_texts" ? "widened_texts" : "widened"]: widened, ...rest };
+    const named = { [action === "trash" ? "others_stay" : "others"]: others.size, [["file_texts", "keywords"].includes(action) ? "widened_texts" : "widened"]: widened, ...rest };
     const told = Object.entries(named).filter(([, count]) => count);
     if (told.length && failing) told.push(["will_fail", failing]);
     this.warnings = told.map(([key, count]) => t(`library_${key}`, { count }));

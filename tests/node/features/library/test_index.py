@@ -183,13 +183,17 @@ def test_guests_photos_are_listed_once_accepted_and_follow_their_album(network):
         assert network.run(school.id, command, list[Step])[0].code
 
 
-def test_a_copy_is_listed_when_its_source_is_deleted(network, ann):
+def test_a_copy_is_listed_when_its_source_is_gone(network, ann):
     (post, source), (_, copy), (removed, _) = (upload(network, ann) for _ in range(3))
     network.run(ann, LinkCopy(ann, source, copy))
     network.run(ann, NameMedium(ann, copy, "copy.jpg"))
     decide(network, ann, "remove", ("post", removed))
     network.settle()
     assert listed(network, ann) == [source]
+    for change, shown in ((trash, copy), (restore, source)):
+        change(network, ann, post)
+        network.check()
+        assert listed(network, ann) == [shown]
     network.delete(ann, post)
     network.settle()
     network.check()
