@@ -8,13 +8,13 @@ import pytest
 from cluster.members import meta_rows
 from node.features.trash import pages
 from tests.node.features.contests.clubs import enter, new_contest
+from tests.node.features.contests.entrants import uploads_of
+from tests.node.features.library.test_pages import tiles
 from tests.node.features.trash.test_api import act, in_trash, status
 from tests.node.node_fixture import picture, running
 from tests.node.web.visitors import Elements, Visitor
 
 pytestmark = pytest.mark.slow
-
-UPLOADS = "/settings/album-uploads"
 
 
 async def press(visitor, page, label, **chosen):
@@ -39,6 +39,12 @@ def ticked(*ids, kind="post"):
 
 def boxes(page):
     return re.findall(r'type="checkbox" name="(?:post|album)_(\d+)"', page.text)
+
+
+async def send_to_trash(visitor, *posts):
+    """Send the form of a page on which these posts are ticked, and return the page that follows."""
+    fields = {"csrf": await visitor.token(), "back": "/library", **ticked(*posts)}
+    return await visitor.http.post("/trash", data=fields, follow_redirects=True)
 
 
 async def album_with_uploads(user, count):
@@ -111,11 +117,11 @@ async def test_the_page_lists_restores_and_deletes(node, monkeypatch):
     async with Visitor(node) as browser:
         await browser.sign_in("ada")
         assert "The trash is empty" in (await browser.get("/trash")).text
-        page = await press(browser, await browser.get(UPLOADS), "Move to trash")
+        page = await send_to_trash(browser)
         assert "Select at least one photo." in page.text
-        page = await press(browser, page, "Move to trash", **ticked(*uploads[:4], 1, 2**63 - 1))
+        page = await send_to_trash(browser, *uploads[:4], 1, 2**63 - 1)
         assert "4 items were moved to the trash. <strong>2 items could not be deleted." in page.text
-        assert boxes(page) == uploads[4:] and "Select at least" not in page.text
+        assert len(tiles(page)) == 1 and "Select at least" not in page.text
 
         page = await browser.get("/trash")
         assert boxes(page) == uploads[3:0:-1] and "30 days left" in page.text and "4 items use" in page.text
@@ -143,13 +149,12 @@ async def test_entries_are_deleted_after_a_question(node):
     await node.settled()
     async with Visitor(node) as browser:
         await browser.sign_in("ada")
-        page = await browser.get(UPLOADS)
-        [entry] = set(boxes(page)) - {photo["post_id"]}
+        [entry] = {post["id"] for post in await uploads_of(ada)} - {photo["post_id"]}
         assert "withdraws it" in (await press(browser, await browser.get(f"/p/{entry}"), "Delete")).text
-        question = await press(browser, page, "Move to trash", **ticked(*boxes(page)))
+        question = await send_to_trash(browser, entry, photo["post_id"])
         assert "Delete 1 item for good?" in question.text and "1 other item goes" in question.text
         assert "has no trash" not in question.text and await in_trash(ada) == []
-        assert boxes(await press(browser, question, "Delete for good")) == []
+        assert tiles(await press(browser, question, "Delete for good")) == []
     assert await in_trash(ada) == [photo["post_id"]] and await status(ada, f"/v1/posts/{entry}") == 404
 
 
@@ -159,7 +164,7 @@ async def test_a_site_without_a_trash_asks_first(tmp_path, monkeypatch, level):
         monkeypatch.setattr(meta_rows, "supported_level", lambda _: level)
     async with running(tmp_path / "node") as node, Visitor(node) as browser:
         ada = await node.sign_up("ada")
-        album, _ = await album_with_uploads(ada, 2)
+        album, photos = await album_with_uploads(ada, 2)
         await node.admin.post(f"/v1/admin/accounts/{ada.id}/role", json={"role": "admin"})
         await browser.sign_in("ada")
         if not level:
@@ -167,12 +172,17 @@ async def test_a_site_without_a_trash_asks_first(tmp_path, monkeypatch, level):
             saved = await press(browser, await browser.get("/admin/legal"), "Save", **periods)
             assert 'max="365" required value="0"' in saved.text
         await node.settled()
-        page = await browser.get(UPLOADS)
-        label = "Move to trash" if level else "Delete the selected photos"
-        question = await press(browser, page, label, **ticked(*boxes(page)))
-        assert "has no trash" in question.text and len(boxes(await browser.get(UPLOADS))) == 2
-        page = await press(browser, question, "Delete for good")
-        assert "2 items were deleted for good." in page.text and boxes(page) == []
+        if level:  # The library changes nothing before the upgrade has ended.
+            question, label = (
+                await send_to_trash(browser, *(photo["post_id"] for photo in photos)),
+                "Delete for good",
+            )
+        else:
+            chosen, label = ticked(*(photo["id"] for photo in photos), kind="photo"), "Delete"
+            question = await press(browser, await browser.get("/library"), label, action="trash", **chosen)
+        assert "has no trash" in question.text and len(tiles(await browser.get("/library"))) == 2
+        page = await press(browser, question, label, step="act")
+        assert "2 items were deleted for good." in page.text and tiles(page) == []
         label = "Move album to trash" if level else "Delete"
         question = await press(browser, await browser.get(f"/albums/{album}/edit"), label)
         assert (await press(browser, question, "Delete for good")).url.path == "/albums"
