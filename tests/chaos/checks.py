@@ -81,6 +81,17 @@ async def _looks_right(clients, node):
         await _post(clients, post, node)
 
 
+async def libraries(clients, node):
+    """Each person's library has the photos on their profile."""
+    for person in clients.writers:
+        posts = await _pages(person, node, f"/v1/users/{person.id}/photos", "photos")
+        listed = await _pages(person, node, "/v1/library/ids", "media_ids")
+        if sorted(listed) != sorted(medium["id"] for post in posts for medium in post["media"]):
+            raise InvariantViolated(
+                f"node {node.number}: the library of {person.name} differs from the profile"
+            )
+
+
 async def _pages(person, node, path, name):
     found, cursor = [], ""
     while True:

@@ -91,6 +91,8 @@ async def used_cluster(release, folder, monkeypatch, *, nodes=3, rows="everywher
             clients.end()
         await cluster.healthy()
         await checks.everything(clients, cluster.up)
+        for node in cluster.up:
+            await checks.libraries(clients, node)
         checks.no_failed_requests(cluster.up)
 
 

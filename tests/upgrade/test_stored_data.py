@@ -158,6 +158,21 @@ def check_photos(photos, remote_hashes):
         assert hash_of(person, address) == remote_hashes.get(path, path.removeprefix("/media/")[:64]), path
 
 
+def in_library(person, words=""):
+    return set(person.do("GET", "/v1/library/ids", params={"q": words})["media_ids"])
+
+
+def check_libraries(people, seen):
+    """Each library has the photos of all posts and uploads, apart from those of guests that still wait."""
+    for person in people:
+        posts = person.do("GET", f"/v1/users/{person.id}/photos?limit=50")["photos"]
+        posts += person.do("GET", "/v1/album-uploads?limit=50")["posts"]
+        lists = (answer for path, (_, answer) in seen[person.name].items() if path.endswith("/waiting"))
+        waiting = {photo["id"] for answer in lists for photo in answer.get("photos", ())}
+        media, listed = {medium["id"] for post in posts for medium in post["media"]}, in_library(person)
+        assert media - listed == waiting, person.name
+
+
 def check_secrets(site, node, ada):
     """What the release has issued works, also after the keys are rotated."""
     issued = site.issued
@@ -204,6 +219,7 @@ def test_everybody_sees_what_they_saw_in_an_early_release(name, tmp_path):
     with site.run() as node:
         ada, bruno, _ = people = sign_in(node)
         check_photos(check_views(people, site.seen), {})
+        check_libraries(people, site.seen)
         if site.issued:
             check_secrets(site, node, ada)
         bruno.post(1, "Life goes on")
@@ -232,9 +248,12 @@ def test_a_site_with_albums_an_app_remote_accounts_and_a_bucket_opens(name, tmp_
     on_disk = {path.stem for path in blob_files(site.data)}
     with site.run_with_servers() as (node, servers):
         assert node.said("recovered")["entries"] > 0, "the journal is not ahead of the shards"
-        ada, _, _ = people = sign_in(node)
+        ada, bruno, _ = people = sign_in(node)
         photos = check_views(people, site.seen)
         check_photos(photos, site.issued["remote_photos"])
+        check_libraries(people, site.seen)
+        if name not in LATER_LEVELS[:2]:  # Albums keep the names of files from level 11 on.
+            eventually(lambda: in_library(bruno, "a.jpg crane"))
         hashes = {path.removeprefix("/media/")[:64] for path in photos.keys() - site.issued["remote_photos"]}
         assert hashes & on_disk and len(hashes - on_disk) > 20, "the photos are not in both places"
         check_delivery(site, servers.peer, ada)
