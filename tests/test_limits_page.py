@@ -31,7 +31,7 @@ def expected_figures():
         "a comment": c("posts.comment_commands", "COMMENT_MAX"),
         "posts with the same photo": c("social.media", "POSTS_PER_MEDIUM_MAX"),
         "keywords of a photo": c("posts.text_actions", "KEYWORDS_MAX"),
-        "photos in a download from your library": c("archives.library_downloads", "PHOTOS_MAX"),
+        "photos in a download from your library": c("archives.library_api", "PHOTOS_MAX"),
         "distinct words by which your library finds a photo": [
             size >> 10 for size in c("library.sheets", "WORDS_BYTES_MAX")
         ],

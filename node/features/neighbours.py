@@ -1,5 +1,5 @@
-"""Names the small rows that a holder sends with a session, an account, a post, an album, a contest or a
-conversation, because pages read them next; pure.
+"""Names the small rows that a holder sends with a session, an account, a medium, a post, an album, a
+contest or a conversation, because pages read them next; pure.
 
 Most of these ranges are empty. Knowing that saves other nodes a round of fetches, also for later readers: an
 account without blocks blocks nobody. A missing entry costs only time.
@@ -19,13 +19,14 @@ from node.features.saved.rows import SavedKey
 from node.social import album_uses, keys
 from node.social import conversation_rows as talks
 from node.social.mentions import PostMentionsKey, ReplyKey
-from node.social.records import NAMES, POSTS
+from node.social.records import MEDIA, NAMES, POSTS
 from storage.ids import partition_of
 from storage.keys import Key, after
 from storage.records import RecordDamaged
 
 ROWS_MAX: Final = 16  # of a range
 MESSAGES_MAX: Final = 3  # the newest ones, of which lists show one
+POSTS_MAX: Final = 3  # of a medium
 _OWNER: Final = slice(3, 11)  # of a key: the id of the object
 _KIND: Final = 11  # the position of the kind in a key of a family
 
@@ -39,6 +40,8 @@ def neighbours(key: bytes, value: bytes) -> list[Range]:
                 return _of_reader(owner)
             case keys.USER_ROWS if key[_KIND] == keys.UserKey.KIND:
                 return _of_account(owner)
+            case keys.USER_ROWS if key[_KIND] == keys.MediaKey.KIND:
+                return _of_medium(MEDIA.codec.decode(key, value).posts[:POSTS_MAX])
             case keys.NameKey.KIND:
                 user = NAMES.codec.decode(key, value).user
                 return [*_of_account(user), _kinds(user, UserAlbumKey)]
@@ -73,6 +76,10 @@ def _of_reader(user: int) -> list[Range]:
 
 def _of_account(user: int) -> list[Range]:
     return [_kinds(user, keys.UserKey, keys.CountsKey), _kinds(user, keys.BlockKey, keys.CloseFriendKey)]
+
+
+def _of_medium(posts: tuple[int, ...]) -> list[Range]:
+    return [_kinds(post, kind) for post in posts for kind in (keys.PostKey, album_uses.AlbumUseKey)]
 
 
 def _of_post(post: int) -> list[Range]:

@@ -9,7 +9,7 @@ from node.http.routes import Routes
 
 ROOT = Path(__file__).parents[2]
 ONLY_FOR_OPERATOR = "operator"
-FILE_NAMES = ("*api.py", "*pages.py", "library_downloads.py")
+FILE_NAMES = ("*api.py", "*pages.py")
 
 _modules = [
     import_module(".".join(path.relative_to(ROOT).with_suffix("").parts))

@@ -11,10 +11,12 @@ from cluster.row_cache.exactness import exactness
 from node.features.discovery import explorer
 from node.features.feeds.merge import Timelines
 from node.features.feeds.reader import Feeds
+from node.features.library import sheets
 from node.web.rendering import Pages
 from tests import almost_nothing, late
 from tests.node.features.contests.clubs import enter, new_contest
 from tests.node.features.discovery.test_search import until
+from tests.node.features.library.test_api import change, upload
 from tests.node.features.member_groups.groups import new_group
 from tests.node.features.stories.test_api import post_story
 from tests.node.node_fixture import picture, running
@@ -57,6 +59,11 @@ BUDGETS = {
     "/contests/{voting}/marking": 5,
     "/contests/seasons/{season}": 5,
     "/trash": 5,
+    "/library": 5,
+    "/library?q=img&lens=35mm&year=2020": 6,  # A search reads the texts of the sheets, too.
+    "/library?in_no_album=true&sort=uploaded": 5,
+    "/library/{photo}": 5,
+    "/v1/library?q=img": 6,
 }
 CAPTION = "A bridge at dusk #river #town"
 
@@ -77,6 +84,7 @@ class Club:
         await ada.follow(friend), await friend.follow(ada)
         group = await ada.call("POST", "/v1/conversations", json={"user_ids": [friend.id], "name": "Board"})
         self.names = {"post": post["id"], "album": album["id"], "conversation": group["id"], "ada": ada.name}
+        self.names["photo"] = self._photo
         self.names["section"] = (await new_group(self._node, ada, joining="open")).id
 
     async def grow(self, size):
@@ -105,6 +113,7 @@ class Club:
                 self.suggested.append(user.id)
             await ada.call("POST", f"/v1/conversations/{names['conversation']}/messages", json={"text": "Hi"})
             await self._trash(post)
+            await self._fill_library(number)
         self.size = size
         await self._hold_contests()
         await self._node.settled()
@@ -128,6 +137,14 @@ class Club:
         album = (await ada.call("POST", "/v1/albums", json={"title": "Old", "open": True}))["id"]
         await author.call("POST", f"/v1/albums/{album}/photos", json={"post_ids": [cover]})
         await ada.call("POST", "/v1/trash", json={"album_ids": [album]})
+
+    async def _fill_library(self, number):
+        """Give Ada a photo, which is either in somebody else's album or nowhere."""
+        photo = await upload(self.ada, number, taken=f"2020:03:{number % 28 + 1:02} 10:00:00", lens="35mm")
+        if number % 2:
+            body = {"title": "Harbour", "open": True}
+            album = await self._members[-1].call("POST", "/v1/albums", json=body)
+            assert not await change(self.ada, [photo["id"]], "add_to_album", album_id=album["id"])
 
     async def _hold_contests(self):
         organiser = self._members[-1]
@@ -196,6 +213,7 @@ async def test_rounds_do_not_grow_with_lists(tmp_path, monkeypatch, started_node
     if not almost_nothing.IS_ON:
         almost_nothing.install(monkeypatch.setattr)
     monkeypatch.setattr(explorer, "STORE_INTERVAL_S", 3600)  # Explore changes once it has noted a visit
+    monkeypatch.setattr(sheets, "SHEET_PHOTOS_MAX", 10)
     rounds = {page: [] for page in BUDGETS}
     async with running(tmp_path / "node") as node:
         node.http.headers[almost_nothing.ALL_ROWS] = "1"  # for the writes

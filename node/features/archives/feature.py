@@ -4,7 +4,7 @@ from functools import partial
 
 from node.blobs.opening import open_or_postpone
 from node.blobs.receiver import UploadReceiver
-from node.features.archives import album_pages, api, downloads_api, library_downloads, profile_pages
+from node.features.archives import album_pages, api, downloads_api, library_api, profile_pages
 from node.features.archives.api import Plans
 from node.features.archives.builder import ArchiveBuilder, FileMissing
 from node.features.archives.bundle_checksums import Checksums
@@ -20,4 +20,4 @@ def install(app: App) -> None:
     catalogue = app.web.pages.catalogue
     app.lead(ArchiveBuilder(node.database, node.get(UploadReceiver), open_file, node.site.view, catalogue))
     app.serve(api.routes, api.admin_routes, downloads_api.routes, album_pages.routes, profile_pages.routes)
-    app.serve(library_downloads.routes, library_downloads.page_routes)
+    app.serve(library_api.routes, library_api.page_routes)

@@ -37,7 +37,7 @@ from storage.keys import after
 from storage.rows import Reader
 
 PENDING_MAX: Final = 2500  # media that are read from their own rows, in about 0.1 s
-GUESSES_MAX: Final = 16  # sheets of another node whose lines one round fetches
+GUESSES_MAX: Final = 24  # columns of lines that one round fetches from another node
 NOT_READY: Final = "your library is being indexed; try again in a moment, or when all nodes are upgraded"
 
 Sort = Literal["taken", "uploaded"]
@@ -243,9 +243,9 @@ class _Search:
     def _matches(self, sheet: _Sheet, indexes: Sequence[int]) -> Sequence[int]:
         no_albums = self._no_albums
         has_tags = bool(self._tags) or no_albums is not None
-        if has_tags and not self._may_have_tags(sheet.column(sheets.ALL_TAGS) or b""):
+        if has_tags and not self._may_have_tags(self._distinct(sheet, sheets.ALL_TAGS)):
             return ()
-        if self._words and not all(map((sheet.column(sheets.ALL_WORDS) or b"").__contains__, self._words)):
+        if self._words and not all(map(self._distinct(sheet, sheets.ALL_WORDS).__contains__, self._words)):
             return ()
         if has_tags and indexes:
             tags = self._lines(sheet, sheets.TAGS)
@@ -255,6 +255,13 @@ class _Search:
         if self._words and indexes:
             indexes = _containing(self._lines(sheet, sheets.WORDS), indexes, self._words)
         return indexes
+
+    def _distinct(self, sheet: _Sheet, column: int) -> bytes:
+        if (text := sheet.column(column)) is None:  # The same round fetches what the next run may need.
+            sheet.column(sheets.ALL_WORDS)
+            self._lines(sheet, sheets.TAGS)
+            self._lines(sheet, sheets.WORDS)
+        return text or b""
 
     def _lines(self, sheet: _Sheet, column: int) -> list[bytes]:
         text = sheet.column(column) if self._guesses < GUESSES_MAX else None

@@ -72,6 +72,17 @@ async def test_a_deletion_needs_no_question_and_can_be_undone(node):
         assert "Nothing has changed" in (await press(browser, page, "Undo")).text
 
 
+async def test_the_deletion_of_an_upload_on_its_own_page_can_be_undone(node):
+    ada = await node.sign_up("ada")
+    _, [photo] = await album_with_uploads(ada, 1)
+    await node.settled()
+    async with Visitor(node) as browser:
+        await browser.sign_in("ada")
+        page = await press(browser, await browser.get(f"/p/{photo['post_id']}"), "Move to trash")
+        assert page.url.path == "/library" and tiles(page) == []
+        assert "1 item was restored." in (await press(browser, page, "Undo")).text
+
+
 async def test_a_draft_returns_with_a_note_on_its_time(node):
     ada = await node.sign_up("ada")
     media = (await ada.post_photo())["media"][0]["id"]
