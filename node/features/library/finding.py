@@ -5,7 +5,7 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Callable, Iterator, Sequence
 from functools import cached_property, partial
 from heapq import merge
-from itertools import groupby, islice
+from itertools import accumulate, groupby, islice
 from operator import itemgetter
 from typing import Final, Literal, NamedTuple
 
@@ -251,7 +251,8 @@ class _Search:
             tags = self._lines(sheet, sheets.TAGS)
             indexes = _containing(tags, indexes, self._tags)
             if no_albums is not None:
-                indexes = [at for at in indexes if no_albums.issuperset(_ALBUM_TAGS.findall(tags[at]))]
+                lines = tags.split(b"\n")
+                indexes = [at for at in indexes if no_albums.issuperset(_ALBUM_TAGS.findall(lines[at]))]
         if self._words and indexes:
             indexes = _containing(self._lines(sheet, sheets.WORDS), indexes, self._words)
         return indexes
@@ -263,10 +264,10 @@ class _Search:
             self._lines(sheet, sheets.WORDS)
         return text or b""
 
-    def _lines(self, sheet: _Sheet, column: int) -> list[bytes]:
+    def _lines(self, sheet: _Sheet, column: int) -> bytes:
         text = sheet.column(column) if self._guesses < GUESSES_MAX else None
         self._guesses += text is None
-        return [] if text is None else text.split(b"\n")
+        return text or b""
 
     def _may_have_tags(self, all_tags: bytes) -> bool:
         albums = all_tags.partition(b"\t" + sheets.CAMERA)[0].split(b"\t") if self._no_albums else []
@@ -275,7 +276,9 @@ class _Search:
         return all(tag in all_tags for tag in self._tags)
 
 
-def _containing(lines: list[bytes], indexes: Sequence[int], needles: list[bytes]) -> Sequence[int]:
-    for needle in needles if lines else ():
-        indexes = [index for index in indexes if lines[index].find(needle) >= 0]  # Faster than `in`.
+def _containing(lines: bytes, indexes: Sequence[int], needles: list[bytes]) -> Sequence[int]:
+    """Return those of the lines that have all needles. The work grows only with the hits."""
+    for needle in needles:
+        hits = set(accumulate(before.count(b"\n") for before in lines.split(needle)[:-1]))
+        indexes = sorted(hits.intersection(indexes))
     return indexes if lines else ()
