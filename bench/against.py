@@ -8,12 +8,13 @@ from msgspec.structs import replace
 from bench.cases.writes import scaling
 from bench.registry import AGAINST_PARTS, Run
 from bench.results import Row
-from bench.versions import clusters, commands, requests, starts, visits
+from bench.versions import clusters, commands, requests, starts, uploads, visits
 from bench.versions.pair import Pair, open_pair
 
 OTHER_PARTS: Final[dict[str, Callable[[Pair], Iterable[Row]]]] = {
     "mixed": requests.mixed,
     "create-posts": commands.create_posts,
+    "upload": uploads.uploads,
     "start": starts.start,
     "idle": starts.idle,
     "three-nodes": clusters.three_nodes,

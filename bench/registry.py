@@ -57,7 +57,8 @@ DATA: Final = "data"
 AGAINST: Final = Benchmark("against", "bench.against", 10_800, needs_data=False)  # not in `BENCHMARKS`
 AGAINST_PARTS: Final = (
     "feed", "home", "profile", "profile-json", "variant", "feed-with-likes", "like", "comment", "mixed",
-    "create-posts", "start", "idle", "three-nodes", "six-nodes", "import", "write-scaling", "first-visits",
+    "create-posts", "upload", "start", "idle", "three-nodes", "six-nodes", "import", "write-scaling",
+    "first-visits",
 )  # fmt: skip
 
 # In this order, because benchmarks that add to the data must come after those that only read it.

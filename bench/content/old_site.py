@@ -7,6 +7,7 @@ ten years. Uploads have originals of their own, but share their author's variant
 
 import random
 from collections.abc import Iterable, Sequence
+from datetime import datetime, timedelta
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -64,6 +65,7 @@ from node.social.blob_references import PROVISIONAL, Reference, Reserve, blob_pa
 from node.social.keys import SITE_PARTITION
 from node.social.media_jobs import ClaimJob, CompleteJob
 from node.social.people import rfc3339
+from node.social.records import MediaMore, PhotoDescription, PhotoFacts
 from storage.ids import EPOCH_MS, partition_of
 
 TEN_YEARS_MS: Final = 3652 * DAY_MS
@@ -72,6 +74,9 @@ OPEN_EVERY: Final = 10  # one of so many albums, events and contests is for ever
 FOLLOWS: Final = 50  # of each active member
 POSTS_EACH: Final = 4  # of an ordinary member
 UPLOADS_EACH: Final = 2  # of an ordinary album
+TERM_S: Final = 120 * 86_400
+LENSES: Final = ("24mm", "35mm", "50mm", "85mm", "200mm")
+KEYWORDS: Final = 2000
 FILE_BYTES: Final = 100_000  # so that the photographer stays within the default quota
 
 
@@ -116,6 +121,7 @@ class OldSiteGenerator:
         }
         self.manifest = OldManifest(staff=staff)
         self._start_ms, self._end_ms, self._now, self._term = start_ms, now_ms(), start_ms, 0
+        self._file_random = random.Random(bench_data.SEED)
         self._groups: dict[int, Sequence[Member]] = {}  # of this term
 
     def now_ms(self) -> int:
@@ -323,10 +329,19 @@ class OldSiteGenerator:
             author: bench_data.variant_pairs(bench_data.blob_hashes(author.username)) for author in {*authors}
         }
         await self._do(
-            (media, CompleteJob(media, 1, 4000, 3000, PLACEHOLDER, variants[author]))
+            (media, CompleteJob(media, 1, 4000, 3000, PLACEHOLDER, variants[author], self._file_texts()))
             for (_, media), author in zip(photos, authors, strict=True)
         )
         return photos
+
+    def _file_texts(self) -> MediaMore:
+        """A camera lasts five terms. One photo in fifty is an undated scan, and the keywords are uneven."""
+        chance = self._file_random
+        day = datetime.fromisoformat(self._date()) - timedelta(seconds=chance.randrange(TERM_S))
+        taken = day.isoformat() if chance.randrange(50) else ""
+        facts = PhotoFacts(f"Camera {self._term // 5}", chance.choice(LENSES), taken=taken)
+        keywords = {f"subject {int(KEYWORDS ** chance.random())}" for _ in range(4)}
+        return MediaMore(facts, description=PhotoDescription(keywords=tuple(sorted(keywords))))
 
     async def _do(self, commands: Iterable[tuple[int, msgspec.Struct]]) -> list[Any]:
         """Execute each command in the partition of the id before it."""

@@ -38,6 +38,8 @@ from bench.servers.cli_node import ROOT, CliNode
 MAIN_GOAL: Final = at_most(2)
 OTHER_GOAL: Final = at_most(5)  # also of the longest wait
 UPLOAD_GOAL: Final = at_most(1.3)
+CHANGE_GOAL_S: Final = at_most(5)
+CHANGED: Final = 1000  # photos
 WARM_VISITS: Final = 3  # of each page by the deputy, an admin with little history
 UPLOAD_TAIL_S: Final = 0.1  # for the commit and the search index
 OLD_SESSIONS: Final = f"accounts.admin_session_s={3 * kept_data.AGE_MAX_S}"  # as long as the data are kept
@@ -51,6 +53,17 @@ MAIN_PAGES: Final = (
     Page("the photographer's profile", "/@{photographer}", _TILE),
     Page("the secretary's profile", "/@{secretary}", _TILE),
     Page("albums", "/albums", _ALBUMS),
+)
+_LIBRARY = b"data-photo="
+LIBRARY_PAGES: Final = (
+    Page("library", "/library", _LIBRARY),
+    Page("library, by upload", "/library?sort=uploaded", _LIBRARY),
+    Page("library, jump to a year", "/library?until={year}", _LIBRARY),
+    Page("library, an early camera with a lens", "/library?camera=Camera+0&lens=85mm", _LIBRARY),
+    Page("library, a rare keyword", "/library?keyword=subject+90", b"library-find"),
+    Page("library, a common word", "/library?q=river", _LIBRARY),
+    Page("library, a file's name", "/library?q=IMG_14.jpg", _LIBRARY),
+    Page("library, in no album", "/library?in_no_album=true", b"library-find"),
 )
 LARGE_ALBUM: Final = Page("the full album", "/albums/{album}", b"<picture>")
 PAST_EVENTS: Final = Page("past events", "/events?list=past", b"Photo walk")
@@ -76,7 +89,7 @@ OTHER_PAGES: Final = {
         LARGE_ALBUM,
         Page("arranging the full album", "/albums/{album}/arrange", _PHOTOS),
         Page("storage", "/settings/storage", b"own-space"),
-        Page("uploads", "/settings/album-uploads", _PHOTOS),
+        *LIBRARY_PAGES,
         Page("trash", "/trash", _PHOTOS),
         Page("guest links", "/settings/links", b'name="days"'),
         SEARCH,
@@ -106,7 +119,7 @@ def measure(run: Run) -> Iterator[Row]:
         for samples in (times, waits) * run.size(5, quick=3, tiny=1):
             _measure_pass(run, old, reference, manifest, samples, is_probed=samples is waits)
     for (role, page), samples in times.items():
-        goal = MAIN_GOAL if page in MAIN_PAGES else OTHER_GOAL
+        goal = MAIN_GOAL if page in MAIN_PAGES + LIBRARY_PAGES else OTHER_GOAL
         details = f"{_ms(samples)}; another client waits up to {_ms(waits[role, page])}"
         yield Row(
             run.benchmark, f"{role}, {page.name}: relative CPU time", "×", _ratio(samples), goal, details
@@ -125,6 +138,7 @@ def measure(run: Run) -> Iterator[Row]:
     yield Row(run.benchmark, "the reference: CPU time of a first home page on the usual site", "ms", usual_ms)
     with old.running() as [node]:
         yield _upload_row(run, node, manifest)
+        yield from _change_rows(run, node, manifest)
 
 
 def _measure_pass(
@@ -209,6 +223,35 @@ def _upload_row(run: Run, node: CliNode, manifest: OldManifest) -> Row:
             api(member, "DELETE", path)
     what = "an upload to the full album: CPU time relative to one to an empty album"
     return Row(run.benchmark, what, "×", _ratio(samples), UPLOAD_GOAL, _ms(samples))
+
+
+def _change_rows(run: Run, node: CliNode, manifest: OldManifest) -> Iterator[Row]:
+    """Times the preview and the change of photos from all years."""
+    member = manifest.staff["photographer"]
+    with closing(Api(node)) as api:
+        media, cursor = list[str](), dict[str, str]()
+        while not media or cursor["cursor"]:
+            page = api(member, "GET", "/library/ids", params={"lens": "85mm", **cursor})
+            media, cursor = media + page["media_ids"], {"cursor": page["next_cursor"]}
+        media = media[:: max(1, len(media) // CHANGED)][:CHANGED]
+        album = api(member, "POST", "/albums", json={"title": "Chosen", "audience": "me"})["id"]
+        changes = {
+            "caption": {"caption": f"Chosen at {time.time()}"},
+            "keywords": {"keywords": ["chosen", str(time.time())]},
+            "shift": {"shift_s": 1},
+            "add_to_album": {"album_id": album},
+            "trash": {},
+        }
+        for action, values in changes.items():
+            body, start = {"media_ids": media, "action": action, **values}, time.perf_counter()
+            api(member, "POST", "/library/preview", json=body)
+            answer = api(member, "POST", "/library/change", json=body)
+            what = f"library: preview and `{action}` of {len(media):,} photos"
+            took_s, details = time.perf_counter() - start, f"{answer['failed']} refused"
+            yield Row(run.benchmark, what, "s", took_s, CHANGE_GOAL_S, details)
+        for start in range(0, len(posts := answer["post_ids"]), CHANGED):  # The site is kept.
+            api(member, "POST", "/trash/restore", json={"post_ids": posts[start : start + CHANGED]})
+        api(member, "DELETE", f"/albums/{album}")
 
 
 def _ratio(samples: list[tuple[float, float]]) -> float:
