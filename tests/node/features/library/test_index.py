@@ -25,7 +25,7 @@ from node.features.library.views import find_photos
 from node.features.media.fact_commands import SetFacts
 from node.features.media.origin_commands import LinkCopy, NameMedium
 from node.features.media.text_commands import NewKeywords, SetKeywords
-from node.social import library_rows
+from node.social import index_fills, library_rows
 from node.social.feature_levels import Level
 from node.social.records import MEDIA, PhotoFacts
 from tests.node.features.hand_over.test_commands import JPEG, School
@@ -144,6 +144,7 @@ def test_lists_equal_a_scan_before_and_after_the_work(network, ann, seed):
 
 def test_earlier_photos_and_their_names_are_filled_in(network, ann, bob, monkeypatch):
     monkeypatch.setattr(finding, "PENDING_MAX", 4)
+    monkeypatch.setattr(index_fills, "STEP_ROWS", 2)
     network.level = Level.VERSION_1_2
     album = network.run(bob, CreateAlbum(bob, AlbumChoices(title="Walk", is_open=True)))
     photos = [upload(network, ann) for _ in range(4)]
