@@ -27,7 +27,8 @@ from storage.rows import Reader
 PHOTOS_MAX: Final = 10_000  # in one ZIP file
 STEM_BYTES_MAX: Final = 150
 
-routes, page_routes = Routes("library"), Routes(WEB)
+routes = Routes("library")
+page_routes = Routes(WEB)
 
 
 class LibraryDownloadQuery(Body, frozen=True):

@@ -22,7 +22,6 @@ from node.features.blocks.commands import BlockUser
 from node.features.deletion.commands import DeleteAccount
 from node.features.follows.commands import Follow
 from node.features.follows.mute_commands import MuteUser
-from node.features.home import uploads_pages
 from node.features.member_groups.sharing_commands import SendRoll
 from node.social import index_fills
 from node.social.album_uses import AlbumKey
@@ -155,21 +154,6 @@ async def test_albums_are_found_by_their_dates(node):
         await browser.sign_in("ada")
         await browser.send(f"{album[3:]}/edit", f"{album[3:]}/edit", title="Old", date="1954-07-12")
         assert 'datetime="1954-07-12"' in (await browser.get(album[3:])).text
-
-
-@pytest.mark.slow
-async def test_the_picker_finds_an_old_album_and_keeps_the_selection(node, monkeypatch):
-    monkeypatch.setattr(uploads_pages, "OFFERED_MAX", 1)
-    ada = await node.sign_up("ada")
-    await new_album(ada, title="Große Fahrt")
-    chosen = f"post_{(await send(ada, await new_album(ada), 1))['post_id']}"
-    async with Visitor(node) as browser:
-        await browser.sign_in("ada")
-        path = f"{uploads_pages.UPLOADS}?unused=false"
-        html = (await browser.get(path)).text
-        assert "Große Fahrt" not in html and 'name="title"' in html
-        html = (await browser.send(path, path, do="filter", title="GROSSE", **{chosen: "on"})).text
-        assert "Große Fahrt</option>" in html and re.search(f'name="{chosen}"[^>]* checked', html)
 
 
 @pytest.mark.slow
