@@ -13,7 +13,7 @@ from node.images.metadata.older_texts import declared_encoding, decoder
 from node.images.probe import MediaType
 from node.images.xmp import DC, EXIF, PHOTOSHOP, TIFF
 from node.runtime.text_input import cleaned, marked_encoding
-from node.social.records import PhotoDescription
+from node.social.records import KEYWORD_MAX, PhotoDescription
 
 IPTC_CORE: Final = "http://iptc.org/std/Iptc4xmpCore/1.0/xmlns/"
 ACDSEE: Final = "http://ns.acdsee.com/iptc/1.0/"
@@ -49,7 +49,6 @@ USUAL_SHARE_MIN: Final = 0.8  # of its characters, before another order than the
 VALUES_MAX: Final = 1000  # of a field
 LENGTHS_MAX: Final = {"title": 200, "caption": 2200, "alt": 1000, "creator": 200, "copyright": 200}
 KEYWORDS_MAX: Final = 30
-KEYWORD_MAX: Final = 64  # characters
 LEGACY_ENCODINGS: Final = (
     *(f"cp{page}" for page in (874, 932, 936, 949, 950, *range(1250, 1259))),
     "mac_roman",

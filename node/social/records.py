@@ -205,6 +205,7 @@ class PhotoFacts(_More, frozen=True):
 
 TEXT_FACTS: Final = ("camera", "lens", "film")
 LATER_FACTS: Final = ("focal_length", "film")
+KEYWORD_MAX: Final = 64  # characters
 FACT_MAX: Final = 100  # characters; the longest names of cameras and lenses have about 60
 FIRST_YEAR: Final = 1826  # of the oldest photograph
 

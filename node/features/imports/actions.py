@@ -54,7 +54,6 @@ from node.features.posts.commands import ALBUM_MAX
 from node.features.posts.comment_commands import COMMENT_MAX
 from node.features.posts.field_types import Caption, Date, Facts, License, Location, audience_given
 from node.features.video.actions import WEBVTT, store_captions
-from node.images.descriptions import KEYWORD_MAX
 from node.images.probe import SNIFF_BYTES
 from node.runtime.caller import Caller
 from node.runtime.guarded_client import RequestFailed, UrlNotAllowed
@@ -68,7 +67,7 @@ from node.social.feature_levels import Level
 from node.social.guest_photos import NAME_MAX, PHOTOS_MAX
 from node.social.hashtags import hashtags
 from node.social.keys import UserKey
-from node.social.records import USERS, PhotoEdit, PhotoFacts
+from node.social.records import KEYWORD_MAX, USERS, PhotoEdit, PhotoFacts
 from node.social.validation import IMPORT_MARK_BYTES
 from node.social.visibility import is_closed, is_members_only, may_federate
 

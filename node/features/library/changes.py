@@ -7,9 +7,9 @@ from msgspec import Meta, Struct
 from node.features.media.typed_facts import Text
 from node.features.posts.commands import CAPTION_MAX
 from node.features.posts.text_actions import KEYWORDS_MAX
-from node.images.descriptions import KEYWORD_MAX
 from node.runtime.problems import Problem
 from node.social.audiences import AudienceName
+from node.social.records import KEYWORD_MAX
 from storage.ids import IdError, parse_id
 
 CHANGED_MAX: Final = 1000  # photos of one request

@@ -28,7 +28,6 @@ from node.features.media.text_commands import (
     publishing_posts,
 )
 from node.features.posts import preference_commands
-from node.images.descriptions import KEYWORD_MAX
 from node.runtime.caller import Caller
 from node.runtime.logs import get_logger
 from node.runtime.problems import Problem
@@ -38,6 +37,7 @@ from node.social.keys import SITE_PARTITION
 from node.social.media import READY, caption_in_file, keywords_of
 from node.social.publication import published_keywords
 from node.social.published_texts import marked_texts
+from node.social.records import KEYWORD_MAX
 from node.social.visibility import require_own_post
 from storage.rows import Reader
 

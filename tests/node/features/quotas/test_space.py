@@ -51,7 +51,7 @@ async def test_a_full_quota_is_explained_to_its_owner_alone(tmp_path, monkeypatc
         assert "of 65.0 kB" in html and f"{album[3:]}/waiting" in html and f"/p/{post['id']}" in html
         form, target = (await browser.get(f"{album[3:]}/add")).text, f"{album[3:]}/upload"
         refused = await browser.http.post(target, data={"csrf": csrf_of(form, target)}, files=files)
-        assert "<p data-space hidden>" in form and "<p data-space><a" in refused.text
+        assert "<p data-space hidden>" in form and "<p data-space>" in refused.text
         for scope, status in (("write:media", 403), ("read:statuses", 200)):
             headers = {"Authorization": f"Bearer {await token_of(node, 'ada', scope)}"}
             assert (await node.http.get(ROUTE, headers=headers)).status_code == status

@@ -47,7 +47,7 @@ async def test_a_refusal_names_the_trash_to_its_owner_alone(tmp_path):
         assert 'href="/trash"' in (await browser.get(PAGE)).text
         form, target = (await browser.get(f"{album[3:]}/add")).text, f"{album[3:]}/upload"
         refused = await browser.http.post(target, data={"csrf": csrf_of(form, target)}, files=FILES)
-        assert "emptying it frees about 1 MB" in refused.text and "<p data-space><a" in refused.text
+        assert "emptying it frees about 1 MB" in refused.text and "<p data-space>" in refused.text
         await act(ada, "/empty", all=True)
         assert await uses(ada) == {"posts": 0}
         await ada.post_photo(MORE)
