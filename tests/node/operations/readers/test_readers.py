@@ -15,6 +15,7 @@ from storage.part_list import PART_BYTES
 from tests.node.cluster_fixture import ready as until_ready
 from tests.node.cluster_fixture import running_cluster
 from tests.node.node_fixture import PASSWORD, large_picture, picture, running
+from tests.node.web.visitors import Visitor
 
 CONNECTIONS = 8
 STARTED_TIMEOUT_S = 30.0  # a reader takes a second
@@ -336,3 +337,18 @@ async def test_readers_serve_cached_photos_of_an_edge_node(tmp_path, readers):
                     await trio.sleep(0.05)
                 while (await edge.admin.get("/v1/admin/status")).json()["cache_hit_percent"] < 90:
                     await trio.sleep(0.05)
+
+
+@pytest.mark.slow
+async def test_readers_show_the_notice_of_the_trash(tmp_path, readers):
+    async with with_reader(tmp_path, readers) as node, Visitor(node) as browser:
+        ada = await node.sign_up("ada")
+        post = (await ada.post_photo())["id"]
+        await browser.sign_in("ada")
+        trashed = await browser.send(f"/p/{post}", "/trash", next="/@ada", **{f"post_{post}": "on"})
+        async with clients(node, ada) as opened:
+            for client in opened:
+                client.cookies = browser.http.cookies
+                del client.headers["Authorization"]
+                assert "trash-notice" in (await client.get(trashed.headers["location"])).text
+            assert readers[0].connections
