@@ -163,3 +163,19 @@ def test_a_selection_outlasts_paging_and_failures_are_named(visit, people):
         with page.expect_download() as download:
             page.get_by_role("button", name="Download").click()
         assert download.value.suggested_filename == "IMG_0999.jpg"
+
+
+@pytest.mark.release
+def test_an_upload_stays_private_until_it_is_posted(visit, people, url):
+    ada = people("ada", "Ada")
+    with visit(PHONE) as browser:
+        page = browser.sign_in(ada, "/library/upload")
+        page.set_input_files("#photo", {"name": "Heron.jpg", "mimeType": "image/jpeg", "buffer": photo(1)})
+        expect(page.get_by_role("img", name="Only you")).to_be_visible()
+        page.get_by_label("Select: Heron.jpg").tap()
+        page.get_by_role("button", name="Post", exact=True).tap()
+        page.get_by_label("Caption", exact=True).fill("A heron")
+        with page.expect_navigation():
+            page.get_by_role("button", name="Post", exact=True).tap()
+        page.goto(f"{url}/library?q=heron")
+        expect(page.get_by_role("img", name="Post: Everyone")).to_have_count(1)
