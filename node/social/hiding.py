@@ -12,14 +12,13 @@ from node.social import changes, checked_media, grids, media, publication, trash
 from node.social.keys import PostKey, UnfinishedKey, UserKey
 from node.social.library_rows import mark_post
 from node.social.media import replace
-from node.social.post_states import REMOVED, is_draft, is_trashed
+from node.social.post_states import MODERATION, REMOVED, is_draft, is_trashed
 from node.social.publication import COMPLETE, NO_POST_MORE, with_post_more
 from node.social.records import POSTS, UNFINISHED, USERS, Post, User, UserMore
 from node.social.space_sums import outdate_sums
 from node.social.visibility import story_of
 from storage.rows import PRESENT
 
-MODERATION: Final = "moderation"
 REVIEW: Final = "review"  # until a moderator looked at what a check has found
 REASONS: Final = (MODERATION, REVIEW, REMOVED)
 HIDE: Final = "hide"

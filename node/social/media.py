@@ -36,7 +36,7 @@ from node.social.keys import (
 )
 from node.social.library_rows import mark_media, note_unlisted
 from node.social.picture_vectors import delete_outdated_vector, delete_vector
-from node.social.post_states import is_for_readers, is_trashed, trash_stamp
+from node.social.post_states import MODERATION, REMOVED, is_for_readers, is_trashed, trash_stamp, why_hidden
 from node.social.records import (
     COUNTS,
     FAILED_JOBS,
@@ -80,6 +80,7 @@ MEDIA_PER_PIECE: Final = 50  # per piece of work, which ends earlier if they hav
 RESERVED_ROWS: Final = 300
 
 ORIGINAL: Final = "original"  # the derived file for downloads: the original without private data
+WITHHELD: Final = "moderators withhold a post with this photo"
 NO_MORE: Final = MediaMore()
 
 replace = msgspec.structs.replace
@@ -344,6 +345,14 @@ def _is_only_in_trash(rows: Reader, media: Media) -> bool:
     return not media.avatar and all(post and is_trashed(post) for post in posts)
 
 
+def require_not_withheld(rows: Reader, medium: Media, besides: int = 0) -> None:
+    """Raises Refused `conflict` if moderators have decided to hide or remove another post with the medium.
+    Apply functions call this only from level 13 on."""
+    posts = POSTS.get_many(rows, [PostKey(post_id) for post_id in medium.posts if post_id != besides])
+    if any(why_hidden(post) in (MODERATION, REMOVED) for post in posts.values()):
+        raise Refused("conflict", WITHHELD)
+
+
 def has_room(apply: Apply) -> bool:
     """Return whether this apply can change another post or medium."""
     return apply.has_room(RESERVED_ROWS)
@@ -480,6 +489,8 @@ def set_avatar(apply: Apply, owner: int, media_id: int) -> Avatar | None:
         if media is None or is_apart(media):
             raise Refused("invalid_field", f"avatar_media_id: you have no medium {media_id}")
         require_unlocked_medium(apply, media)
+        if apply.level >= Level.VERSION_1_3 and media_id != before:
+            require_not_withheld(apply, media)
         if media.state == FAILED:
             raise Refused("invalid_media", f"medium {media_id} failed: {media.failure}")
         if media.state != READY:

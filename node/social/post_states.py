@@ -16,6 +16,7 @@ from typing import Final, TypeGuard
 
 from node.social.records import Post
 
+MODERATION: Final = "moderation"  # `PostMore.hidden` of a post that moderators have hidden
 REMOVED: Final = "removed"  # `PostMore.hidden` of a post that will be deleted
 
 

@@ -9,6 +9,7 @@ from tests.browser.conftest import DESK, PHONE
 from tests.browser.test_explore import PICTURES
 from tests.browser.test_quality import serious_findings
 from tests.node.features.library.test_api import photo
+from tests.node.features.video.sample_videos import video
 
 pytestmark = pytest.mark.no_service_worker
 
@@ -179,3 +180,16 @@ def test_an_upload_stays_private_until_it_is_posted(visit, people, url):
             page.get_by_role("button", name="Post", exact=True).tap()
         page.goto(f"{url}/library?q=heron")
         expect(page.get_by_role("img", name="Post: Everyone")).to_have_count(1)
+
+
+@pytest.mark.release
+def test_the_story_of_a_video_has_a_medium_of_its_own(visit, people, tmp_path):
+    ada, files = people("ada", "Ada"), {"photo": ("Tide.mp4", video(tmp_path / "clip.mp4").read_bytes())}
+    source = ada.call("POST", "/v1/library", files=files)["id"]
+    with visit(PHONE) as browser:
+        page = browser.sign_in(ada, f"/stories/new?media={source}")
+        with page.expect_response("**/v1/stories") as created:
+            page.get_by_role("button", name="Post", exact=True).tap()
+        assert created.value.request.post_data_json["media_id"] != source and created.value.ok
+    [listed] = ada.call("GET", "/v1/library")["photos"]
+    assert (listed["id"], [use["kind"] for use in listed["uses"]]) == (source, ["story"])

@@ -21,7 +21,7 @@ from node.social.people import rfc3339
 from node.social.published_texts import Published
 from node.social.records import USERS
 from node.social.visibility import NOBODY, account_access, has_left, is_limited
-from storage.ids import time_of
+from storage.ids import partition_of, time_of
 from storage.keys import U16, U64, Descending, Id, Key
 from storage.records import Codec, GrownCodec
 from storage.rows import Present, Reader, Table
@@ -188,6 +188,16 @@ def unpack_order(packed: bytes | None) -> list[int]:
 
 def pack_order(media: Sequence[int]) -> bytes:
     return struct.pack(f">{len(media)}Q", *media)
+
+
+def is_waiting(rows: Reader, album_id: int, media_id: int) -> bool:
+    """Return whether a guest's upload has yet to be accepted. Reads only the medium's partition."""
+    if partition_of(album_id) != partition_of(media_id):  # Guests upload to the album's partition.
+        return False
+    if WAITING_PHOTOS.has(rows, WaitingPhotoKey(album_id, media_id)):
+        return True
+    trashed = TRASHED_PHOTOS.get(rows, TrashedPhotoKey(album_id, media_id))
+    return trashed is not None and trashed.was_waiting
 
 
 def has_photos(rows: Reader, album: int, user: int) -> bool:

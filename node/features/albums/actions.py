@@ -43,6 +43,7 @@ from node.runtime.caller import Caller
 from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.social import media as media_rows
 from node.social import newcomers
 from node.social.album_uses import AlbumKey
 from node.social.audiences import (
@@ -148,8 +149,11 @@ async def add_posts(caller: Caller, album_id: int, post_ids: Sequence[int]) -> N
     await caller.node.database.require_current(caller.home)
     with caller.node.database.read() as rows:
         posts = {post_id: require_own_post(rows, post_id, caller.user) for post_id in post_ids}
-        for post_id in posts:
+        for post_id, post in posts.items():
             require_unlocked(rows, post_id)
+            for entry in post.media:
+                if medium := media_rows.get(rows, caller.user, entry.media):
+                    media_rows.require_not_withheld(rows, medium, besides=post_id)
         photos = [
             (post_id, entry.media, upload_details(rows, post_id, entry.media) or _video_details(post))
             for post_id, post in posts.items()

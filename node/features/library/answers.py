@@ -1,4 +1,4 @@
-"""What a change would do and what it has done, as the API and the pages show it."""
+"""Renders the preview and the results of a change, for the API and the pages."""
 
 from collections.abc import Mapping
 from typing import Final, Literal

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping
 from typing import NamedTuple
 
 from cluster.partition.commands import Refused
-from node.features.album_access.rows import TRASHED_PHOTOS, WAITING_PHOTOS, TrashedPhotoKey, WaitingPhotoKey
+from node.features.album_access.rows import is_waiting
 from node.social import media as media_rows
 from node.social.album_uses import ALBUM_USES, guest_of
 from node.social.entry_photos import require_unlocked_medium
@@ -13,7 +13,6 @@ from node.social.media import NO_MORE, READY, STORED
 from node.social.post_kinds import is_upload
 from node.social.post_states import is_gone, why_hidden
 from node.social.records import MEDIA, POSTS, Media, Post
-from storage.ids import partition_of
 from storage.rows import Reader
 
 
@@ -58,19 +57,12 @@ def _photo(rows: Reader, photo: Photo, posts: Mapping[PostKey, Post], is_listed:
         if (post := posts.get(PostKey(post_id))) is None or is_gone(post):
             continue
         is_from_guest = not is_listed and is_upload(post) and guest_of(rows, post_id) is not None
-        if not is_from_guest or not (why_hidden(post) or any(_waits(rows, id, photo.id) for id in albums)):
+        if not is_from_guest or not (
+            why_hidden(post) or any(is_waiting(rows, id, photo.id) for id in albums)
+        ):
             photo.posts[post_id] = post
             photo.albums.update(dict.fromkeys(albums, post_id))
     return photo
-
-
-def _waits(rows: Reader, album_id: int, media_id: int) -> bool:
-    if partition_of(album_id) != partition_of(media_id):  # Guests upload to the album's partition.
-        return False
-    if WAITING_PHOTOS.has(rows, WaitingPhotoKey(album_id, media_id)):
-        return True
-    trashed = TRASHED_PHOTOS.get(rows, TrashedPhotoKey(album_id, media_id))
-    return trashed is not None and trashed.was_waiting
 
 
 def _is_copy(rows: Reader, photo: Photo) -> bool:
@@ -118,7 +110,7 @@ def check_reusable(rows: Reader, photo: Photo) -> None:
     require_unlocked_medium(rows, photo.medium)
     posts = POSTS.get_many(rows, [PostKey(post_id) for post_id in photo.medium.posts])
     if any(map(why_hidden, posts.values())):
-        raise Refused("conflict", "moderators withhold a post with this photo")
+        raise Refused("conflict", media_rows.WITHHELD)
 
 
 def require_reusable(rows: Reader, user: int, media_id: int) -> tuple[Media, dict[int, Post]]:

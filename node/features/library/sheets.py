@@ -28,6 +28,7 @@ WORDS, TAGS, ALL_WORDS, ALL_TAGS = range(4)  # the columns
 # The first byte of a tag. Each tag is stored between two tabs.
 CAMERA, LENS, KEYWORD, KIND, ALBUM, TAKEN_IN, UPLOADED_IN = b"c", b"l", b"k", b"t", b"a", b"y", b"u"
 NO_ALBUM: Final = "none"
+MANY_ALBUMS: Final = "many"  # Such a photo counts as in an album, even if all are in the trash.
 UNDATED: Final = "0000"
 
 SHEET_PHOTOS_MAX: Final = 500
@@ -89,6 +90,7 @@ def line_of(photo: Photo) -> tuple[Line, dict[bytes, str]]:
     texts = [more.name, *keywords, described.title, described.caption]
     for post in photo.posts.values():
         texts += [post.caption, *(entry.alt for entry in post.media if entry.media == photo.id)]
+    albums = [MANY_ALBUMS] if len(photo.albums) > TAGS_OF_A_KIND_MAX else [*map(str, photo.albums)]
     named = [
         (KIND, "photo" if media_rows.is_photo(medium) else "video"),
         (TAKEN_IN, taken[:4] or UNDATED),
@@ -96,7 +98,7 @@ def line_of(photo: Photo) -> tuple[Line, dict[bytes, str]]:
         (CAMERA, facts.camera),
         (LENS, facts.lens),
         *((KEYWORD, keyword) for keyword in keywords),
-        *((ALBUM, album) for album in [*map(str, photo.albums)][:TAGS_OF_A_KIND_MAX] or [NO_ALBUM]),
+        *((ALBUM, album) for album in albums or [NO_ALBUM]),
     ]
     names = {tag: name for kind, name in named if (tag := tag_of(kind, name)) != kind}
     words = b" ".join(words_of(" ".join((*texts, medium.alt, described.alt))))[:WORDS_BYTES_MAX]

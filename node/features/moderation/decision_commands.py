@@ -68,7 +68,6 @@ from node.social.hiding import (
     DISMISS,
     HIDE,
     LIMIT,
-    MODERATION,
     REMOVE,
     RESTORE,
     REVIEW,
@@ -77,7 +76,7 @@ from node.social.hiding import (
 )
 from node.social.keys import SITE_PARTITION, USER_ROWS, PostKey, UserKey
 from node.social.media import RESERVED_ROWS, check_text, has_room
-from node.social.post_states import REMOVED, is_deleted, why_hidden
+from node.social.post_states import MODERATION, REMOVED, is_deleted, why_hidden
 from node.social.records import POSTS, USERS, Post, User
 from node.social.state_machine import encode
 from node.social.stored_notifications import notify

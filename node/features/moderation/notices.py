@@ -11,8 +11,8 @@ from typing import Final
 import msgspec
 
 from node.social.findings import COMMENT
-from node.social.hiding import DELETE, DISMISS, HIDE, LIMIT, MODERATION, REMOVE, REVIEW, SENSITIVE, SUSPEND
-from node.social.post_states import REMOVED
+from node.social.hiding import DELETE, DISMISS, HIDE, LIMIT, REMOVE, REVIEW, SENSITIVE, SUSPEND
+from node.social.post_states import MODERATION, REMOVED
 
 MARKED: Final = "sensitive"  # in `NoticeItem.before` of a post that was marked already
 SUSPENDED: Final = "suspended"

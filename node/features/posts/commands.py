@@ -19,6 +19,7 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts.mention_rows import bind_mentions, forget_mentions
 from node.features.album_access.reaction_rows import forget_reactions
+from node.features.album_access.rows import is_waiting
 from node.features.media.edit_commands import put_temporary
 from node.features.media.upload_commands import UPLOAD_PROMISE_MS, Promised, promise, store
 from node.features.posts.choices import Choices, changed_more, new_more
@@ -45,7 +46,7 @@ from node.social import (
 )
 from node.social import findings as checks
 from node.social import media as media_rows
-from node.social.audiences import audience_of
+from node.social.audiences import audience_of, is_wider
 from node.social.custody import acting_author
 from node.social.feature_levels import Level
 from node.social.findings import Review
@@ -311,6 +312,9 @@ def _album(apply: Apply, author: int, media_ids: tuple[int, ...], post: Post | N
         if media_id in present:
             continue
         entry_photos.require_unlocked_medium(apply, medium)
+        if apply.level >= Level.VERSION_1_3:
+            media_rows.require_not_withheld(apply, medium)
+            _require_accepted(apply, media_id, medium.posts)
         if medium.state == FAILED:
             raise Refused("conflict", f"medium {media_id} failed: {medium.failure}")
         if post is not None and post.published and medium.state != READY:
@@ -321,10 +325,27 @@ def _album(apply: Apply, author: int, media_ids: tuple[int, ...], post: Post | N
     return album
 
 
+def _require_accepted(apply: Apply, media_id: int, post_ids: tuple[int, ...]) -> None:
+    of_guests = (post_id for post_id in post_ids if album_uses.guest_of(apply, post_id) is not None)
+    uses = [use for post_id in of_guests for use, _ in album_uses.ALBUM_USES.scan(apply, post_id)]
+    if any(is_waiting(apply, use.album, media_id) for use in uses):
+        raise Refused("conflict", f"medium {media_id} is from a guest; accept it in its album first")
+
+
+def _check_widening(apply: Apply, post_id: int, post: Post, choices: Choices | None) -> None:
+    """Another post must not show more people the photo of one that moderators withhold."""
+    if apply.level < Level.VERSION_1_3 or choices is None or choices.audience is None:
+        return
+    for entry in post.media if is_wider(choices.audience, audience_of(post)) else ():
+        if medium := media_rows.get(apply, post.author, entry.media):
+            media_rows.require_not_withheld(apply, medium, besides=post_id)
+
+
 # --- changing ------------------------------------------------------------------------------------------
 def edit_post(apply: Apply, command: EditPost) -> None:
     post = require_own_post(apply, command.post, command.actor)
     entry_photos.require_unlocked(apply, command.post)
+    _check_widening(apply, command.post, post, command.choices)
     edited = post
     if command.caption is not None:
         check_text("caption", command.caption, CAPTION_MAX)

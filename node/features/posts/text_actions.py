@@ -49,7 +49,7 @@ Item = TypeVar("Item", NewKeywords, NewTexts)
 
 
 class _Effect(NamedTuple):
-    """What others would see of a medium's change."""
+    """The posts and the texts through which others would see a medium's change."""
 
     posts: Sequence[int]
     new_texts: FileTexts

@@ -18,7 +18,6 @@ from node.features.media.origin_commands import LinkCopy
 from node.features.posts.actions import publish_media
 from node.features.posts.choices import Choices
 from node.runtime.caller import Caller
-from node.runtime.problems import Problem
 from node.social import blob_references
 from node.social import media as media_rows
 from node.social.feature_levels import Level
@@ -46,18 +45,16 @@ async def post_again(
 
 
 async def copy_photo(caller: Caller, media_id: int) -> int:
-    """Return a new temporary medium with the original, the crop and the credits of a photo."""
+    """Return a new temporary medium with the original, the crop and the credits of a photo or video."""
     caller.node.database.require_level(Level.VERSION_1_3)
     await caller.node.database.require_current(caller.home)
     with caller.node.database.read() as rows:
         medium, posts = require_reusable(rows, caller.user, media_id)
-    if not media_rows.is_photo(medium):
-        raise Problem("unsupported_media", "only photos are copied; a story can show a video's own medium")
     async with staged_original(caller, medium, next(iter(posts))) as file:
         copy = await store_temporary(caller, file)
     await link_copy(caller, media_id, copy)
-    await wait_for_variants(caller.node, copy, PROCESSED_WITHIN_S)
-    if not (medium.more and medium.more.animated):
+    if media_rows.is_photo(medium) and not (medium.more and medium.more.animated):
+        await wait_for_variants(caller.node, copy, PROCESSED_WITHIN_S)
         edit = media_rows.edit_of(medium) or PhotoEdit()
         await edit_photo(caller, copy, edit, keeps_credits=edit.credits)
     await caller.node.database.require_visible(caller.home)

@@ -17,7 +17,7 @@ class CopiedPhoto(msgspec.Struct, frozen=True):
 
 
 @routes.add(
-    "POST", "/v1/library/<id:media_id>/copies", "Copy one of your photos with its crop, for a story",
+    "POST", "/v1/library/<id:media_id>/copies", "Copy one of your photos or videos, for a story",
     answers={201: CopiedPhoto}, limit="uploads", idempotent_by_key=True,
     problems=("not_found", "conflict", "unsupported_media", "unavailable"),
 )  # fmt: skip

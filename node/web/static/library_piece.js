@@ -18,7 +18,7 @@ export class LibraryPiece extends Piece {
     this.isCopied = isCopied;
     this.mark = `library ${id}`;
     this.alt.value = alt;
-    for (const tool of [this.focal, this.detailer, !isCopied && this.cropper, kind === "video" && this.tagger]) if (tool) tool.remove();
+    for (const tool of [this.focal, this.detailer, (!isCopied || kind === "video") && this.cropper, kind === "video" && this.tagger]) if (tool) tool.remove();
     this.medium = null;
     this.forget();
   }

@@ -29,9 +29,8 @@ class NewStory extends HTMLElement {
     this.querySelector("photo-uploader").handTo(this);
   }
 
-  /** A video is not copied, because it would have to be encoded again. */
   reuse([photo]) {
-    if (!this.under) this.show(new LibraryPiece(this, photo, { isCopied: photo.kind === "photo" }));
+    if (!this.under) this.show(new LibraryPiece(this, photo, { isCopied: true }));
   }
 
   async add([file]) {

@@ -20,7 +20,8 @@ from node.social.guest_photos import (
     RemoveGuestPhoto,
     photos_of,
 )
-from node.social.hiding import MODERATION, hide_post, limited, show_post
+from node.social.hiding import hide_post, limited, show_post
+from node.social.post_states import MODERATION
 from node.social.visibility import GUESTS, find_post
 from tests.node.features.checks.test_commands import findings
 from tests.node.social.media_fixture import JPEG, MediaNetwork

@@ -16,9 +16,9 @@ from node.features.posts.reads import comments_page, grid_page, likes_page
 from node.features.posts.views import Renderer
 from node.social import media, people
 from node.social.feature_levels import Level
-from node.social.hiding import MODERATION, REVIEW, hide_post, limited, mark_sensitive, show_post
+from node.social.hiding import REVIEW, hide_post, limited, mark_sensitive, show_post
 from node.social.keys import UserKey
-from node.social.post_states import REMOVED
+from node.social.post_states import MODERATION, REMOVED
 from node.social.records import USERS
 from node.social.visibility import find_post
 from tests.node.features.feeds.feed_fixture import sign

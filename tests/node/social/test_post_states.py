@@ -5,9 +5,9 @@ import pytest
 from node.features.albums.commands import CreateAlbumPost, ForEntry
 from node.features.albums.upload_commands import CreateEntryPost
 from node.features.contests.photo_commands import EntryPhotoReleased, entry_photo_released
-from node.social.hiding import MODERATION, REVIEW
+from node.social.hiding import REVIEW
 from node.social.post_kinds import is_upload, kind_of
-from node.social.post_states import REMOVED, is_deleted, is_for_readers, is_gone
+from node.social.post_states import MODERATION, REMOVED, is_deleted, is_for_readers, is_gone
 from node.social.visibility import find_post
 from tests.node.social.media_fixture import JPEG
 from tests.node.social.moderation_fixture import within

@@ -57,6 +57,15 @@ async def test_decisions_of_moderators_follow_a_photo(node):
     album, refused = await new_album(ada), {"IMG_0001.jpg": "moderation"}
     assert await change(ada, [removed], "audience", audience="everyone") == refused
     assert await change(ada, [removed, covered], "add_to_album", album_id=id_of(album)) == refused
+    private = (await ada.call("GET", f"/v1/library/{removed}"))["post_id"]
+    for method, path, body in (
+        ("POST", "/v1/posts", {"media_ids": [removed]}),
+        ("POST", "/v1/stories", {"media_id": removed}),
+        ("POST", f"{album}/photos", {"post_ids": [private]}),
+        ("PATCH", f"/v1/posts/{private}", {"audience": "everyone"}),
+        ("PATCH", "/v1/users/me", {"avatar_media_id": removed}),
+    ):
+        assert (await ada.ask(method, path, json=body)).status_code == 409, path
     again = await host.call("GET", await post_of(ada, [covered]))
     assert [each["sensitive"] for each in (again, *await posts_in(host, album))] == [True, True]
 
@@ -90,7 +99,9 @@ async def test_files_get_no_credits_or_texts_that_were_left_out(node):
     await ada.call("PUT", f"/v1/media/{own}/file", files={"photo": ("new.jpg", credited("red"))})
     album = await new_album(ada)
     await offer(node, await link_to(ada, album, may_add=True), described())
-    await decide(ada, album, "accept", sent := await waiting(ada, album))
+    sent = await waiting(ada, album)
+    assert (await ada.ask("POST", "/v1/posts", json={"media_ids": [sent[0]["id"]]})).status_code == 409
+    await decide(ada, album, "accept", sent)
     for media_id in (own, sent[0]["id"]):
         assert not await has_credits((await ada.call("POST", f"/v1/library/{media_id}/copies"))["id"])
     assert (await ada.call("GET", await post_of(ada, [sent[0]["id"]], file_texts=True)))["caption"] == ""

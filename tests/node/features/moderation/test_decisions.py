@@ -20,9 +20,9 @@ from node.features.posts.reads import comments_page
 from node.features.topics.state.rows import OWN_TOPICS, TOPICS, TopicSettings
 from node.features.topics.state.topics import CreateTopic
 from node.social.findings import Finding
-from node.social.hiding import MODERATION, REVIEW, hide_post
+from node.social.hiding import REVIEW, hide_post
 from node.social.keys import SITE_PARTITION, UserKey
-from node.social.post_states import REMOVED
+from node.social.post_states import MODERATION, REMOVED
 from node.social.records import HELD_COMMENTS, USERS
 from node.social.stored_notifications import STORED_NOTIFICATIONS
 from node.social.visibility import find_post, is_limited
