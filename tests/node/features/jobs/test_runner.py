@@ -225,6 +225,7 @@ async def test_another_node_takes_over_a_queue_also_without_its_rows(tmp_path, n
     async with distributed_cluster(tmp_path, "abc", replication_factor=1) as (a, *_):
         user = int((await a.node.sign_up("ada")).id)
         home = partition_of(user)
+        await until(lambda: any(home in node.database.holdings.absent for node in nodes))
         node = next(node for node in nodes if home in node.database.holdings.absent)
 
         async def work(job):
