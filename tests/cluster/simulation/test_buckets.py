@@ -3,10 +3,12 @@
 import msgspec
 import pytest
 
+from cluster.simulation.history import History
 from cluster.simulation.runner import run_one
 from node.simulation.offloading import WITH_BUCKETS
 from node.simulation.workload import PhotoApplication
-from tests.cluster.simulation.test_photographs import LONG, QUICK, run
+from tests.cluster.simulation.histories import run_histories
+from tests.cluster.simulation.test_photographs import LONG, QUICK
 from tests.proof_scale import in_both_sets
 
 
@@ -25,6 +27,5 @@ def test_every_photo_is_in_a_bucket_or_on_its_owners(share, operations_ms, tell)
     options = msgspec.structs.replace(
         LONG, operations_ms=operations_ms, partitions=2, pause_ms=60, seconds=14
     )
-    total = run(range(share(40)), options, processes=2, build=WITH_BUCKETS)
-    tell(total)
-    assert total.released and total.objects_deleted and total.brought_back and total.bucket_faults
+    least = History(released=1, objects_deleted=1, brought_back=1, bucket_faults=1)
+    tell(run_histories(share(40), least, PhotoApplication, options, build=WITH_BUCKETS))

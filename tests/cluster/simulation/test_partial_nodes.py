@@ -6,8 +6,9 @@ import pytest
 from cluster.simulation.history import History
 from cluster.simulation.options import Options
 from cluster.simulation.partial_nodes import WITH_PARTIAL_NODES
-from cluster.simulation.runner import run_many, run_one
+from cluster.simulation.runner import run_one
 from node.simulation.workload import SocialApplication
+from tests.cluster.simulation.histories import run_histories
 from tests.proof_scale import in_both_sets
 
 OPTIONS = Options(nodes=5, seconds=25, partitions=4, pause_ms=400)
@@ -31,9 +32,6 @@ def test_a_node_stays_for_an_upload_that_ends_while_it_drains():
 @pytest.mark.proof
 @in_both_sets
 def test_partial_nodes_lose_no_command_and_mix_no_moments(share, tell):
-    options, total = msgspec.structs.replace(OPTIONS, operations_ms=3_000), History()
-    for result in run_many(range(share(30)), SocialApplication, options, build=WITH_PARTIAL_NODES):
-        assert not result.detail, f"seed {result.seed}: {result.detail}"
-        total.add(result.history)
-    tell(total)
-    assert total.dropped and total.rejoined and total.outcomes_found and total.cached_reads
+    options = msgspec.structs.replace(OPTIONS, operations_ms=3_000)
+    least = History(dropped=1, rejoined=1, outcomes_found=1, cached_reads=1)
+    tell(run_histories(share(30), least, SocialApplication, options, build=WITH_PARTIAL_NODES))

@@ -7,18 +7,21 @@ import os
 import subprocess
 import sys
 
+import msgspec
 import pytest
 
 from cluster.simulation.history import MINIMUM_PER_MINUTE, History, insufficient_coverage
 from cluster.simulation.options import Options
-from cluster.simulation.runner import replay, run_many
+from cluster.simulation.runner import replay
 from cluster.simulation.world import World
 from node.simulation.workload import SocialApplication
+from tests.cluster.simulation import histories
+from tests.cluster.simulation.histories import run_histories
 from tests.proof_scale import in_both_sets
 
 SEEDS = 300
 SECONDS = 60
-PROCESSES = 2
+SHORT = Options(nodes=1, seconds=1, partitions=2)
 # The minimum of each event in all histories together. With fewer, the test would prove little.
 LEAST = History(
     commits=200_000, leaders=40_000, answered=50_000, refused=3_000, retried=15_000, forwarded=45_000,
@@ -28,23 +31,17 @@ LEAST = History(
 )  # fmt: skip
 
 
+def fault_of(result):
+    fault = result.detail or ", ".join(insufficient_coverage(result.history, SECONDS))
+    return fault and f"{fault}\n  {replay(result.seed, result.nodes, SECONDS)}"
+
+
 @pytest.mark.proof
 @in_both_sets
 def test_all_invariants_hold_in_simulated_histories(share, tell):
-    total, failed, little = History(), [], []
+    least = History(*map(share, msgspec.structs.astuple(LEAST)))
     options = Options(nodes=0, seconds=SECONDS)
-    for result in run_many(range(share(SEEDS)), SocialApplication, options, processes=PROCESSES):
-        total.add(result.history)
-        again = replay(result.seed, result.nodes, SECONDS)
-        if result.detail:
-            failed.append(f"seed {result.seed}: {result.detail}\n  {again}")
-        elif lacks := insufficient_coverage(result.history, SECONDS):
-            little.append(f"seed {result.seed}: {', '.join(lacks)}\n  {again}")
-    tell(total)
-    assert not failed, "\n" + "\n".join(failed)
-    assert not little, "too little happened:\n" + "\n".join(little)
-    both = {name: (getattr(total, name), share(getattr(LEAST, name))) for name in LEAST.__struct_fields__}
-    assert not {name: pair for name, pair in both.items() if pair[0] < pair[1]}, "too little happened"
+    tell(run_histories(share(SEEDS), least, SocialApplication, options, fault_of))
 
 
 DIGEST = (
@@ -99,6 +96,20 @@ def test_a_history_with_too_few_events_is_reported():
     assert {said.split()[0] for said in little} == set(MINIMUM_PER_MINUTE)
     busy = History(commits=1000, leaders=100, answered=500, messages=500, kills=10)
     assert insufficient_coverage(busy, 60) == []
+
+
+def test_further_seeds_run_until_the_totals_are_reached():
+    def commits(least):
+        return run_histories(1, History(commits=least), SocialApplication, SHORT, processes=1).commits
+
+    first = commits(0)
+    assert commits(first) == first < commits(first + 1)
+
+
+def test_totals_that_no_further_seed_reaches_are_reported(monkeypatch):
+    monkeypatch.setattr(histories, "FURTHER_SEEDS_MAX", 1)
+    with pytest.raises(AssertionError, match=r"too little happened in 2 histories: .*lost_disks"):
+        run_histories(1, History(lost_disks=1), SocialApplication, SHORT, processes=1)
 
 
 @pytest.mark.parametrize("nodes", [1, 2, pytest.param(7, marks=pytest.mark.slow)])
