@@ -23,6 +23,14 @@ SUBSCRIBE = """{
     PushManager.prototype.getSubscription = async () =>
         sessionStorage.subscribed === subscription.endpoint ? subscription : null;
 }"""
+# Chromium forgets a notification if the list is read while it appears, so `shown` cannot be used to wait.
+WATCH = """() => {
+    self.lastShown = null;
+    registration.showNotification = async (title, options) => {
+        await ServiceWorkerRegistration.prototype.showNotification.call(registration, title, options);
+        self.lastShown = options.tag;
+    };
+}"""
 
 
 def use_push_service(context, service):
@@ -44,12 +52,13 @@ def deliver(page, message):
         page.wait_for_timeout(20)
     origin = page.evaluate("location.origin")
     registration = next(one for one in found if one["scopeURL"].startswith(origin) and not one["isDeleted"])
+    (worker,) = page.context.service_workers
+    worker.evaluate(WATCH)
     tools.send(
         "ServiceWorker.deliverPushMessage",
         {"origin": origin, "registrationId": registration["registrationId"], "data": json.dumps(message)},
     )
-    # `wait_for_function` would not wait, because it takes any promise for true.
-    eventually(lambda: message["tag"] in shown(page, "tag"))
+    eventually(lambda: worker.evaluate("self.lastShown") == message["tag"])
     tools.detach()
 
 

@@ -27,6 +27,12 @@ def site(tmp_path, service):
         yield url
 
 
+def look_for_news(page, first):
+    """Run a script, and have the page check the number of unread notifications, as on a return to its tab."""
+    page.evaluate(f"{first}; document.dispatchEvent(new Event('visibilitychange'))")
+    page.wait_for_load_state("networkidle")
+
+
 @pytest.mark.whole_browser
 def test_notifications_appear_on_a_phone_until_they_are_read_on_the_desk(visit, site, service):
     people = Newcomers(site)
@@ -42,6 +48,7 @@ def test_notifications_appear_on_a_phone_until_they_are_read_on_the_desk(visit, 
         assert not serious_findings(page)
         page.get_by_role("button", name="Send a test").tap()
         deliver(page, device.wait_for())
+        look_for_news(page, "localStorage.clear()")
         assert shown(page) == ["It works"]
 
         page.get_by_label("Comments and replies").select_option("from people you follow")
@@ -56,6 +63,8 @@ def test_notifications_appear_on_a_phone_until_they_are_read_on_the_desk(visit, 
         bob.call("POST", f"/v1/posts/{post['id']}/like")
         message = device.wait_for(lambda one: one["tag"] == f"like-{post['id']}")
         deliver(page, message)
+        stale = "JSON.stringify({ count: 0, at: Date.now() })"
+        look_for_news(page, f"localStorage['heliograph-unread-{ada.id}'] = {stale}")
         assert "Bob B. liked your post" in shown(page)
         other = desk.sign_in(ada)
         expect(other.locator(".news")).to_contain_text("2")

@@ -17,10 +17,11 @@ const NEWS = ["like", "comment", "follow", "notification", "reload"];
 export function tellUnread(count, at = Date.now()) {
   retain(localStorage, UNREAD, { count, at });
   show(count);
+  // Only here, because a stored number may be older than a notification. Messages and tests are not counted.
+  if (!count) closeShown(({ tag }) => tag !== "test" && !tag.startsWith("message-"));
 }
 
 function show(count) {
-  if (!count) closeShown(({ tag }) => !tag.startsWith("message-"));
   const mark = document.querySelector(".news");
   mark.hidden = !count;
   mark.firstChild.textContent = count > COUNTED_MAX ? `${COUNTED_MAX}+` : count;
