@@ -162,6 +162,19 @@ class Watched:
         page.goto(self.url + path)
         return page
 
+    def forget_session(self):
+        """Delete the cookies. The pages are left first, because they make requests by themselves."""
+        for page in self.context.pages:
+            type(page).goto(page, "about:blank")  # without the wait for scripts
+        self.context.clear_cookies()
+
+    @contextmanager
+    def ending_session(self):
+        """Surround a step in which a page ends its session. Until it is left, its requests are refused."""
+        self.expected.append("401")
+        yield
+        self.expected.remove("401")
+
     def open_session(self, person):
         """Send the form for signing in with the cookies of this browser, but without showing it."""
         address, request = f"{self.url}/sign-in", self.context.request

@@ -93,7 +93,7 @@ class School:
 
 def sign_in(browser, page, person, path):
     """The people take turns at one page, because each new one costs time."""
-    browser.context.clear_cookies()
+    browser.forget_session()
     if person:
         browser.open_session(person)
     page.goto(browser.url + path)
@@ -148,7 +148,7 @@ def retire_olga(page):
     expect(page.locator(".person strong")).to_have_text(["Ben Berg", "Cem Can", "Olga Ott"])
 
 
-def delete_the_account(page):
+def delete_the_account(browser, page):
     page.get_by_role("button", name="Delete account").click()
     dialog = page.get_by_role("dialog")
     goes, stays, to_hand_over = (dialog.locator("ul").nth(number).locator("li") for number in range(3))
@@ -158,7 +158,7 @@ def delete_the_account(page):
     look(page, "dialog")
     assert dialog.evaluate("(dialog) => dialog.scrollWidth <= dialog.clientWidth")
     dialog.get_by_label("Password").fill(Person.password)
-    with page.expect_navigation():
+    with browser.ending_session(), page.expect_navigation():
         dialog.get_by_role("button", name="Delete account").click()
 
 
@@ -196,7 +196,7 @@ def test_people_leave_a_school_and_the_class_keeps_its_album(visit, tmp_path, de
         sign_in(browser, page, school.admin, "/admin/members")
         retire_olga(page)
         sign_in(browser, page, school.tess, "/settings")
-        delete_the_account(page)
+        delete_the_account(browser, page)
 
         sign_in(browser, page, school.lea, group)
         take_over_the_album(page)

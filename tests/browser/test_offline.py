@@ -165,8 +165,7 @@ def test_an_old_feed_that_is_still_shown_gives_the_next_user_no_photos(visit, pe
     with visit(at=gate.url) as browser:
         browser.expected = [*AWAY, "403"]
         page = kept_feed(browser, eve)
-        browser.context.clear_cookies()
-        browser.context.add_cookies(cookies)
+        browser.context.add_cookies(cookies)  # in place of Eve's
         gate.turn(HELD)
         page.goto(f"{gate.url}/")
         expect(page.get_by_text("Of Eve alone")).to_be_visible()

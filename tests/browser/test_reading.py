@@ -312,7 +312,8 @@ def test_signing_out_deletes_all_data_on_the_device(visit, people, url):
         page.wait_for_load_state("networkidle")
         page.goto(f"{url}/settings")
         assert page.evaluate("caches.keys()")
-        page.get_by_role("button", name="Sign out").click()
+        with browser.ending_session(), page.expect_navigation():
+            page.get_by_role("button", name="Sign out").click()
         expect(page.get_by_role("heading", name="Share photos with people you know.")).to_be_visible()
         kept = page.evaluate(
             """async () => {

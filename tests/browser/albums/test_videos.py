@@ -28,7 +28,7 @@ def test_a_video_plays_in_the_viewer_the_slideshow_and_on_its_page(visit, people
         page.set_input_files("#photo", [clip, FILES[0]])
         page.wait_for_url(f"**{album}", timeout=PATIENCE_MS)
         if reader == "guest":
-            phone.context.clear_cookies()
+            phone.forget_session()
             page.goto(f"{link['url']}/add")
             page.set_input_files("#photo", [clip])
             expect(page.locator(".upload-errors")).to_contain_text("Guests can send only photos")
