@@ -9,6 +9,7 @@ from node.features.moderation import legal_hold_commands as legal_holds
 from node.features.moderation.legal_hold_commands import EndDueHold, EndHold, HoldContent
 from node.features.posts.commands import Created, CreatePost, EditPost
 from node.features.posts.comment_commands import AddComment, Added, DeleteComment
+from node.features.replacements.commands import ReplaceFile
 from node.social import blob_references as blobs
 from node.social import legal_copies, legal_rows
 from node.social.audit import STREAMS, AuditEntry, Recorded, RecordEvents
@@ -17,6 +18,7 @@ from node.social.keys import SITE_PARTITION
 from node.social.legal_rows import HELD, HOLDS, KEPT, KEPT_FILES
 from storage.rows import Table
 from tests.node.features.deletion.test_commands import share_with_guests
+from tests.node.features.trash.test_commands import empty
 from tests.node.social.media_fixture import DAY_MS, all_rows
 from tests.node.social.moderation_fixture import decide, report
 from tests.node.social.social_fixture import SocialNetwork, refused
@@ -107,6 +109,23 @@ def test_a_held_account_can_be_deleted_and_everything_is_kept(network, ann, bob,
     network.collect_all()
     assert rows_of_holds(network) == set()
     assert not any(blobs.is_known(network.rows, one) for one in files)
+
+
+@pytest.mark.parametrize("kind", ["post", "user"])
+def test_a_replaced_file_is_kept_until_the_hold_ends(network, ann, kind):
+    media, new = network.ready_medium(ann), network.ready_medium(ann)
+    old_file, new_file = (network.medium(ann, each).original for each in (media, new))
+    _, post = (network.album(ann, media).post for _ in range(2))
+    made = hold(network, kind, post if kind == "post" else ann, ann)
+    empty(network, ann, network.run(ann, ReplaceFile(ann, media, new)))
+    network.settle()
+    network.check()
+    network.collect_all()
+    assert network.row(post).media[0].original == new_file
+    assert blobs.is_only_held(network.rows, old_file) and blobs.served(network.rows, old_file)
+    end(network, made)
+    network.collect_all()
+    assert not blobs.is_known(network.rows, old_file) and blobs.served(network.rows, new_file)
 
 
 def test_two_holds_keep_the_same_content_until_both_have_ended(network, ann):
