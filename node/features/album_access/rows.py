@@ -99,7 +99,9 @@ class Album(msgspec.Struct, frozen=True, omit_defaults=True):
     full_links_from: int = 0
     date: str = ""  # see `album_date`. Only from level 13 on
     custody: Custody | None = None  # it has had another owner. Only from level 13 on
-    trashed: int = 0  # its stamp (`trash_rows.py`)
+    trashed: int = 0  # its stamp (`trash_rows.py`), or that of the ancestor with which it was trashed
+    parent: int = 0  # see `tree_rows.py`; 0: none. Only from level 13 on
+    inner_cover: tuple[int, int] | None = None  # an album below it, and its medium; in place of `cover`
 
 
 class AlbumPhotoMore(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -21,6 +21,7 @@ from node.features.album_access.rows import (
 from node.features.albums.commands import (
     ADDED_MAX,
     LIMITED,
+    OWN_ALBUMS_MAX,
     PHOTOS_MAX,
     AddAlbumPhotos,
     AgreeToReach,
@@ -37,7 +38,7 @@ from node.features.albums.reads import own_albums, require_room_in_albums, uploa
 from node.features.albums.upload_commands import AddAlbumUpload
 from node.features.albums.upload_types import VIDEO_REFUSALS
 from node.features.checks.publishing import allowed_text, use_allowance
-from node.features.member_groups.actions import chosen_audience
+from node.features.member_groups.actions import before_sharing, chosen_audience
 from node.images.probe import VIDEO
 from node.runtime.caller import Caller
 from node.runtime.database import ALL_DESTINATIONS
@@ -50,7 +51,10 @@ from node.social.audiences import (
     AUDIENCES,
     EVERYONE,
     FOLLOWERS,
+    ME,
+    group_of,
 )
+from node.social.custody import CUSTODIANS
 from node.social.entry_photos import require_unlocked
 from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION, UserKey
@@ -61,14 +65,42 @@ from storage.ids import partition_of
 
 
 async def create_album(caller: Caller, choices: AlbumChoices, group_id: int | None = None) -> int:
+    """Without an audience and a group, an album in another one gets those of its parent."""
+    choices = msgspec.structs.replace(choices, parent=choices.parent or None)
     _require_known_fields(caller, choices)
-    audience = await chosen_audience(caller, choices.audience, group_id)
+    home = partition_of(choices.parent or caller.user)
+    if choices.parent:
+        parent = await _require_parent(caller, choices.parent)
+        if choices.audience is None and not group_id and (parents_group := group_of(parent.audience)):
+            if group_id is None:
+                await before_sharing(caller, parents_group, home)
+            else:
+                choices = msgspec.structs.replace(choices, audience=ME)
+    audience = await chosen_audience(caller, choices.audience, group_id, home=home)
     choices = msgspec.structs.replace(choices, audience=audience)
-    album_id = await caller.do(
-        caller.home, CreateAlbum(caller.user, choices), int, delivered_to=ALL_DESTINATIONS
-    )
-    await caller.node.database.require_visible(caller.home)
+    album_id = await caller.do(home, CreateAlbum(caller.user, choices), int, delivered_to=ALL_DESTINATIONS)
+    await caller.node.database.require_visible(home)
     return album_id
+
+
+async def _require_parent(caller: Caller, parent_id: int) -> Album:
+    """Check the parent of a new album, and the limit that only the owner's partition knows."""
+    parent = await current_own_album(caller, parent_id)
+    if partition_of(parent_id) != caller.home:
+        with caller.node.database.read() as rows:
+            if sum(1 for _ in CUSTODIANS.scan(rows, caller.user)) >= OWN_ALBUMS_MAX:
+                raise Refused("conflict", f"you have {OWN_ALBUMS_MAX} albums; delete some first")
+    if parent.custody:
+        await check_with_owner(caller, parent_id)
+    return parent
+
+
+async def current_own_album(caller: Caller, album_id: int) -> Album:
+    if partition_of(album_id) >= caller.node.partitions:
+        raise album_not_found(album_id)
+    await caller.node.database.require_current(partition_of(album_id))
+    with caller.node.database.read() as rows:
+        return require_own_album(rows, album_id, caller.user)
 
 
 async def change_album(
@@ -79,6 +111,8 @@ async def change_album(
     _require_known_fields(caller, choices)
     if choices.event and partition_of(choices.event) >= caller.node.partitions:
         raise Problem("invalid_field", f"event_id: there is no event {choices.event}")
+    if choices.parent:  # The album's partition cannot tell a missing parent from one that is elsewhere.
+        await current_own_album(caller, choices.parent)
     if choices.audience is not None or group_id is not None:
         await caller.node.database.require_current(home := partition_of(album_id))
         with caller.node.database.read() as rows:
@@ -93,7 +127,7 @@ async def change_album(
 
 
 def _require_known_fields(caller: Caller, choices: AlbumChoices) -> None:
-    if choices.date is not None:
+    if choices.date is not None or choices.parent is not None:
         caller.node.database.require_level(Level.VERSION_1_3)
 
 

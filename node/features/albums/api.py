@@ -58,6 +58,8 @@ class AlbumOptions(Body, frozen=True, kw_only=True):
     event_id: IdText | None = None  # an event of yours that shows the album; "" for none
     group_id: GroupId | None = None
     date: Annotated[str, Meta(max_length=10)] | None = None  # like 2019-07-12; "" for the day it was made
+    # An album of yours that contains it; "" for none. A new album gets its audience, unless you give one.
+    parent_id: IdText | None = None
 
 
 class NewAlbum(AlbumOptions, frozen=True):
@@ -66,7 +68,7 @@ class NewAlbum(AlbumOptions, frozen=True):
 
 class AlbumChange(AlbumOptions, frozen=True):
     title: Title | None = None
-    cover_id: IdText | None = None  # a photo of the album; "" for the first one
+    cover_id: IdText | None = None  # a photo of the album, or of one below it; "" for the first one
 
 
 class Agreement(Body, frozen=True):
@@ -107,6 +109,7 @@ def _choices(body: NewAlbum | AlbumChange) -> AlbumChoices:
         cover=id_of("cover_id", body.cover_id) if isinstance(body, AlbumChange) else None,
         event=id_of("event_id", body.event_id),
         date=body.date,
+        parent=id_of("parent_id", body.parent_id),
     )
 
 
@@ -162,7 +165,7 @@ async def change_album(caller: Caller, body: AlbumChange, album_id: int) -> Resp
 @routes.add(
     "DELETE",
     ALBUM,
-    "Delete your album; its photos stay with their authors",
+    "Delete your album; its photos stay with their authors, and the albums in it move up",
     answers={204: None},
     problems=OWN,
 )

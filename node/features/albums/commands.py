@@ -66,13 +66,25 @@ from node.features.album_access.rows import (
     stored_order,
     trashed_photo,
 )
+from node.features.album_access.tree_rows import TRASHED_CHILDREN, TrashedChildrenKey, descendants
 from node.features.albums.batch_rows import BATCH_PHOTOS, leave_batch
 from node.features.albums.card_commands import add_to_card, delete_cards_piece, remove_from_cards
 from node.features.albums.consent_request_commands import end_request, request_consent
+from node.features.albums.custody_uploads import make_custodian
 from node.features.albums.reads import own_albums
 from node.features.albums.shelf_commands import send_label
+from node.features.albums.tree_commands import (
+    Next,
+    Pending,
+    move_out,
+    release_children,
+    relist,
+    require_place,
+    unlist_trashed,
+    walk,
+)
 from node.features.media.upload_commands import store
-from node.features.member_groups.custody_reads import require_in_charge
+from node.features.member_groups.custody_reads import is_outside, require_in_charge
 from node.features.member_groups.sharing_commands import note_audience
 from node.features.posts.choices import new_more
 from node.features.posts.commands import begin_deletion
@@ -145,10 +157,12 @@ class AlbumChoices(msgspec.Struct, frozen=True, omit_defaults=True):
     cover: int | None = None
     event: int | None = None
     date: str | None = None  # only from level 13 on
+    parent: int | None = None  # likewise; 0: none
 
 
 class CreateAlbum(msgspec.Struct, array_like=True, frozen=True, tag=1400):
-    """Returns the album's id. Refused `unauthenticated`, `invalid_field`, `conflict`."""
+    """For the partition of the parent, or else of the owner. Returns the album's id. Refused
+    `unauthenticated`, `invalid_field`, `conflict`, and for the parent `not_found`, `forbidden`."""
 
     owner: int
     choices: AlbumChoices
@@ -165,7 +179,7 @@ class ChangeAlbum(msgspec.Struct, array_like=True, frozen=True, tag=1401):
 
 
 class DeleteAlbum(msgspec.Struct, array_like=True, frozen=True, tag=1402):
-    """The posts stay with their authors. Refused `not_found`, `forbidden`."""
+    """The posts stay with their authors, and the children move up. Refused `not_found`, `forbidden`."""
 
     user: int
     album: int
@@ -292,23 +306,50 @@ class EmptyAlbum(msgspec.Struct, array_like=True, frozen=True, tag=1400):
     album: int
 
 
+class EndDescendants(msgspec.Struct, array_like=True, frozen=True, tag=3141):
+    """Work: delete the albums that were trashed with a deleted one."""
+
+    pending: Pending
+    owner: int
+
+
 # --- albums --------------------------------------------------------------------------------------------
 def create_album(apply: Apply, command: CreateAlbum) -> int:
-    owner = command.owner
-    require_active_user(apply, owner)
-    prefix = UserAlbumKey.prefix(owner)
-    count = len(list(islice(apply.scan(prefix, after(prefix)), max(ALBUMS_MAX, OWN_ALBUMS_MAX))))
-    if apply.level < Level.VERSION_1_3 and count >= ALBUMS_MAX:
-        raise Refused("conflict", f"you have {ALBUMS_MAX} albums; delete or leave some first")
-    trashed = trash_rows.total_of(apply, owner).albums
-    if count + trashed >= OWN_ALBUMS_MAX and len(own_albums(apply, owner)) + trashed >= OWN_ALBUMS_MAX:
-        advice = "empty your trash" if trashed else "delete some"
-        raise Refused("conflict", f"you have {OWN_ALBUMS_MAX} albums; {advice} first")
-    album_id = apply.mint()
-    _change(apply, album_id, Album(owner, ""), command.choices)
-    USER_ALBUMS.put(apply, UserAlbumKey(owner, album_id), PRESENT)
+    owner, choices = command.owner, command.choices
+    if not (choices.parent and is_elsewhere(apply, owner)):  # otherwise the proposer has checked the account
+        require_active_user(apply, owner)
+        require_room_for_album(apply, owner, apply.level)
+    album_id, album = apply.mint(), Album(owner, "")
+    if choices.parent:
+        # The custody lets the owner be in another partition, and has the blocks of an inherited audience.
+        parent = require_place(apply, album_id, owner, choices.parent)
+        album = replace(album, custody=parent.custody)
+        if choices.audience is None:
+            album = replace(album, audience=parent.audience)
+            note_audience(apply, "album", album_id, owner, ME, album.audience)
+    if album.custody:
+        make_custodian(apply, album_id, owner, owner)
+        allow_downloads(apply, album_id)
+    _change(apply, album_id, album, choices)
+    if is_elsewhere(apply, owner):
+        apply.send(partition_of(owner), encode(AlbumJoined(owner, album_id, True)))
+    else:
+        USER_ALBUMS.put(apply, UserAlbumKey(owner, album_id), PRESENT)
     SITE_ALBUMS.put(apply, SiteAlbumKey(apply.partition, album_id), PRESENT)
     return album_id
+
+
+def require_room_for_album(rows: Reader, owner: int, level: int) -> None:
+    """Raises Refused `conflict`."""
+    prefix = UserAlbumKey.prefix(owner)
+    count = len(list(islice(rows.scan(prefix, after(prefix)), max(ALBUMS_MAX, OWN_ALBUMS_MAX))))
+    if level < Level.VERSION_1_3 and count >= ALBUMS_MAX:
+        raise Refused("conflict", f"you have {ALBUMS_MAX} albums; delete or leave some first")
+    trashed = trash_rows.total_of(rows, owner).albums
+    trashed += TRASHED_CHILDREN.get(rows, TrashedChildrenKey(owner)) or 0
+    if count + trashed >= OWN_ALBUMS_MAX and len(own_albums(rows, owner)) + trashed >= OWN_ALBUMS_MAX:
+        advice = "empty your trash" if trashed else "delete some"
+        raise Refused("conflict", f"you have {OWN_ALBUMS_MAX} albums; {advice} first")
 
 
 def change_album(apply: Apply, command: ChangeAlbum) -> None:
@@ -335,8 +376,12 @@ def _change(apply: Apply, album_id: int, before: Album, choices: AlbumChoices) -
         album = replace(album, custody=replace(album.custody, inherited=()))
         _agree_as_owner(apply, album_id, album)
         allow_downloads(apply, album_id)
-    if choices.cover and not ALBUM_PHOTOS.has(apply, AlbumPhotoKey(album_id, choices.cover)):
-        raise Refused("invalid_field", f"cover_id: the album has no photo {choices.cover}")
+    if choices.cover is not None:
+        album = _with_cover(apply, album_id, album, choices.cover)
+    if album.parent != before.parent:
+        if album.parent:
+            require_place(apply, album_id, album.owner, album.parent)
+        relist(apply, album_id, before.parent, album.parent)
     if album.custody and album.event not in (0, before.event):
         apply.send(partition_of(album.event), encode(EventAlbumSet(album.event, album_id, album.owner)))
     elif not album.custody and album.event != before.event:
@@ -350,6 +395,20 @@ def _change(apply: Apply, album_id: int, before: Album, choices: AlbumChoices) -
     bind_mentions(apply, album_id, before.text, album.text)
     ALBUMS.put(apply, AlbumKey(album_id), album)
     send_label(apply, album_id)
+
+
+def _with_cover(rows: Reader, album_id: int, album: Album, media: int) -> Album:
+    if not media or ALBUM_PHOTOS.has(rows, AlbumPhotoKey(album_id, media)):
+        return replace(album, cover=media, inner_cover=None)
+    for inner_id, _ in descendants(rows, album_id, album.owner):
+        if ALBUM_PHOTOS.has(rows, AlbumPhotoKey(inner_id, media)):
+            return replace(album, cover=0, inner_cover=(inner_id, media))
+    raise Refused("invalid_field", f"cover_id: the album has no photo {media}")
+
+
+def is_kept_for_group(rows: Reader, album_id: int, album: Album) -> bool:
+    """Return whether the owner has left the album's group, and so may neither delete it nor take it away."""
+    return is_outside(rows, album.audience, album.owner) and outlasts_owner(rows, album_id, album)
 
 
 def _is_in_trash(rows: Reader, album_id: int) -> bool:
@@ -368,14 +427,31 @@ def delete_album(apply: Apply, command: DeleteAlbum) -> None:
     else:
         raise album_not_found(album_id)
     end_album(apply, album_id, album)
+    release_children(apply, album_id, album)
+
+
+def end_descendants(apply: Apply, work: EndDescendants, *, may_wait: bool = False) -> EndDescendants | None:
+    def step(_: int, child_id: int, child: Album) -> Next:
+        if child.owner != work.owner and may_wait:
+            return "wait"
+        if child.owner != work.owner or (not child.trashed and is_kept_for_group(apply, child_id, child)):
+            move_out(apply, child_id, child, ())
+            return "pass"
+        end_album(apply, child_id, child)
+        return "enter"
+
+    pending = walk(apply, work.pending, step)
+    return replace(work, pending=pending) if pending else None
 
 
 def end_album(apply: Apply, album_id: int, album: Album) -> None:
+    """The caller decides about its children: `release_children` or `EndDescendants`."""
     if album.trashed:
         TRASHED_ALBUMS.delete(apply, TrashedAlbumKey(album_id))
-        trash_rows.remove(apply, link_holder(album_id, album), album.trashed)
+        unlist_trashed(apply, album_id, album)
     else:
         ALBUMS.delete(apply, AlbumKey(album_id))
+    relist(apply, album_id, album.parent, 0)
     send_label(apply, album_id)
     note_audience(apply, "album", album_id, album.owner, album.audience, ME)
     forget_mentions(apply, album_id)
@@ -798,4 +874,4 @@ MESSAGES: Final[_Functions] = {
     AlbumPhotoUsed: album_photo_used,
     AlbumJoined: album_joined,
 }
-WORK: Final[_Functions] = {EmptyAlbum: empty_album}
+WORK: Final[_Functions] = {EmptyAlbum: empty_album, EndDescendants: end_descendants}

@@ -15,6 +15,7 @@ from node.features.album_access.rows import (
     album_date,
     may_see,
 )
+from node.features.album_access.tree_rows import CHILD_ALBUMS, TRASHED_CHILDREN
 from node.features.albums.batch_rows import BATCH_PHOTOS
 from node.features.albums.card_rows import CARDS, SITE_CARDS
 from node.features.albums.reads import file_name, shown_order
@@ -87,6 +88,7 @@ def _own_media(rows: Reader, user: int) -> dict[int, set[int]]:
 
 
 exclude("indexes of albums", SITE_ALBUMS, EVENT_ALBUMS, ALBUM_USES, CARDS, SITE_CARDS, BATCH_PHOTOS)
+exclude("indexes of albums in albums", CHILD_ALBUMS, TRASHED_CHILDREN)
 exclude("lists of albums", SHELVES, ALBUM_LABELS, SHELVES_FILLED)
 exclude("who saw an album when photos were added to it", GIVEN, AGREED)
 exclude("an index of entries in contests", ENTERED_POSTS)

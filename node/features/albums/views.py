@@ -11,6 +11,7 @@ from node.features.accounts import mention_reads
 from node.features.album_access.consent_rows import reach_of, version_of
 from node.features.album_access.reads import Listed
 from node.features.album_access.rows import album_date, album_links, count_waiting, may_add, require_album
+from node.features.album_access.tree_rows import seen_ancestors
 from node.features.albums.consent_reads import count_held_back, count_reduced, count_unlisted
 from node.features.albums.photographers import media_by, own_photos
 from node.features.albums.reads import (
@@ -126,6 +127,7 @@ class AlbumView(msgspec.Struct, frozen=True):
     # Only for its owner, and not in lists: it was taken over, and its audience was not chosen since.
     inherited: bool = False
     stopped_links: int = 0  # guest links that wait to be renewed; likewise
+    parent_id: str | None = None  # the album that contains it, if you may see that
 
 
 class AlbumList(msgspec.Struct, frozen=True):
@@ -269,6 +271,7 @@ def _view(
         may_add=viewer != GUESTS and may_add(rows, album, viewer),
         created_at=rfc3339(time_of(album_id)),
         date=album_date(album_id, album),
+        parent_id=str(album.parent) if any(seen_ancestors(rows, album, viewer)) else None,
         **group_fields(rows, album.audience, viewer),
     )
 
