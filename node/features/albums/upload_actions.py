@@ -149,11 +149,16 @@ async def store_upload(
             await publish_with_upload(caller, stored.post, [stored.media], is_new=stored.is_new)
         if guest is None:
             await name_medium(caller, stored.media, upload.name)
-        post = await _processed(caller, stored.post, stored.media)
+        return await outcome_of(caller, stored, guest)
+
+
+async def outcome_of(caller: Caller, stored: UploadPost, guest: GuestSender | None = None) -> UploadPost:
+    """Wait a while until an upload is processed. Raises Problem `invalid_media`, and deletes a failed one."""
+    post = await _processed(caller, stored.post, stored.media)
     if post is None:
         raise Problem("invalid_media", "the file could not be processed, or its post was deleted")
     if post.status == FAILED:
-        node.limits.count(FAILURES, limit_key(caller, guest), now_s())
+        caller.node.limits.count(FAILURES, limit_key(caller, guest), now_s())
         with suppress(Refused):  # another request with this file was faster
             await delete_post(caller, stored.post)
         raise Problem("invalid_media", post.failure)
@@ -183,13 +188,17 @@ def _media_type(file: Received) -> str:
     return file.type.mime
 
 
+def blob_names(file: Received) -> list[bytes]:
+    """Return the names that the file may have. A large one gets the last, unless it was stored before."""
+    if isinstance(file.staged, StagedParts):
+        return [file.hash, list_name(file.staged.part_list().encode())]
+    return [file.hash]
+
+
 def _earlier_post(caller: Caller, file: Received, guests_of: int) -> UploadPost | None:
     """Find a file that was sent before, so that it needs no quota, allowance or worker again."""
-    blobs = [file.hash]
-    if isinstance(file.staged, StagedParts):
-        blobs.append(list_name(file.staged.part_list().encode()))
     with caller.node.database.read() as rows:
-        for blob in blobs:
+        for blob in blob_names(file):
             known = IMPORTS.get(rows, ImportKey(caller.user, upload_mark(blob, guests_of)))
             if known is None or (guests_of and not any(ALBUM_USES.scan(rows, known.post, guests_of))):
                 continue  # a guest's photo that has left the album must wait again

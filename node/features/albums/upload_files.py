@@ -1,12 +1,12 @@
 """Adds the files of a form without scripts to an album, for members and for guests."""
 
-import re
 import secrets
 from collections.abc import AsyncIterator, Awaitable, Callable
 from typing import Any, Final
 
 from cluster.clock import now_s
 from cluster.partition.commands import Refused
+from node.features.albums.commands import PHOTOS_MAX
 from node.features.albums.page_parts import explain
 from node.features.albums.upload_actions import (
     GuestSender,
@@ -14,6 +14,7 @@ from node.features.albums.upload_actions import (
     admitted,
     limit_key,
 )
+from node.features.albums.upload_names import IGNORED_NAMES
 from node.features.albums.upload_types import VIDEO_REFUSALS, FileTooLarge, receive_file, video_refusal
 from node.features.media.actions import clean_name
 from node.features.posts.photo_form import OVERHEAD_BYTES, file_chunks
@@ -28,14 +29,6 @@ from node.web.shell import StaleForm, Web
 
 AT_ONCE_MAX: Final = 50  # files of one form without scripts
 PARTS_MAX: Final = 4 * AT_ONCE_MAX + 1  # each may have a sidecar, and a Mac adds a hidden file to both
-# Names of hidden files and folders, of those of systems and cameras, and of sidecars. Some sidecars are small
-# pictures or videos, so the content cannot decide. Scripts use this pattern, too.
-IGNORED_NAMES: Final = re.compile(
-    r"^\.|^(__MACOSX|@eaDir|\$RECYCLE\.BIN|System Volume Information|THMBNL|Icon(\r|%0D)?)$"
-    r"|\.(xmp|aae|thm|lrv|lrf|pp3|dop|arp|acr|on1|cos|cot|cop|cof|nksc|dr4|vrd|json|xml|srt|modd|moff"
-    r"|db|ini|info|ctg|cpi|bdm|mpl|lrdata|lrcat)$",
-    re.IGNORECASE,
-)
 # Problem code, words of its detail, and the text for both. `static/problems.js` has these for scripts.
 CAUSES: Final = (
     ("invalid_media", "damaged or cut short", "photo_damaged"),
@@ -66,6 +59,7 @@ def form_values(node: Node, *, is_guest: bool) -> dict[str, Any]:
     """Return the limits and promises that `album_add.html` shows."""
     return {
         "at_once_max": AT_ONCE_MAX,
+        "album_photos_max": PHOTOS_MAX,
         "photo_bytes_max": node.settings.media.photo_bytes_max,
         "video_bytes_max": node.settings.media.video_bytes_max,
         "video_refusal": video_refusal(node, is_guest=is_guest),

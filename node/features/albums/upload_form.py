@@ -46,14 +46,23 @@ async def received_upload(
     ) as upload:
         if upload is None:
             raise Problem("invalid_field", NO_FILE)
-        index = fields.pop("index", "") or "0"
-        if not (index.isascii() and index.isdigit()):
-            raise Problem("invalid_field", "index: want a whole number from 0")
-        if (choice := fields.pop("file_texts", "")) not in CHOICES:
-            raise Problem("invalid_field", "file_texts: want true or false")
-        yield Upload(
-            upload.file, upload.name, rank=int(index), entry=None, file_texts=CHOICES[choice], **fields
-        )
+        rank, file_texts = rank_in(fields), choice_in(fields, "file_texts")
+        yield Upload(upload.file, upload.name, rank=rank, entry=None, file_texts=file_texts, **fields)
+
+
+def rank_in(fields: dict[str, str]) -> int:
+    """Take `index` out of a form's fields. Raises Problem."""
+    index = fields.pop("index", "") or "0"
+    if not (index.isascii() and index.isdigit()):
+        raise Problem("invalid_field", "index: want a whole number from 0")
+    return int(index)
+
+
+def choice_in(fields: dict[str, str], name: str) -> bool | None:
+    """Take a field that is true, false or empty out of a form's fields. Raises Problem."""
+    if (choice := fields.pop(name, "")) not in CHOICES:
+        raise Problem("invalid_field", f"{name}: want true or false")
+    return CHOICES[choice]
 
 
 @asynccontextmanager
