@@ -26,4 +26,4 @@ def digest_in(name: str) -> bytes | None:
 
 
 def is_hex(text: str, length: int) -> bool:
-    return len(text) == length and all(letter in "0123456789abcdef" for letter in text)
+    return len(text) == length and not text.strip("0123456789abcdef")

@@ -22,8 +22,11 @@ import threading
 from collections import OrderedDict
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager, suppress
+from contextlib import ExitStack, closing, contextmanager, suppress
+from functools import cached_property, partial
 from io import FileIO
+from itertools import compress, groupby
+from operator import itemgetter
 from pathlib import Path
 from typing import NamedTuple
 
@@ -32,12 +35,15 @@ from blake3 import blake3
 
 from storage.blob_names import DIGEST_BYTES as DIGEST_BYTES
 from storage.blob_names import digest_in, index_in, is_hex, leaf_number, name_of
+from storage.file_system_sync import FileSystemSync, can_sync_file_system
 from storage.shared_files import SharedFile, SharedFiles
 from storage.space import NO_SPACE, is_no_space
 
-READ_BYTES = 1 << 20  # per read while verifying
+READ_BYTES = 1 << 16  # per read while verifying; a larger buffer takes longer than reading a small file
 VERIFIED_MAX = 65_536  # digests remembered as verified: about 15 MB
 SYNCS_AT_ONCE = 16  # of `Blobs.place_all`; more are not faster
+STAGED_AT_ONCE = 200  # open files of `Blobs.store_all`, if it syncs each of them
+SYNCED_TOGETHER_MIN = 32  # files for which `Blobs.store_all` syncs the whole file system
 LEAVES = 1 << 16  # number of directories ab/cd, which are called leaves
 # Errors of link(2) on exFAT and on some network and FUSE file systems, and for a file with too many links.
 LINK_UNSUPPORTED = (errno.EPERM, errno.EOPNOTSUPP, errno.ENOSYS, errno.EMLINK)
@@ -168,6 +174,8 @@ class Blobs:
         self._staging = staging
         self._quarantine = quarantine
         self._locks = tuple(threading.Lock() for _ in range(_LOCKS))
+        # For work on many small files. Threads that do it at once mostly pass the interpreter's lock around.
+        self.turn = threading.Lock()
         self._state = threading.Lock()  # protects the fields below; never held during disk access
         self._durable_leaves = bytearray(LEAVES)  # 1: the directory ab, which names the leaf, is synced
         self._durable_parents = bytearray(256)  # 1: the root, which names the directory ab, is synced
@@ -259,6 +267,79 @@ class Blobs:
             with self._locked(blob.digest):
                 self._move_into(self._leaf(blob.digest), path, blob, intact)
         list(threads.map(self._sync_directory, {self._leaf(blob.digest) for _, blob in sound}))
+
+    def store_all(self, contents: Sequence[tuple[bytes, bytes, int]]) -> list[bool]:
+        """Like `place_all` for blobs in memory: the bytes, the digest and the index of each. Many of them
+        need only two syncs, if the file system allows that. After an error, some may be stored."""
+        if len(contents) < SYNCED_TOGETHER_MIN or not self._can_sync_together:
+            return [
+                matches
+                for start in range(0, len(contents), STAGED_AT_ONCE)
+                for matches in self._stage_and_place(contents[start : start + STAGED_AT_ONCE])
+            ]
+        matches = [blake3(data).digest() == digest for data, digest, _ in contents]
+        staged: dict[str, BlobEntry] = {}  # by path, until it is renamed
+        prefix = f"{self._staging}/{secrets.token_hex(16)}"
+        try:
+            with closing(FileSystemSync(self._root)) as file_system:
+                with self.turn, self.space():
+                    for number, (data, digest, index) in enumerate(compress(contents, matches)):
+                        staged[path := f"{prefix}-{number}"] = BlobEntry(digest, len(data), index)
+                        _write_new(path, data)
+                self._sync(file_system.sync)
+                with self.turn:
+                    self._move_all(staged)
+                self._sync(file_system.sync)
+        finally:
+            for path in staged:
+                self._forget_staged(Path(path))
+        return matches
+
+    @cached_property
+    def _can_sync_together(self) -> bool:
+        return can_sync_file_system(self._root)
+
+    def _stage_and_place(self, contents: Sequence[tuple[bytes, bytes, int]]) -> list[bool]:
+        uploads: list[tuple[Staged, bytes, int]] = []
+        with ExitStack() as stack:
+            for data, digest, index in contents:
+                staged = self.stage(len(data))
+                stack.callback(staged.abandon)
+                staged.write(data)
+                uploads.append((staged, digest, index))
+            return self.place_all(uploads)
+
+    def _move_all(self, staged: dict[str, BlobEntry]) -> None:
+        """Rename synced files to blobs, leaf by leaf, and remove them from `staged`. Syncs nothing."""
+        by_digest = sorted(staged.items(), key=itemgetter(1))
+        for start, files in groupby(by_digest, lambda item: item[1].digest[:2]):
+            leaf, known = self._leaf_name(start), []
+            with self._locked(start), self.space():
+                taken = {name.partition(".")[0] for name in self._list_or_make(start)}
+                for path, blob in files:
+                    if blob.digest.hex() in taken:
+                        known.append((path, blob))
+                        continue
+                    os.rename(path, f"{leaf}/{name_of(blob.digest, blob.reserve_index)}")
+                    del staged[path]
+                    taken.add(blob.digest.hex())
+                    self._count_change(blob.digest, 1, blob.size)
+            for path, blob in known:
+                intact = self._intact(blob.digest)
+                with self._locked(start):
+                    self._move_into(Path(leaf), Path(path), blob, intact)
+
+    def _list_or_make(self, start: bytes) -> list[str]:
+        """Return the names in a leaf, which is made if it is missing. The caller holds its lock."""
+        leaf = self._leaf_name(start)
+        try:
+            return os.listdir(leaf)
+        except FileNotFoundError:
+            self._counted_leaves[leaf_number(start)] = 1  # it is empty, and every later change is counted
+            for folder in (leaf[:-3], leaf):
+                with suppress(FileExistsError):
+                    os.mkdir(folder, 0o700)
+            return []
 
     def _move_into(self, leaf: Path, path: Path, blob: BlobEntry, intact: bool) -> None:
         """Rename the synced bytes at `path` to a blob. If there is an intact one, only raise its index. The
@@ -391,8 +472,7 @@ class Blobs:
                 return None
             self._verified.move_to_end(digest)
         try:
-            name = name_of(digest, index)
-            return _open_for_reading(f"{self._root_name}/{name[:2]}/{name[2:4]}/{name}")
+            return _open_for_reading(self._path_name(digest, index))
         except FileNotFoundError:  # its index was raised since, or it was removed
             return None
 
@@ -422,10 +502,10 @@ class Blobs:
                     target.unlink(missing_ok=True)
                     raise
 
-    def open_unverified(self, digest: bytes) -> tuple[FileIO, BlobEntry]:
-        """Return the blob's file without comparing its hash, for a receiver that does so. Raises
-        BlobMissing."""
-        file, index = self._open_unverified(digest)
+    def open_unverified(self, digest: bytes, index: int = 0) -> tuple[FileIO, BlobEntry]:
+        """Return the blob's file without comparing its hash, for a receiver that does so. A known `index`
+        saves listing its directory, and may be outdated. Raises BlobMissing."""
+        file, index = self._open_unverified(digest, index)
         return file, BlobEntry(digest, os.fstat(file.fileno()).st_size, index)
 
     def size(self, digest: bytes) -> int:
@@ -441,18 +521,22 @@ class Blobs:
             raise BlobMissing(f"blob {digest.hex()} is not on this node")
         return index_in(path)
 
-    def verify(self, digest: bytes) -> int:
+    def verify(self, digest: bytes, index: int = 0) -> int:
         """Read the blob again, even if it was verified before, and return its size in bytes. The scrub uses
         this. The blob is not remembered as verified, because it would displace blobs that clients read.
 
-        Raises BlobMissing, or BlobDamaged after moving the file to quarantine.
+        `index` is as for `open_unverified`. Raises BlobMissing, or BlobDamaged after moving the file to
+        quarantine.
         """
-        file, _ = self._open_unverified(digest)
+        file, _ = self._open_unverified(digest, index)
         with file:
             return self._check_file(digest, file)
 
-    def _open_unverified(self, digest: bytes) -> tuple[FileIO, int]:
+    def _open_unverified(self, digest: bytes, index: int = 0) -> tuple[FileIO, int]:
         """Return the file and its index. Raises BlobMissing."""
+        if index:
+            with suppress(FileNotFoundError):  # its index was raised since, or it was removed
+                return _open_for_reading(self._path_name(digest, index)), index
         with self._locked(digest):
             path = self._find(digest)
             if path is None:
@@ -555,19 +639,22 @@ class Blobs:
     def indexes(self, digests: Sequence[bytes]) -> list[int]:
         """Return the index of each of these blobs, 0 for missing ones. Sort the digests, so that each
         directory is listed only once. A blob that is stored or raised during the call may be missed."""
-        highest: dict[bytes, int] = {}
-        listed: Path | None = None
-        for digest in digests:
-            leaf = self._leaf(digest)
-            if leaf != listed:
-                listed = leaf
-                with suppress(FileNotFoundError):
-                    for entry in os.scandir(leaf):
-                        if other := digest_in(entry.name):
-                            highest[other] = max(
-                                highest.get(other, 0), int(entry.name.rpartition(".")[2], 16)
-                            )
-        return [highest.get(digest, 0) for digest in digests]
+        highest = dict.fromkeys(map(bytes.hex, digests), 0)
+        for leaf, _ in groupby(self._leaf_name(_checked(digest)) for digest in digests):
+            with suppress(FileNotFoundError):
+                for name in os.listdir(leaf):
+                    digest_name, _, index = name.partition(".")
+                    if digest_name in highest and digest_in(name):
+                        highest[digest_name] = max(highest[digest_name], int(index, 16))
+        return [highest[digest.hex()] for digest in digests]
+
+    def digests(self) -> Iterator[bytes]:
+        """Like `iterate` for the digests alone, which is quicker. They are not sorted."""
+        for leaf in self._leaves(b""):
+            digests = [digest_in(name) for name in os.listdir(leaf)]
+            with self._state:
+                self._foreign += digests.count(None)
+            yield from filter(None, digests)
 
     def _entry(self, digest: bytes) -> BlobEntry | None:
         with self._locked(digest):
@@ -578,9 +665,9 @@ class Blobs:
         """Count the files on the disk for `statistics`. This lists all directories, so run it in a thread
         after the start."""
         for leaf in self._leaves(b""):
-            prefix = bytes.fromhex(leaf.parent.name + leaf.name)
+            prefix = bytes.fromhex(leaf[-5:-3] + leaf[-2:])
             with self._locked(prefix):
-                sizes = [path.stat().st_size for path in leaf.iterdir() if digest_in(path.name)]
+                sizes = [entry.stat().st_size for entry in os.scandir(leaf) if digest_in(entry.name)]
                 with self._state:
                     if not self._counted_leaves[leaf_number(prefix)]:
                         self._counted_leaves[leaf_number(prefix)] = 1
@@ -616,10 +703,13 @@ class Blobs:
     # --- paths ---
 
     def _leaf(self, digest: bytes) -> Path:
-        if len(digest) != DIGEST_BYTES:
-            raise ValueError(f"a digest of {len(digest)} bytes instead of {DIGEST_BYTES}")
-        name = digest.hex()
-        return Path(f"{self._root_name}/{name[:2]}/{name[2:4]}")  # half the time of two operators
+        return Path(self._leaf_name(_checked(digest)))
+
+    def _leaf_name(self, start: bytes) -> str:
+        return f"{self._root_name}/{start[:2].hex('/')}"
+
+    def _path_name(self, digest: bytes, index: int) -> str:
+        return f"{self._leaf_name(digest)}/{name_of(digest, index)}"
 
     def _files_of(self, digest: bytes) -> list[Path]:
         start = digest.hex() + "."
@@ -634,18 +724,16 @@ class Blobs:
         """Return the blob's file. The caller holds the lock of its leaf."""
         return max(self._files_of(digest), key=index_in, default=None)
 
-    def _leaves(self, after: bytes, wants: Callable[[bytes], bool] = lambda _: True) -> Iterator[Path]:
+    def _leaves(self, after: bytes, wants: Callable[[bytes], bool] = lambda _: True) -> Iterator[str]:
         first = after.hex()
         for middle in sorted(os.listdir(self._root)):
             if is_hex(middle, 2) and middle >= first[:2]:
                 for leaf in sorted(os.listdir(self._root / middle)):
                     if is_hex(leaf, 2) and middle + leaf >= first[:4] and wants(bytes.fromhex(middle + leaf)):
-                        yield self._root / middle / leaf
+                        yield f"{self._root_name}/{middle}/{leaf}"
 
-    @contextmanager
-    def _locked(self, digest: bytes) -> Iterator[None]:
-        with self._locks[leaf_number(digest) % _LOCKS]:
-            yield
+    def _locked(self, digest: bytes) -> threading.Lock:
+        return self._locks[leaf_number(digest) % _LOCKS]
 
     @contextmanager
     def space(self) -> Iterator[None]:
@@ -666,7 +754,7 @@ class Blobs:
 
     def _sync_file(self, file: FileIO, path: Path) -> None:
         try:
-            self._sync(file.fileno())
+            self._sync(partial(os.fsync, file.fileno()))
         except BlobsFull:  # the operating system may have dropped some of its bytes
             with suppress(BlobsFull), self.space():
                 path.unlink()
@@ -675,7 +763,7 @@ class Blobs:
     def _sync_directory(self, path: Path) -> None:
         fd = os.open(path, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
         try:
-            self._sync(fd)
+            self._sync(partial(os.fsync, fd))
         finally:
             os.close(fd)
 
@@ -684,16 +772,22 @@ class Blobs:
         if self._failed:
             raise BlobsFailed(self._failed)
 
-    def _sync(self, fd: int) -> None:
+    def _sync(self, sync: Callable[[], None]) -> None:
         if not self._is_durable:
             return
         self.check()
         try:
             with self.space():
-                os.fsync(fd)
+                sync()
         except OSError as error:
             self._failed = f"a sync of blobs failed and the process must exit: {error}"
             raise BlobsFailed(self._failed) from error
+
+
+def _checked(digest: bytes) -> bytes:
+    if len(digest) != DIGEST_BYTES:
+        raise ValueError(f"a digest of {len(digest)} bytes instead of {DIGEST_BYTES}")
+    return digest
 
 
 def _hash(file: FileIO) -> tuple[bytes, int]:
@@ -702,6 +796,16 @@ def _hash(file: FileIO) -> tuple[bytes, int]:
         digest.update(chunk)
         size += len(chunk)
     return digest.digest(), size
+
+
+def _write_new(path: str, data: bytes) -> None:
+    descriptor = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
+    try:
+        view = memoryview(data)
+        while view:
+            view = view[os.write(descriptor, view) :]
+    finally:
+        os.close(descriptor)
 
 
 def _open_for_reading(path: Path | str) -> FileIO:

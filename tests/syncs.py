@@ -4,6 +4,8 @@ import os
 
 import lmdb
 
+from storage import file_system_sync
+
 IN_FORCE = "SYNCS_IN_FORCE"  # in the environment, which the nodes that tests start inherit
 
 
@@ -20,5 +22,6 @@ def install():
         return lambda file: sync(file) if are_on() else None
 
     os.fsync, os.fdatasync = skipped(os.fsync), skipped(os.fdatasync)
+    file_system_sync.syncfs = skipped(file_system_sync.syncfs)
     open_environment = lmdb.open
     lmdb.open = lambda *arguments, **options: open_environment(*arguments, sync=are_on(), **options)

@@ -19,7 +19,7 @@ from cluster.blob_replication.fetching import Links
 from cluster.blob_replication.throttle import Throttle
 from cluster.peers.errors import PeerRefused, PeerSilent, PeerUnreachable
 from cluster.peers.messages import FetchBlobs
-from storage.blobs import BlobMissing, Blobs, BlobsFull, Staged
+from storage.blobs import DIGEST_BYTES, BlobMissing, Blobs, BlobsFull, Staged
 
 log = structlog.stdlib.get_logger("heliograph.blobs")
 
@@ -29,7 +29,7 @@ BYTES_MAX: Final = 128 << 20  # … unless it is for a single blob
 IDLE_TIMEOUT_S: Final = 30.0  # without data; a throttled sender needs up to 0.3 s for a piece
 SENDS_MAX: Final = 4  # streams to other nodes at the same time; others wait
 PIECE_BYTES: Final = 1 << 20  # read by one call of a worker thread
-GROUP_BLOBS: Final = 200  # stored by one call of a worker thread, …
+GROUP_BLOBS: Final = 500  # stored by one call of a worker thread, …
 GROUP_BYTES: Final = 8 << 20  # … or as soon as they have so many bytes
 DISK_THREADS: Final = 4
 
@@ -177,12 +177,17 @@ def _write(blobs: Blobs, size: int, incoming: _Incoming) -> None:
 def _store(blobs: Blobs, group: Sequence[tuple[BlobReference, _Incoming]]) -> list[bool]:
     """Store complete blobs durably. Returns for each whether its hash was right."""
     uploads: list[tuple[Staged, bytes, int]] = []
+    contents: list[tuple[bytes, bytes, int]] = []
     try:
         for blob, incoming in group:
-            _write(blobs, blob.size, incoming)
-            assert incoming.staged is not None
-            uploads.append((incoming.staged, blob.digest, blob.index))
-        return blobs.place_all(uploads)
+            if incoming.staged is None:
+                contents.append((bytes(incoming.buffer), blob.digest, blob.index))
+                incoming.buffer.clear()
+            else:
+                _write(blobs, blob.size, incoming)
+                uploads.append((incoming.staged, blob.digest, blob.index))
+        stored, placed = iter(blobs.store_all(contents)), iter(blobs.place_all(uploads))
+        return [next(stored if incoming.staged is None else placed) for _, incoming in group]
     except BaseException:
         for _, incoming in group:
             if incoming.staged is not None:
@@ -193,10 +198,11 @@ def _store(blobs: Blobs, group: Sequence[tuple[BlobReference, _Incoming]]) -> li
 def _pieces(blobs: Blobs, hashes: Sequence[bytes]) -> Generator[bytes, None, None]:
     """Read the blobs in the format of `blob_stream`, in pieces of about PIECE_BYTES."""
     piece = bytearray()
-    for digest in hashes:
+    hashes = [digest for digest in hashes if len(digest) == DIGEST_BYTES]
+    for digest, index in zip(hashes, blobs.indexes(hashes), strict=True):
         try:
-            file, entry = blobs.open_unverified(digest)
-        except (BlobMissing, ValueError):
+            file, entry = blobs.open_unverified(digest, index)
+        except BlobMissing:
             continue
         with file:
             piece += encode_head(BlobReference(*entry))

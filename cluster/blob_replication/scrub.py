@@ -9,7 +9,7 @@ Files in the page cache are read from memory, so damage on the disk is found onl
 evicted.
 """
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from itertools import islice
 from typing import Final
 
@@ -29,7 +29,8 @@ BYTES_PER_S: Final = 4 << 20
 FAST_BYTES_PER_S: Final = 200 << 20
 INTERVAL_S: Final = 24 * 3600.0  # a node with few files waits this long
 START_DELAY_S: Final = 60.0  # after the start of the node, which reads other data first
-FILES_AT_ONCE: Final = 100  # listed at the same time
+FILES_AT_ONCE: Final = 500  # listed at the same time
+PORTION_BYTES: Final = 4 << 20  # of the files that one call of a thread checks, unless it is a single one
 FILE_BYTES: Final = 16 << 10  # the minimum cost of a file for the disk
 
 
@@ -112,26 +113,37 @@ class Scrub:
         """Check the files with a hash above `after` and up to `last`."""
         files = self._blobs.iterate(after)
         while batch := await trio.to_thread.run_sync(_next, files):
-            for file in batch:
-                if file.digest > last:
-                    return
-                await self._check_file(file)
+            for portion in _portions([file for file in batch if file.digest <= last]):
+                await self._check_files(portion)
+            if batch[-1].digest > last:
+                return
 
-    async def _check_file(self, file: BlobEntry) -> None:
-        await self._throttle.use(file.size)
+    async def _check_files(self, files: Sequence[BlobEntry]) -> None:
+        await self._throttle.use(sum(file.size for file in files))
         began = trio.current_time()
-        try:
-            await trio.to_thread.run_sync(self._blobs.verify, file.digest)
-        except BlobMissing:  # deleted or quarantined since it was listed
-            return
-        except BlobDamaged as error:
-            self._damaged += 1
-            log.error("blob_damaged", reason=str(error))
-            await self._fetch_again(file)
-        self._checked += 1
-        self._bytes += file.size
+        for file, error in await trio.to_thread.run_sync(self._verify, files):
+            if error is not None:
+                self._damaged += 1
+                log.error("blob_damaged", reason=str(error))
+                await self._fetch_again(file)
+            self._checked += 1
+            self._bytes += file.size
         rate = FAST_BYTES_PER_S if self._hurried else BYTES_PER_S
-        await trio.sleep_until(began + max(file.size, FILE_BYTES) / rate)
+        await trio.sleep_until(began + sum(map(_cost_bytes, files)) / rate)
+
+    def _verify(self, files: Sequence[BlobEntry]) -> list[tuple[BlobEntry, BlobDamaged | None]]:
+        """Return the files that still exist, each with its damage."""
+        results: list[tuple[BlobEntry, BlobDamaged | None]] = []
+        for file in files:
+            try:
+                self._blobs.verify(file.digest, file.reserve_index)
+            except BlobMissing:  # deleted or quarantined since it was listed
+                continue
+            except BlobDamaged as error:
+                results.append((file, error))
+            else:
+                results.append((file, None))
+        return results
 
     async def _fetch_again(self, file: BlobEntry) -> None:
         try:
@@ -146,3 +158,19 @@ class Scrub:
 
 def _next(files: Iterator[BlobEntry]) -> list[BlobEntry]:
     return list(islice(files, FILES_AT_ONCE))
+
+
+def _portions(files: Sequence[BlobEntry]) -> list[list[BlobEntry]]:
+    portions: list[list[BlobEntry]] = []
+    size = 0
+    for file in files:
+        if not portions or size + _cost_bytes(file) > PORTION_BYTES:
+            portions.append([])
+            size = 0
+        portions[-1].append(file)
+        size += _cost_bytes(file)
+    return portions
+
+
+def _cost_bytes(file: BlobEntry) -> int:
+    return max(file.size, FILE_BYTES)

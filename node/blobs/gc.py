@@ -142,9 +142,9 @@ class GarbageCollector:
     # --- files -----------------------------------------------------------------------------------------
     async def check_files(self) -> None:
         """Delete the files that no row protects."""
-        files = self._files.iterate()
-        while batch := await trio.to_thread.run_sync(lambda: list(islice(files, FILES_PER_BATCH))):
-            for digest in await self._remove([file.digest for file in batch]):
+        digests = self._files.digests()
+        while batch := await trio.to_thread.run_sync(lambda: list(islice(digests, FILES_PER_BATCH))):
+            for digest in await self._remove(batch):
                 log.warning("blob_without_a_row", blob=digest.hex())
             await trio.sleep(FILES_PAUSE_S)
 

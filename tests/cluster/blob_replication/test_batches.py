@@ -9,6 +9,7 @@ from cluster.blob_replication import batches
 from cluster.blob_replication.blob_stream import HEAD, BlobStreamReader, StreamInvalid, encode_head
 from cluster.blob_replication.copies import BlobReference
 from cluster.blob_replication.transfers import split
+from storage.blobs import SYNCED_TOGETHER_MIN
 from tests.cluster.blob_fixture import cluster
 from tests.cluster.blob_replication.test_repair import fill
 
@@ -73,6 +74,20 @@ async def test_damaged_and_missing_blobs_come_from_another_node(tmp_path):
             a.file_of(digest).write_bytes(b"x" * len(held[digest]))
         assert (await c.repair.run_round()).last_missing == 0
         assert {digest: c.read(digest) for digest in held} == held
+
+
+@pytest.mark.slow
+async def test_a_damaged_and_a_missing_blob_leave_the_rest_of_a_large_group_intact(tmp_path):
+    async with cluster(tmp_path, "ab") as (a, b):
+        use_batches(a, b)
+        held = fill([a], 2 * SYNCED_TOGETHER_MIN)
+        wanted = [BlobReference(digest, len(held[digest]), 1) for digest in sorted(held)]
+        a.file_of(wanted[0].digest).write_bytes(bytes(wanted[0].size))
+        a.file_of(wanted[1].digest).unlink()
+        stored = []
+        await b.batches.fetch(a.me, wanted, stored.append)
+        assert stored == wanted[2:] and not b.has(wanted[0].digest)
+        assert all(b.read(blob.digest) == held[blob.digest] for blob in stored)
 
 
 async def test_a_broken_stream_keeps_the_blobs_before_the_break(tmp_path):
