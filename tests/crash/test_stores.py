@@ -1,6 +1,7 @@
 """Journal, blobs and LMDB on disks that lose or tear unsynced writes: all acknowledged data is there."""
 
 import shutil
+from io import BytesIO
 from pathlib import Path
 from random import Random
 
@@ -8,6 +9,8 @@ import lmdb
 import pytest
 from blake3 import blake3
 
+from node.operations.backups.backup_format import backups_in, listed_names
+from node.operations.backups.encrypted_files import find_damage
 from storage.blobs import BlobDamaged, Blobs
 from storage.journal import Entry, HardState, Journal, JournalDamaged
 from tests.crash.crash_images import images
@@ -162,6 +165,73 @@ def test_blobs_keep_acknowledged_files(scratch):
     trace = run_python(ACKNOWLEDGE + BLOBS, scratch / "data", 3)
     for image in images(trace, Random(4), 400, scratch):
         check_blobs(image)
+    trace.close()
+
+
+MANY_BLOBS = """
+from blake3 import blake3
+from storage import blobs as module
+module.can_sync_file_system = lambda _: True
+for folder in ("blobs", "staging", "quarantine"):
+    (here / folder).mkdir(exist_ok=True)
+fd = os.open(here, os.O_RDONLY); os.fsync(fd)
+blobs = module.Blobs(here / "blobs", here / "staging", here / "quarantine")
+for index in range(1, 4):
+    photos = [b"%d" % rng.randint(0, 80) * 500 for _ in range(module.SYNCED_TOGETHER_MIN)]
+    contents = [(data, blake3(data).digest(), index) for data in photos]
+    assert all(blobs.store_all(contents))
+    for _, digest, _ in contents:
+        acknowledge("placed", digest.hex(), index)
+"""
+
+
+def test_blobs_that_are_stored_together_keep_acknowledged_files(scratch):
+    (scratch / "data").mkdir()
+    trace = run_python(ACKNOWLEDGE + MANY_BLOBS, scratch / "data", 3)
+    for image in images(trace, Random(4), 100, scratch):
+        check_blobs(image)
+    trace.close()
+
+
+BACKUP = """
+import tempfile, trio
+from blake3 import blake3
+from cluster.blob_replication.throttle import Throttle
+from node.operations.backups import blob_copier, destination, folder_store, parallel
+from storage.blobs import Blobs
+folder_store.can_sync_file_system = lambda _: True
+blob_copier.LOCAL_BLOBS_MAX = 20
+photos = [b"%03d" % number * 500 for number in range(45)]
+with tempfile.TemporaryDirectory() as source:
+    for folder in ("blobs", "staging"):
+        Path(source, folder).mkdir()
+    blobs = Blobs(Path(source, "blobs"), Path(source, "staging"), Path(source), is_durable=False)
+    blobs.store_all([(data, blake3(data).digest(), 1) for data in photos])
+    target = destination._lock(here, "two words or more")
+    folder = target.begin("00000000", 0, lambda: None)
+    listed = [(blake3(data).digest(), len(data)) for data in photos]
+    names = target.store.new_file(folder, "names.txt")
+    copier = blob_copier.BlobCopier(target, names, blobs, None, Throttle(), listed)
+    while trio.run(parallel.process_some, copier.items, copier.copy):
+        pass
+    copier.sync()
+    target.store.commit(folder, b"{}")
+    acknowledge(copier.count)
+"""
+
+
+def test_the_named_blobs_of_a_backup_are_whole_and_a_complete_one_has_all(scratch):
+    (scratch / "data").mkdir()
+    trace = run_python(ACKNOWLEDGE + BACKUP, scratch / "data", 3)
+    counts = set()
+    for image in images(trace, Random(4), 150, scratch):
+        named = [path for path in image.path.glob("encrypted/*/*/*") if not path.suffix]
+        assert not any(find_damage(BytesIO(path.read_bytes())) for path in named)
+        if image.acknowledged or backups_in(image.path):
+            (backup,) = backups_in(image.path)
+            assert sorted(listed_names(backup)) == sorted(path.name for path in named) and len(named) == 45
+        counts.add(len(named))
+    assert 45 in counts and len(counts) > 2
     trace.close()
 
 

@@ -8,10 +8,10 @@ node could send are tried once more at the end, because a node may have been res
 import os
 import threading
 from collections.abc import Awaitable, Callable, Iterable, Iterator
+from contextlib import ExitStack, closing, nullcontext
 from functools import partial
 from io import FileIO
-from itertools import islice
-from typing import Final, NamedTuple
+from typing import Final
 
 import trio
 
@@ -24,24 +24,24 @@ from node.operations.backups.backup_format import CHUNK_BYTES
 from node.operations.backups.destination import Destination, NewBlob
 from node.operations.backups.encrypted_files import encrypted_size
 from node.operations.backups.parallel import Items
+from node.operations.backups.portions import (
+    LOCAL_BLOBS_MAX,
+    REMOTE_BLOBS_MAX,
+    ListedBlob,
+    Portion,
+    in_portions,
+    is_tiny,
+)
 from node.operations.backups.store import NewFile
 from node.runtime.logs import get_logger
 from node.social.blob_references import blob_partition
-from storage.blobs import BlobDamaged, BlobMismatch, BlobMissing, Blobs
+from storage.blobs import READ_BYTES, BlobDamaged, BlobMismatch, BlobMissing, Blobs
+from storage.file_system_sync import FileSystemSync
 
 log = get_logger("backups")
 
-PORTION: Final = 16  # blobs per call of a thread: most exist in the destination, or are small
 POSTPONED_MAX: Final = 100_000  # blobs remembered for a second attempt: 15 MB
 MISSING_LISTED_MAX: Final = 1000  # hashes of missing blobs in the manifest; more are only counted
-
-
-class ListedBlob(NamedTuple):
-    digest: bytes
-    size: int
-
-
-Portion = list[ListedBlob]  # checked and copied by one call of a thread
 
 
 class BlobCopier:
@@ -57,7 +57,9 @@ class BlobCopier:
         listed: Iterable[tuple[bytes, int]],
     ) -> None:
         """`listed`: hash and size of each blob. `names`: the backup's new `names.txt`."""
-        self.items: Items[Portion | ListedBlob] = Items(_portions(listed))
+        blobs_max = LOCAL_BLOBS_MAX if target.store.group_folder else REMOTE_BLOBS_MAX
+        self.items: Items[Portion | ListedBlob] = Items(in_portions(listed, blobs_max))
+        self._turn = threading.Lock()  # for portions of tiny blobs
         self._target = target
         self._blobs = blobs
         self._fetching = fetching
@@ -104,41 +106,59 @@ class BlobCopier:
         self._names.place()
 
     # --- this node's blobs -----------------------------------------------------------------------------
-    def _copy_own(self, portion: Iterable[ListedBlob]) -> tuple[list[ListedBlob], int]:
+    def _copy_own(self, portion: Portion) -> tuple[list[ListedBlob], int]:
         """Copy blobs that this node has. Returns those that are missing or damaged here, and the size of the
         copied ones."""
         absent: list[ListedBlob] = []
         finished: list[tuple[ListedBlob, NewBlob]] = []
-        try:
-            for blob in portion:
-                if self._target.has_blob(blob.digest, blob.size):
-                    self._add(blob, is_new=False)
-                    continue
-                try:
-                    finished.append((blob, self._read(blob.digest)))
-                except (BlobMissing, BlobDamaged):
-                    absent.append(blob)
-            for blob, new in finished:
-                new.place()
-                self._add(blob, is_new=True)
-        finally:
-            for _, new in finished:
-                new.abandon()
+        turn = self._turn if is_tiny(portion) else nullcontext()
+        with ExitStack() as cleanup:
+            with turn:
+                lacking = self._lacking(portion)
+                group, folder = None, self._target.store.group_folder
+                if folder and len(lacking) > REMOTE_BLOBS_MAX:
+                    group = cleanup.enter_context(closing(FileSystemSync(folder)))
+                indexes = self._blobs.indexes([blob.digest for blob in lacking])
+                for blob, index in zip(lacking, indexes, strict=True):
+                    try:
+                        new = self._read(blob.digest, index, group)
+                    except (BlobMissing, BlobDamaged):
+                        absent.append(blob)
+                    else:
+                        cleanup.callback(new.abandon)
+                        finished.append((blob, new))
+            if group is not None and finished:
+                group.sync()
+            with turn if group is not None else nullcontext():
+                for blob, new in finished:
+                    new.place()
+                    self._add(blob, is_new=True)
         return absent, sum(blob.size for blob, _ in finished)
 
-    def _read(self, digest: bytes) -> NewBlob:
-        """Copy a blob of this node to a file that is not placed yet."""
-        with self._blobs.open(digest) as source:
-            new = NewBlob(self._target, digest)
+    def _lacking(self, portion: Portion) -> list[ListedBlob]:
+        """Return the blobs that the destination lacks, and count the others."""
+        lacking: list[ListedBlob] = []
+        for blob in portion:
+            if self._target.has_blob(blob.digest, blob.size):
+                self._add(blob, is_new=False)
+            else:
+                lacking.append(blob)
+        return lacking
+
+    def _read(self, digest: bytes, index: int, group: FileSystemSync | None) -> NewBlob:
+        """Copy a blob of this node to a file that is not placed yet. Its hash is compared on the way."""
+        with self._blobs.open_unverified(digest, index)[0] as source:
+            new = NewBlob(self._target, digest, group)
             try:
-                for chunk in read_chunks(source):
+                for chunk in read_chunks(source, READ_BYTES):
                     new.write(chunk)
                 new.finish()
-            except BlobMismatch as error:
+            except BaseException as error:
                 new.abandon()
-                raise BlobDamaged(f"blob {digest.hex()} changed while it was read") from error
-            except BaseException:
-                new.abandon()
+                if isinstance(error, BlobMismatch | OSError):
+                    self._blobs.verify(digest)  # quarantines the file if the fault is its own
+                if isinstance(error, BlobMismatch):
+                    raise BlobDamaged(f"blob {digest.hex()} changed while it was read") from error
                 raise
         return new
 
@@ -248,12 +268,6 @@ class BlobCopier:
             self.missing.append(blob.digest)
 
 
-def _portions(pairs: Iterable[tuple[bytes, int]]) -> Iterator[Portion]:
-    pairs = iter(pairs)
-    while portion := [ListedBlob(digest, size) for digest, size in islice(pairs, PORTION)]:
-        yield portion
-
-
-def read_chunks(file: FileIO) -> Iterator[bytes]:
-    while chunk := file.read(CHUNK_BYTES):
+def read_chunks(file: FileIO, chunk_bytes: int = CHUNK_BYTES) -> Iterator[bytes]:
+    while chunk := file.read(chunk_bytes):
         yield chunk

@@ -65,7 +65,11 @@ class BucketStore:
     def new_file(self, folder: Location, name: str) -> "_NewFile":
         return _NewFile(self.root / folder.name / name, UPLOADS_MAX)
 
-    def new_blob(self, name: str) -> "_NewFile":
+    @property
+    def group_folder(self) -> None:
+        return None
+
+    def new_blob(self, name: str, group: object = None) -> "_NewFile":
         return _NewFile(blob_path(self._blobs, name), 1)
 
     def has_blob(self, name: str, size: int) -> bool:

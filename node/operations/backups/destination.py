@@ -47,6 +47,7 @@ from node.operations.backups.seal import WrongPassphrase
 from node.operations.backups.store import Store
 from storage.blobs import BlobMismatch
 from storage.directory import DataDirectory
+from storage.file_system_sync import FileSystemSync
 from storage.missing_disks import listed_but_unmounted
 from storage.space import is_no_space
 from storage.system_entries import is_system_entry
@@ -231,10 +232,10 @@ class NewBlob:
     """A blob that is being written to the destination. It gets its name when it is complete, synced, and
     found to match its hash. Blocking; only one thread at a time may use it."""
 
-    def __init__(self, target: Destination, digest: bytes) -> None:
+    def __init__(self, target: Destination, digest: bytes, group: FileSystemSync | None = None) -> None:
         name = target.key.name_of(digest)
         self._digest = digest
-        self._file = target.store.new_blob(name)
+        self._file = target.store.new_blob(name, group)
         self._hash = blake3()
         self._encryptor = Encryptor(target.key.key, label_of("", name), self._file.write)
 

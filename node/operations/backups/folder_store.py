@@ -5,10 +5,9 @@ import os
 import re
 import shutil
 from collections.abc import Callable, Iterable, Iterator
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from pathlib import Path
-from typing import IO
+from typing import IO, Final
 
 from node.operations.backups.backup_format import (
     BACKUP_FILE,
@@ -24,10 +23,13 @@ from node.operations.backups.backup_format import (
     blob_path,
 )
 from node.operations.backups.locations import Location
-from node.operations.backups.parallel import STREAMS
+from node.operations.backups.parallel import in_threads
 from node.operations.backups.store import StoredBlob
 from storage.directory import sync_directory, write_durably
+from storage.file_system_sync import FileSystemSync, can_sync_file_system
 from storage.system_entries import contents
+
+BUFFER_BYTES: Final = 4096
 
 
 class FolderStore:
@@ -36,7 +38,9 @@ class FolderStore:
     def __init__(self, root: Path) -> None:
         self.root = root
         self._blobs = root / BLOBS
-        self._unsynced: set[Path] = set()  # folders; at most 65,795
+        self.group_folder: Path | None = None
+        self._file_system: FileSystemSync | None = None  # syncs the folders of all blobs at the end
+        self._unsynced: set[str] = set()  # other folders; at most 65,795
         self._lock = _private(str(root / "lock"), os.O_RDWR | os.O_CREAT)
         try:
             fcntl.flock(self._lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
@@ -49,6 +53,8 @@ class FolderStore:
             raise
 
     def close(self) -> None:
+        if self._file_system is not None:
+            self._file_system.close()
         os.close(self._lock)
 
     def begin(self, backup: str, on_progress: Callable[[], None]) -> Path:
@@ -56,24 +62,35 @@ class FolderStore:
         self._blobs.mkdir(mode=0o700, exist_ok=True)
         for new in (folder, folder / "shards"):
             new.mkdir(mode=0o700, exist_ok=True)
-            self._unsynced.add(new)
+            self._unsynced.add(str(new))
+        if self._file_system is None and can_sync_file_system(self._blobs):
+            self.group_folder, self._file_system = self._blobs, FileSystemSync(self._blobs)
         return folder
 
     def new_file(self, folder: Location, name: str) -> "_NewFile":
-        return _NewFile(self.root / folder.name / name)
+        return _NewFile(str(self.root / folder.name / name))
 
-    def new_blob(self, name: str) -> "_NewFile":
-        path = blob_path(self._blobs, name)
-        # Not `parents`: if the disk was removed, nothing must be written under its mount point.
-        path.parent.parent.mkdir(mode=0o700, exist_ok=True)
-        path.parent.mkdir(mode=0o700, exist_ok=True)
-        for folder in (path.parent, path.parent.parent, self._blobs):
-            self._unsynced.add(folder)
-        return _NewFile(path)
+    def new_blob(self, name: str, group: FileSystemSync | None = None) -> "_NewFile":
+        path = self._blob_path(name)
+        leaf = os.path.dirname(path)
+        if self._file_system is None:
+            self._unsynced.update((leaf, leaf[:-3], str(self._blobs)))
+        try:
+            return _NewFile(path, syncs=group is None)
+        except FileNotFoundError:
+            # Not all parents: if the disk was removed, nothing must be written under its mount point.
+            for folder in (leaf[:-3], leaf):
+                with suppress(FileExistsError):
+                    os.mkdir(folder, 0o700)
+            return _NewFile(path, syncs=group is None)
+
+    def _blob_path(self, name: str) -> str:
+        """Like `blob_path`, without a `Path`, which takes longer than a system call."""
+        return f"{self._blobs}/{name[:2]}/{name[2:4]}/{name}"
 
     def has_blob(self, name: str, size: int) -> bool:
         try:
-            return blob_path(self._blobs, name).stat().st_size == size
+            return os.stat(self._blob_path(name)).st_size == size
         except FileNotFoundError:
             return False
 
@@ -82,8 +99,10 @@ class FolderStore:
 
     def commit(self, folder: Location, summary: bytes) -> Path:
         unfinished = self.root / folder.name
-        with ThreadPoolExecutor(STREAMS) as threads:
-            list(threads.map(sync_directory, sorted(self._unsynced)))
+        if self._file_system is not None:
+            self._file_system.sync()
+        for _ in in_threads(sync_directory, map(Path, sorted(self._unsynced))):
+            pass
         write_durably(unfinished / MANIFEST, summary)
         final = unfinished.rename(unfinished.with_suffix(""))
         sync_directory(self.root)
@@ -123,31 +142,39 @@ class FolderStore:
 
 
 class _NewFile:
-    def __init__(self, path: Path) -> None:
+    def __init__(self, path: str, *, syncs: bool = True) -> None:
         self._path = path
-        self._new = path.with_name(path.name + UNFINISHED_SUFFIX)
-        self._file = open(self._new, "wb", opener=_private)  # noqa: SIM115
+        self._syncs = syncs
+        self._is_unfinished = True  # until it is placed or abandoned
+        # With a given size of the buffer, `open` makes one system call less.
+        self._file = open(path + UNFINISHED_SUFFIX, "wb", BUFFER_BYTES, opener=_private)  # noqa: SIM115
 
     def write(self, data: bytes, /) -> None:
         self._file.write(data)
 
     def finish(self) -> None:
+        if not self._syncs:
+            self._file.close()
+            return
         self._file.flush()
         # Begins to write the file to the disk. If several files are finished before they are placed, one sync
         # stores them all, and the others have little left to do.
         os.posix_fadvise(self._file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
     def place(self) -> None:
-        os.fsync(self._file.fileno())
-        self._file.close()
-        self._new.rename(self._path)
+        if self._syncs:
+            os.fsync(self._file.fileno())
+            self._file.close()
+        os.rename(self._path + UNFINISHED_SUFFIX, self._path)
+        self._is_unfinished = False
 
     def abandon(self) -> None:
-        if not self._file.closed:
+        if self._is_unfinished:
+            self._is_unfinished = False
             with suppress(OSError):  # the error that led here is reported
                 self._file.close()
             with suppress(OSError):
-                self._new.unlink()
+                os.unlink(self._path + UNFINISHED_SUFFIX)
 
 
 def _private(path: str, flags: int) -> int:

@@ -13,7 +13,6 @@ with the files that it finds there.
 import errno
 import os
 import shutil
-from collections.abc import Iterable, Iterator
 from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final
@@ -31,13 +30,11 @@ from node.operations.backups.backup_format import (
     lack_of_space,
     open_backup,
 )
-from node.operations.backups.encrypted_files import FileRejected
+from node.operations.backups.blob_restore import restore_blobs, write_file
 from node.operations.backups.locations import Location
-from node.operations.backups.parallel import in_threads
-from node.operations.backups.verification import READ_ATTEMPTS, OnProgress, Problems, compare
-from node.social.blob_references import blob_partition
+from node.operations.backups.verification import OnProgress, Problems, compare
 from storage import origin
-from storage.blobs import BlobMismatch, Blobs, BlobsFull
+from storage.blobs import Blobs, BlobsFull
 from storage.directory import (
     PICTURE_SEARCH,
     UNFINISHED_RESTORE,
@@ -178,25 +175,8 @@ def _fill(backup: Backup, partial: Path, now: float, on_progress: OnProgress, wi
         if problem := compare(backup.file(BLOB_LIST), hashes.get(BLOB_LIST, b"")):
             raise BackupError(f"{backup.folder / BLOB_LIST}: {problem}")
         store = Blobs(directory.blobs, directory.staging, directory.quarantine)
-
-        def restore_blob(entry: tuple[bytes, int]) -> tuple[bytes, int | None]:
-            """Return the hash, and the size unless the blob is missing or damaged."""
-            digest = entry[0]
-            if store.indexes([digest])[0]:
-                return entry
-            # Any index up to that of the backup works: the new node's `Collect` commands have higher ones.
-            index = manifest.applied.get(str(blob_partition(digest)), 0)
-            staged = directory.staging / digest.hex()
-            for _attempt in range(READ_ATTEMPTS):
-                try:
-                    for _ in _write_file(backup.blob(digest), staged):
-                        pass
-                    return digest, store.place(staged, digest, index)
-                except (FileNotFoundError, FileRejected, BlobMismatch):
-                    staged.unlink(missing_ok=True)
-            return digest, None
-
-        with closing(in_threads(restore_blob, blob_entries(backup) if with_photos else ())) as results:
+        entries = blob_entries(backup) if with_photos else ()
+        with closing(restore_blobs(backup, store, directory.staging, entries)) as results:
             for digest, stored in results:
                 if blobs % 16 == 0:
                     on_progress("blobs", blobs, manifest.blobs)
@@ -225,17 +205,6 @@ def _restore_shard(backup: Backup, name: str, digest: bytes, folder: Path) -> No
     else:
         shutil.rmtree(folder, ignore_errors=True)
         folder.mkdir(mode=0o700)
-        if problem := compare(_write_file(backup.file(name), file), digest):
+        if problem := compare(write_file(backup.file(name), file), digest):
             raise BackupError(f"{backup.folder / name}: {problem}")
     sync_directory(folder)
-
-
-def _write_file(chunks: Iterable[bytes], target: Path) -> Iterator[bytes]:
-    """Write the chunks to a new file, which is synced after the last one, and yield each of them."""
-    with open(target, "xb") as file:
-        os.fchmod(file.fileno(), 0o600)
-        for chunk in chunks:
-            file.write(chunk)
-            yield chunk
-        file.flush()
-        os.fsync(file.fileno())

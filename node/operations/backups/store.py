@@ -5,6 +5,7 @@ from pathlib import Path
 from typing import IO, NamedTuple, Protocol
 
 from node.operations.backups.locations import Location
+from storage.file_system_sync import FileSystemSync
 
 
 class StoredBlob(NamedTuple):
@@ -41,7 +42,12 @@ class Store(Protocol):
 
     def new_file(self, folder: Location, name: str) -> NewFile: ...
 
-    def new_blob(self, name: str) -> NewFile: ...
+    def new_blob(self, name: str, group: FileSystemSync | None = None) -> NewFile:
+        """A blob of a `group` is not synced by itself: sync the group between `finish` and `place`."""
+
+    @property
+    def group_folder(self) -> Path | None:
+        """The folder with which to make a `group`; None if blobs cannot be synced together. Needs `begin`."""
 
     def has_blob(self, name: str, size: int) -> bool:
         """Return whether an earlier backup has stored the blob with this encrypted size. Needs `begin`."""
