@@ -42,6 +42,10 @@ def expected_figures():
         "posts in a profile's ZIP file": c("archives.downloads", "POSTS_MAX"),
         "imported posts whose photos the site fetches": c("imports.linked_post_commands", "LINKED_MAX"),
         "your own albums": c("albums.commands", "OWN_ALBUMS_MAX"),
+        "levels of albums in albums": c("album_access.tree_rows", "DEPTH_MAX"),
+        "photos in the ZIP file of an album with all its albums": c(
+            "archives.album_downloads", "TREE_FILES_MAX"
+        ),
         "an album": c("albums.commands", "PHOTOS_MAX", "CONTRIBUTORS_MAX")
         + c("albums.upload_commands", "WAITING_MAX"),
         "albums with photos of the same post or upload": c("albums.reads", "POST_ALBUMS_MAX"),
@@ -100,6 +104,10 @@ def expected_figures():
         "the search for a very common word": c("discovery.search", "CANDIDATES_MAX"),
         "a hashtag's most liked posts": c("discovery.tag_posts", "MOST_LIKED_OF"),
         "an album's cover, unless you see the chosen one": c("albums.reads", "COVERS_READ_MAX"),
+        "the cover of an album without photos": c(
+            "albums.tree_reads", "COVER_ALBUMS_TRIED_MAX", "COVER_ALBUMS_READ_MAX"
+        ),
+        "the places to which you can move an album": c("albums.tree_pages", "PLACES_SHOWN"),
         "the picture of an event": c("booking.organiser_pages", "PHOTOS"),
     }
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from itertools import islice, takewhile
 from typing import Final
 
-from node.features.album_access.rows import ALBUMS, Album, may_see
+from node.features.album_access.rows import ALBUMS, TRASHED_ALBUMS, Album, TrashedAlbumKey, may_see
 from node.social.album_uses import ALBUM_ROWS, AlbumKey
 from node.social.visibility import GUESTS
 from storage.keys import U64, Id, Key
@@ -60,6 +60,14 @@ def descendants(
         if is_included(child):
             yield child_id, child
             yield from descendants(rows, child_id, owner, is_included)
+
+
+def trashed_below(rows: Reader, album_id: int) -> Iterator[tuple[int, Album]]:
+    """Yield the albums that were trashed with this one, each before its children."""
+    for child_id in children_of(rows, album_id):
+        if child := TRASHED_ALBUMS.get(rows, TrashedAlbumKey(child_id)):
+            yield child_id, child
+            yield from trashed_below(rows, child_id)
 
 
 def ancestors(rows: Reader, album: Album) -> Iterator[tuple[int, Album]]:

@@ -83,6 +83,12 @@ class ListingAgreement(Body, frozen=True):
     agreed: bool
 
 
+class AlbumsQuery(YearQuery, frozen=True):
+    """`tops` leaves out the albums whose parent is in the list. Send the same query with each `cursor`."""
+
+    tops: bool = False
+
+
 class AlbumPhotosQuery(PageQuery, frozen=True):
     by: By = ""
 
@@ -116,26 +122,26 @@ def _choices(body: NewAlbum | AlbumChange) -> AlbumChoices:
 # --- albums --------------------------------------------------------------------------------------------
 @routes.add(
     "GET", ALBUMS, "The albums of this site that you may see, newest first; with `year`, by their dates",
-    query=YearQuery,
+    query=AlbumsQuery,
     answers={200: AlbumList}, sign_in="optional", problems=("invalid_cursor",),
 )  # fmt: skip
-def list_albums(node: ReadNode, rows: Reader, viewer: int, query: YearQuery, page: Page) -> Response:
+def list_albums(node: ReadNode, rows: Reader, viewer: int, query: AlbumsQuery, page: Page) -> Response:
     after = page.open("albums", CURSOR) or year_start(query.year)
-    albums, last = site_albums(rows, range(node.partitions), viewer, after, page.limit)
+    albums, last = site_albums(rows, range(node.partitions), viewer, after, page.limit, tops=query.tops)
     return render(AlbumList(view_albums(node, rows, albums, viewer), page.seal(last)))
 
 
 @routes.add(
     "GET", "/v1/users/<id:user_id>/albums", "A user's albums; yours include those to which you contribute",
-    query=YearQuery, answers={200: AlbumList}, sign_in="optional", problems=("not_found", "invalid_cursor"),
+    query=AlbumsQuery, answers={200: AlbumList}, sign_in="optional", problems=("not_found", "invalid_cursor"),
 )  # fmt: skip
 def list_user_albums(
-    node: ReadNode, rows: Reader, viewer: int, query: YearQuery, page: Page, user_id: int
+    node: ReadNode, rows: Reader, viewer: int, query: AlbumsQuery, page: Page, user_id: int
 ) -> Response:
     if not account_access(rows, user_id, viewer).account:
         raise user_not_found(user_id)
     after = page.open(f"albums/{user_id}", CURSOR) or year_start(query.year)
-    albums, last = user_albums(rows, user_id, viewer, after, page.limit)
+    albums, last = user_albums(rows, user_id, viewer, after, page.limit, tops=query.tops)
     return render(AlbumList(view_albums(node, rows, albums, viewer), page.seal(last)))
 
 

@@ -83,6 +83,7 @@ from node.features.albums.tree_commands import (
     unlist_trashed,
     walk,
 )
+from node.features.albums.upload_rows import FOLDER_FILES, FOLDERS
 from node.features.media.upload_commands import store
 from node.features.member_groups.custody_reads import is_outside, require_in_charge
 from node.features.member_groups.sharing_commands import note_audience
@@ -374,7 +375,7 @@ def _change(apply: Apply, album_id: int, before: Album, choices: AlbumChoices) -
             request_consent(apply, album_id)
     if album.custody and choices.audience is not None:
         album = replace(album, custody=replace(album.custody, inherited=()))
-        _agree_as_owner(apply, album_id, album)
+        agree_as_owner(apply, album_id, album)
         allow_downloads(apply, album_id)
     if choices.cover is not None:
         album = _with_cover(apply, album_id, album, choices.cover)
@@ -506,6 +507,8 @@ def empty_album(apply: Apply, work: EmptyAlbum) -> EmptyAlbum | None:
                 FULL_SIZES.scan(apply, work.album),
                 LISTINGS.scan(apply, work.album),
                 BATCH_PHOTOS.scan(apply, work.album),
+                FOLDERS.scan(apply, work.album),
+                FOLDER_FILES.scan(apply, work.album),
             ),
             DELETED_AT_ONCE,
         )
@@ -530,7 +533,7 @@ def make_album_link(
     link_id = guest_links.add_link(apply, link_holder(command.album, album), link)
     if album.custody:
         MOVED.put(apply, MovedKey(link_id), command.album)
-    _agree_as_owner(apply, command.album, album)
+    agree_as_owner(apply, command.album, album)
     return link_id
 
 
@@ -561,7 +564,7 @@ def set_contributor(apply: Apply, command: SetContributor) -> None:
         keep_earlier_consent(apply, album_id, album)
         request_consent(apply, album_id)
         contributors += (user,)
-        _agree_as_owner(apply, album_id, replace(album, contributors=contributors))
+        agree_as_owner(apply, album_id, replace(album, contributors=contributors))
         notify(apply, user, "album_invited", by=album.owner, subject=album_id, text=album.title)
     elif not leaves and not owner_blocks(apply, album.owner, user):
         notify(apply, user, "album_uninvited", by=album.owner, subject=album_id, text=album.title)
@@ -839,7 +842,7 @@ def agree_to_reach(apply: Apply, command: AgreeToReach) -> None:
         end_request(apply, album_id, user)
 
 
-def _agree_as_owner(apply: Apply, album_id: int, album: Album) -> None:
+def agree_as_owner(apply: Apply, album_id: int, album: Album) -> None:
     """Let the photos of an owner who took the album over follow a choice of that owner."""
     if album.custody and has_photos(apply, album_id, album.owner):
         consent = Consent(apply.mint(), reach_of(apply, album_id, album))

@@ -36,18 +36,21 @@ from node.features.album_access.rows import (
     require_own_album,
     stored_album,
 )
+from node.features.album_access.tree_rows import has_children
 from node.features.albums.batch_rows import join_batch, leave_batch
 from node.features.albums.card_commands import day_of, remove_from_cards
 from node.features.albums.commands import (
     CONTRIBUTORS_MAX,
     AlbumJoined,
     ContributorGone,
+    EndDescendants,
     EventAlbumSet,
     end_album,
     keep_earlier_consent,
 )
 from node.features.albums.custody_uploads import make_custodian, pass_upload
 from node.features.albums.shelf_commands import send_label
+from node.features.albums.tree_commands import release_children, relist
 from node.features.member_groups.custody_reads import require_in_charge
 from node.features.member_groups.rows import is_member
 from node.features.member_groups.sharing_commands import LeftGroup
@@ -114,8 +117,14 @@ class TellAuthors(msgspec.Struct, array_like=True, frozen=True, tag=3082):
 
 
 # --- another owner -------------------------------------------------------------------------------------
-def give_album(apply: Apply, album_id: int, album: Album, change: HandOver, *, stays_invited: bool) -> None:
-    """`stays_invited`: the former owner goes on seeing the album, unless it is for a group."""
+def give_album(
+    apply: Apply, album_id: int, album: Album, change: HandOver, *, stays_invited: bool, parent: int = 0
+) -> None:
+    """`stays_invited`: the former owner goes on seeing the album, unless it is for a group. `parent` is one
+    of the new owner. The caller decides about the children."""
+    if parent != album.parent:
+        relist(apply, album_id, album.parent, parent)
+        album = replace(album, parent=parent)
     former, contributors = album.owner, album.contributors
     keep_earlier_consent(apply, album_id, album)
     if not album.custody:
@@ -254,13 +263,16 @@ def _end_trashed_album(apply: Apply, user: int) -> bool:
     entries = trash_rows.TRASH.scan(apply, user) if trash_rows.total_of(apply, user).albums else ()
     album_id = next((entry.id for _, entry in entries if entry.is_album), 0)
     if album := album_id and stored_album(apply, album_id):
-        end_album(apply, album_id, album)
+        lose_owner(apply, album_id, album)
     return not album
 
 
 def lose_owner(apply: Apply, album_id: int, album: Album) -> None:
     """Delete the album of a deleted account, or leave it to its custodian. For a first owner, call this
-    until it has done so: the photos of guests must pass on before the account's posts are deleted."""
+    until it has done so: the photos of guests must pass on before the account's posts are deleted.
+
+    Each album of a tree stays or goes by itself. One that stays has its custodian as its owner, so it leaves
+    the tree."""
     owner, is_known = album.owner, apply.level >= Level.VERSION_1_3 or album.custody is not None
     if not is_known or album.trashed or not outlasts_owner(apply, album_id, album):
         if is_known and album.photos and not album.trashed:
@@ -273,6 +285,10 @@ def lose_owner(apply: Apply, album_id: int, album: Album) -> None:
                 return
         forget_mentions(apply, album_id)
         give_album(apply, album_id, replace(album, text=""), without_owner(album_id), stays_invited=False)
+    if not album.trashed:
+        release_children(apply, album_id, album)
+    elif has_children(apply, album_id):  # as work, because a message has less room than a command
+        apply.add_work(encode(EndDescendants(((album_id, 0),), owner)))
     key = UserAlbumKey(owner, album_id)
     if partition_of(owner) == apply.partition and USER_ALBUMS.has(apply, key):
         USER_ALBUMS.delete(apply, key)

@@ -1,5 +1,6 @@
 """What archives contain of the rows of this feature."""
 
+from collections import Counter
 from collections.abc import Iterator
 from typing import Any
 
@@ -15,7 +16,7 @@ from node.features.album_access.rows import (
     album_date,
     may_see,
 )
-from node.features.album_access.tree_rows import CHILD_ALBUMS, TRASHED_CHILDREN
+from node.features.album_access.tree_rows import CHILD_ALBUMS, TRASHED_CHILDREN, ancestors
 from node.features.albums.batch_rows import BATCH_PHOTOS
 from node.features.albums.card_rows import CARDS, SITE_CARDS
 from node.features.albums.reads import file_name, shown_order
@@ -36,7 +37,7 @@ def albums(rows: Reader, user: int) -> Iterator[Any]:
     added to, such as those of groups. The files of their own photos are with their posts."""
     whole = {key.album for key, _ in USER_ALBUMS.scan(rows, user)}
     own_media = _own_media(rows, user)
-    for album_id in sorted({*whole, *own_media}, reverse=True):
+    for album_id, path in reversed(_paths(rows, user, {*whole, *own_media}).items()):
         album = ALBUMS.get(rows, AlbumKey(album_id))
         if album is None or not (album.owner == user or may_see(rows, album, user)):
             continue
@@ -44,7 +45,28 @@ def albums(rows: Reader, user: int) -> Iterator[Any]:
         order = shown_order(rows, listed)
         if album_id not in whole:
             order = [media for media in order if media in own_media[album_id]]
-        yield album_document(rows, listed, order, user)
+        yield album_document(rows, listed, order, user) | ({"path": path[:-1]} if path[:-1] else {})
+
+
+def _paths(rows: Reader, user: int, album_ids: set[int]) -> dict[int, list[dict[str, Any]]]:
+    """Return the albums in the order in which an import makes them: the oldest first, but parents before
+    their children. Each of the user's own has its path, which ends with itself."""
+    paths: dict[int, list[dict[str, Any]]] = {}
+    namesakes = Counter[tuple[int, str, str]]()
+    for album_id in sorted(album_ids):
+        album = ALBUMS.get(rows, AlbumKey(album_id))
+        if album is None or album.owner != user:
+            paths[album_id] = []
+            continue
+        parent_id = 0
+        for step_id, step in reversed([(album_id, album), *ancestors(rows, album)]):
+            if step_id not in paths:
+                key = parent_id, step.title, album_date(step_id, step)
+                last = {"title": step.title, "date": key[2], "namesakes": namesakes[key]}
+                paths[step_id] = [*paths.get(parent_id, ()), last]
+                namesakes[key] += 1
+            parent_id = step_id
+    return paths
 
 
 def album_document(rows: Reader, listed: Listed, order: list[int], user: int) -> dict[str, Any]:

@@ -1,7 +1,16 @@
 """Installs the routes and pages of albums, their uploads, and the check before an account becomes public."""
 
 from node.features.accounts.actions import BeforeOpening
-from node.features.albums import adding_pages, api, order_pages, pages, photos_api, viewing_pages
+from node.features.albums import (
+    adding_pages,
+    api,
+    order_pages,
+    pages,
+    photos_api,
+    tree_api,
+    tree_pages,
+    viewing_pages,
+)
 from node.features.albums.actions import before_opening
 from node.features.albums.name_commands import NAMES_FILL, FillFileNames
 from node.features.albums.shelf_actions import open_shelves_when_filled
@@ -13,8 +22,8 @@ from node.features.media.job_runner import JobRunner
 
 
 def install(app: App) -> None:
-    app.serve(api.routes, api.admin_routes, viewing_pages.routes)
-    app.serve(photos_api.routes, pages.routes, adding_pages.routes, order_pages.routes)
+    app.serve(api.routes, api.admin_routes, tree_api.routes, viewing_pages.routes)
+    app.serve(photos_api.routes, pages.routes, adding_pages.routes, order_pages.routes, tree_pages.routes)
     app.add(BeforeOpening(before_opening))
     app.add(UploadTurns(app.node.get(JobRunner).album_pool.settings.workers))
     app.fill(SHELVES_FILL, FillShelves())

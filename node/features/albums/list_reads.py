@@ -2,14 +2,14 @@
 
 import heapq
 import struct
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator
 from functools import cached_property
 from operator import itemgetter
 from typing import Any, Final
 
 from cluster.row_cache.exactness import exactness
 from node.features.album_access.reads import Listed
-from node.features.album_access.rows import ALBUMS, SITE_ALBUMS, USER_ALBUMS, UserAlbumKey, may_see
+from node.features.album_access.rows import ALBUMS, SITE_ALBUMS, USER_ALBUMS, Album, UserAlbumKey, may_see
 from node.features.albums.reads import find_cover
 from node.features.albums.shelf_commands import (
     ALL_GROUPS,
@@ -22,6 +22,7 @@ from node.features.albums.shelf_commands import (
     day_number,
     viewers_of,
 )
+from node.features.albums.tree_reads import top_test
 from node.features.follows import following_index
 from node.features.member_groups.reads import is_shared_with
 from node.features.member_groups.rows import GROUP_ALBUMS, is_member, joined_or_requested
@@ -92,9 +93,11 @@ class Sieve:
 
 
 def site_albums(
-    rows: Reader, partitions: Iterable[int], viewer: int, after: AlbumCursor | None, limit: int
-) -> AlbumPage:
-    """Return the albums that the viewer may see, without those of muted people."""
+    rows: Reader, partitions: Iterable[int], viewer: int, after: AlbumCursor | None, limit: int,
+    *, tops: bool = False,
+) -> AlbumPage:  # fmt: skip
+    """Return the albums that the viewer may see, without those of muted people. `tops` leaves out those whose
+    parent is in the list."""
     sieve = Sieve(rows, viewer, drops_muted=True)
     if are_shelves_filled(rows):
         of_groups = sieve.groups if len(sieve.groups) <= MERGED_MAX else (ALL_GROUPS,)
@@ -103,13 +106,19 @@ def site_albums(
     else:
         ids = [key.album for partition in partitions for key, _ in SITE_ALBUMS.scan(rows, partition)]
         lists = [_without_shelves(rows, ids, after)]
-    return _page(rows, heapq.merge(*lists, key=itemgetter(0), reverse=True), viewer, sieve, limit)
+    entries = heapq.merge(*lists, key=itemgetter(0), reverse=True)
+    return _page(
+        rows, entries, viewer, sieve, limit, 0, top_test(rows, viewer, of_own=False) if tops else None
+    )
 
 
-def user_albums(rows: Reader, user: int, viewer: int, after: AlbumCursor | None, limit: int) -> AlbumPage:
+def user_albums(
+    rows: Reader, user: int, viewer: int, after: AlbumCursor | None, limit: int, *, tops: bool = False
+) -> AlbumPage:
     """Return the albums that a user owns; for the user also those that they were invited to."""
     sieve, owner = Sieve(rows, viewer, drops_muted=False), 0 if user == viewer else user
-    return _page(rows, _of_user(rows, user, viewer, after), viewer, sieve, limit, owner)
+    is_top = top_test(rows, viewer, of_own=user == viewer) if tops else None
+    return _page(rows, _of_user(rows, user, viewer, after), viewer, sieve, limit, owner, is_top)
 
 
 def group_albums(
@@ -169,8 +178,9 @@ def _without_shelves(rows: Reader, album_ids: Collection[int], after: AlbumCurso
 
 
 def _page(
-    rows: Reader, entries: Iterator[_Entry], viewer: int, sieve: Sieve, limit: int, owner: int = 0
-) -> AlbumPage:
+    rows: Reader, entries: Iterator[_Entry], viewer: int, sieve: Sieve, limit: int, owner: int = 0,
+    is_top: Callable[[Album], bool] | None = None,
+) -> AlbumPage:  # fmt: skip
     """An album may have several entries in a row. With `owner`, only that user's albums count."""
     page: list[Listed] = []
     last = end = BY_ID, ID_MAX  # the places of the last entry, and of the last album of the page
@@ -182,6 +192,8 @@ def _page(
         if album_id == checked or (viewers and not (owner in (0, viewers.owner) and sieve.passes(viewers))):
             continue
         checked, album = album_id, ALBUMS.get(rows, AlbumKey(album_id))
+        if album and is_top and not is_top(album):
+            continue
         if album and not sieve.is_muted(album.owner) and may_see(rows, album, viewer):
             if len(page) == limit:
                 return page, _cursor(end)

@@ -3,6 +3,8 @@
 from typing import Final
 
 from cluster.partition.commands import Refused
+from node.features.albums.tree_actions import OUTDATED
+from node.features.albums.tree_commands import IN_ITSELF, OTHER_PARTITION, TOO_DEEP
 from node.features.member_groups.custody_reads import OUTSIDE
 from node.features.member_groups.sharing_commands import ARCHIVED, NOT_A_MEMBER
 from node.http.request import Request
@@ -20,14 +22,21 @@ REFUSALS: Final = {
     "unsupported_media": "problem_no_picture",
     "invalid_media": "photo_unreadable",
 }
+BY_DETAIL: Final = {
+    ARCHIVED: "groups_cannot_share",
+    NOT_A_MEMBER: "groups_cannot_share",
+    OUTSIDE: "albums_outside_group",
+    TOO_DEEP: "trees_too_deep",
+    IN_ITSELF: "trees_in_itself",
+    OTHER_PARTITION: "trees_other_partition",
+    OUTDATED: "trees_outdated",
+}
 
 
 def explain(web: Web, request: Request, refusal: Refused | Problem) -> str:
     """Raises the refusal if no form can explain it."""
-    if refusal.detail in (ARCHIVED, NOT_A_MEMBER):
-        return web.words(request)("groups_cannot_share")
-    if refusal.detail == OUTSIDE:
-        return web.words(request)("albums_outside_group")
+    if refusal.detail in BY_DETAIL:
+        return web.words(request)(BY_DETAIL[refusal.detail])
     if refusal.code == "quota_reached":
         return quota_text(web.words(request), refusal.detail)
     if refusal.code not in REFUSALS:

@@ -3,7 +3,7 @@
 from typing import Any, Final
 
 from cluster.partition.commands import Refused
-from node.features.album_access.rows import require_own_album
+from node.features.album_access.rows import album_not_found, require_own_album
 from node.features.albums import actions
 from node.features.albums.commands import PHOTOS_MAX, TEXT_MAX, TITLE_MAX, AlbumChoices
 from node.features.albums.consent_reads import count_restricted
@@ -24,6 +24,7 @@ from node.social.audiences import BY_NAME, ME, group_of
 from node.social.feature_levels import Level
 from node.web.lists import user_named
 from node.web.shell import Web
+from storage.ids import partition_of
 
 FORM_BYTES_MAX: Final = 64 << 10  # the longest texts, as forms encode them
 routes = Routes(WEB)
@@ -31,7 +32,7 @@ routes = Routes(WEB)
 
 @routes.add("GET", f"{ALBUMS}/new", "Make an album: the form")
 def new_album_form(node: Node, web: Web, request: Request) -> Response:
-    names = ("title", "event", "audience")
+    names = ("title", "event", "audience", "parent")
     fields = {name: text[:TITLE_MAX] for name in names if (text := request.query.get(name))}
     return _new_page(node, web, request, fields)
 
@@ -43,10 +44,18 @@ def _limits(node: Node) -> dict[str, Any]:
 
 def _new_page(node: Node, web: Web, request: Request, fields: dict[str, str], error: str = "") -> Response:
     with node.database.read() as rows:
+        parent = None
+        if parent_id := _parent(fields):
+            if partition_of(parent_id) >= node.partitions:
+                raise album_not_found(parent_id)
+            require_own_album(rows, parent_id, request.viewer)
+            parent = view_album(node, rows, parent_id, request.viewer)
+            fields = {"audience": form_audience(parent.audience, parent.group_id), **fields}
         shown = {
+            "parent": parent,
             "fields": fields,
             "error": error,
-            "groups": group_choices(rows, request.viewer),
+            "groups": group_choices(rows, request.viewer, parent.group_id if parent else None),
             **_limits(node),
         }
     return web.page(request, "album_form.html", 422 if error else 200, album=None, **shown)
@@ -71,7 +80,12 @@ def _choices(fields: dict[str, str]) -> AlbumChoices:
         newest_first=fields.get("order") == "newest_first",
         event=checked_id("event", fields["event"]) if fields.get("event") else None,
         date=fields.get("date"),
+        parent=_parent(fields),
     )
+
+
+def _parent(fields: dict[str, str]) -> int | None:
+    return checked_id("parent", fields["parent"]) if fields.get("parent") else None
 
 
 @routes.add("GET", f"{ALBUM}/edit", "Change an album: the form")
@@ -156,7 +170,8 @@ async def change_photo(caller: Caller, web: Web, request: Request, album_id: int
             await actions.remove_photo(caller, album_id, media_id)
             return web.redirect(page)
         case "cover":
-            await actions.change_album(caller, album_id, AlbumChoices(cover=media_id))
+            covered = checked_id("of", fields["of"]) if fields.get("of") else album_id
+            await actions.change_album(caller, covered, AlbumChoices(cover=media_id))
         case _:
             position = min(checked_id("position", fields.get("position", "")), PHOTOS_MAX)
             await actions.move_photo(caller, album_id, media_id, position)

@@ -235,9 +235,10 @@ def photo_with_neighbours(
     raise Refused("not_found", f"the album has no photo {media}")
 
 
-def find_cover(rows: Reader, listed: Listed, viewer: int) -> SeenPhoto | None:
-    """Return the chosen cover, or the first photo of a sample that the viewer may see."""
-    order, cover, guesses = shown_order(rows, listed), listed[1].cover, exactness.guesses
+def find_cover(rows: Reader, listed: Listed, viewer: int, preferred: int = 0) -> SeenPhoto | None:
+    """Return the `preferred` medium, the chosen cover, or the first visible photo of a sample."""
+    order, guesses = shown_order(rows, listed), exactness.guesses
+    cover = preferred if preferred and preferred in order else listed[1].cover
     first, rest = range(len(order))[:COVERS_READ_MAX], range(COVERS_READ_MAX, len(order))
     later = takewhile(lambda _: exactness.guesses == guesses, rest[:: -1 - len(rest) // COVERS_READ_MAX])
     photos = _seen(rows, listed, order, chain([order.index(cover)] if cover else [], first, later), viewer, 0)

@@ -1,12 +1,16 @@
 """The pages that show albums. That of one photo is the page of its post (`home/pages.py`)."""
 
+from typing import Any
+
 from cluster.partition.commands import Refused
+from node.features.album_access.reads import Listed
 from node.features.album_access.rows import require_album
 from node.features.albums import consent_actions
 from node.features.albums.album_html import wall_values
 from node.features.albums.commands import TITLE_MAX
 from node.features.albums.list_reads import CURSOR, site_albums, user_albums, year_start
 from node.features.albums.page_parts import ALBUM, ALBUMS
+from node.features.albums.tree_reads import children_page
 from node.features.albums.views import people_on_cards, view_album, view_covers
 from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response
@@ -27,7 +31,8 @@ routes = Routes(WEB)
 def albums_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int) -> Response:
     cursors, after = list_of(node, request, "albums", CURSOR)
     year = year_of(request)
-    albums, last = site_albums(rows, range(node.partitions), viewer, after or year_start(year), PAGE_LIMIT)
+    after = after or year_start(year)
+    albums, last = site_albums(rows, range(node.partitions), viewer, after, PAGE_LIMIT, tops=True)
     views = view_covers(node, rows, albums, viewer)
     return web.page(
         request, "albums.html", rows=rows, albums=views, cursor=cursors.next(last), user=None, year=year
@@ -41,7 +46,7 @@ def user_albums_page(
     user = user_named(node, rows, viewer, username)
     cursors, after = list_of(node, request, f"albums/{user.id}", CURSOR)
     year = year_of(request)
-    albums, last = user_albums(rows, int(user.id), viewer, after or year_start(year), PAGE_LIMIT)
+    albums, last = user_albums(rows, int(user.id), viewer, after or year_start(year), PAGE_LIMIT, tops=True)
     views = view_covers(node, rows, albums, viewer)
     return web.page(
         request, "albums.html", rows=rows, albums=views, cursor=cursors.next(last), user=user, year=year,
@@ -55,12 +60,33 @@ def album_page(
 ) -> Response:
     listed = album_id, require_album(rows, album_id, viewer)
     album, wall = view_album(node, rows, album_id, viewer), wall_values(node, request, rows, listed, viewer)
+    is_start = not (request.query.get("cursor") or wall["by"] or wall["select"])
+    children = _children(node, request, rows, listed, viewer) if is_start else {"children": ()}
     shown = [album.owner, *(album.contributors or ()), *wall["photographers"]]
+    shown += people_on_cards(children["children"])
     return web.page(
-        request, "album.html", rows=rows, album=album, at=f"{ALBUMS}/{album_id}", **wall,
+        request, "album.html", rows=rows, album=album, at=f"{ALBUMS}/{album_id}", **wall, **children,
         indexable=web.is_indexable(request, shown, rows),
         may_list=bool(album.reach and album.reach.unlisted) and _has_listings(node),
     )  # fmt: skip
+
+
+@routes.add("GET", f"{ALBUM}/albums", "The albums in an album", sign_in="optional")
+def child_albums_page(
+    node: ReadNode, web: Web, request: Request, rows: Reader, viewer: int, album_id: int
+) -> Response:
+    children = _children(node, request, rows, (album_id, require_album(rows, album_id, viewer)), viewer)
+    album = view_album(node, rows, album_id, viewer)
+    return web.page(
+        request, "album_children.html", rows=rows, album=album, **children,
+        indexable=web.is_indexable(request, [album.owner, *people_on_cards(children["children"])], rows),
+    )  # fmt: skip
+
+
+def _children(node: ReadNode, request: Request, rows: Reader, listed: Listed, viewer: int) -> dict[str, Any]:
+    cursors, after = list_of(node, request, f"children/{listed[0]}", int)
+    albums, last = children_page(rows, listed, viewer, after, PAGE_LIMIT)
+    return {"children": view_covers(node, rows, albums, viewer), "more_children": cursors.next(last)}
 
 
 def _has_listings(node: ReadNode) -> bool:

@@ -10,18 +10,25 @@ from cluster.clock import now_ms
 from node.features.accounts import mention_reads
 from node.features.album_access.consent_rows import reach_of, version_of
 from node.features.album_access.reads import Listed
-from node.features.album_access.rows import album_date, album_links, count_waiting, may_add, require_album
+from node.features.album_access.rows import (
+    Album,
+    album_date,
+    album_links,
+    count_waiting,
+    may_add,
+    require_album,
+)
 from node.features.album_access.tree_rows import seen_ancestors
 from node.features.albums.consent_reads import count_held_back, count_reduced, count_unlisted
 from node.features.albums.photographers import media_by, own_photos
 from node.features.albums.reads import (
     SeenPhoto,
     file_name,
-    find_cover,
     is_credited,
     is_downloadable,
     photo_with_neighbours,
 )
+from node.features.albums.tree_reads import tree_cover
 from node.features.feeds.tag_rule_commands import SENSITIVE, rule_of
 from node.features.member_groups.audience_views import (
     group_fields,
@@ -104,6 +111,11 @@ class ReachView(msgspec.Struct, frozen=True):
     group: bool = False  # the present and later members of the album's group see it; `audience` is then "me"
 
 
+class AlbumAbove(msgspec.Struct, frozen=True):
+    id: str
+    title: str
+
+
 class AlbumView(msgspec.Struct, frozen=True):
     id: str
     owner: ShortUser  # without a `username` if the account was deleted
@@ -128,6 +140,9 @@ class AlbumView(msgspec.Struct, frozen=True):
     inherited: bool = False
     stopped_links: int = 0  # guest links that wait to be renewed; likewise
     parent_id: str | None = None  # the album that contains it, if you may see that
+    # The albums above it, the top first, as far up as you may see them; not in lists.
+    path: tuple[AlbumAbove, ...] = ()
+    cover_album_id: str | None = None  # the album below it that has `cover`, unless it has that itself
 
 
 class AlbumList(msgspec.Struct, frozen=True):
@@ -255,7 +270,8 @@ def _view(
     view_cover: Callable[[ReadNode, Reader, SeenPhoto, int], AlbumPhotoView] = view_photo,
 ) -> AlbumView:  # fmt: skip
     album_id, album = listed
-    cover, is_own = find_cover(rows, listed, viewer), album.owner == viewer
+    cover_album, cover = tree_cover(rows, listed, viewer) or (album_id, None)
+    is_own = album.owner == viewer
     return AlbumView(
         id=str(album_id),
         owner=short_users(rows, [album.owner], node.avatar_url)[album.owner],
@@ -267,6 +283,7 @@ def _view(
         order="newest_first" if album.newest_first else "oldest_first",
         photo_count=album.photos,
         cover=view_cover(node, rows, cover, viewer) if cover else None,
+        cover_album_id=None if cover_album == album_id else str(cover_album),
         event_id=str(album.event) if album.event and is_own else None,
         may_add=viewer != GUESTS and may_add(rows, album, viewer),
         created_at=rfc3339(time_of(album_id)),
@@ -289,7 +306,8 @@ def view_album(node: ReadNode, rows: Reader, album_id: int, viewer: int) -> Albu
     if takes_part:
         read = partial(view_reach, node, listed=(album_id, album), viewer=viewer)
         reach = node.hot.values_for(rows).get(rows, ("album reach", album_id, viewer), read, stamp=album)
-    view = msgspec.structs.replace(view, contributors=contributors, reach=reach)
+    path = view_path(rows, album, viewer)
+    view = msgspec.structs.replace(view, contributors=contributors, reach=reach, path=path)
     if viewer != album.owner:
         return view
     links = album_links(rows, album_id, album) if reach and reach.guest_links else ()
@@ -298,6 +316,11 @@ def view_album(node: ReadNode, rows: Reader, album_id: int, viewer: int) -> Albu
         inherited=bool(album.custody and album.custody.inherited),
         stopped_links=sum(row.made_ms == STOPPED for _, row in links),
     )  # fmt: skip
+
+
+def view_path(rows: Reader, album: Album, viewer: int) -> tuple[AlbumAbove, ...]:
+    above = seen_ancestors(rows, album, viewer)
+    return tuple(AlbumAbove(str(album_id), row.title) for album_id, row in above)[::-1]
 
 
 def view_reach(node: ReadNode, rows: Reader, listed: Listed, viewer: int) -> ReachView:

@@ -6,7 +6,7 @@ download begins at once, but has no known length. Later downloads have one, and 
 
 import re
 from collections import deque
-from collections.abc import Collection, Iterable, Mapping
+from collections.abc import Collection, Iterable, Iterator, Mapping
 from datetime import UTC, datetime
 from functools import partial
 from itertools import islice
@@ -18,8 +18,10 @@ from blake3 import blake3
 
 from node.blobs.opening import open_blob
 from node.features.album_access.reads import Listed, Shown, find_shown
+from node.features.album_access.tree_rows import descendants
 from node.features.albums.photographers import media_by
 from node.features.albums.reads import file_name, is_credited, is_downloadable, shown_order
+from node.features.albums.tree_reads import sight_of
 from node.features.archives.bundle import Bundle, BundledFile, StoredFile
 from node.features.archives.bundle_checksums import Checksums
 from node.features.archives.bundle_responses import (
@@ -52,6 +54,8 @@ MADE_AHEAD: Final = 2  # files; so few that readers of single photos hardly wait
 # File systems allow 255 bytes. The rest is for the extension, and for marks such as "-reduced".
 NAME_BYTES_MAX: Final = 220
 AUTHOR_BYTES_MAX: Final = 90  # of a guest's name within them
+TREE_FILES_MAX: Final = 20_000  # in one ZIP file, as in that of a profile
+TOO_MANY: Final = "these albums have more than {} photos; download the albums in this one separately"
 _UNSAFE: Final = re.compile(r'[<>:"/\\|?*%]+')  # Windows forbids these, and browsers decode the last
 
 
@@ -90,6 +94,41 @@ async def send_album(
         f" ({len(items)} of {seen})" if len(items) < seen else ""
     )
     return await send_full_sizes(node, request, checksums, items, viewer, name)
+
+
+async def send_tree(
+    node: Node, request: Request, checksums: Checksums, listed: Listed, viewer: int
+) -> Response:
+    """Send an album with a folder for each album below it that the viewer may see. Raises Problem forbidden
+    like `send_album`, and conflict for too many photos."""
+
+    def read() -> list[DownloadItem]:
+        items: list[DownloadItem] = []
+        with node.database.read() as rows:
+            for folder, within in _folders(rows, listed, viewer):
+                photos = (find_shown(rows, within, media, viewer) for media in shown_order(rows, within))
+                seen = [shown for shown in photos if shown and shown.medium.variants]
+                items += [item._replace(name=folder + item.name) for item in album_items(rows, seen, viewer)]
+                if len(items) > TREE_FILES_MAX:
+                    raise Problem("conflict", TOO_MANY.format(TREE_FILES_MAX))
+        return items
+
+    items = await trio.to_thread.run_sync(read)
+    name = safe_name(listed[1].title) or str(listed[0])
+    return await send_full_sizes(node, request, checksums, items, viewer, name)
+
+
+def _folders(rows: Reader, top: Listed, viewer: int) -> Iterator[tuple[str, Listed]]:
+    """Yield each album with its folder. The names differ even where capitals do not count."""
+    yield "", top
+    folders, used = {top[0]: ""}, set[str]()
+    for album_id, album in descendants(rows, top[0], top[1].owner, sight_of(rows, viewer)):
+        folder = folders[album.parent] + (safe_name(album.title) or str(album_id))
+        while folder.casefold() in used:
+            folder += f" ({album_id})"
+        used.add(folder.casefold())
+        folders[album_id] = f"{folder}/"
+        yield folders[album_id], (album_id, album)
 
 
 async def send_file(node: Node, request: Request, item: DownloadItem, viewer: int) -> Response:

@@ -12,7 +12,7 @@ from node.features.album_access.reads import in_albums
 from node.features.album_access.rows import require_album
 from node.features.albums.api_parts import ALBUM, PHOTO
 from node.features.albums.photographers import By
-from node.features.archives.album_downloads import album_items, send_album, send_full_sizes
+from node.features.archives.album_downloads import album_items, send_album, send_full_sizes, send_tree
 from node.features.archives.bundle_checksums import Checksums
 from node.features.archives.bundle_responses import send_post, send_profile
 from node.features.archives.downloads import ANY_FILE, IDS_CHARACTERS_MAX, POSTS_MAX, ZIP
@@ -29,10 +29,12 @@ routes = Routes("posts")
 
 
 class AlbumDownloadQuery(Body, frozen=True, forbid_unknown_fields=False):  # Version 1.1 ignored any query.
-    """`photo_ids` selects up to 350 photos, separated by commas. One id gives its file, not a ZIP file."""
+    """`photo_ids` selects up to 350 photos, separated by commas. One id gives its file, not a ZIP file.
+    Without it and `by`, `tree` adds the albums below this one as folders."""
 
     photo_ids: Annotated[str, Meta(min_length=1, max_length=IDS_CHARACTERS_MAX)] | None = None
     by: By = ""
+    tree: bool = False
 
 
 class ProfileDownloadQuery(Body, frozen=True, forbid_unknown_fields=False):  # Version 1.2 ignored any query.
@@ -63,7 +65,7 @@ async def download_post(
 @routes.add(
     "GET", f"{ALBUM}/download", "The photos of an album that their authors offer, as a ZIP file",
     query=AlbumDownloadQuery, answers={200: ZIP, 206: ZIP, 304: None},
-    problems=("not_found", "forbidden", "invalid_field", "range_not_satisfiable"),
+    problems=("not_found", "forbidden", "invalid_field", "conflict", "range_not_satisfiable"),
 )  # fmt: skip
 async def download_album(
     node: Node, request: Request, checksums: Checksums, viewer: int, query: AlbumDownloadQuery, album_id: int
@@ -72,6 +74,8 @@ async def download_album(
     selected = {checked_id("photo_ids", text) for text in ids}
     with node.database.read() as rows:
         listed = album_id, require_album(rows, album_id, viewer)
+    if query.tree and not (selected or query.by):
+        return await send_tree(node, request, checksums, listed, viewer)
     return await send_album(node, request, checksums, listed, viewer, by=query.by, selected=selected)
 
 

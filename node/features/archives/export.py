@@ -14,6 +14,7 @@ from node.features.album_access.rows import (
     may_see,
     stored_album,
 )
+from node.features.album_access.tree_rows import trashed_below
 from node.features.albums.export import album_document
 from node.features.albums.reads import shown_order
 from node.features.archives import commands as archives
@@ -111,6 +112,10 @@ def trash(rows: Reader, user: int) -> Iterator[Any]:
         if isinstance(row, Album):
             album = album_document(rows, (item_id, row), shown_order(rows, (item_id, row)), user)
             yield {"kind": "album", **item, "title": row.title, "album": album}
+            for below in trashed_below(rows, item_id):
+                album = album_document(rows, below, shown_order(rows, below), user)
+                within = {"id": str(below[0]), "parent_id": str(below[1].parent), "title": below[1].title}
+                yield {"kind": "album", **item, **within, "album": album}
         elif row.author == user and (archived := read_trashed(rows, item_id)):
             yield {
                 "kind": "upload" if is_album_only(row) else "post",

@@ -1,6 +1,6 @@
 """Offers an album or event to a member, and changes its owner. All commands are for its partition.
 
-The change is one command. Only lists and the photos of guests follow, through messages and work.
+The change is one command. Only lists, the photos of guests and large trees follow, through messages and work.
 """
 
 from collections.abc import Callable
@@ -11,7 +11,6 @@ import msgspec
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.album_access.rows import Album
-from node.features.albums.custody_commands import give_album
 from node.features.booking.custody_commands import give_event
 from node.features.hand_over.reads import (
     Shared,
@@ -21,6 +20,7 @@ from node.features.hand_over.reads import (
     not_found,
     require_seen,
 )
+from node.features.hand_over.tree_commands import give_tree
 from node.features.member_groups.rows import is_member
 from node.social.audiences import group_of
 from node.social.audit import AuditEntry, log_action
@@ -94,7 +94,7 @@ def accept_offer(apply: Apply, command: AcceptOffer) -> None:
     )
     if offer is None or offer.to != user:
         raise Refused("not_found", f"nobody offers {shared.kind} {shared.id} to you")
-    _give(apply, shared, command, stays_invited=True)
+    _give(apply, shared, command)
     notify(apply, shared.owner, ACCEPTED[shared.kind], by=user, subject=shared.id, text=shared.title)
 
 
@@ -106,16 +106,17 @@ def take_over(apply: Apply, command: TakeOver) -> None:
         raise not_found(command.kind, command.id)
     if not is_elsewhere(apply, shared.owner) and not lacks_owner(apply, shared):
         raise Refused("forbidden", HAS_OWNER)
-    _give(apply, shared, command, stays_invited=False)
+    _give(apply, shared, command, command.group)
     if shared.owner != shared.id:
         notify(apply, shared.owner, TAKEN_OVER[shared.kind], by=0, subject=shared.id, text=shared.title)
 
 
-def _give(apply: Apply, shared: Shared, command: AcceptOffer, *, stays_invited: bool) -> None:
+def _give(apply: Apply, shared: Shared, command: AcceptOffer, group: int = 0) -> None:
+    """`group` is that of a leader who takes it over."""
     if shared.owner != command.owner or shared.owner == command.change.to:
         raise Refused("conflict", f"{shared.kind} {shared.id} has another owner by now")
     if isinstance(shared.row, Album):
-        give_album(apply, shared.id, shared.row, command.change, stays_invited=stays_invited)
+        give_tree(apply, shared.id, shared.row, command.change, group)
     else:
         give_event(apply, shared.id, shared.row, command.change)
     log_action(apply, command.logged)

@@ -9,10 +9,10 @@ from node.features.accounts.opening_rows import last_opening
 from node.features.album_access.rows import ALBUMS, Album, may_see
 from node.features.booking.rows import BOOKING_EVENTS, Event, EventKey, may_book
 from node.features.member_groups.custody_reads import is_outside
-from node.features.member_groups.rows import GROUP_ALBUMS, GROUP_EVENTS, find_group
+from node.features.member_groups.rows import GROUP_ALBUMS, GROUP_EVENTS, find_group, is_member
 from node.social.album_uses import AlbumKey
 from node.social.audiences import group_of
-from node.social.custody import HandOver
+from node.social.custody import HandOver, has_inherited_block
 from node.social.keys import FollowerKey, UserKey
 from node.social.records import FOLLOWERS, USERS, UserMore
 from node.social.visibility import audiences, has_left, is_closed, is_members_only, user_not_found
@@ -89,6 +89,17 @@ def leads(rows: Reader, group_id: int, user: int) -> bool:
 def may_take_over(rows: Reader, shared: Shared, user: int) -> bool:
     """A leader may do so even if a suspension or a block hides it from them."""
     return leads(rows, group_of(shared.audience), user) and lacks_owner(rows, shared)
+
+
+def passes_with_parent(rows: Reader, album: Album, user: int, group: int) -> bool:
+    """Return whether the user gets an album with its parent. A leader who takes over for a `group` gets only
+    that group's, and nobody gets those of a group to which they do not belong."""
+    own_group = group_of(album.audience)
+    if group:
+        return own_group == group
+    return not has_inherited_block(rows, album.custody, user) and (
+        not own_group or is_member(rows, own_group, user)
+    )
 
 
 def hand_over_to(rows: Reader, shared: Shared, user: int) -> HandOver:

@@ -46,7 +46,7 @@ def read_profile_top(node: ReadNode, rows: Reader, user: int, viewer: int) -> Pr
     since_ms = now // KEPT_MS * KEPT_MS
 
     def read(rows: Reader) -> ProfileTop:
-        albums, _ = user_albums(rows, user, viewer, None, ALBUMS_SHOWN)
+        albums, _ = user_albums(rows, user, viewer, None, ALBUMS_SHOWN, tops=True)
         events, cards = coming_of(rows, user, viewer, since_ms), view_covers(node, rows, albums, viewer)
         return ProfileTop(events, cards)
 

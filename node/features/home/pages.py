@@ -20,7 +20,7 @@ from node.features.album_access.rows import require_album
 from node.features.album_cards.html import with_cards
 from node.features.albums.page_parts import ALBUM, ALBUMS
 from node.features.albums.reads import is_downloadable
-from node.features.albums.views import view_albums, view_slide
+from node.features.albums.views import view_albums, view_path, view_slide
 from node.features.archives.downloads import POSTS_MAX
 from node.features.comments.previews import with_first_comments
 from node.features.deletion.actions import needs_password
@@ -154,6 +154,7 @@ def album_photo_page(
         view_albums(node, rows, [listed], viewer),
     )
     values: dict[str, Any] = {"slide": slide, "album": album, "at": f"{ALBUMS}/{album_id}"}
+    values["albums_above"] = view_path(rows, listed[1], viewer) if viewer == listed[1].owner else ()
     shown = find_shown(rows, listed, media_id, viewer)
     if shown is None or not slide.photo.files:
         return web.page(request, "album_photo.html", rows=rows, **values)

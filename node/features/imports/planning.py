@@ -118,7 +118,7 @@ def plan_import(
         collections = _hidden(collections)
     changes = [entry for entry in entries if isinstance(entry, PlannedChange)]
     if node.database.level < Level.VERSION_1_3:  # older nodes would refuse these
-        collections = [replace(entry, date=msgspec.UNSET) for entry in collections]
+        collections = [replace(entry, date=msgspec.UNSET, path=msgspec.UNSET) for entry in collections]
         changes = [change for change in changes if not change.choices.caption]
     plan = ImportPlan(
         posts, skipped, here, replace(profile, settings=NO_SETTINGS) if profile else None,

@@ -19,8 +19,10 @@ from node.features.album_access.rows import (
     Album,
     AlbumPhotoMore,
     TrashedAlbumKey,
+    album_date,
     stored_order,
 )
+from node.features.album_access.tree_rows import has_children, trashed_below
 from node.features.albums import actions as albums
 from node.features.albums.commands import AlbumChoices
 from node.features.albums.reads import own_albums
@@ -197,12 +199,16 @@ async def _take_album(
         found = [
             (post, media, item) for post, item in items if (media := _photo(rows, caller, post, item.number))
         ]
-        known = _same_album(rows, caller.user, planned, {media for _, media, _ in found})
+        own = own_albums(rows, caller.user)
+        parent = _parent_of(own, planned) if database.level >= Level.VERSION_1_3 else 0
+        known = _same_album(rows, caller.user, own, planned, {media for _, media, _ in found}, parent)
         if known and (known[1].trashed or not _has_reach(rows, known, audience)):
             return False  # its owner has trashed it or changed who sees it, and expects no more photos in it
         present = set(stored_order(rows, known[0])) if known else set()
         date = _date_of(rows, caller, planned, [post for post, _, _ in found])
-    choices = AlbumChoices(planned.title, None, audience, planned.open, planned.newest_first, date=date)
+    choices = AlbumChoices(
+        planned.title, None, audience, planned.open, planned.newest_first, date=date, parent=parent
+    )
     album_id, album = known or (await albums.create_album(caller, choices), Album(caller.user, planned.title))
     photos = [(post, media, _details(item)) for post, media, item in found if media not in present]
     await albums.add_photos(caller, album_id, photos[:: -1 if planned.newest_first else 1])
@@ -211,6 +217,22 @@ async def _take_album(
     await expect_foreign_text(caller, album_id, text or "")
     await albums.change_album(caller, album_id, AlbumChoices(text=text, cover=cover))
     return known is None
+
+
+def _parent_of(own: list[Listed], planned: PlannedCollection) -> int:
+    """Return the lowest album of the path that the account has, or 0. Archives have parents first."""
+    parent_id = 0
+    for step in planned.path or ():
+        namesakes = sorted(
+            album_id
+            for album_id, album in own
+            if (album.parent, album.title) == (parent_id, step.title)
+            and album_date(album_id, album) == step.date
+        )
+        if step.namesakes >= len(namesakes):
+            break
+        parent_id = namesakes[step.namesakes]
+    return parent_id
 
 
 def _date_of(rows: Reader, caller: Caller, planned: PlannedCollection, post_ids: list[int]) -> str | None:
@@ -237,18 +259,20 @@ def _photo(rows: Reader, caller: Caller, post_id: int, number: int) -> int:
     return post.media[number].media if albums.takes_type(caller.node, post.media[number].type) else 0
 
 
-def _same_album(rows: Reader, user: int, planned: PlannedCollection, media: set[int]) -> Listed | None:
+def _same_album(
+    rows: Reader, user: int, own: list[Listed], planned: PlannedCollection, media: set[int], parent: int
+) -> Listed | None:
     """Return the user's album with this title that has one of the photos and is none of the `namesakes`, or
     that an interrupted import has left empty. The first may be in the trash."""
     trashed = [TrashedAlbumKey(entry.id) for _, entry in TRASH.scan(rows, user) if entry.is_album]
     in_trash = ((key.album, album) for key, album in TRASHED_ALBUMS.get_many(rows, trashed).items())
-    titled = sorted(
-        listed for listed in (*own_albums(rows, user), *in_trash) if listed[1].title == planned.title
-    )
+    below = (listed for key in trashed for listed in trashed_below(rows, key.album))
+    titled = sorted(listed for listed in (*own, *in_trash, *below) if listed[1].title == planned.title)
     same = [listed for listed in titled if not media or not media.isdisjoint(stored_order(rows, listed[0]))]
     if planned.namesakes < len(same):
         return same[planned.namesakes]
     empty = (listed for listed in titled if media and not (listed[1].photos or listed[1].trashed))
+    empty = (listed for listed in empty if listed[1].parent == parent and not has_children(rows, listed[0]))
     return next((listed for listed in empty if _has_reach(rows, listed, BY_NAME[planned.audience])), None)
 
 

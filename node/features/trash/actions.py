@@ -25,6 +25,7 @@ from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.node import Node
 from node.social.custody import with_held
 from node.social.feature_levels import Level
+from node.social.trash_rows import TRASH
 from storage.ids import ID_MAX, partition_of
 
 NO_ANSWER: Final = "the site could not confirm this one; send it again"
@@ -66,6 +67,14 @@ async def trash(caller: Caller, items: Sequence[Item]) -> Result:
     return trashed._replace(done="deleted")
 
 
+async def delete_tree(caller: Caller, album: Item) -> list[Outcome]:
+    """Delete an album for good, with the albums in it."""
+    trashed = await trash(caller, [album])
+    if trashed.done == "trashed" and not trashed.outcomes[0].code:
+        await empty(caller, [album])
+    return trashed.outcomes
+
+
 async def restore(caller: Caller, items: Sequence[Item] | Stamps, *, with_links: bool) -> Result:
     """Without `with_links`, the guest links of an album wait to be renewed, and those of a post end."""
     return await _send(caller, "restored", partial(RestoreItems, with_links=with_links), items)
@@ -95,6 +104,10 @@ async def _send(caller: Caller, done: Done, command: _Command, chosen: Sequence[
         await database.require_current(caller.home)
         with database.read() as rows:
             accounts = with_held(rows, caller.user)
+        # Each album of a tree that was taken over has a custodian, and most of their trashes are empty.
+        await database.require_current(*{partition_of(account) for account in accounts})
+        with database.read() as rows:
+            accounts = [each for each in accounts if each == caller.user or any(TRASH.scan(rows, each))]
         for account in accounts:
             span: Span | None = Span(account, *chosen)
             while span:

@@ -51,6 +51,7 @@ from node.features.albums.commands import (
 )
 from node.features.albums.custody_commands import PassGuestPhotos
 from node.features.albums.shelf_commands import send_label
+from node.features.albums.tree_commands import count_trashed_child
 from node.features.member_groups.rows import is_member
 from node.features.member_groups.sharing_commands import note_audience
 from node.social import guest_links, trash_rows
@@ -69,11 +70,15 @@ from storage.rows import PRESENT, Reader
 
 
 # --- albums --------------------------------------------------------------------------------------------
-def trash_album(apply: Apply, album_id: int, album: Album) -> None:
-    """Contributors are notified as of a deletion. Only the photos that wait will be deleted with it."""
-    waiting = WAITING_PHOTOS.scan(apply, album_id)
-    size = sum(stored_bytes(get_medium(apply, photo.by, key.media)) for key, photo in list(waiting))
-    stamp = trash_rows.add(apply, link_holder(album_id, album), TrashEntry(album_id, True, size))
+def trash_album(apply: Apply, album_id: int, album: Album, parents_stamp: int = 0) -> None:
+    """Contributors are notified as of a deletion. Only the photos that wait will be deleted with it. An album
+    that follows its parent gets no entry."""
+    if stamp := parents_stamp:
+        count_trashed_child(apply, album, 1)
+    else:
+        waiting = WAITING_PHOTOS.scan(apply, album_id)
+        size = sum(stored_bytes(get_medium(apply, photo.by, key.media)) for key, photo in list(waiting))
+        stamp = trash_rows.add(apply, link_holder(album_id, album), TrashEntry(album_id, True, size))
     ALBUMS.delete(apply, AlbumKey(album_id))
     put_album(apply, album_id, replace(album, trashed=stamp))
     _list(apply, album_id, album, is_listed=False)
@@ -85,9 +90,9 @@ def trash_album(apply: Apply, album_id: int, album: Album) -> None:
 
 
 def restore_album(apply: Apply, album_id: int, album: Album, *, with_links: bool) -> None:
-    """The album leaves a group that its owner has left, and an event that has another album by now."""
+    """The album leaves a group that its owner has left, and an event that has another album by now.
+    The caller has called `unlist_trashed`."""
     holder = link_holder(album_id, album)
-    trash_rows.remove(apply, holder, album.trashed)
     TRASHED_ALBUMS.delete(apply, TrashedAlbumKey(album_id))
     if (group_id := group_of(album.audience)) and not is_member(apply, group_id, album.owner):
         keep_earlier_consent(apply, album_id, album)

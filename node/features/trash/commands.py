@@ -21,10 +21,9 @@ from node.features.album_access.rows import (
     require_own_album,
     stored_album,
 )
-from node.features.albums.commands import end_album
+from node.features.albums.tree_commands import ALBUM_CHANGES
 from node.features.member_groups.custody_reads import require_in_charge
 from node.features.posts.commands import begin_deletion
-from node.features.trash.album_commands import restore_album, trash_album
 from node.features.trash.post_commands import (
     USES_AT_ONCE,
     TellAlbums,
@@ -32,6 +31,7 @@ from node.features.trash.post_commands import (
     tell_albums,
     trash_post,
 )
+from node.features.trash.tree_commands import end_tree, restore_tree, trash_tree
 from node.social import trash_rows
 from node.social.custody import acting_author, holder_of
 from node.social.keys import PostKey
@@ -45,10 +45,9 @@ from storage.ids import ID_MAX, partition_of, time_of
 from storage.rows import Reader
 
 ITEMS_MAX: Final = 200  # of one command
-# The changes for which an item needs room, with 100 guest links or contributors. A post may make more, but
-# leaves the messages for its files to work when room gets short.
+# The changes for which a post needs room, with 100 guest links. It may make more, but leaves the messages for
+# its files to work when room gets short.
 POST_CHANGES: Final = 800
-ALBUM_CHANGES: Final = 1200
 REPEATED_MS: Final = 10_000  # within which trashing an item again counts as the same request
 IS_ENTRY: Final = "this photo was uploaded for a contest, which has no trash; withdraw its entry or delete it"
 
@@ -193,7 +192,7 @@ def _trash(apply: Apply, user: int, item: Item) -> None:
         album = require_own_album(apply, item.id, user)
         if outlasts_owner(apply, item.id, album):
             require_in_charge(apply, album.audience, album.owner)
-        return trash_album(apply, item.id, album)
+        return trash_tree(apply, item.id, album)
     post = require_own_post(apply, item.id, acting_author(apply, item.id, user))
     if kind_of(apply, item.id, post) == "entry":
         raise Refused("conflict", IS_ENTRY)
@@ -203,7 +202,7 @@ def _trash(apply: Apply, user: int, item: Item) -> None:
 def _restore(apply: Apply, user: int, item: Item, *, with_links: bool) -> None:
     row = _require_trashed(apply, user, item)
     if isinstance(row, Album):
-        restore_album(apply, item.id, row, with_links=with_links)
+        restore_tree(apply, item.id, row, with_links=with_links)
     else:
         restore_post(apply, item.id, row, with_links=with_links)
 
@@ -211,7 +210,7 @@ def _restore(apply: Apply, user: int, item: Item, *, with_links: bool) -> None:
 def _delete_own(apply: Apply, user: int, item: Item) -> None:
     row = _require_trashed(apply, user, item)
     if isinstance(row, Album):
-        end_album(apply, item.id, row)
+        end_tree(apply, item.id, row)
     else:
         begin_deletion(apply, item.id, row)
 
@@ -230,7 +229,7 @@ def expire_trash(apply: Apply, command: ExpireTrash) -> int:
         if row is None:
             raise AssertionError(f"{item} is in the trash and has no row")
         if isinstance(row, Album):
-            end_album(apply, item.id, row)
+            end_tree(apply, item.id, row)
         elif trash_rows.is_withheld(apply, item.id, row):  # A check has listed its photo since it was hidden.
             trash_rows.follow_moderation(apply, item.id, row)
             continue

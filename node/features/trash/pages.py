@@ -23,6 +23,7 @@ from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
+from node.social.feature_levels import Level
 from node.social.trash_rows import whole_total
 from node.web.lists import list_of
 from node.web.shell import Web
@@ -116,8 +117,11 @@ def _stamps(fields: Mapping[str, str]) -> Stamps | None:
 
 async def _delete(caller: Caller, items: Sequence[Item]) -> Result:
     """Delete items for good, without the trash. This works at every level of the cluster."""
-    outcomes = []
+    outcomes: list[Outcome] = []
     for item in items:
+        if item.is_album and caller.node.database.level >= Level.VERSION_1_3:
+            outcomes += await actions.delete_tree(caller, item)
+            continue
         try:
             await (delete_album if item.is_album else delete_post)(caller, item.id)
             outcomes.append(Outcome(item))

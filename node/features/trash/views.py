@@ -8,6 +8,7 @@ import msgspec
 from cluster.clock import now_ms
 from cluster.row_cache.read_ahead import first_rows
 from node.features.album_access.rows import Album
+from node.features.album_access.tree_rows import trashed_below
 from node.features.albums.reads import find_cover
 from node.features.albums.views import AlbumPhotoFile
 from node.features.posts.views import Renderer
@@ -41,6 +42,7 @@ class TrashedView(msgspec.Struct, frozen=True):
     alt: str = ""
     sensitive: bool = False
     draft: bool = False  # it returns as a draft without a time
+    album_count: int = 0  # the albums that were trashed with this one, and return with it
 
 
 class TrashList(msgspec.Struct, frozen=True):
@@ -109,6 +111,7 @@ def _view(node: ReadNode, rows: Reader, user: int, item: Trashed, days: int) -> 
         alt=medium.alt if medium else "",
         sensitive=bool(post and post.more and post.more.sensitive),
         draft=not isinstance(row, Album) and is_draft(row),
+        album_count=sum(1 for _ in trashed_below(rows, item.id)) if isinstance(row, Album) else 0,
     )
 
 

@@ -5,6 +5,7 @@ from collections import Counter
 from blake3 import blake3
 
 from node.features.album_access.rows import TRASHED_ALBUMS, link_holder
+from node.features.album_access.tree_rows import CHILD_ALBUMS
 from node.features.archives import commands as archives
 from node.features.imports import commands as imports
 from node.features.library import sheets
@@ -379,7 +380,9 @@ class MediaNetwork(SocialNetwork):
         rows, t = self.rows, trash_rows
         entries = dict(all_rows(rows, t.TRASH))
         want = {(p.author, trash_stamp(p)): i for i, p in trashed.items()}
-        want |= {(link_holder(k.album, a), a.trashed): k.album for k, a in all_rows(rows, TRASHED_ALBUMS)}
+        inner = {key.child for key, _ in all_rows(rows, CHILD_ALBUMS)}
+        albums = [(k.album, a) for k, a in all_rows(rows, TRASHED_ALBUMS) if k.album not in inner]
+        want |= {(link_holder(i, a), a.trashed): i for i, a in albums}
         assert {tuple(key): entry.id for key, entry in entries.items()} == want
         counted = {key: entry for key, entry in entries.items() if not entry.is_withheld}
         assert {(account, k.stamp) for k, account in all_rows(rows, t.TRASH_AGES)} == set(map(tuple, counted))

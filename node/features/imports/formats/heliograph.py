@@ -20,6 +20,7 @@ from node.features.imports.formats.planned import (
     QUOTED,
     UNKNOWN_AUDIENCE,
     UNREADABLE,
+    AlbumPath,
     CollectedPost,
     FollowedPerson,
     Name,
@@ -92,6 +93,7 @@ class _Album(msgspec.Struct):
     open: bool = False
     order: str = ""
     date: Any = None
+    path: Any = None
 
 
 class _Highlight(msgspec.Struct):
@@ -317,6 +319,7 @@ def albums(_document: str, items: list[Any]) -> Iterator[Planned]:
             "album", tuple(photos), album.title, album.text, album.audience, album.open,
             album.order == "newest_first", namesakes,
             album.date if isinstance(album.date, str) and is_day(album.date) else msgspec.UNSET,
+            convert(album.path, AlbumPath) or msgspec.UNSET,
         )  # fmt: skip
 
 

@@ -8,6 +8,7 @@ from typing import Annotated, Any, Final, Literal, TypeVar
 import msgspec
 from msgspec import Meta
 
+from node.features.album_access.tree_rows import DEPTH_MAX
 from node.features.albums.commands import PHOTOS_MAX, TEXT_MAX, TITLE_MAX
 from node.features.archives.documents import import_mark
 from node.features.imports.formats.quotes import PlannedComment
@@ -172,6 +173,15 @@ class CollectedPost(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkn
     guest: Annotated[str, Meta(max_length=TITLE_MAX)] | None = None
 
 
+class PlannedAncestor(msgspec.Struct, frozen=True):
+    title: Annotated[str, Meta(max_length=TITLE_MAX)]
+    date: Annotated[str, Meta(max_length=10)]
+    namesakes: Annotated[int, Meta(ge=0)] = 0  # earlier albums with the same parent, title and date
+
+
+AlbumPath = Annotated[tuple[PlannedAncestor, ...], Meta(max_length=DEPTH_MAX - 1)]
+
+
 class PlannedCollection(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """An album, a highlight, or the pinned posts. Clients send it back after the posts."""
 
@@ -186,6 +196,7 @@ class PlannedCollection(msgspec.Struct, frozen=True, forbid_unknown_fields=True)
     newest_first: bool = False
     namesakes: Annotated[int, Meta(ge=0)] = 0  # older albums of the archive that could be taken for this one
     date: Annotated[str, Meta(max_length=10)] | msgspec.UnsetType = msgspec.UNSET  # of an album
+    path: AlbumPath | msgspec.UnsetType = msgspec.UNSET  # the albums above it, the top first
 
 
 class PlannedSettings(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):

@@ -202,6 +202,8 @@ class MarkedSite:
         )
         album.id = made["id"]
         album.marks.add(album.id)
+        # It stays visible while its parent is hidden, and must then not lead to it.
+        self.ids["child_album"] = (await create(ada, "/v1/albums", title=COMMON, parent_id=album.id))["id"]
         for thing, album_id in ((self.upload, album.id), (self.contribution, self.ids["bobs_album"])):
             texts = {"caption": thing.caption(), "alt": thing.word("alt")}
             made = await ada.call(

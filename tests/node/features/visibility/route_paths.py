@@ -121,7 +121,7 @@ def path_values(site):
         "media_id": [*media, site.private.media_id],
         "post_id media_id": [*zip(posts, media, strict=True), *of_library],
         "post_id comment_id": [(post_id, comment) for post_id, comment, _ in ids["comments"]],
-        "album_id": [site.album.id, ids["bobs_album"], ids["own_album"]],
+        "album_id": [site.album.id, ids["bobs_album"], ids["own_album"], ids["child_album"]],
         "album_id media_id": [
             (site.album.id, site.upload.media_id),
             (site.album.id, post.media_id),
@@ -174,6 +174,8 @@ def query_values(site):
         **dict.fromkeys(("name", "acct", "username"), ("ada",)),
         **dict.fromkeys(("album_id", "album"), albums),
         "post": posts,
+        "group_id": [site.group.id],
+        "parent": [site.album.id, ids["own_album"]],
         "posts": [",".join(posts)],
         "media_id": media[:1],
         "photo_ids": [",".join(media), *media],
