@@ -42,6 +42,7 @@ log = structlog.stdlib.get_logger("heliograph.blobs")
 INTERVAL_S: Final = 600.0
 WHOLE_INTERVAL_S: Final = 6 * 3600.0  # between two checks of all partitions: a million blobs take a minute
 START_DELAY_S: Final = 2.0  # lets the start of a node or new links finish first
+ROWS_WAIT_S_MAX: Final = 60.0  # for which snapshots that follow each other postpone a round
 MISSING_INTERVAL_S: Final = 30.0  # while blobs are missing that no node could send, …
 PAUSE_SHARE: Final = 5.0  # … but at least this multiple of the last round's duration
 NOTED_DELAY_S: Final = 3.0  # because pending offers may still bring the blobs
@@ -149,6 +150,7 @@ class Repair:
         self._found: dict[int, _Missing] = {}  # by partition, since its last check; others must be checked
         self._moving = trio.CancelScope()  # of the second step
         self._whole_at = -math.inf  # when the last check of all partitions began
+        self._installed_at = -math.inf  # when a snapshot last replaced rows
         self._damaged = 0  # files found damaged before the last round
         self._count = self._checked = self._missing = self._fetched = self._bytes = 0
         self._last = (0, 0.0, 0)  # end (Unix ms), duration (s), missing files
@@ -193,6 +195,7 @@ class Repair:
             self._found.clear()
         else:
             self._found.pop(partition, None)
+            self._installed_at = trio.current_time()
         self._moving.cancel()  # because the next round may find blobs with too few copies
         self.hurry()
 
@@ -229,7 +232,7 @@ class Repair:
         self._rounds.begin(trio.current_time())
         while True:
             self._hurried = trio.Event()
-            round_at, noted_at = self._rounds.next_deadline(), self._noted_schedule.next_deadline()
+            round_at, noted_at = self._next_round_at(), self._noted_schedule.next_deadline()
             with trio.move_on_at(min(round_at, noted_at)):
                 with trio.move_on_after(POLL_INTERVAL_S):
                     await self._hurried.wait()
@@ -241,6 +244,11 @@ class Repair:
                     await self._fetch_noted()
                 else:
                     await self._run_round()
+
+    def _next_round_at(self) -> float:
+        """Let a series of snapshots finish first, because a new node cannot serve or vote without rows."""
+        due = self._rounds.next_deadline()
+        return max(due, min(self._installed_at + self._rounds.delay_s, due + ROWS_WAIT_S_MAX))
 
     async def run_round(self) -> RepairStatistics:
         """Check all partitions, after the round in progress."""

@@ -211,6 +211,19 @@ async def test_too_many_new_references_start_a_round(tmp_path, monkeypatch):
         nursery.cancel_scope.cancel()
 
 
+async def test_snapshots_postpone_a_round_until_they_end_but_not_forever(tmp_path):
+    async with cluster(tmp_path, "ab") as (_, b):
+        b.repair.expect_missing(0)
+        first = b.repair._next_round_at()
+        await trio.sleep(0.01)
+        b.repair.hurry()
+        assert b.repair._next_round_at() == first
+        b.repair.expect_missing(1)
+        assert first + 0.01 <= b.repair._next_round_at() <= trio.current_time() + b.repair._rounds.delay_s
+        b.repair._rounds.hurry(first - 2 * repair.ROWS_WAIT_S_MAX)  # as if they had arrived since then
+        assert b.repair._next_round_at() < trio.current_time()
+
+
 async def test_a_single_node_reports_missing_blobs(tmp_path):
     async with cluster(tmp_path, "a") as (a,):
         a.rows.refer(b"lost")
