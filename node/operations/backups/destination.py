@@ -248,6 +248,7 @@ class NewBlob:
         if self._hash.digest() != self._digest:
             raise BlobMismatch(f"the bytes have the hash {self._hash.hexdigest()}, not {self._digest.hex()}")
         self._encryptor.finish()
+        del self._encryptor, self._hash  # thousands of finished blobs may wait for their sync
         self._file.finish()
 
     def place(self) -> None:
