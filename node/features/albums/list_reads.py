@@ -185,8 +185,9 @@ def _page(
     page: list[Listed] = []
     last = end = BY_ID, ID_MAX  # the places of the last entry, and of the last album of the page
     checked, guessed, guesses = 0, 0, exactness.guesses
+    read_max = 2 * READ_MAX if is_top else READ_MAX  # The owner of a tree meets its albums on two shelves.
     for count, (place, viewers) in enumerate(entries):
-        if count >= READ_MAX and place != last:
+        if count >= read_max and place != last:
             return page, _cursor(last)
         album_id, last = place[1], place
         if album_id == checked or (viewers and not (owner in (0, viewers.owner) and sieve.passes(viewers))):

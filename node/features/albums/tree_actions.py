@@ -10,7 +10,8 @@ from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.social.audiences import group_of
 from node.social.feature_levels import Level
-from node.social.keys import SITE_PARTITION
+from node.social.keys import SITE_PARTITION, UserKey
+from node.social.records import USERS
 from storage.ids import partition_of
 
 OUTDATED: Final = "the albums have changed since the preview; look at it again"
@@ -30,8 +31,9 @@ async def apply_audience(caller: Caller, album_id: int, audience: str | None, ve
         raise Problem("conflict", OUTDATED)
     if group_id := group_of(plan.audience):
         await before_sharing(caller, group_id, home)
+    account = await database.with_rows(lambda rows: USERS.get(rows, UserKey(caller.user)))
     for changed_id, album in plan.changed:
-        if album.custody:
+        if album.custody and account and album.custody.is_private != account.private:
             await check_with_owner(caller, changed_id)
     rest = tuple((changed_id, album.audience) for changed_id, album in plan.changed)
     while rest:

@@ -6,7 +6,7 @@ from zipfile import ZipFile
 
 import pytest
 
-from node.features.albums import export
+from node.features.albums import export, viewing_pages
 from node.features.archives import album_downloads
 from node.features.archives import export as archive_export
 from tests.node.features.albums.test_uploads import send
@@ -130,6 +130,18 @@ async def test_the_pages_make_move_and_trash_trees(node):
         assert len((await get(ada, child))["path"]) == 2
         await browser.send(f"/albums/{other}/edit", "/trash", **{f"album_{other}": "for_good"})
         assert await titles(ada, "/v1/albums") == (await ada.call("GET", "/v1/trash"))["items"] == []
+
+
+async def test_the_page_of_an_album_leads_to_all_its_children(node, monkeypatch):
+    monkeypatch.setattr(viewing_pages, "PAGE_LIMIT", 1)
+    ada = await node.sign_up("ada")
+    top = await make(ada, "Top")
+    paths = [f"/albums/{top}"]
+    for child in [await make(ada, "Child", top) for _ in range(3)]:
+        text = (await node.http.get(paths[0])).text
+        assert f"/albums/{child}" in text
+        paths = re.findall(rf'href="(/albums/{top}/albums\?cursor=[^"]+)"', text)
+    assert not paths
 
 
 async def test_a_new_owner_fills_the_tree_in_another_partition(node):

@@ -225,6 +225,7 @@ def hand_album_over(network, owner, heir, other):
 def fill_trash(network, user):
     album, post = network.run(user, CreateAlbum(user, AlbumChoices(title="Old"))), network.post(user)
     network.run(user, AddAlbumPhotos(user, album, ((post, network.row(post).media[0].media),)))
+    network.run(user, CreateAlbum(user, AlbumChoices(title="In it", parent=album)))
     network.run(user, TrashItems(user, (TrashItem(post, False), TrashItem(album, True))))
 
 
