@@ -17,9 +17,9 @@ PYTHON_NEWEST := 3.14
 # Programs for the proofs, from Debian (program:package) and conda-forge, and the folder of the latter. package.json lists those from npm.
 TEST_PACKAGES := kcat:kcat pebble:pebble mkfs.btrfs:btrfs-progs exiftool:libimage-exiftool-perl curl:curl npm:npm \
 	systemd-sysusers:systemd redis-server:redis-server nginx:nginx-light pg_ctlcluster:postgresql nghttp:nghttp2-client
-# Only the release set needs these, for its hosts in network namespaces, its Debian with systemd, and the image.
+# Only the release set needs these, for its hosts in network namespaces, its Debian with systemd, the image, and `many-files`.
 RELEASE_PACKAGES := ip:iproute2 nft:nftables dnsmasq:dnsmasq-base haproxy:haproxy debootstrap:debootstrap \
-	systemd-nspawn:systemd-container buildah:buildah
+	systemd-nspawn:systemd-container buildah:buildah restic:restic rsync:rsync
 WEBKIT_PACKAGES := webkit2gtk-driver xvfb xauth dbus-x11 gstreamer1.0-libav gstreamer1.0-plugins-good gstreamer1.0-plugins-bad
 CONDA_PROGRAMS := docker-compose garage rclone
 PROGRAMS := .programs

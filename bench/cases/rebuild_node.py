@@ -31,8 +31,8 @@ def rows_of(benchmark: str, cluster: Cluster, tokens: list[str], blobs: int) -> 
         progress = _poll_progress(cluster, target)
         seconds = time.monotonic() - began
     cluster.wait_until_healthy()
-    row_rate = _rate([(at, state["state_bytes"]) for at, state in progress])
-    blob_rate = _rate([(at, state["blob_bytes"]) for at, state in progress])
+    row_rate = transfer_rate([(at, state["state_bytes"]) for at, state in progress])
+    blob_rate = transfer_rate([(at, state["blob_bytes"]) for at, state in progress])
     size = progress[-1][1]
     feeds = during.p99() / before.p99()
     details = (
@@ -69,7 +69,7 @@ def _poll_progress(cluster: Cluster, target: dict[str, Any]) -> list[tuple[float
     )
 
 
-def _rate(samples: list[tuple[float, int]]) -> float:
+def transfer_rate(samples: list[tuple[float, int]]) -> float:
     """Return MB/s from the last sample before the first byte to the first one with all bytes."""
     first = next((number for number, (_, size) in enumerate(samples) if size > 0), None)
     if first is None:

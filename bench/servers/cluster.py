@@ -25,6 +25,8 @@ SETTINGS: Final = (
 class ClusterNode:
     """One node of the cluster. Its process changes when it is restarted."""
 
+    module = "bench.servers.cluster_node"
+
     def __init__(self, data: Path, manifest: Path, flags: tuple[str, ...] = ()) -> None:
         self.data = data
         self._flags = flags
@@ -39,7 +41,7 @@ class ClusterNode:
 
     def start_process(self, token: str = "") -> None:
         config = NodeConfig(str(self.data), str(self._manifest), token, (*SETTINGS, *self._flags))
-        self.process = Process("bench.servers.cluster_node", config)
+        self.process = Process(self.module, config)
 
     def wait_until_started(self) -> None:
         started = self.process.receive()

@@ -284,7 +284,7 @@ async def _open_directory(config: NodeConfig, settings: Settings) -> DataDirecto
     return DataDirectory.open(path, now=time.time(), shard_count=settings.storage.shards)
 
 
-async def _run(config: NodeConfig) -> None:
+async def run_node(config: NodeConfig, commands: type[NodeCommands] = NodeCommands) -> None:
     settings = load(
         flags=[*UNLIMITED, "http.port=0", "cluster.port=0", "media.workers=1", *config.flags], environment={}
     )
@@ -303,10 +303,10 @@ async def _run(config: NodeConfig) -> None:
             respond({"port": address.port, "node": directory.node_id.hex()})
             async with trio.open_nursery() as collecting:
                 collecting.start_soon(collect_cycles)
-                await serve_calls(NodeCommands(services, manifest))
+                await serve_calls(commands(services, manifest))
                 collecting.cancel_scope.cancel()
             stop.set()
 
 
 if __name__ == "__main__":
-    trio.run(_run, msgspec.json.decode(sys.argv[1], type=NodeConfig))
+    trio.run(run_node, msgspec.json.decode(sys.argv[1], type=NodeConfig))
