@@ -10,6 +10,7 @@ not fire for minutes, and then find all of them young.
 """
 
 import gc
+import math
 import mmap
 import sys
 import time
@@ -20,6 +21,7 @@ from typing import Final
 import msgspec
 
 from node.runtime.activity import sleep_until_next
+from node.runtime.cores import memory_bytes
 
 # These versions have one young generation. Each search that they begin themselves, and each of generation 1,
 # also takes old objects, and the first of a round marks all of them. So their own trigger is off.
@@ -35,6 +37,7 @@ IDLE_SHARE: Final = 0.1  # of a core
 GROWTH: Final = 1.25  # of the allocated blocks since the last full search; less cannot hide much garbage
 POSTPONED_WINDOWS_MAX: Final = 12 * 60  # then a node that is never idle makes its full search anyway
 GROWTH_BYTES_MAX: Final = 640 << 20  # … or after this growth, which small caches cannot explain
+MEMORY_SHARE_MAX: Final = 0.25  # … or after growth by this share of a small machine's memory
 
 
 class Pauses(msgspec.Struct):
@@ -67,15 +70,16 @@ class Pauses(msgspec.Struct):
 class FullSearches:
     """Decides when all objects are searched. Pure."""
 
-    def __init__(self, blocks: int, resident_bytes: int) -> None:
-        """The arguments describe the memory after the last full search. Python's allocated blocks shrink with
+    def __init__(self, blocks: int, resident_bytes: int, machine_bytes: float = math.inf) -> None:
+        """The first two describe the memory after the last full search. Python's allocated blocks shrink with
         its garbage. The resident memory seldom does, but it includes buffers, such as those of TLS."""
+        self._growth_bytes_max = min(GROWTH_BYTES_MAX, MEMORY_SHARE_MAX * machine_bytes)
         self._blocks, self._resident_bytes = blocks, resident_bytes
         self._postponed = 0
 
     def is_due(self, blocks: int, resident_bytes: int, cpu_share: float) -> bool:
         """Call it once per window."""
-        if resident_bytes > self._resident_bytes + GROWTH_BYTES_MAX:
+        if resident_bytes > self._resident_bytes + self._growth_bytes_max:
             return True
         if blocks < GROWTH * self._blocks:
             return False
@@ -95,7 +99,7 @@ async def collect_cycles() -> None:
     gc.callbacks.append(PAUSES.note)
     try:
         while True:
-            await _collect_young_until_due(FullSearches(*_memory()))
+            await _collect_young_until_due(FullSearches(*_memory(), memory_bytes()))
             gc.collect()
     finally:
         gc.callbacks.remove(PAUSES.note)

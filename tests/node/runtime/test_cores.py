@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from node.runtime.cores import cores
+from node.runtime.cores import cores, memory_bytes
 from tests.test_layering import SOURCES, source
 
 ALL = len(os.sched_getaffinity(0))
@@ -46,3 +46,12 @@ def test_only_questions_about_the_whole_machine_ignore_the_quota():
         "node/features/media/derived_files.py",  # The load average is that of the machine.
         "node/features/video/runner.py",  # Nodes on one machine each have a quota of their own.
     }
+
+
+def test_a_limit_of_the_group_or_a_parent_limits_the_memory(tmp_path):
+    (tmp_path / "cgroup").write_text("0::/slice/service\n")
+    whole = memory_bytes(tmp_path / "cgroup", tmp_path)
+    (tmp_path / "slice/service").mkdir(parents=True)
+    (tmp_path / "slice/service/memory.max").write_text("max\n")
+    (tmp_path / "slice/memory.max").write_text("1000000\n")
+    assert memory_bytes(tmp_path / "cgroup", tmp_path) == 1_000_000 < whole

@@ -174,6 +174,7 @@ def test_a_node_that_is_never_idle_makes_a_full_search_at_last():
     assert not any(searches.is_due(grown, GROWTH_BYTES_MAX, IDLE_SHARE) for _ in range(POSTPONED_WINDOWS_MAX))
     assert searches.is_due(grown, 0, 1.0)
     assert FullSearches(1000, 0).is_due(1000, GROWTH_BYTES_MAX + 1, 1.0)
+    assert [FullSearches(1000, 0, gib << 30).is_due(1000, 300 << 20, 1.0) for gib in (1, 2)] == [True, False]
 
 
 async def test_the_longest_pause_is_that_of_the_last_minute(searched, autojump_clock, monkeypatch):
