@@ -15,6 +15,7 @@ import errno
 import math
 import os
 import resource
+import select
 import signal
 import sys
 from collections.abc import Callable
@@ -61,6 +62,7 @@ from node.images.worker_frames import (
 )
 
 OOM_SCORE = b"1000"  # if the machine runs out of memory, the kernel kills a worker and never the node
+NEXT_JOB_S = 0.1  # A job that follows within this time uses the same memory, without page faults.
 PR_SET_PDEATHSIG = 1  # linux/prctl.h
 PR_SET_NO_NEW_PRIVS = 38
 
@@ -201,7 +203,8 @@ def work(jobs: int, answers: int, cpu_s: int) -> int:
         else:
             answer = Done(result, _cpu_used() - before)
         _write_all(answers, frame(answer))
-        trim(0)  # gives the pixels' memory back to the system while the worker waits
+        if not select.select([jobs], [], [], NEXT_JOB_S)[0]:
+            trim(0)  # gives the pixels' memory back to the system while the worker waits
     return 0
 
 

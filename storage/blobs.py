@@ -123,6 +123,10 @@ class Staged:
         self._size += len(chunk)
         return self._size
 
+    def hasher(self) -> blake3:
+        """Return the state of the hash, to continue it with further bytes."""
+        return self._hash.copy()
+
     def seal(self) -> tuple[bytes, int]:
         """End the upload, and return digest and size. `finish` or `Blobs.place` syncs it later."""
         self._blobs._keep_staged(self.path)

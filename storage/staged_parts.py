@@ -23,7 +23,8 @@ class StagedParts:
         self._blobs = blobs
         self._bytes_max = min(bytes_max, PARTS_MAX * PART_BYTES)
         self._room = PART_BYTES  # in the last file
-        self._hash = blake3() if hashes_whole else None
+        self._hashes_whole = hashes_whole
+        self._hash: blake3 | None = None  # from the second part on; before, the first file has that hash
         self._size = 0
 
     def write(self, chunk: bytes | bytearray | memoryview) -> int:
@@ -34,6 +35,8 @@ class StagedParts:
         view = memoryview(chunk)
         while view:
             if not self._room:
+                if self._hashes_whole and self._hash is None:
+                    self._hash = self.files[0].hasher()
                 self.files[-1].seal()
                 if len(self.files) >= OPEN_MAX:
                     self.files[-OPEN_MAX].finish()
@@ -42,15 +45,17 @@ class StagedParts:
             piece, view = view[: self._room], view[self._room :]
             self.files[-1].write(piece)
             self._room -= len(piece)
-        if self._hash is not None:
-            self._hash.update(chunk)
+            if self._hash is not None:
+                self._hash.update(piece)
         self._size += len(chunk)
         return self._size
 
     def finish(self) -> tuple[bytes, int]:
         """End the upload, after the last chunk. Returns the hash of the whole content, and its size."""
-        self.files[-1].seal()
-        return self._hash.digest() if self._hash is not None else b"", self._size
+        digest = self.files[-1].seal()[0]
+        if self._hash is not None:
+            digest = self._hash.digest()
+        return digest if self._hashes_whole else b"", self._size
 
     def part_list(self) -> PartList:
         """Return the parts of a finished upload."""

@@ -33,6 +33,7 @@ FORM_PARTS_MAX = 16  # the form of a photo has four
 FORM_TEXT_BYTES_MAX = 64 * 1024  # of a text field; the longest valid one has 5000 code points
 FORM_HEAD_BYTES_MAX = 16 * 1024  # before the first part, or in the headers of a part
 PADDING_BYTES_MAX = 64  # white space after a boundary
+LONG_RUN_BYTES = 4096  # between two boundaries; more than the rest of a boundary's line
 BOUNDARY_CHARACTERS_MAX = 70  # RFC 2046 §5.1.1
 # The value of this field is the character set of the following fields (RFC 7578 §4.6).
 CHARSET_FIELD = "_charset_"
@@ -284,14 +285,22 @@ async def _whole_boundaries(chunks: AsyncIterator[bytes], marker: bytes) -> Asyn
     """Yield the same bytes in pieces that do not end within a boundary line, and None at the end.
 
     If a piece ended there, the decoder would treat the line break before the boundary as part of the data.
+    A long run of data is a piece of its own, because the decoder needs 10 ms for each megabyte of a piece
+    with a boundary.
     """
     line = b"\r\n" + marker
     held = b""
     async for chunk in chunks:
         held += chunk
         end = _complete_length(held, line)
+        start = searched = 0
+        while (at := held.find(marker, searched, end)) >= 0:
+            if at - searched > LONG_RUN_BYTES:
+                yield held[start : at - 2]
+                start = at - 2
+            searched = at + len(marker)
         if end:
-            yield held[:end]
+            yield held[start:end]
         held = held[end:]
     if held:
         yield held

@@ -498,6 +498,9 @@ def _environment() -> dict[str, str]:
         "PYTHONDONTWRITEBYTECODE": "1",
         "LANG": SYSTEM_LANGUAGE,
         "MALLOC_ARENA_MAX": "1",  # one thread; further arenas only reserve address space
+        # Memory is used again within a job, and by the next one; `worker.py` gives it back.
+        "MALLOC_MMAP_THRESHOLD_": str(32 << 20),
+        "MALLOC_TRIM_THRESHOLD_": str(64 << 20),
         "OPENBLAS_NUM_THREADS": "1",  # NumPy would start a thread, with its buffers, for each core
     }
 

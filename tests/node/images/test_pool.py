@@ -505,8 +505,14 @@ async def test_a_worker_has_limits_and_no_access_to_the_nodes_files_and_environm
             assert 0 < int(limits["Max cpu time"][0]) <= settings.cpu_s + 2
             assert (process / "oom_score_adj").read_text().strip() == "1000"
             assert int((process / "stat").read_text().rsplit(")", 1)[1].split()[16]) >= settings.nice
-            status = dict(line.split(":", 1) for line in (process / "status").read_text().splitlines())
-            assert int(status["VmRSS"].split()[0]) < 60_000  # kB, after decoding twelve megapixels
+            with trio.fail_after(30):
+                while True:
+                    status = dict(
+                        line.split(":", 1) for line in (process / "status").read_text().splitlines()
+                    )
+                    if int(status["VmRSS"].split()[0]) < 60_000:  # kB, after decoding twelve megapixels
+                        break
+                    await trio.sleep(0.01)
             assert int(status["Threads"]) == 1
             assert int(status["NoNewPrivs"]) == 1
 
