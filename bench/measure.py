@@ -98,9 +98,9 @@ def resident_bytes(pid: int, excluded: Path) -> int:
 class PeakMemory:
     """The maximum resident memory of a process while the block runs."""
 
-    def __init__(self, pid: int, excluded: Path) -> None:
+    def __init__(self, pid: int, excluded: Path, *, with_workers: bool = False) -> None:
         self.bytes = 0
-        self._pid, self._excluded = pid, excluded
+        self._pid, self._excluded, self._with_workers = pid, excluded, with_workers
         self._finished = threading.Event()
         self._thread = threading.Thread(target=self._poll)
 
@@ -113,9 +113,10 @@ class PeakMemory:
         self._thread.join()
 
     def _poll(self) -> None:
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # it may end first
-            while not self._finished.wait(POLL_INTERVAL_S):
-                self.bytes = max(self.bytes, resident_bytes(self._pid, self._excluded))
+        while not self._finished.wait(POLL_INTERVAL_S):
+            with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # a process may end first
+                pids = with_children(self._pid) if self._with_workers else [self._pid]
+                self.bytes = max(self.bytes, sum(resident_bytes(pid, self._excluded) for pid in pids))
 
 
 def drop_page_cache(folder: Path) -> None:

@@ -23,6 +23,7 @@ SECTIONS: Final[dict[str, dict[str, tuple[str, str]]]] = {
     "For people": {
         "post": ("cli.user.posts:post", "Post photos or videos."),
         "story": ("cli.user.stories:story", "Post a story, which others see for 24 hours."),
+        "album": ("cli.user.albums.command:album", "Import folders as albums, list or download albums."),
         "feed": ("cli.user.feed:feed", "Show the newest posts of the accounts you follow."),
         "edit": ("cli.user.posts:edit", "Edit one of your posts, or publish a draft."),
         "drafts": ("cli.user.post_options:drafts", "List your drafts and scheduled posts."),

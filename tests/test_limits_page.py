@@ -42,6 +42,9 @@ def expected_figures():
         "posts in a profile's ZIP file": c("archives.downloads", "POSTS_MAX"),
         "imported posts whose photos the site fetches": c("imports.linked_post_commands", "LINKED_MAX"),
         "your own albums": c("albums.commands", "OWN_ALBUMS_MAX"),
+        "[folders that you have imported](folders.md), with those whose albums are deleted": c(
+            "folders.commands", "FOLDERS_MAX"
+        ),
         "levels of albums in albums": c("album_access.tree_rows", "DEPTH_MAX"),
         "photos in the ZIP file of an album with all its albums": c(
             "archives.album_downloads", "TREE_FILES_MAX"

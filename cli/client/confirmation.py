@@ -5,11 +5,15 @@ import sys
 import click
 
 
+def has_terminal() -> bool:
+    return sys.stdin.isatty()
+
+
 def confirm(question: str, yes: bool) -> None:
     """Ask on the terminal, unless `yes`. Exits if the answer is no."""
     if yes:
         return
-    if not sys.stdin.isatty():
+    if not has_terminal():
         raise click.UsageError("there is no terminal for the confirmation; use --yes")
     click.confirm(question, abort=True, err=True)
 

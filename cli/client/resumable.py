@@ -101,7 +101,7 @@ class Patience:
             end = "" if reason.message.endswith((".", "?")) else "."
             raise Failure(f"{reason.message}{end} Run the same command again to continue", reason.exit_code)
         if self._delay_s == RETRY_DELAY_S:
-            note(f"the upload was interrupted, and will continue: {reason.message}")
+            note(f"the transfer was interrupted, and will continue: {reason.message}")
         time.sleep(self._delay_s)
         self._delay_s = min(RETRY_DELAY_S_MAX, 2 * self._delay_s)
         if self._api:

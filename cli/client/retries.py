@@ -1,6 +1,7 @@
 """Requests that any node of the site can answer: if one does not, the next one is asked."""
 
 import time
+from collections.abc import Callable
 from functools import partial
 from typing import Any, Final, TypeVar
 from uuid import uuid4
@@ -28,10 +29,19 @@ def steady_call(api: ApiClient, method: str, path: str, kind: type[T], **request
     return decoded(steady(api, method, path, **request), kind)
 
 
-def steady(api: ApiClient, method: str, path: str, *, advice: str = "", **request: Any) -> Any:
+def steady(
+    api: ApiClient,
+    method: str,
+    path: str,
+    *,
+    advice: str = "",
+    on_limit: Callable[[str], None] | None = None,
+    **request: Any,
+) -> Any:
     """Send a request until a node answers it, and return the response, whatever its status. The arguments are
     those of `ApiClient.answer`; a POST needs an `Idempotency-Key`, so that it takes effect once. Raises
-    Failure after GIVE_UP_S, with the `advice` in its message."""
+    Failure after GIVE_UP_S, with the `advice` in its message. With `on_limit`, which gets the note about a
+    rate limit, it waits as long as the limit asks for."""
     since, delay_s = time.monotonic(), RETRY_DELAY_S
     while True:
         at = api.at
@@ -43,8 +53,8 @@ def steady(api: ApiClient, method: str, path: str, *, advice: str = "", **reques
                 return answer
             trouble = failure(answer.status_code, answer.content)
             wait_s = float(answer.headers.get("Retry-After", "0"))
-            if answer.status_code == 429 and wait_s <= WAIT_S_MAX:
-                note(f"waiting for {wait_s:.0f} s: {trouble.message}")
+            if answer.status_code == 429 and (on_limit or wait_s <= WAIT_S_MAX):
+                (on_limit or note)(f"waiting for {wait_s:.0f} s: {trouble.message}")
                 time.sleep(max(wait_s, RETRY_DELAY_S))
                 since = time.monotonic()
                 continue

@@ -119,6 +119,8 @@ def _continue(
     with stream(url, headers) as answer:
         if answer.status_code >= 300:
             answer.read()
+            if answer.status_code == 429:  # Many downloads in a row reach the limit of reads.
+                return time.sleep(float(answer.headers.get("Retry-After", "1")))
             error = failure(answer.status_code, answer.content)
             raise Failure(error.message, UNREACHABLE if answer.status_code in BUSY else error.exit_code)
         if answer.status_code != 206:

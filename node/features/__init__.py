@@ -26,6 +26,7 @@ FEATURES: Final = (
     "library",
     "reuse",
     "replacements",
+    "folders",
     "album_cards",
     "announcements",
     "people_tags",

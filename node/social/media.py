@@ -225,8 +225,15 @@ def keywords_of(media: Media) -> tuple[str, ...]:
     return (more.description or PhotoDescription()).keywords if more.keywords is None else more.keywords
 
 
+def description_of(more: MediaMore | None) -> PhotoDescription:
+    """Return the texts of a file, with the caption of its sidecar."""
+    described = (more or NO_MORE).description or PhotoDescription()
+    return replace(described, caption=more.caption) if more and more.caption else described
+
+
 def caption_in_file(more: MediaMore | None) -> str:
-    return (more.description.caption or more.description.title) if more and more.description else ""
+    described = description_of(more)
+    return described.caption or described.title
 
 
 def copies_of(media: Media) -> tuple[int, ...]:
@@ -320,8 +327,9 @@ def _space_of(media: Media) -> tuple[object, ...]:
 def _listing_of(media: Media) -> tuple[object, ...]:
     """Return what decides a medium's entry in its owner's library."""
     more = media.more or NO_MORE
-    texts = media.alt, more.name, more.keywords, more.description, more.facts, more.video and more.video.taken
-    return media.state, media.type, media.posts, is_apart(media), more.source, *texts
+    texts = media.alt, more.name, more.keywords, more.description, more.caption
+    facts = more.facts, more.video and more.video.taken
+    return media.state, media.type, media.posts, is_apart(media), more.source, *texts, *facts
 
 
 def stored_bytes(media: Media | None) -> int:

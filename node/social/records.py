@@ -432,11 +432,12 @@ class MediaMore(_More, frozen=True):
     remote: RemoteFile | None = None
     retracted: Retracted | None = None  # it has outlasted a post or a message. Only from level 11 on
     raw_preview: tuple[int, int] | None = None  # its upright size, of a raw file. Only from level 11 on
-    # These four are only for the owner, and only from level 13 on.
+    # These five are only for the owner, and only from level 13 on.
     name: str = ""  # of the uploaded file
     keywords: tuple[str, ...] | None = None  # as the owner has set them; None: those of `description`
     source: int = 0  # the medium whose original this one got, for a story or an entry
     copies: tuple[int, ...] = ()  # the latest media with this one as their source; some may be deleted
+    caption: str = ""  # from a sidecar, in place of that of `description`
 
 
 class Media(_Record, frozen=True):

@@ -64,7 +64,12 @@ from node.social.visibility import account_access, is_limited, require_local, re
 from storage.ids import partition_of
 
 
-async def create_album(caller: Caller, choices: AlbumChoices, group_id: int | None = None) -> int:
+async def create_album(
+    caller: Caller,
+    choices: AlbumChoices,
+    group_id: int | None = None,
+    command: Callable[[int, AlbumChoices], CreateAlbum] = CreateAlbum,
+) -> int:
     """Without an audience and a group, an album in another one gets those of its parent."""
     choices = msgspec.structs.replace(choices, parent=choices.parent or None)
     _require_known_fields(caller, choices)
@@ -78,7 +83,7 @@ async def create_album(caller: Caller, choices: AlbumChoices, group_id: int | No
                 choices = msgspec.structs.replace(choices, audience=ME)
     audience = await chosen_audience(caller, choices.audience, group_id, home=home)
     choices = msgspec.structs.replace(choices, audience=audience)
-    album_id = await caller.do(home, CreateAlbum(caller.user, choices), int, delivered_to=ALL_DESTINATIONS)
+    album_id = await caller.do(home, command(caller.user, choices), int, delivered_to=ALL_DESTINATIONS)
     await caller.node.database.require_visible(home)
     return album_id
 

@@ -31,11 +31,11 @@ def _add_page(
     node: Node, web: Web, request: Request, album_id: int, errors: list[str], added: int = 0
 ) -> Response:
     with node.database.read() as rows:
-        require_open_album(rows, album_id, request.viewer)
+        album = require_open_album(rows, album_id, request.viewer)
         return web.page(
             request, "album_add.html", 422 if errors else 200, rows=rows, errors=errors, added=added,
             album=view_album(node, rows, album_id, request.viewer), limits=form_values(node, is_guest=False),
-            has_library=node.database.level >= Level.VERSION_1_3,
+            has_library=node.database.level >= Level.VERSION_1_3, is_own=album.owner == request.viewer,
             file_texts=usual_choices(rows, request.viewer)["file_texts"],
         )  # fmt: skip
 

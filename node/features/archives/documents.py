@@ -87,6 +87,7 @@ class ArchivedMedium(msgspec.Struct, frozen=True):
     name: str = ""  # of the uploaded file
     keywords: tuple[str, ...] | None = None  # as the author has set them; null: those in `file`
     published_keywords: tuple[str, ...] | None = None  # null unless the post publishes the file's texts
+    sidecar_caption: str = ""  # in place of the caption in `file`; private
 
 
 class ArchivedComment(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -263,7 +264,7 @@ def _archived(
             own = medium.more or NO_MORE
             file = msgspec.structs.replace(
                 file, facts=_facts(medium), name=own.name or name, keywords=own.keywords,
-                published_keywords=published_keywords(post).get(entry.media),
+                published_keywords=published_keywords(post).get(entry.media), sidecar_caption=own.caption,
             )  # fmt: skip
             media.append(file)
             guarded.update(typed_facts_of(medium))

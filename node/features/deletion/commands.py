@@ -34,6 +34,7 @@ from node.features.comments.commands import delete_comment_likes_piece
 from node.features.contests.deletion_commands import leave_seasons_piece, note_leaver
 from node.features.discovery import followed_tag_commands, reader_commands
 from node.features.feeds import repost_commands
+from node.features.folders.commands import delete_folders_piece
 from node.features.follows import following_index, mute_commands
 from node.features.follows.edges import Left, Revoked
 from node.features.imports import linked_post_commands
@@ -292,6 +293,7 @@ def _media(apply: Apply, user: int, limit: int) -> bool:
         and leave_albums_piece(apply, user)
         and custody.end_custodians_piece(apply, user)
         and saved_posts.delete_saved_piece(apply, user, limit)
+        and delete_folders_piece(apply, user, limit)
         and linked_post_commands.delete_linked_piece(apply, user, limit)
         and resumable_upload_commands.delete_uploads_piece(apply, user)
         and media.delete_media_piece(apply, user, limit)

@@ -50,7 +50,7 @@ from node.features.media.part_receiver import PartReceiver
 from node.features.media.rights_commands import rights_of
 from node.features.media.typed_facts import stored_values
 from node.features.posts.choices import ALL_FACTS, Choices
-from node.features.posts.commands import ALBUM_MAX
+from node.features.posts.commands import ALBUM_MAX, CAPTION_MAX
 from node.features.posts.comment_commands import COMMENT_MAX
 from node.features.posts.field_types import Caption, Date, Facts, License, Location, audience_given
 from node.features.video.actions import WEBVTT, store_captions
@@ -199,7 +199,11 @@ def _texts(post: ImportedPost) -> tuple[imports.ImportedTexts, ...]:
     for given in post.choices.texts if len(post.choices.texts) == len(post.files) else ():
         keywords = tuple(filter(None, (cleaned(keyword, KEYWORD_MAX) for keyword in given.keywords or ())))
         own = keywords if given.is_published or given.keywords is not None else None
-        texts.append(imports.ImportedTexts(clean_name(given.name), own, own if given.is_published else None))
+        published, caption = (
+            own if given.is_published else None,
+            cleaned(given.caption, CAPTION_MAX, lines=True),
+        )
+        texts.append(imports.ImportedTexts(clean_name(given.name), own, published, caption))
     return tuple(texts)
 
 

@@ -119,6 +119,7 @@ class ImportedTexts(msgspec.Struct, array_like=True, frozen=True):
     name: str
     keywords: tuple[str, ...] | None  # as in `MediaMore`
     published: tuple[Published, ...] | None  # the same, if the post publishes them
+    caption: str = ""  # as in `MediaMore`
 
 
 class ImportedComment(msgspec.Struct, array_like=True, frozen=True):
@@ -260,7 +261,8 @@ def _with_texts(new: Post, album: Album, texts: tuple[ImportedTexts, ...]) -> Po
     published = {}
     for (media_id, (before, medium)), own in zip(list(album.items()), texts, strict=False):
         name = own.name or (medium.more or NO_MORE).name
-        album[media_id] = (before, media_rows.with_more(medium, name=name, keywords=own.keywords))
+        described = media_rows.with_more(medium, name=name, keywords=own.keywords, caption=own.caption)
+        album[media_id] = (before, described)
         if own.published is not None:
             published[media_id] = own.published
     return with_keywords(new, published)

@@ -27,7 +27,7 @@ from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey
 from node.social.post_kinds import is_album_only, is_upload
 from node.social.post_states import is_draft
 from node.social.publication import NO_POST_MORE, published_keywords
-from node.social.records import PhotoDescription, Post
+from node.social.records import Post
 from node.social.visibility import story_of
 
 IS_STORY: Final = "this photo is in a story, which can only be deleted where it is shown"
@@ -85,11 +85,9 @@ def for_shift(shift_s: int, uses: Uses, photo: Photo) -> Plan:
 
 def for_file_texts(publishes: bool, uses: Uses, photo: Photo) -> Plan:
     _require_own(uses, photo)
-    described = (photo.medium.more or NO_MORE).description or PhotoDescription()
+    caption = media_rows.caption_in_file(photo.medium.more)
     posts = for_texts(uses, photo).posts if publishes else {}
-    captioned = {
-        id: post for id, post in posts.items() if not post.caption and (described.caption or described.title)
-    }
+    captioned = {id: post for id, post in posts.items() if caption and not post.caption}
     is_shared = _is_shared(uses, (use.circle for use in uses.of(photo)))
     has_texts = bool(captioned or (posts and media_rows.keywords_of(photo.medium)))
     return Plan(captioned, widens=is_shared and has_texts)

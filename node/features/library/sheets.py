@@ -18,7 +18,7 @@ from node.features.library.reads import Photo, time_taken
 from node.social import media as media_rows
 from node.social.library_rows import SHEET_TEXTS, SHEETS, SheetKey, SheetTextKey
 from node.social.people import rfc3339
-from node.social.records import PhotoDescription, PhotoFacts
+from node.social.records import PhotoFacts
 from storage.ids import time_of
 from storage.rows import Reader
 
@@ -85,7 +85,7 @@ def time_number(time: str) -> int:
 def line_of(photo: Photo) -> tuple[Line, dict[bytes, str]]:
     """Return the photo's line, and how it spells each of its tags."""
     medium, more, taken = photo.medium, photo.medium.more or media_rows.NO_MORE, time_taken(photo)
-    facts, described = more.facts or PhotoFacts(), more.description or PhotoDescription()
+    facts, described = more.facts or PhotoFacts(), media_rows.description_of(more)
     keywords = media_rows.keywords_of(medium)[:TAGS_OF_A_KIND_MAX]
     texts = [more.name, *keywords, described.title, described.caption]
     for post in photo.posts.values():

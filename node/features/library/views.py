@@ -21,11 +21,11 @@ from node.runtime.node import ReadNode
 from node.social import media as media_rows
 from node.social.audiences import NAMES, AudienceName, without_group
 from node.social.custody import with_held
-from node.social.media import NO_MORE
+from node.social.media import NO_MORE, description_of
 from node.social.people import rfc3339
 from node.social.post_kinds import is_album_only
 from node.social.post_states import why_hidden
-from node.social.records import VARIANTS, PhotoDescription, PhotoFacts
+from node.social.records import VARIANTS, PhotoFacts
 from node.social.visibility import story_of
 from storage.ids import time_of
 from storage.rows import Reader
@@ -168,7 +168,7 @@ def view_photo(node: ReadNode, uses: Uses, photo: Photo, *, is_tile: bool = Fals
         video=video,
         name=more.name,
         caption=post.caption or next((other.caption for other in posts.values() if other.caption), ""),
-        file_caption=(more.description or PhotoDescription()).caption,
+        file_caption=description_of(more).caption,
         alt=entry.alt,
         keywords=media_rows.keywords_of(medium),
         taken=time_taken(photo) or None,

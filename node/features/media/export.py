@@ -9,7 +9,7 @@ from node.features.media import resumable_upload_commands
 from node.features.media.remake_commands import REMAKES
 from node.features.media.resumable_upload_commands import RESUMABLE_EXPIRIES
 from node.social import records
-from node.social.media import keywords_of
+from node.social.media import description_of, keywords_of
 from node.social.media_jobs import FAILED_UPLOADS
 from node.social.people import rfc3339
 from node.social.records import (
@@ -54,7 +54,7 @@ def media(rows: Reader, user: int) -> Iterator[Any]:
             "uploaded_at": rfc3339(medium.created_ms),
             "posts": [link(post) for post in medium.posts],
             "facts": msgspec.to_builtins(facts) if facts else {},
-            "description": msgspec.to_builtins(medium.more and medium.more.description) or {},
+            "description": msgspec.to_builtins(description_of(medium.more)),
         }
 
 

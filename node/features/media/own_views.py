@@ -10,7 +10,7 @@ from node.images.raw import SENSOR_EDGE_MIN
 from node.runtime.problems import Problem
 from node.social import media
 from node.social.held_uploads import is_held_medium
-from node.social.records import UNCROPPED, WHOLE, MediaMore, PhotoDescription, PhotoEdit
+from node.social.records import UNCROPPED, WHOLE, MediaMore, PhotoEdit
 from storage.rows import Reader
 
 Share = Annotated[float, msgspec.Meta(ge=0, le=1)]
@@ -83,7 +83,7 @@ def own_medium_view(rows: Reader, owner: int, media_id: int) -> OwnMedium:
     return OwnMedium(
         str(media_id), row.type, row.state, row.failure or None, row.width, row.height,
         row.alt, facts_view(more.facts), focus_view(more.focus), _edit_view(more.edit or PhotoEdit()),
-        Description(**msgspec.structs.asdict(more.description or PhotoDescription())),
+        Description(**msgspec.structs.asdict(media.description_of(more))),
         ("loop" if more.video else "still") if more.animated else None,
         more.raw_preview and RawPreview(*more.raw_preview, max(more.raw_preview) < SENSOR_EDGE_MIN),
         more.name, media.keywords_of(row),

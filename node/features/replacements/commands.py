@@ -19,7 +19,7 @@ from node.social.audiences import ME
 from node.social.blob_references import send_keep
 from node.social.keys import ImportKey, PostKey, UploadExpiryKey
 from node.social.legal_rows import CHANGED
-from node.social.media import NO_MORE, READY, keywords_of, replace, with_more
+from node.social.media import NO_MORE, READY, caption_in_file, keywords_of, replace, with_more
 from node.social.post_states import is_draft, why_hidden
 from node.social.records import IMPORTS, POSTS, UPLOAD_EXPIRIES, Media, PhotoFacts, Post, PostMore, PostOf
 from node.social.visibility import require_active_user, story_of
@@ -125,6 +125,7 @@ def _with_new_file(rows: Reader, media_id: int, old: Media, new: Media) -> Media
         keywords = keywords_of(old) if is_kept else None
     return with_more(
         _with_file(old, new), facts=None if facts == PhotoFacts() else facts, keywords=keywords,
+        caption="" if caption_in_file(after) else before.caption,
         name=after.name or before.name, source=before.source, copies=before.copies,
         retracted=before.retracted, edition=max(before.edition, after.edition) + 1,
     )  # fmt: skip

@@ -4,6 +4,7 @@
 // The server adds no file twice, so each is sent again until it is accepted or refused for good.
 // With `data-single`, the server knows no batches, and the files keep their order by being sent one at a time.
 // The form of a guest has the field `guest_name`, which is sent with each file. Photos of the library go to `data-album`.
+// With `data-offer`, a tree can keep its folders (upload_tree.js).
 
 import { href } from "./addresses.js";
 import { ENDED, Unreachable, attempt, call, calm, transferSigned } from "./api.js";
@@ -12,6 +13,7 @@ import { isVideo, look } from "./photo_types.js";
 import { Told, failureText, problemLine, problemText } from "./problems.js";
 import { ENTRIES_MAX, listFiles, selectFiles } from "./upload_files.js";
 import { showThumbnail } from "./upload_thumbnail.js";
+import { importFile, offerTree } from "./upload_tree.js";
 import { language, t } from "./words.js";
 
 /** @typedef {import("./library_picker.js").Picked} Picked */
@@ -20,6 +22,7 @@ import { language, t } from "./words.js";
  * A file with its place. `stored` is the medium of a video that is being processed, and `line` says why it waits.
  * @typedef {import("./upload_files.js").Chosen & {
  *   batch: string, index: number, fields: Record<string, string>, share: number, stored?: string, line?: (string | Node)[] | null,
+ *   folder?: import("./upload_tree.js").Folder,
  * }} Upload
  */
 
@@ -128,10 +131,12 @@ export class UploadQueue {
     if (!listing) throw new Told(t("albums_folder_large", { most: ENTRIES_MAX.toLocaleString(language) }));
     if (listing.unreadable.length) this.refuse(listing.unreadable, t("albums_file_unreadable"));
     const { selected, skipped } = await selectFiles(listing.files, ignored);
+    const folders = await offerTree(this.part("[data-offer]"), selected, this.dataset.album);
+    if (folders.size && !this.dataset.album) this.dataset.next = "/albums";
     for (const [reason, count] of Object.entries(skipped)) this.skipped[reason] += count;
     const batch = batchOf(selected.map(({ file }) => file));
     const fields = { guest_name: this.guestName?.value ?? "", file_texts: String(this.part("[data-file-texts]")?.checked ?? "") };
-    this.waiting.push(...selected.map((chosen, index) => ({ ...chosen, batch, index, fields, share: 0 })));
+    this.waiting.push(...selected.map((chosen, index) => ({ ...chosen, batch, index, fields, share: 0, folder: folders.get(chosen) })));
     this.chosen += selected.length;
   }
 
@@ -200,7 +205,7 @@ export class UploadQueue {
   /** @param {Upload} upload */
   async send(upload) {
     const form = new FormData();
-    const place = "single" in this.dataset ? {} : { batch: upload.batch, index: String(upload.index) };
+    const place = "single" in this.dataset ? {} : { batch: upload.folder ? "" : upload.batch, index: String(upload.index) };
     for (const [name, value] of Object.entries({ ...place, ...upload.fields })) if (value) form.append(name, value);
     form.append("photo", upload.file);
     const onprogress = (/** @type {number} */ bytes) => {
@@ -210,6 +215,7 @@ export class UploadQueue {
     for (let delayMs = AGAIN_MS, faults = 0; ; delayMs = Math.min(2 * delayMs, AGAIN_MS_MAX)) {
       if (!upload.stored) await this.check(upload.file);
       try {
+        if (upload.folder) return await importFile(upload.folder, form, onprogress);
         const photo = upload.stored
           ? await call("GET", `/v1/media/${upload.stored}`)
           : JSON.parse((await transferSigned("POST", this.dataset.to, form, /** @type {any} */ ({ onprogress }))).responseText);
@@ -251,7 +257,7 @@ export class UploadQueue {
   cause(error) {
     if (error.code === "conflict" && (this.guestName || this.dataset.album)) return t(this.guestName ? "albums_guest_full" : "albums_full");
     if (error.code === "link_ended") return t("albums_guest_ended");
-    if (error.code === "text_not_allowed") return t("albums_guest_other_name");
+    if (error.code === "text_not_allowed" && this.guestName) return t("albums_guest_other_name");
     if (error.code === "invalid_media") return failureText(error.message, error.message.match(/\d+/)?.[0]);
     if (error.code === "unsupported_media" && error.message.includes("only photos")) return this.dataset.videoRefusal ?? t("albums_video_unsupported");
     return error.status === 413 ? t("problem_too_large") : problemText(error); // a proxy sends no code

@@ -5,6 +5,7 @@ from playwright.sync_api import expect
 
 from tests.browser.conftest import PHONE
 from tests.browser.test_quality import serious_findings
+from tests.cli.user.folders import folder_with
 from tests.node.features.albums.test_uploads import CUT_SHORT, VIDEO
 from tests.node.node_fixture import picture
 
@@ -80,13 +81,6 @@ def test_the_same_files_fill_the_gaps_after_a_reload(visit, people):
         assert order(ada, album) == "12345678"
 
 
-def folder_with(folder, files):
-    for name, content in files.items():
-        (folder / name).parent.mkdir(parents=True, exist_ok=True)
-        (folder / name).write_bytes(content)
-    return folder
-
-
 def drop(page, *paths):
     """Drop files and folders as a file manager does."""
     page.wait_for_selector("photo-uploader:defined")
@@ -115,6 +109,7 @@ def test_a_folder_adds_each_photo_once(visit, people, tmp_path, way):
             with page.expect_file_chooser() as chooser:
                 page.get_by_role("button", name="Choose a folder").click()
             chooser.value.set_files(folder)
+        page.get_by_role("button", name="Add without folders").click()
         expect(page.locator("photo-uploader [role=status]")).to_contain_text("6 photos", timeout=PATIENCE_MS)
         expect(page.locator(".upload-errors p")).to_contain_text(["card/a/3.jpg: This file isn’t"])
         expect(page.locator(".upload-errors p")).to_have_count(1)
@@ -122,6 +117,29 @@ def test_a_folder_adds_each_photo_once(visit, people, tmp_path, way):
             expect(page.locator(".upload-skipped")).to_contain_text(words)
     photos = ada.call("GET", f"/v1{album}/photos")["photos"]
     assert [photo["name"] for photo in photos] == [path.rpartition("/")[2] for path in added]
+
+
+@pytest.mark.parametrize("place", ["album", pytest.param("library", marks=pytest.mark.release)])
+def test_a_dropped_tree_keeps_its_folders(visit, people, tmp_path, place):
+    ada = people("ada")
+    album = new_album(ada) if place == "album" else ""
+    names = ["1.jpg", "2004/May/2.jpg", "2004/May/10.jpg", "2005/3.jpg", "2005/@eaDir/3.jpg/THUMB.jpg"]
+    folder = folder_with(tmp_path / "Club", {name: picture(size=(20 + len(name), 20)) for name in names})
+    with visit() as desk:
+        page = desk.sign_in(ada, "/albums")
+        for _ in range(2):
+            page.goto(page.url.partition("/albums")[0] + (f"{album}/add" if album else "/library/upload"))
+            drop(page, folder)
+            page.get_by_role("button", name="Keep the folders").click()
+            page.wait_for_url(f"**{album or '/albums'}", timeout=PATIENCE_MS)
+            expect(page.get_by_role("link", name="Club")).to_be_visible()
+    albums = {each["title"]: each for each in ada.call("GET", f"/v1/users/{ada.id}/albums")["albums"]}
+    counts = [albums[title]["photo_count"] for title in ("Club", "2004", "May", "2005")]
+    assert counts == [1, 0, 2, 1] and len(albums) == 4 + bool(album)
+    assert albums["May"]["parent_id"] == albums["2004"]["id"]
+    assert {each["audience"] for each in albums.values()} == {"everyone" if album else "me"}
+    photos = ada.call("GET", f"/v1/albums/{albums['May']['id']}/photos")["photos"]
+    assert [photo["name"] for photo in photos] == ["2.jpg", "10.jpg"]
 
 
 @pytest.mark.release

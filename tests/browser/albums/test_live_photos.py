@@ -2,13 +2,11 @@
 
 import pytest
 
-from tests.browser.albums.test_adding import folder_with, new_album
-from tests.node.features.video.sample_videos import video
-from tests.node.node_fixture import picture
+from tests.browser.albums.test_adding import new_album
+from tests.cli.user.folders import live_export
 
 pytestmark = pytest.mark.no_service_worker
 
-IDENTIFIER = "0A1B2C3D-0000-4000-8000-000000000022"
 ADD_INPUT = """() => document.body.append(
     Object.assign(document.createElement("input"), { id: "export", type: "file", webkitdirectory: true }))"""
 SELECT = """async (input) => {
@@ -20,30 +18,7 @@ SELECT = """async (input) => {
 
 
 def test_only_clips_are_skipped(visit, people, tmp_path):
-    def film(name, seconds, flags="use_metadata_tags", **more):
-        more["container_options"] = {"movflags": flags}
-        path = video(tmp_path / name, (32, 32), seconds, 2, sound=None, **more)
-        return path.read_bytes()
-
-    mark = {"com.apple.quicktime.content.identifier": IDENTIFIER}
-    short, marked = film("a.mp4", 2), film("b.mov", 3, metadata=mark)
-    other = marked.replace(IDENTIFIER[:8].encode(), b"FFFFFFFF")
-    photos = dict.fromkeys(
-        (*(f"IMG_{number}.HEIC" for number in range(1, 9)), "a.jpg", "b.jpg", "c.jpg", "PXL_1.MP.jpg"),
-        picture(),
-    ) | {"Renamed.jpg": picture() + IDENTIFIER.encode(), "Galaxy.jpg": picture() + b"MotionPhoto"}
-    photos |= dict.fromkeys(("IMG_1(1).HEIC", "IMG_20 (2).HEIC", "IMG_E21.HEIC", "IMG_E22.HEIC"), picture())
-    clips = {
-        "IMG_1_HEVC.MOV": other, "IMG_2.MP4": short, "IMG_3.HEIC.mov": short, "IMG_4(1).MP4": other,
-        "a_3.mov": other, "b-live.mov": short, "PXL_1.MP": short, "Galaxy.mp4": short, "Moving.mov": marked,
-        "IMG_1_HEVC(1).MOV": short, "IMG_20_HEVC (2).MOV": other, "IMG_21.MOV": short,
-    }  # fmt: skip
-    videos = {
-        "IMG_5.mp4": film("c.mp4", 40), "IMG_6.mov": film("d.mov", 40, metadata=mark),
-        "IMG_7.mp4": film("e.mp4", 40, "frag_keyframe+empty_moov"), "IMG_8_goal.mp4": short,
-        "IMG_10.MOV": other, "c.mp4": short, "IMG_1_goal(1).mp4": short, "IMG_22.mp4": film("f.mp4", 40),
-    }  # fmt: skip
-    folder = folder_with(tmp_path / "export", photos | clips | videos)
+    folder, kept, clips = live_export(tmp_path)
     ada = people("ada")
     with visit() as desk:
         page = desk.sign_in(ada, f"{new_album(ada)}/add")
@@ -51,4 +26,4 @@ def test_only_clips_are_skipped(visit, people, tmp_path):
         page.evaluate(ADD_INPUT)
         page.set_input_files("#export", folder)
         names, skipped = page.locator("#export").evaluate(SELECT)
-    assert (sorted(names), skipped) == (sorted(photos | videos), len(clips))
+    assert (sorted(names), skipped) == (kept, len(clips))

@@ -58,7 +58,7 @@ class Requests:
             "caption": "#sun", "location": "Here", "alt": "Hills", "content_type": "image/jpeg", "size": 9,
             "focus": {"x": 50, "y": 50}, "passkey_after_password": False, "passkey_id": "7",
             "user_ids": [bob.id, cem.id], "read_receipts": False, "muted": True, "name": "Some",
-            "records": [{"value": 1}],
+            "records": [{"value": 1}], "path": ["Club", "2004"], "paths": [["Club"]],
         }  # fmt: skip
         if {"{post_id}", "{comment_id}", "{media_id}"} & set(re.findall(r"{\w+}", path)):
             made = await self.ada.post_photo(picture((self.users, 0, 0)))

@@ -195,6 +195,7 @@ def _texts(media: Iterable[ArchivedMedium]) -> tuple[PlannedTexts, ...]:
         is_published = medium.published_keywords is not None
         keywords = medium.published_keywords if is_published else medium.keywords
         fields = {"name": medium.name, "keywords": keywords, "is_published": is_published}
+        fields["caption"] = medium.sidecar_caption
         texts.append(convert(fields, PlannedTexts) or PlannedTexts())
     return tuple(texts) if any(each != PlannedTexts() for each in texts) else ()
 

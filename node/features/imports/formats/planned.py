@@ -91,6 +91,7 @@ class PlannedTexts(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unkno
     name: Annotated[str, Meta(max_length=200)] = ""
     keywords: Keywords | None = None  # None: those in the file
     is_published: bool = False
+    caption: Annotated[str, Meta(max_length=2200)] = ""  # of its sidecar
 
 
 class PostChoices(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknown_fields=True):

@@ -6,7 +6,8 @@ REASONS = {
         UnfollowTag.tag MakeApiKey.name PutCollection.name QueueMail.to
         CreateWebhook.url,topic,types,keys,description ChangeWebhook.url,types,keys,description
         PhotoDescription.title,caption,keywords,alt OpenTerminalSession.device
-        NewKeywords.keywords MediaMore.name,keywords NameMedium.name ImportedTexts.name,keywords
+        NewKeywords.keywords MediaMore.name,keywords,caption NameMedium.name Sidecar.caption,keywords
+        ImportedTexts.name,keywords,caption
     """,
     "only moderators and admins read it, and it may have to quote forbidden words": """
         Appeal.text Application.answer,email ForwardReport.text InviteAsMember.note MakeReport.text

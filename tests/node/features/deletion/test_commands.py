@@ -35,6 +35,7 @@ from node.features.deletion.commands import STAGES, DeleteAccount
 from node.features.discovery.followed_tag_commands import FollowTag
 from node.features.discovery.reader_commands import ChooseFeedOrder
 from node.features.feeds.repost_commands import Repost
+from node.features.folders.commands import AddFolderFile, CreateFolderAlbum
 from node.features.follows.close_friend_commands import AddCloseFriend
 from node.features.follows.commands import Accept, Follow, Unfollow
 from node.features.follows.mute_commands import MuteUser
@@ -445,6 +446,9 @@ def test_deleted_accounts_leave_no_rows(settled, monkeypatch):
     create_every_kind_of_row(network, anna, carl)
     hand_album_over(network, carl, anna, ben)
     fill_trash(network, anna)
+    album = network.run(anna, CreateFolderAlbum(anna, AlbumChoices("Club"), anna, bytes(16), 0), int)
+    network.run(anna, CreateFolderAlbum(anna, AlbumChoices("May", parent=album), album, bytes(16), 0))
+    network.run(anna, AddFolderFile(anna, album, 1, 1, AlbumPhotoMore(), bytes(16), ""))
     network.run(dora, Follow(dora, anna))
     network.run(anna, BlockUser(anna, emil))
     network.run(emil, BlockUser(emil, anna))

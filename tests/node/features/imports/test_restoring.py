@@ -70,7 +70,7 @@ FIELDS = {
     },
     MediaMore: {
         **dict.fromkeys(("derived", "settings", "description", "edition", "animated"), MADE_AGAIN),
-        "raw_preview": MADE_AGAIN,
+        "raw_preview": MADE_AGAIN, "caption": "sidecar_caption",
         "video": "captions", "caption_sizes": "captions", "focus": "focus", "edit": "edit", "facts": "facts",
         "album": "guest_photos", "message": "messages need their readers", "remote": "only of other servers",
         "retracted": "only for a redraft on this site", "name": "name", "keywords": "keywords",
@@ -99,6 +99,7 @@ OTHER_VALUES = {
     "federates": False, "alt": "a", "file": "b.jpg", "focus": [1, 2], "edit": {"turns": 1},
     "captions": [{"language": "en", "label": "", "file": "a.vtt"}], "downloads": "posts",
     "search_engines": False, "facts": {}, "name": "a", "keywords": [], "published_keywords": [],
+    "sidecar_caption": "a",
 }  # fmt: skip
 
 

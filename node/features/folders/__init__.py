@@ -1,0 +1,1 @@
+"""Imports trees of folders as albums in albums."""
