@@ -25,7 +25,7 @@ from node.operations.backups.portions import (
 from node.operations.backups.verification import READ_ATTEMPTS
 from node.social.blob_references import blob_partition
 from storage.blobs import BlobMismatch, Blobs
-from storage.file_system_sync import can_sync_file_system
+from storage.file_system_sync import FileSystemSync, can_sync_file_system
 
 Result = tuple[bytes, int | None]  # the hash, and the size unless the blob is missing or damaged
 
@@ -33,12 +33,15 @@ Result = tuple[bytes, int | None]  # the hash, and the size unless the blob is m
 def restore_blobs(
     backup: Backup, store: Blobs, staging: Path, entries: Iterable[tuple[bytes, int]]
 ) -> Generator[Result, None, None]:
-    """Store the blobs with these hashes and sizes, unless they exist. Each result follows the blob's sync."""
+    """Store the blobs with these hashes and sizes, unless they exist. All are durable at the end."""
     is_local = isinstance(backup.folder, Path) and can_sync_file_system(backup.folder)
     portions = in_portions(entries, LOCAL_BLOBS_MAX if is_local else 1)
     with closing(in_threads(partial(_restore_portion, backup, store, staging), portions)) as done:
         for results in done:
             yield from results
+    if can_sync_file_system(staging):  # an interrupted attempt may have named files without a sync
+        with closing(FileSystemSync(staging)) as file_system:
+            file_system.sync()
 
 
 def _restore_portion(backup: Backup, store: Blobs, staging: Path, portion: Portion) -> list[Result]:
