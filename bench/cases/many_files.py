@@ -9,7 +9,6 @@ import shutil
 import subprocess
 import time
 from collections.abc import Iterator, Sequence
-from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import Path
@@ -33,6 +32,7 @@ SIZE_VARIABLE: Final = "MANY_FILES_PHOTOS"  # in the environment: another number
 BASELINE_PHOTOS_MAX: Final = 30_000  # with more, the baselines get the tenth, because they take minutes
 PASSPHRASE: Final = "only for this benchmark"
 POLL_INTERVAL_S: Final = 0.05
+DELETIONS_AT_ONCE: Final = 32
 JOIN_TIMEOUT_S: Final = 1800.0
 
 START: Final = "a start, until all files are counted and compared with the rows"
@@ -108,7 +108,7 @@ class Site:
     def restore(self) -> None:
         data, passphrase = self._folder / "restored", self._folder / "passphrase"
         passphrase.write_text(PASSPHRASE)
-        words = [
+        words: list[str | Path] = [
             "backup",
             "restore",
             self._folder / "backups",
@@ -123,7 +123,7 @@ class Site:
     def run_baselines(self) -> None:
         blobs = self._node.data / "blobs"
         if shutil.which("restic"):
-            restic = ["restic", "--quiet", "--repo", self._folder / "restic"]
+            restic: list[str | Path] = ["restic", "--quiet", "--repo", self._folder / "restic"]
             restic += ["--cache-dir", self._folder / "restic-cache"]
             restic += ["--password-file", self._folder / "passphrase"]
             self._run([*restic, "init"])
@@ -138,12 +138,10 @@ class Site:
         starts with the restored files."""
         first, second, new = self._node, self._new_node("second"), self._new_node("new")
         first.call("found")
-        with ThreadPoolExecutor(1) as thread:
-            thread.submit(_delete, self._folder / "backups")
-            self._start(second, first.call("invite"), self._folder / "restored/blobs")
-            self._wait_for_data(second)
-            self._cluster.wait_until_healthy()
-            self._cluster.wait_until_indexed()
+        self._start(second, first.call("invite"), self._folder / "restored/blobs")
+        self._wait_for_data(second)
+        self._cluster.wait_until_healthy()
+        self._cluster.wait_until_indexed()
         os.sync()
         new.start_process(first.call("invite"))
         self._cluster.nodes.append(new)
@@ -201,7 +199,7 @@ class Site:
         began, before = time.monotonic(), resource.getrusage(resource.RUSAGE_CHILDREN)
         environment = cli_node.environment(cli_node.ROOT)
         with (
-            subprocess.Popen(command, env=environment) as process,
+            subprocess.Popen(command, env=environment, stdout=subprocess.DEVNULL) as process,
             PeakMemory(process.pid, self._folder) as peak,
         ):
             if status := process.wait():
@@ -227,8 +225,12 @@ def measure(run: Run) -> Iterator[Row]:
     photo_count = int(os.environ.get(SIZE_VARIABLE, 0)) or run.size(100_000, quick=10_000, tiny=20)
     folder = run.folder / "many-files"
     has_baselines = photo_count <= BASELINE_PHOTOS_MAX
+    # The large site is last and stays in the run's folder, because deleting it takes minutes.
+    small_site = (
+        None if run.tiny else _measure_site(folder, photo_count // 10, has_baselines=not has_baselines)
+    )
     site = _measure_site(folder, photo_count, has_baselines=has_baselines)
-    tenth = site if run.tiny else _measure_site(folder, photo_count // 10, has_baselines=not has_baselines)
+    tenth = small_site or site
     for name, cost in site.costs.items():
         small = tenth.costs[name]
         yield Row(run.benchmark, name, "s", cost.seconds, details=f"{site.photo_count:,} photos: {cost}")
@@ -256,13 +258,16 @@ def _measure_site(folder: Path, photo_count: int, *, has_baselines: bool) -> Sit
         site.replace_node()
     finally:
         site.stop()
-        _delete(folder)
     return site
 
 
 def _delete(folder: Path) -> None:
-    """`rm` is quicker than Python with millions of files."""
-    subprocess.run(["rm", "-rf", folder], check=True)
+    """Delete millions of files with several processes, because each may wait for the disk."""
+    paths = list(folder.glob("*/*/*"))
+    with ExitStack() as processes:
+        for number in range(DELETIONS_AT_ONCE):
+            processes.enter_context(subprocess.Popen(["rm", "-rf", *paths[number::DELETIONS_AT_ONCE]]))
+    shutil.rmtree(folder, ignore_errors=True)
 
 
 def _baseline_rows(benchmark: str, name: str, site: Site) -> Iterator[Row]:
