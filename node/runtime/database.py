@@ -41,6 +41,7 @@ _POSITION: Final = "[0-9]{1,4}(?:>[0-9]{1,4})?:[0-9]{1,20}"
 TOKEN_PATTERN: Final = f"{_POSITION}(?:, ?{_POSITION}){{0,{TOKEN_POSITIONS_MAX - 1}}}"
 _TOKEN: Final = re.compile(TOKEN_PATTERN)
 ALL_DESTINATIONS: Final = -1  # for `delivered_to`: all partitions to which the command sends messages
+NOT_UPGRADED = "all nodes must be upgraded first"
 BEHIND: Final = "this node may not have the newest data yet; try again, or ask another node"
 _COMMAND_ID_BYTES: Final = 16
 
@@ -243,7 +244,7 @@ class Database:
     def require_level(self, level: int) -> None:
         """Raise Refused `conflict` unless all members of the cluster support this feature level."""
         if self.level < level:
-            raise Refused("conflict", "all nodes must be upgraded first")
+            raise Refused("conflict", NOT_UPGRADED)
 
     def version(self, partition: int) -> int:
         """Return a number that changes when snapshots show a change of the partition."""

@@ -3,6 +3,7 @@
 import sys
 from collections import defaultdict
 from collections.abc import Iterator
+from http import HTTPStatus
 from pathlib import Path
 from typing import Any, Final
 
@@ -22,7 +23,16 @@ from cli.client.output import (
     size,
 )
 from cli.user.albums import report as reports
-from cli.user.albums.folder_plan import Choices, Plan, check_quota, make_plan, pages, preview, top_album
+from cli.user.albums.folder_plan import (
+    PREVIEW,
+    Choices,
+    Plan,
+    check_quota,
+    make_plan,
+    pages,
+    preview,
+    top_album,
+)
 from cli.user.albums.folder_scan import scan
 from cli.user.albums.folder_upload import FolderUpload
 from cli.user.albums.report import Report
@@ -99,7 +109,7 @@ def import_folder(
         raise click.UsageError("use --audience or --group, not both")
     options = {"group_id": _group_id(api, group)} if group else {"audience": audience or "me"}
     choices = Choices(options | ({"parent_id": album_id(parent)} if parent else {}), again, file_texts)
-    preview(api, choices)  # It fails before a large disk is read.
+    _require_import(api, choices)
     report = Report(folder.resolve())
     with progress() as bar:
         folders = scan(report.root, report, lambda found: bar.update("finding files", found, 0))
@@ -131,6 +141,13 @@ def import_folder(
         note(f"{api.at}/albums/{top_id}")
     if report.count(reports.FAILED) or (report.count("wider") and not dry_run):
         sys.exit(FAILED)
+
+
+def _require_import(api: ApiClient, choices: Choices) -> None:
+    """Fail before a large disk is read."""
+    if api.answer("POST", PREVIEW, json={"paths": []}).status_code == HTTPStatus.NOT_FOUND:
+        raise Failure(f"{api.at} cannot import folders; its operator must upgrade it to version 1.3")
+    preview(api, choices)
 
 
 def _group_id(api: ApiClient, written: str) -> str:
@@ -168,7 +185,7 @@ def download_tree(api: ApiClient, written: str, folder: Path | None, as_json: bo
     report = Report(folder or Path(safe_name(top["title"])))
     try:
         with progress() as bar:
-            save_tree(api, list(list_tree(api, top["id"], report.root, bar)), report, bar)
+            save_tree(api, list(list_tree(api, top, report.root, bar)), report, bar)
     finally:
         counts = {name: report.counts[name] for name in ("saved", "present")}
         report.show({"folder": click.format_filename(report.root), **counts}, as_json)

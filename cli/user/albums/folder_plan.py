@@ -123,9 +123,9 @@ def _new_files(
     by_blob = {entry["blob"]: entry["status"] for entry in earlier}
     for file in files:
         status = by_stamp.get(file.stamp)
-        if status is None and file.raw and (status := by_stamp.get(file.raw.stamp)):
-            report.left_out.pop(file.raw.path, None)
-            report.fail(file.path, "an earlier import has added its raw file in its place")
+        if status is None and file.raw and file.raw.stamp in by_stamp and not again:
+            report.skip(file.path, "raw_imported")
+            continue
         try:
             if status is None and earlier:
                 status = by_blob.get(file.read_blob()[:MARK_DIGITS])

@@ -1,12 +1,13 @@
 """Makes the albums of a plan and sends their files, a few at a time."""
 
 import time
-from threading import Lock, Thread
+from contextlib import suppress
+from threading import Lock, RLock, Thread
 from typing import Any, Final
 
 from cli.client.admin_client import failure
 from cli.client.api_client import ApiClient
-from cli.client.output import ProgressBar, note
+from cli.client.output import Failure, ProgressBar, note
 from cli.client.retries import resuming
 from cli.user.albums.file_texts import day_of, sidecar_fields
 from cli.user.albums.folder_plan import Choices, Plan, Target
@@ -36,7 +37,7 @@ class FolderUpload:
         self._api, self._plan, self._choices, self._report = api, plan, choices, report
         self._waiting = ((target, file) for target in plan.targets for file in target.files)
         self._time_left = TimeLeft(bar, [file.size for file in plan.files])
-        self._lock, self._making = Lock(), Lock()
+        self._lock, self._making = Lock(), RLock()
         self._noted_s = -LIMIT_NOTE_INTERVAL_S
         self._error: Exception | None = None  # ends the import
 
@@ -55,10 +56,12 @@ class FolderUpload:
 
     def _work(self) -> None:
         while not self._error:
-            with self._lock:
+            with self._making:
                 if (job := next(self._waiting, None)) is None:
                     return
-            target, file = job
+                target, file = job
+                with suppress(Refused, Failure):  # `_import` tries again, and reports it.
+                    self._album_id(target)  # Albums are listed in the order in which they were made.
             try:
                 self._import(target, file)
             except Exception as error:  # noqa: BLE001 - `run` raises it
@@ -86,19 +89,21 @@ class FolderUpload:
     def _send(self, target: Target, file: LocalFile) -> str:
         """Return the status of the API, or `duplicate`."""
         self._check_size(file)
-        blob, fields = file.read_blob(), sidecar_fields(file.sidecar)
+        blob, fields = file.read_blob(), sidecar_fields(file.path, file.sidecar)
         with self._lock:
-            if blob in target.blobs:
-                return "duplicate"
+            is_duplicate = blob in target.blobs
             target.blobs.add(blob)
+        if is_duplicate and not fields:
+            return "duplicate"
         fields |= {"name": text_of(file.path.name), "stamp": file.stamp, "index": str(file.rank)}
         for name, choice in (("again", self._choices.again), ("file_texts", self._choices.file_texts)):
             fields[name] = "" if choice is None else str(choice).lower()
         try:
-            return self._add(f"/v1/albums/{self._album_id(target)}/imports", file, fields)
+            status = self._add(f"/v1/albums/{self._album_id(target)}/imports", file, fields)
         except Refused:
             target.blobs.discard(blob)
             raise
+        return "duplicate" if is_duplicate else status
 
     def _add(self, path: str, file: LocalFile, fields: dict[str, str]) -> str:
         while True:

@@ -16,6 +16,7 @@ REASONS: Final = {
     "link": "a link that leads out of the tree",
     "folder_link": "a link to another folder of the tree",
     "raw": "the raw file of a JPEG or HEIC",
+    "raw_imported": "an earlier import has added its raw file; --again adds both",
     "live": "the clip of a Live Photo",
     "duplicate": "its album has the same file under another name",
     "in_trash": "it is in your trash; restore it, or use --again",

@@ -35,16 +35,21 @@ def safe_name(text: str) -> str:
     return name if name.strip(". ") else "_"
 
 
-def list_tree(api: ApiClient, album_id: str, folder: Path, bar: ProgressBar) -> Iterator[Listed]:
+def list_tree(api: ApiClient, album: dict[str, Any], folder: Path, bar: ProgressBar) -> Iterator[Listed]:
+    """Folders that an import has split or flattened get their old form."""
     bar.update(f"listing {folder.name}", 0, 0)
-    photos = pages(api, f"/v1/albums/{album_id}/photos", "photos", limit=LIMIT)
-    yield Listed(album_id, folder, [photo for photo in photos if photo["state"] != "hidden"])
+    photos = pages(api, f"/v1/albums/{album['id']}/photos", "photos", limit=LIMIT)
+    yield Listed(album["id"], folder, [photo for photo in photos if photo["state"] != "hidden"])
+    if "parent_id" not in album:  # The site is older than albums in albums.
+        return
     taken = set[str]()
-    children = pages(api, f"/v1/albums/{album_id}/albums", "albums", limit=LIMIT)
-    for child in sorted(children, key=lambda album: int(album["id"])):  # so that each keeps its name
-        name = next(name for name in _names(safe_name(child["title"]), "") if name.casefold() not in taken)
+    children = pages(api, f"/v1/albums/{album['id']}/albums", "albums", limit=LIMIT)
+    for child in sorted(children, key=lambda each: int(each["id"])):  # so that each keeps its name
+        path = "/".join(map(safe_name, child["title"].split(" / ")))
+        name = next(name for name in _names(path, "") if name.casefold() not in taken)
         taken.add(name.casefold())
-        yield from list_tree(api, child["id"], folder / name, bar)
+        is_part = re.fullmatch(rf"{re.escape(album['title'])} \(\d+\)", child["title"])
+        yield from list_tree(api, child, folder if is_part else folder / name, bar)
 
 
 def _names(stem: str, suffix: str) -> Iterator[str]:

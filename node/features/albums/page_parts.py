@@ -8,6 +8,7 @@ from node.features.albums.tree_commands import IN_ITSELF, OTHER_PARTITION, TOO_D
 from node.features.member_groups.custody_reads import OUTSIDE
 from node.features.member_groups.sharing_commands import ARCHIVED, NOT_A_MEMBER
 from node.http.request import Request
+from node.runtime.database import NOT_UPGRADED
 from node.runtime.problems import Problem
 from node.web.shell import Web, quota_text
 
@@ -30,6 +31,7 @@ BY_DETAIL: Final = {
     IN_ITSELF: "trees_in_itself",
     OTHER_PARTITION: "trees_other_partition",
     OUTDATED: "trees_outdated",
+    NOT_UPGRADED: "problem_upgrade",
 }
 
 

@@ -32,7 +32,7 @@ def albums_page(node: ReadNode, web: Web, request: Request, rows: Reader, viewer
     cursors, after = list_of(node, request, "albums", CURSOR)
     year = year_of(request)
     after = after or year_start(year)
-    albums, last = site_albums(rows, range(node.partitions), viewer, after, PAGE_LIMIT, tops=True)
+    albums, last = site_albums(rows, range(node.partitions), viewer, after, PAGE_LIMIT, tops=not year)
     views = view_covers(node, rows, albums, viewer)
     return web.page(
         request, "albums.html", rows=rows, albums=views, cursor=cursors.next(last), user=None, year=year
@@ -46,7 +46,8 @@ def user_albums_page(
     user = user_named(node, rows, viewer, username)
     cursors, after = list_of(node, request, f"albums/{user.id}", CURSOR)
     year = year_of(request)
-    albums, last = user_albums(rows, int(user.id), viewer, after or year_start(year), PAGE_LIMIT, tops=True)
+    after = after or year_start(year)
+    albums, last = user_albums(rows, int(user.id), viewer, after, PAGE_LIMIT, tops=not year)
     views = view_covers(node, rows, albums, viewer)
     return web.page(
         request, "albums.html", rows=rows, albums=views, cursor=cursors.next(last), user=user, year=year,

@@ -3,9 +3,7 @@
 from functools import partial
 from typing import Final, Literal, NamedTuple
 
-from msgspec.structs import replace
-
-from node.features.album_access.rows import AlbumPhotoMore
+from node.features.album_access.rows import Album, AlbumPhotoMore
 from node.features.album_access.tree_rows import DEPTH_MAX, ancestors
 from node.features.albums.actions import (
     allowed_details,
@@ -26,8 +24,10 @@ from node.runtime.problems import Problem
 from node.runtime.text_input import cleaned, without_middle
 from node.social import media as media_rows
 from node.social.album_uses import ALBUM_USES
+from node.social.audiences import ME, group_of, narrowest, without_group
 from node.social.feature_levels import Level
 from node.social.post_states import is_gone
+from storage.rows import Reader
 
 BATCH: Final = "folder"  # All imported files of an album are ordered together.
 UNNAMED: Final = "–"  # the title of a folder whose name is blank
@@ -50,20 +50,25 @@ class Imported(NamedTuple):
     media: int = 0
 
 
-async def find_root(caller: Caller, parent: int) -> int:
-    """Return the root of a tree in an album of the caller, or at the top if `parent` is 0."""
+async def find_root(caller: Caller, parent: int, audience: str | None) -> tuple[int, str]:
+    """Return the root of a tree in an album of the caller, or at the top if `parent` is 0, and the audience
+    of its new albums: this one, or else the parent's."""
     caller.node.database.require_level(Level.VERSION_1_3)
     await caller.node.database.require_current(caller.home)
-    if parent:
-        await current_own_album(caller, parent)
-    return parent or caller.user
+    if not parent:
+        return caller.user, ME if audience is None else audience
+    album = await current_own_album(caller, parent)
+    with caller.node.database.read() as rows:
+        if not _has_room_below(rows, album):
+            raise Problem(
+                "conflict", f"parent_id: this album is {DEPTH_MAX} levels deep, so it takes no albums"
+            )
+    return parent, album.audience if audience is None else audience
 
 
-async def make_album(
-    caller: Caller, folder: Folder, choices: AlbumChoices, group_id: int | None, *, again: bool
-) -> int:
+async def make_album(caller: Caller, folder: Folder, audience: str, date: str, *, again: bool) -> int:
     """Return a folder's album, after making it and those above it if they are missing. With `again`, one that
-    is gone counts as missing."""
+    is gone counts as missing. A new one is no wider than that of the folder above it."""
     with caller.node.database.read() as rows:
         found = album_of(rows, folder, caller.user)
     if found and found.album:
@@ -72,12 +77,23 @@ async def make_album(
         raise Problem("conflict", "this folder's album was trashed, deleted or handed over")
     caller.retry = None  # With it, all albums of the request would get the result of the first.
     if folder.above:
-        await make_album(caller, folder.above, choices, group_id, again=again)
+        above_id = await make_album(caller, folder.above, audience, date, again=again)
+        audience = narrowest(audience, (await current_own_album(caller, above_id)).audience)
     parent, title = _place(caller, folder)
-    command = partial(
-        CreateFolderAlbum, root=folder.root, mark=folder.key.mark, replaces=found.id if found else 0
-    )
-    return await create_album(caller, replace(choices, title=title, parent=parent), group_id, command)
+    choices = AlbumChoices(title, audience=without_group(audience), date=date, parent=parent)
+    replaces = found.id if found else 0
+    command = partial(CreateFolderAlbum, root=folder.root, mark=folder.key.mark, replaces=replaces)
+    return await create_album(caller, choices, group_of(audience) or None, command)
+
+
+def _has_room_below(rows: Reader, album: Album) -> bool:
+    return len(list(ancestors(rows, album))) + 1 < DEPTH_MAX
+
+
+async def require_target(caller: Caller, album_id: int) -> None:
+    """Refuse a file before it is read."""
+    caller.node.database.require_level(Level.VERSION_1_3)
+    await current_own_album(caller, album_id)
 
 
 def _place(caller: Caller, folder: Folder) -> tuple[int, str]:
@@ -87,7 +103,7 @@ def _place(caller: Caller, folder: Folder) -> tuple[int, str]:
     with caller.node.database.read() as rows:
         while above is not None:
             found = album_of(rows, above, caller.user)
-            if found and found.album and len(list(ancestors(rows, found.album))) + 1 < DEPTH_MAX:
+            if found and found.album and _has_room_below(rows, found.album):
                 parent = found.id
                 break
             above = above.above
@@ -97,13 +113,16 @@ def _place(caller: Caller, folder: Folder) -> tuple[int, str]:
 
 
 async def add_file(caller: Caller, album_id: int, file: FolderFile, *, again: bool) -> Imported:
-    """Add a file to an album, after `find_root` and within `admitted`. It is noted as imported by the last
-    step, so a repetition completes the others. With `again`, it is added even if it was removed."""
+    """Add a file to an album, after `require_target` and within `admitted`. The last step notes it as
+    imported, so a repetition completes the others. With `again`, a removed one returns."""
     database = caller.node.database
     blobs = [file.content] if isinstance(file.content, bytes) else blob_names(file.content.file)
     await database.require_current(caller.home)
     with database.read() as rows:
         verdict = earlier_verdict(rows, album_id, caller.user, blobs)
+        earlier = upload_of(rows, caller.user, blobs)
+    if verdict == "present" and earlier:  # It may be another copy, and only this one may have a sidecar.
+        await _describe(caller, earlier[0], earlier[1].media[0].media, file)
     if verdict == "present" or (verdict and not again):
         return Imported(verdict, blobs[-1])
     await require_room(caller, album_id)
@@ -112,12 +131,7 @@ async def add_file(caller: Caller, album_id: int, file: FolderFile, *, again: bo
         return Imported("processing", blobs[-1], stored.media)
     with database.read() as rows:
         require_room_in_albums(rows, stored.post, album_id)
-        medium = media_rows.get(rows, caller.user, stored.media)
-        is_unused = medium and len(medium.posts) == 1 and not any(ALBUM_USES.scan(rows, stored.post))
-    if is_unused and file.sidecar != Sidecar():
-        await caller.do(caller.home, TakeSidecar(caller.user, stored.media, file.sidecar), retry=None)
-    if (is_unused or file.file_texts) and wants_file_texts(caller, file.file_texts):
-        await publish_with_upload(caller, stored.post, [stored.media], is_new=bool(is_unused))
+    await _describe(caller, stored.post, stored.media, file)
     more = AlbumPhotoMore(name=clean_name(file.name), is_full_size=True, batch=BATCH, rank=file.rank)
     command = AddFolderFile(
         caller.user, album_id, stored.post, stored.media, allowed_details(caller, more),
@@ -125,6 +139,19 @@ async def add_file(caller: Caller, album_id: int, file: FolderFile, *, again: bo
     )  # fmt: skip
     await send_to_album(caller, album_id, command, retry=None, delivered_to=caller.home)
     return Imported("added", blobs[-1], stored.media)
+
+
+async def _describe(caller: Caller, post: int, media: int, file: FolderFile) -> None:
+    """Take the sidecar, unless the photo has further posts. A default does not publish texts of earlier
+    uploads."""
+    with caller.node.database.read() as rows:
+        medium = media_rows.get(rows, caller.user, media)
+        is_alone = medium is not None and len(medium.posts) == 1 and medium.state == media_rows.READY
+        is_unused = is_alone and not any(ALBUM_USES.scan(rows, post))
+    if is_alone and file.sidecar != Sidecar():
+        await caller.do(caller.home, TakeSidecar(caller.user, media, file.sidecar), retry=None)
+    if (is_unused or file.file_texts) and wants_file_texts(caller, file.file_texts):
+        await publish_with_upload(caller, post, [media], is_new=is_unused)
 
 
 async def _store(caller: Caller, content: Upload | bytes) -> UploadPost:

@@ -7,7 +7,7 @@ from msgspec import Meta
 
 from node.features.album_access.rows import require_own_album
 from node.features.albums.api_parts import ALBUM, OWN, IdText
-from node.features.albums.commands import PHOTOS_MAX, AlbumChoices
+from node.features.albums.commands import PHOTOS_MAX
 from node.features.albums.upload_actions import Upload, admitted
 from node.features.albums.upload_form import UPLOAD_FORM, WRONG_FILE, choice_in, rank_in, staged_form
 from node.features.albums.upload_types import video_refusal
@@ -36,7 +36,7 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.text_input import cleaned
-from node.social.audiences import BY_NAME, ME, AudienceName, group_audience
+from node.social.audiences import BY_NAME, AudienceName, group_audience
 from node.social.records import KEYWORD_MAX
 from storage.rows import Reader
 
@@ -95,8 +95,10 @@ class NewFolder(FolderOptions, frozen=True):
     again: bool = False  # make an album anew that was trashed, deleted or handed over
 
 
-def _parent(body: FolderOptions) -> int:
-    return checked_id("parent_id", body.parent_id) if body.parent_id else 0
+async def _root(caller: Caller, body: FolderOptions) -> tuple[int, str]:
+    group_id, named = parse_group_id(body.group_id), BY_NAME[body.audience] if body.audience else None
+    parent = checked_id("parent_id", body.parent_id) if body.parent_id else 0
+    return await actions.find_root(caller, parent, group_audience(group_id) if group_id else named)
 
 
 @routes.add(
@@ -105,8 +107,7 @@ def _parent(body: FolderOptions) -> int:
     limit="reads", idempotent_by_key=True,
 )  # fmt: skip
 async def preview_folders(node: Node, caller: Caller, body: PreviewedFolders) -> Response:
-    root, group_id = await actions.find_root(caller, _parent(body)), parse_group_id(body.group_id)
-    audience = group_audience(group_id) if group_id else BY_NAME[body.audience or "me"]
+    root, audience = await _root(caller, body)
 
     def view(rows: Reader) -> FolderPreview:
         return FolderPreview(
@@ -126,11 +127,9 @@ async def preview_folders(node: Node, caller: Caller, body: PreviewedFolders) ->
     limit="imports", idempotent_by_key=True, publishes=True,
 )  # fmt: skip
 async def make_folder_album(caller: Caller, body: NewFolder) -> Response:
-    folder = folder_at(await actions.find_root(caller, _parent(body)), body.path, body.part)
-    audience = BY_NAME[body.audience] if body.audience else None if body.parent_id else ME
-    choices = AlbumChoices(audience=audience, date=body.date)
-    group_id = parse_group_id(body.group_id)
-    album_id = await actions.make_album(caller, folder, choices, group_id, again=body.again)
+    root, audience = await _root(caller, body)
+    folder = folder_at(root, body.path, body.part)
+    album_id = await actions.make_album(caller, folder, audience, body.date, again=body.again)
     return render(FolderAlbumId(str(album_id)))
 
 
@@ -152,7 +151,7 @@ def list_folder_files(rows: Reader, viewer: int, query: PageQuery, page: Page, a
 )  # fmt: skip
 async def import_folder_file(node: Node, request: Request, album_id: int) -> Response:
     caller, fields = caller_of(node, request), dict[str, str]()
-    await actions.find_root(caller, album_id)
+    await actions.require_target(caller, album_id)
     with admitted(caller):
         refusal = video_refusal(node, is_guest=False)
         async with staged_form(node, request, TEXTS_MAX, fields, refusal) as upload:

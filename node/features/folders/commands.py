@@ -48,7 +48,7 @@ class Sidecar(msgspec.Struct, array_like=True, frozen=True):
 
 
 class TakeSidecar(msgspec.Struct, array_like=True, frozen=True, tag=3136):
-    """Keeps the keywords and the time that the owner has set. Refused `not_found`, `conflict`."""
+    """Keeps what the owner or another sidecar has set. Refused `not_found`, `conflict`."""
 
     owner: int
     media: int
@@ -81,7 +81,7 @@ def take_sidecar(apply: Apply, command: TakeSidecar) -> None:
     if before.state != READY:  # The time in the file is not known yet.
         raise Refused("conflict", f"the medium is {before.state}; wait until it is ready")
     more = before.more or NO_MORE
-    medium = media_rows.with_more(before, caption=sidecar.caption)
+    medium = media_rows.with_more(before, caption=more.caption or sidecar.caption)
     if sidecar.keywords and more.keywords is None:
         medium = media_rows.with_more(medium, keywords=sidecar.keywords)
     media_rows.put(apply, command.owner, command.media, before, medium)

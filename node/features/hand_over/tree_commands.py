@@ -14,7 +14,8 @@ from node.features.albums.custody_commands import give_album
 from node.features.albums.tree_commands import Next, Pending, leave_to_work, move_out, places_above, walk
 from node.features.hand_over.reads import passes_with_parent
 from node.social.audiences import group_of
-from node.social.custody import HandOver
+from node.social.custody import OFFERS, HandOver, OfferKey
+from storage.ids import time_of
 
 
 class GiveDescendants(msgspec.Struct, array_like=True, frozen=True, tag=3144):
@@ -25,10 +26,13 @@ class GiveDescendants(msgspec.Struct, array_like=True, frozen=True, tag=3144):
     change: HandOver
     group: int  # whose leader takes them over; 0: the former owner has offered them
     places: tuple[int, ...]
+    offered_ms: int  # Later albums pass only if the new owner sees them.
 
 
 def give_tree(apply: Apply, album_id: int, album: Album, change: HandOver, group: int) -> None:
-    work = GiveDescendants(((album_id, 0),), album.owner, change, group, places_above(apply, album))
+    offer = None if group else OFFERS.get(apply, OfferKey(album_id))
+    places, offered_ms = places_above(apply, album), offer.made_ms if offer else apply.now
+    work = GiveDescendants(((album_id, 0),), album.owner, change, group, places, offered_ms)
     give_album(apply, album_id, album, change, stays_invited=not group, parent=0)
     leave_to_work(apply, give_descendants(apply, work, may_wait=True))
 
@@ -43,7 +47,8 @@ def give_descendants(
         is_ready = child.owner == work.former and not child.trashed
         if not is_ready and may_wait:
             return "wait"
-        if is_ready and passes_with_parent(apply, child, work.change.to, work.group):
+        is_offered = time_of(child_id) <= work.offered_ms or _is_seen(apply, child, work.change.to)
+        if is_ready and is_offered and passes_with_parent(apply, child, work.change.to, work.group):
             child = _with_invited(apply, child_id, child, work.change.to)
             give_album(apply, child_id, child, work.change, stays_invited=not work.group, parent=parent_id)
             return "enter"
@@ -54,11 +59,16 @@ def give_descendants(
     return replace(work, pending=pending) if pending else None
 
 
+def _is_seen(apply: Apply, album: Album, user: int) -> bool:
+    """The album's partition may be unable to tell for one that was handed over before."""
+    is_invited = bool(group_of(album.audience)) or user in album.contributors
+    return is_invited or (not album.custody and may_see(apply, album, user))
+
+
 def _with_invited(apply: Apply, album_id: int, album: Album, user: int) -> Album:
     """The offer counts as an invitation to the albums that its recipient may not see. So the recipient gets
     the former owner's uploads, and those of others when they agree."""
-    is_seen = group_of(album.audience) or (not album.custody and may_see(apply, album, user))
-    if is_seen or user in album.contributors or len(album.contributors) >= CONTRIBUTORS_MAX:
+    if _is_seen(apply, album, user) or len(album.contributors) >= CONTRIBUTORS_MAX:
         return album
     keep_earlier_consent(apply, album_id, album)
     request_consent(apply, album_id)

@@ -269,6 +269,12 @@ def _same_album(
     below = (listed for key in trashed for listed in trashed_below(rows, key.album))
     titled = sorted(listed for listed in (*own, *in_trash, *below) if listed[1].title == planned.title)
     same = [listed for listed in titled if not media or not media.isdisjoint(stored_order(rows, listed[0]))]
+    if not planned.items and isinstance(planned.date, str):  # An album from below level 13 has no date.
+        same = [
+            (album_id, album)
+            for album_id, album in same
+            if album.parent == parent and (not album.date or album_date(album_id, album) == planned.date)
+        ]
     if planned.namesakes < len(same):
         return same[planned.namesakes]
     empty = (listed for listed in titled if media and not (listed[1].photos or listed[1].trashed))

@@ -131,7 +131,8 @@ export class UploadQueue {
     if (!listing) throw new Told(t("albums_folder_large", { most: ENTRIES_MAX.toLocaleString(language) }));
     if (listing.unreadable.length) this.refuse(listing.unreadable, t("albums_file_unreadable"));
     const { selected, skipped } = await selectFiles(listing.files, ignored);
-    const folders = await offerTree(this.part("[data-offer]"), selected, this.dataset.album);
+    this.part('[role="status"]').textContent = "";
+    const folders = await offerTree(this.part("[data-offer]"), selected, this.dataset.album ?? "");
     if (folders.size && !this.dataset.album) this.dataset.next = "/albums";
     for (const [reason, count] of Object.entries(skipped)) this.skipped[reason] += count;
     const batch = batchOf(selected.map(({ file }) => file));

@@ -6,8 +6,13 @@ import { attempt, call, transferSigned } from "./api.js";
 /** @typedef {import("./upload_files.js").Chosen} Chosen */
 /** @typedef {() => Promise<string>} Folder returns the id of its album, which the first call makes */
 
+const PREVIEWED_MAX = 50; // folders of one request
+
 /** @param {Chosen} chosen */
 const folderOf = ({ path }) => path.slice(0, Math.max(0, path.lastIndexOf("/")));
+
+/** @type {(path: string, suffix: string) => string[]} */
+const namesOf = (path, suffix) => path.split("/").map((name, depth) => (depth ? name : name + suffix));
 
 /**
  * @param {object} body
@@ -28,10 +33,28 @@ function folder(body) {
 }
 
 /**
+ * Return what follows the names of the top folders. Cameras name all cards alike, so an earlier tree may be public by now.
+ * @param {string[]} paths
+ * @param {string} album
+ */
+async function freeSuffix(paths, album) {
+  for (let number = 1; ; number += 1) {
+    const suffix = number > 1 ? ` (${number})` : "";
+    let isWider = false;
+    for (let at = 0; at < paths.length && !isWider; at += PREVIEWED_MAX) {
+      const body = { parent_id: album, paths: paths.slice(at, at + PREVIEWED_MAX).map((path) => namesOf(path, suffix)) };
+      const { folders } = await call("POST", "/v1/folders/preview", /** @type {any} */ ({ body, key: attempt() }));
+      isWider = folders.flatMap((/** @type {any} */ { parts }) => parts).some((/** @type {any} */ part) => part?.is_wider);
+    }
+    if (!isWider) return suffix;
+  }
+}
+
+/**
  * Ask whether files of several folders keep them. Returns the folder of each file that does.
  * @param {HTMLElement | null} offer
  * @param {Chosen[]} files
- * @param {string | undefined} album the one that gets the tree
+ * @param {string} album the one that gets the tree, or ""
  */
 export async function offerTree(offer, files, album) {
   /** @type {Map<Chosen, Folder>} */
@@ -42,13 +65,15 @@ export async function offerTree(offer, files, album) {
   buttons[0].focus();
   const answer = await new Promise((resolve) => buttons.forEach((button) => (button.onclick = () => resolve(button.value))));
   offer.hidden = true;
+  if (!answer) return folders;
+  const suffix = await freeSuffix([...new Set(files.map(folderOf))].filter(Boolean), album);
   /** @type {Map<string, { count: number, last: Folder }>} */
   const seen = new Map();
   const most = Number(offer.dataset.most);
-  for (const chosen of answer ? files.filter(folderOf) : []) {
+  for (const chosen of files.filter(folderOf)) {
     const path = folderOf(chosen);
     const { count = 0, last } = seen.get(path) ?? {};
-    const body = { path: path.split("/"), part: Math.floor(count / most) + 1, parent_id: album ?? "", again: true };
+    const body = { path: namesOf(path, suffix), part: Math.floor(count / most) + 1, parent_id: album, again: true };
     const own = last && count % most ? last : folder(body);
     seen.set(path, { count: count + 1, last: own });
     folders.set(chosen, own);

@@ -127,8 +127,9 @@ def test_a_dropped_tree_keeps_its_folders(visit, people, tmp_path, place):
     folder = folder_with(tmp_path / "Club", {name: picture(size=(20 + len(name), 20)) for name in names})
     with visit() as desk:
         page = desk.sign_in(ada, "/albums")
+        base = page.url.partition("/albums")[0]
         for _ in range(2):
-            page.goto(page.url.partition("/albums")[0] + (f"{album}/add" if album else "/library/upload"))
+            page.goto(base + (f"{album}/add" if album else "/library/upload"))
             drop(page, folder)
             page.get_by_role("button", name="Keep the folders").click()
             page.wait_for_url(f"**{album or '/albums'}", timeout=PATIENCE_MS)
@@ -140,6 +141,22 @@ def test_a_dropped_tree_keeps_its_folders(visit, people, tmp_path, place):
     assert {each["audience"] for each in albums.values()} == {"everyone" if album else "me"}
     photos = ada.call("GET", f"/v1/albums/{albums['May']['id']}/photos")["photos"]
     assert [photo["name"] for photo in photos] == ["2.jpg", "10.jpg"]
+
+
+def test_another_card_does_not_join_albums_that_are_public_by_now(visit, people, tmp_path):
+    ada = people("ada")
+    public = ada.call("POST", "/v1/folders", json={"path": ["DCIM", "100"], "audience": "everyone"})[
+        "album_id"
+    ]
+    folder = folder_with(tmp_path / "DCIM", {"100/1.jpg": picture(), "101/2.jpg": picture(size=(20, 20))})
+    with visit() as desk:
+        page = desk.sign_in(ada, "/library/upload")
+        drop(page, folder)
+        page.get_by_role("button", name="Keep the folders").click()
+        page.wait_for_url("**/albums", timeout=PATIENCE_MS)
+    albums = ada.call("GET", f"/v1/users/{ada.id}/albums")["albums"]
+    assert [album["audience"] for album in albums if album["photo_count"]] == ["me", "me"]
+    assert "DCIM (2)" in [album["title"] for album in albums] and public in [album["id"] for album in albums]
 
 
 @pytest.mark.release

@@ -7,8 +7,10 @@ from contextlib import contextmanager
 import httpx
 import pytest
 import trio
+from PIL import Image
 
 from cli.user.albums import command
+from cli.user.albums.file_texts import sidecar_fields
 from cli.user.albums.folder_scan import scan
 from cli.user.albums.report import Report
 from node.features.albums import actions, commands
@@ -76,6 +78,36 @@ def test_a_scan_stays_in_the_tree_and_names_all_that_it_skips(tmp_path):
         **skipped, **dict.fromkeys(folders, "ignored_folder"), **dict.fromkeys(links, "link"),
         "b/loop": "folder_link", "lost.jpg": "failed", "notes.txt": "other", "pipe.jpg": "other",
     }  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "with_time", "without_time"),
+    [
+        ("", "", "2004-05-06T07:08:09", "2004-05-06T07:08:09"),
+        ("DateTimeOriginal", "DateTimeDigitized", None, "2004-05-06T07:08:09"),
+        ("2004-05-06", "1970-01-01", None, "1970-01-01T07:08:09"),
+    ],
+)
+def test_only_a_real_time_of_a_sidecar_replaces_that_of_the_camera(
+    tmp_path, old, new, with_time, without_time
+):
+    exif = Image.Exif()
+    exif.get_ifd(0x8769)[0x9003] = "2003:01:02 03:04:05"
+    Image.new("RGB", (8, 8)).save(tmp_path / "timed.jpg", exif=exif)
+    folder_with(tmp_path, {"a.jpg": picture(), "a.xmp": SIDECAR.replace(old, new).encode("cp1252", "ignore")})
+    fields = [sidecar_fields(tmp_path / name, tmp_path / "a.xmp") for name in ("timed.jpg", "a.jpg")]
+    assert [each.get("taken") for each in fields] == [with_time, without_time]
+    assert fields[0]["caption"] == "Gänse"
+
+
+@pytest.mark.slow
+def test_the_sidecar_of_any_copy_counts(tmp_path):
+    one, two = photos("1", "2").values()
+    copies = {"a/1.jpg": one, "b/1.jpg": one, "a/2.jpg": two, "a/3.jpg": two}
+    root = folder_with(tmp_path / "Club", copies | dict.fromkeys(("b/1.xmp", "a/3.xmp"), SIDECAR.encode()))
+    with member(tmp_path) as ada:
+        assert ada.json("album", "import", root)["added"] == 3
+        assert len(call(ada, "GET", "/v1/library?q=gänse")["photos"]) == 2
 
 
 @pytest.mark.slow
@@ -180,7 +212,12 @@ async def test_large_and_deep_folders_are_split(tmp_path, monkeypatch):
         ada = Person(url, tmp_path / "ada").sign_up("ada")
         assert reasons(ada.json("album", "import", root, code=1)) == {"K\\udcf6ln/r.jpg": "failed"}
         folder_with(root, photos("0.jpg", "4.jpg", first=10))
-        assert ada.json("album", "import", root, code=1)["added"] == 2
+        result = ada.json("album", "import", root)
+        assert (result["added"], reasons(result)["K\\udcf6ln/r.jpg"]) == (2, "raw_imported")
+        ada.type("album", "download", result["album_id"], tmp_path / "out")
+        assert {"3.jpg", "4.jpg", "2/3/4/5/6/7/8/9/1.jpg", "Köln/Köln.jpg"} < files_in(
+            tmp_path / "out"
+        ).keys()
         ada.type("album", "import", root, "--group", "Choir", code=3)
         return {path: album["photo_count"] for path, album in tree_of(ada).items() if album["photo_count"]}
 

@@ -295,6 +295,7 @@ def albums(_document: str, items: list[Any]) -> Iterator[Planned]:
     """Yield the person's own albums, with their own photos, and for each album of others a private one with
     what they uploaded to it. The oldest comes first, unlike in archives."""
     older = defaultdict[str, list[set[tuple[str, int]]]](list)  # the photos of the albums with a title
+    places = Counter[str]()
     for item in reversed(items):
         album = convert(item, _Album)
         if album is not None and album.audience is None:  # only one's own uploads have names there
@@ -316,6 +317,10 @@ def albums(_document: str, items: list[Any]) -> Iterator[Planned]:
         own = {(photo.post, photo.number) for photo in photos}
         namesakes = sum(not own or not own.isdisjoint(other) for other in older[album.title])
         older[album.title].append(own)
+        place = repr((album.title, album.date, album.path))
+        if not own and isinstance(album.date, str) and is_day(album.date):  # Only its place identifies it.
+            namesakes = places[place]
+        places[place] += 1
         yield PlannedCollection(
             "album", tuple(photos), album.title, album.text, album.audience, album.open,
             album.order == "newest_first", namesakes,

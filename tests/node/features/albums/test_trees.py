@@ -5,7 +5,9 @@ from io import BytesIO
 from zipfile import ZipFile
 
 import pytest
+import trio
 
+from cluster.clock import now_ms
 from node.features.albums import export, viewing_pages
 from node.features.archives import album_downloads
 from node.features.archives import export as archive_export
@@ -198,6 +200,7 @@ async def test_an_import_restores_the_tree_of_an_archive(started_nodes, node):
 
     ada, moved = await node.sign_up("ada"), await node.sign_up("moved")
     older = await make(ada, "Trip", text="older")
+    await make(moved, "Year", text="unrelated", date="2004-01-01")
     years = [await make(ada, "Year", text=text) for text in "ab"]
     trips = [await make(ada, "Trip", year, text=f"trip {number}") for number, year in enumerate(years)]
     await ada.call("PATCH", f"/v1/albums/{older}", json={"parent_id": trips[1]})
@@ -207,7 +210,33 @@ async def test_an_import_restores_the_tree_of_an_archive(started_nodes, node):
     for state in ("imported", "exists"):
         for album in plan["collections"]:
             assert (await moved.call("POST", "/v1/imports/collections", json=album))["state"] == state
-    assert await paths(moved) == await paths(ada)
+    assert await paths(moved) == sorted([*await paths(ada), ["unrelated"]])
     await ada.call("POST", "/v1/trash", json={"album_ids": [years[1]]})
     trashed = await database.with_rows(lambda rows: list(archive_export.trash(rows, int(ada.id))))
     assert [item.get("parent_id") for item in trashed] == [None, years[1], trips[1]]
+
+
+async def test_the_list_from_a_year_on_has_albums_in_albums(node):
+    ada = await node.sign_up("ada")
+    await make(ada, "Old trip", await make(ada, "Club"), date="2004-05-06")
+    await node.settled()
+    for path in ("/albums", "/@ada/albums"):
+        assert "Old trip" not in (await node.http.get(path)).text
+        assert "Old trip" in (await node.http.get(f"{path}?year=2004")).text
+
+
+async def test_an_offer_does_not_cover_later_private_albums(node):
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    top = await make(ada, "Top")
+    earlier = await make(ada, "Earlier", top, audience="me")
+    await ada.call("PUT", f"/v1/albums/{top}/contributors/{ben.id}")
+    await ada.call("PUT", f"/v1/albums/{top}/hand-over", json={"user_id": ben.id})
+    offered_ms = now_ms()
+    while now_ms() <= offered_ms:
+        await trio.sleep(0.001)
+    seen, private = await make(ada, "Seen", top), await make(ada, "Private", top, audience="me")
+    await ben.call("POST", f"/v1/albums/{top}/hand-over/accept")
+    await node.settled()
+    assert {(await get(ben, album))["owner"]["id"] for album in (earlier, seen)} == {ben.id}
+    assert (await ben.ask("GET", f"/v1/albums/{private}")).status_code == 404
+    assert (await get(ada, private))["parent_id"] is None

@@ -140,3 +140,14 @@ async def test_only_the_limits_of_imports_count(tmp_path, monkeypatch):
         for number in range(4):
             await add(ada, album, number)
         await add(ada, album, 5, status=429)
+
+
+async def test_a_new_album_is_no_wider_than_that_of_the_folder_above(node):
+    ada = await node.sign_up("ada")
+    await ada.call("PATCH", await folder(ada, "Club", "Board", audience="everyone"), json={"audience": "me"})
+    for path, audience in ((("Board", "2027"), "me"), (("Trips",), "everyone")):
+        album = await folder(ada, "Club", *path, audience="everyone")
+        assert (await ada.call("GET", album))["audience"] == audience
+    deepest = (await folder(ada, *"12345678")).rpartition("/")[2]
+    answer = await ada.ask("POST", "/v1/folders/preview", json={"paths": [], "parent_id": deepest})
+    assert answer.status_code == 409
