@@ -59,6 +59,8 @@ STEP_S: Final = 0.01  # of work between two rests
 REST_RATIO: Final = 1.0  # seconds of rest for each second of such work
 LOOK_INTERVAL_S: Final = 60.0  # without changes, all streams are compared in case a report was missed
 RETRY_DELAY_S: Final = 10.0  # after a failure, such as a full disk
+SNAPSHOT_GAP_S: Final = 0.5  # between two snapshots of a series, …
+SNAPSHOTS_WAIT_S_MAX: Final = 30.0  # … for which the index waits at most this long
 LATE_S: Final = 30.0  # new posts are usually found within a second
 SCRUB_REST_RATIO: Final = 100  # seconds between two scrubs for each second that the first one took
 OPEN_TIMEOUT_S: Final = 5.0  # for a search that arrives before the thread has opened the index
@@ -142,6 +144,7 @@ class DiscoveryIndex:
         self._changed: dict[int, float] = {}  # partitions, and since when they have new changes
         self._following_since: float | None = None  # that time, for the partition in progress
         self._installed: set[int] = set()  # partitions whose rows a snapshot has replaced
+        self._installed_at = -SNAPSHOT_GAP_S
         self._outdated: set[int] = set()  # partitions in which any album or event may have changed
         self._written: set[bytes] = set()  # keys of rows that no stream names
         self._absent: frozenset[int] = frozenset()
@@ -196,6 +199,7 @@ class DiscoveryIndex:
 
     def installed(self, partition: int) -> None:
         """A snapshot has replaced the rows of a partition, with its stream."""
+        self._installed_at = time.monotonic()
         self._installed.add(partition)
         self._outdated.add(partition)
         self._changed.setdefault(partition, time.monotonic())
@@ -303,6 +307,7 @@ class DiscoveryIndex:
     def _keep_current(self) -> None:
         looked = -LOOK_INTERVAL_S
         while not self._stopping:
+            self._wait_for_snapshots()
             self._woken.clear()
             self._hurried.clear()
             likes, self._likes = self._likes, 0
@@ -324,6 +329,14 @@ class DiscoveryIndex:
                 continue
             if not is_busy:
                 self._rest(BUSY_REST_RATIO * (time.thread_time() - began), likes)
+
+    def _wait_for_snapshots(self) -> None:
+        """Let a series of snapshots finish first, because this thread would slow a new node's rows down."""
+        until = time.monotonic() + SNAPSHOTS_WAIT_S_MAX
+        while self._files and time.monotonic() < min(until, self._installed_at + SNAPSHOT_GAP_S):
+            if self._stopping:
+                return
+            time.sleep(SNAPSHOT_GAP_S / 10)
 
     def _is_leaving(self, partition: int) -> bool:
         """Return whether an unreadable partition has yet to be dropped. This thread may notice its absence
