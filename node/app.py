@@ -5,6 +5,7 @@ background tasks start, the listeners open. They stop in the reverse order: the 
 while the listeners finish their requests, then the tasks stop, the shards commit, and the lock is released.
 """
 
+import os
 import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -342,6 +343,8 @@ def _install_core(app: App) -> None:
     )
     storing = make_blob_services(node, reachability)
     photos = PoolSettings(
+        nice=0,  # With a lower priority, new posts would wait until a full load of reads has ended.
+        policy=os.SCHED_BATCH,  # A worker that wakes up does not interrupt the event loop.
         workers=media.workers or PoolSettings().workers,
         still_s=media.job_still_s,
         cpu_s=max(1, int(media.job_cpu_s)),

@@ -19,7 +19,6 @@ import select
 import signal
 import sys
 from collections.abc import Callable
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 
@@ -60,6 +59,7 @@ from node.images.worker_frames import (
     frame,
     path_from_wire,
 )
+from node.runtime.scheduling import set_policy
 
 OOM_SCORE = b"1000"  # if the machine runs out of memory, the kernel kills a worker and never the node
 NEXT_JOB_S = 0.1  # A job that follows within this time uses the same memory, without page faults.
@@ -91,8 +91,7 @@ def confine(limits: Limits) -> None:
     ):
         resource.setrlimit(what, (limit, limit))
     os.nice(limits.nice)
-    with suppress(OSError):  # some sandboxes know only one policy
-        os.sched_setscheduler(0, limits.policy, os.sched_param(0))
+    set_policy(limits.policy)
     Path("/proc/self/oom_score_adj").write_bytes(OOM_SCORE)
 
 

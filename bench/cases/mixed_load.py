@@ -2,20 +2,26 @@
 
 32 clients without pauses find the maximum rate. Half of it then runs as an open loop, in which latencies
 count from the intended start of each request. Node and client share all cores. At the end, the memory of the
-node is measured.
+node is measured. Then one author posts photos, on the idle node and under a full load of reads.
 """
 
+import shutil
+from concurrent.futures import ThreadPoolExecutor
 from typing import Final
 
-from bench.clients import open_load
+from msgspec.structs import replace
+
+from bench.cases.feed_http import PAGE
+from bench.cases.http_processes import CONNECTIONS
+from bench.clients import h2load, open_load
 from bench.clients.open_load import Author, Mix, Mixed
 from bench.comparison import finish_start
 from bench.content import bench_data
 from bench.content.pictures import CAMERA, TINY_CAMERA, photograph_of
 from bench.measure import resident_bytes
 from bench.registry import Run
-from bench.results import Goal, Row, at_most
-from bench.servers import single_node
+from bench.results import Goal, Row, at_most, skipped
+from bench.servers import cli_node, single_node
 from bench.servers.certificate import tls_flags, write_certificate
 from bench.servers.in_process import copied_data
 
@@ -62,7 +68,31 @@ def measure(run: Run) -> list[Row]:
             Mix(node.port, readers, posts, authors, highest.variants, photo, open_s, highest.rate / 2)
         )
         after = resident_bytes(node.pid, data)
-    return [*_rows(run, highest, half), _memory(run, after)]
+    with copied_data(run) as data, cli_node.running(cli_node.ROOT, data, flags=flags) as served:
+        finish_start(run, served.pid)
+        posting = _posting(run, served, Mix(served.port, readers, posts, authors, [], photo, 0, rate=0))
+    return [*_rows(run, highest, half), posting, _memory(run, after)]
+
+
+def _posting(run: Run, node: cli_node.CliNode, mix: Mix) -> Row:
+    """The node has its reader processes, and h2load leaves them so much of the cores that they fill all."""
+    name = "from the upload of a photo until a follower sees it: under a full load of reads, relative to idle"
+    if not shutil.which(h2load.PROGRAM):
+        return skipped(run.benchmark, name, f"{h2load.PROGRAM} is not installed", "×", at_most(5))
+    seconds = run.size(12.0, quick=6.0, tiny=0.3)
+    author = replace(mix, seconds=seconds, workers=1, cycle=open_load.POSTS)
+    idle = open_load.run(author)
+    with ThreadPoolExecutor(1) as thread:
+        headers = [f"authorization: Bearer {mix.readers[0]}", "accept-encoding: gzip"]
+        reading = thread.submit(h2load.run, node, "h2", PAGE, headers, CONNECTIONS, 1.5 * seconds)
+        busy, (rate, _) = open_load.run(author), reading.result()
+    for mixed in (idle, busy):
+        _check_all_succeeded(mixed)
+    idle_ms, timing = idle.timings["post"].p50_ms, busy.timings["post"]
+    details = (
+        f"{timing.p50_ms:.0f} and {idle_ms:.0f} ms; at most {timing.worst_ms:.0f} ms, {rate:,.0f} reads/s"
+    )
+    return Row(run.benchmark, name, "×", timing.p50_ms / idle_ms, at_most(5), details)
 
 
 def _check_all_succeeded(mixed: Mixed) -> None:

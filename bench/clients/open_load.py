@@ -11,6 +11,7 @@ import random
 import time
 from collections import Counter
 from datetime import datetime
+from functools import partial
 from typing import Any, Final
 
 import msgspec
@@ -27,6 +28,7 @@ from node.social.records import VARIANTS
 CYCLE: Final = (
     ("feed",) * 90 + ("variant",) * 10 + ("like",) * 5 + ("photo",)
 )  # 100 reads : 5 likes : 1 photo
+POSTS: Final = ("post",)  # a photo, and the wait until a follower sees it
 FEED_LIMIT: Final = 20
 POLL_INTERVAL_S: Final = 0.1
 VISIBLE_TIMEOUT_S: Final = 30.0
@@ -46,9 +48,10 @@ class Mix(msgspec.Struct, frozen=True):
     authors: list[Author]
     variants: list[str]  # paths; those of new photos are added
     photo: bytes
-    seconds: float  # longer if CYCLE is not complete by then
+    seconds: float  # longer if the cycle is not complete by then
     rate: float  # requests per second; 0: closed loop
     workers: int = 32
+    cycle: tuple[str, ...] = CYCLE
 
 
 class Timing(msgspec.Struct, frozen=True):
@@ -104,11 +107,11 @@ class _Client:
         async with trio.open_nursery() as self._followers, trio.open_nursery() as nursery:
             while True:
                 due += self._random.expovariate(self._mix.rate)
-                if due - began > self._mix.seconds and number >= len(CYCLE):
+                if due - began > self._mix.seconds and number >= len(self._mix.cycle):
                     break
                 await trio.sleep_until(due)
                 self._late.append(trio.current_time() - due)
-                nursery.start_soon(self._one, CYCLE[number * 37 % len(CYCLE)], due)
+                nursery.start_soon(self._one, self._kind(number), due)
                 number += 1
         return self._result(due - began)
 
@@ -116,9 +119,9 @@ class _Client:
         began = trio.current_time()
 
         async def work() -> None:
-            while self._turns < len(CYCLE) or trio.current_time() - began < self._mix.seconds:
+            while self._turns < len(self._mix.cycle) or trio.current_time() - began < self._mix.seconds:
                 self._turns += 1
-                await self._one(CYCLE[self._turns * 37 % len(CYCLE)], trio.current_time())
+                await self._one(self._kind(self._turns), trio.current_time())
 
         async with trio.open_nursery() as self._followers:
             async with trio.open_nursery() as nursery:
@@ -126,6 +129,9 @@ class _Client:
                     nursery.start_soon(work)
             took = trio.current_time() - began
         return self._result(took)
+
+    def _kind(self, number: int) -> str:
+        return self._mix.cycle[number * 37 % len(self._mix.cycle)]
 
     def _result(self, took: float) -> Mixed:
         timings = {
@@ -140,7 +146,10 @@ class _Client:
     async def _one(self, kind: str, due: float) -> None:
         if kind == "variant" and not self.variants:
             kind = "feed"
-        work = {"feed": self._feed, "variant": self._variant, "like": self._like, "photo": self._photo}[kind]
+        work = {
+            "feed": self._feed, "variant": self._variant, "like": self._like, "post": self._post,
+            "photo": partial(self._photo, self._followers),
+        }[kind]  # fmt: skip
         try:
             with trio.fail_after(RESPONSE_TIMEOUT_S):
                 status = await work()
@@ -167,13 +176,17 @@ class _Client:
         status, _ = await self._send("POST", f"/v1/posts/{post}/like", token)
         return status
 
-    async def _photo(self) -> int:
+    async def _post(self) -> int:
+        async with trio.open_nursery() as follower:
+            return await self._photo(follower)
+
+    async def _photo(self, followers: trio.Nursery) -> int:
         """Post a photo, and let a follower wait for it in the background."""
         self._photos += 1
         author = self._mix.authors[self._photos % len(self._mix.authors)]
         caption = f"bench photo {time.time_ns()} {self._photos}"
         body = multipart(unlike(self._mix.photo), caption)
-        self._followers.start_soon(self._wait_visible, author, caption.encode())
+        followers.start_soon(self._wait_visible, author, caption.encode())
         kind = f"multipart/form-data; boundary={BOUNDARY}"
         status, _ = await self._send("POST", "/v1/photos", author.token, body, kind)
         return status

@@ -10,7 +10,6 @@
 Posts that exist are left out, so the same command continues an interrupted import, on any node.
 """
 
-import os
 import time
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
@@ -26,6 +25,7 @@ import msgspec
 from cli.client.admin_client import failure
 from cli.client.api_client import ApiClient, api_command
 from cli.client.output import FAILED, Failure, ProgressBar, json_option, note, print_json, printable, progress
+from cli.client.priority import lower_priority
 from cli.client.resumable import NewUpload, UnfinishedUploads, upload_marked
 from cli.client.retries import resuming
 from cli.user.archive_files import DAMAGED, Archive, Member
@@ -43,7 +43,6 @@ from cli.user.import_plan import (
 from node.images.probe import SNIFF_BYTES, name_of, sniff, sniff_video
 
 WORKERS: Final = 4  # requests at once
-NICE: Final = 15  # of their threads
 WAITING_MAX: Final = 6  # batches opened ahead
 PHOTOS_AT_ONCE: Final = 16  # in one request; a node syncs them together
 # Of such a request. The larger it is, the more files a node syncs together, but the more an interruption
@@ -165,12 +164,6 @@ def import_files(
     _print(plan, items, _fill_profile(api, plan, plan.fetches), settings, collections, as_json)
 
 
-def _lower_priority() -> None:
-    """Let other programs go first, such as a node on the same machine."""
-    if hasattr(os, "nice"):
-        os.nice(NICE)
-
-
 def _some(names: list[str]) -> str:
     more = f" and {len(names) - NAMES_SHOWN} more" if len(names) > NAMES_SHOWN else ""
     return printable(", ".join(names[:NAMES_SHOWN])) + more
@@ -246,7 +239,7 @@ class Import:
             places.release()
             self._failure = self._failure or task.exception()
 
-        with ThreadPoolExecutor(WORKERS, initializer=_lower_priority) as workers:
+        with ThreadPoolExecutor(WORKERS, initializer=lower_priority) as workers:
             for batch in self._batches(members):
                 places.acquire()
                 if self._failure is not None:

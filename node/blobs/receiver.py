@@ -11,7 +11,6 @@ An upload of more than PART_BYTES is stored as parts (`storage/part_list.py`), e
 
 import os
 from collections.abc import AsyncIterable, Callable, Sequence
-from contextlib import suppress
 from functools import partial
 from pathlib import Path
 from typing import Any, Final, TypeVar
@@ -29,6 +28,7 @@ from node.images.probe import SNIFF_BYTES, SUPPORTED_TYPES, MediaType, name_of, 
 from node.runtime.cores import cores
 from node.runtime.database import Database
 from node.runtime.problems import CodedError
+from node.runtime.scheduling import set_policy
 from node.social import blob_references
 from node.social.blob_references import (
     PROVISIONAL,
@@ -318,18 +318,13 @@ async def _in_background(
 
     def run() -> Result:
         policy = os.sched_getscheduler(0)
-        _set_policy(os.SCHED_BATCH if policy == os.SCHED_OTHER else policy)
+        set_policy(os.SCHED_BATCH if policy == os.SCHED_OTHER else policy)
         try:
             return function(*arguments)
         finally:
-            _set_policy(policy)  # trio uses the thread again
+            set_policy(policy)  # trio uses the thread again
 
     return await trio.to_thread.run_sync(run, limiter=limiter)
-
-
-def _set_policy(policy: int) -> None:
-    with suppress(OSError):  # some sandboxes forbid it; then only latencies suffer
-        os.sched_setscheduler(0, policy, os.sched_param(0))
 
 
 def _received(staged: Staged | StagedParts, digest: bytes, size: int, head: bytes) -> Received:

@@ -8,6 +8,7 @@ from typing import Any, Final
 from cli.client.admin_client import failure
 from cli.client.api_client import ApiClient
 from cli.client.output import Failure, ProgressBar, note
+from cli.client.priority import lower_priority
 from cli.client.retries import resuming
 from cli.user.albums.file_texts import day_of, sidecar_fields
 from cli.user.albums.folder_plan import Choices, Plan, Target
@@ -55,6 +56,7 @@ class FolderUpload:
             raise self._error
 
     def _work(self) -> None:
+        lower_priority()
         while not self._error:
             with self._making:
                 if (job := next(self._waiting, None)) is None:

@@ -1,5 +1,7 @@
 """Installs the jobs that make the files of media, the expiry of uploads, and their routes."""
 
+from typing import Final
+
 from msgspec.structs import replace
 
 from node.blobs.gc import has_come
@@ -30,6 +32,8 @@ from node.features.video.tasks import VideoTasks
 from node.images.worker_pool import Pool
 from node.social.newcomers import DAY_MS
 
+ALBUM_NICE: Final = 5  # Such a worker gets a quarter of a core that requests would fill.
+
 
 def install_reads(app: ReadApp) -> None:
     app.serve(files_api.routes)
@@ -41,7 +45,7 @@ def install(app: App) -> None:
     fetching, receiver = node.get(BlobServices).fetching, node.get(UploadReceiver)
     files, video_tasks = node.get(PhotoFiles), node.get(VideoTasks)
     photos = node.get(Pool).settings
-    album_pool = app.open_pool(replace(photos, workers=max(1, photos.workers // 2)))
+    album_pool = app.open_pool(replace(photos, workers=max(1, photos.workers // 2), nice=ALBUM_NICE))
     jobs = JobRunner(
         database, receiver, node.blobs, fetching, node.get(Pool), album_pool, work,
         f"{directory.identity.node_id}/{directory.boots}", settings.workers or max(2, photos.workers),

@@ -1,7 +1,7 @@
 """Slows workers for videos down while the node has more urgent work.
 
 Requests have priority through the kernel's scheduler, by the workers' policy and niceness (`tasks.py`).
-Photos have a low priority, too, so workers for videos are stopped while they are processed. Pauses are
+Photos should not wait for them either, so they are stopped while photos are processed. Pauses are
 bounded: an `Urgency` says how much of the time a worker runs in any case.
 """
 
