@@ -7,7 +7,7 @@ REASONS = {
         CreateWebhook.url,topic,types,keys,description ChangeWebhook.url,types,keys,description
         PhotoDescription.title,caption,keywords,alt OpenTerminalSession.device
         NewKeywords.keywords MediaMore.name,keywords,caption NameMedium.name Sidecar.caption,keywords
-        ImportedTexts.name,keywords,caption
+        ImportedTexts.name,keywords,caption AddFolderFile.stamp Sidecar.taken
     """,
     "only moderators and admins read it, and it may have to quote forbidden words": """
         Appeal.text Application.answer,email ForwardReport.text InviteAsMember.note MakeReport.text
@@ -48,6 +48,7 @@ REASONS = {
         SaveStatuses.statuses StoreActor.avatar StoreKey.public_key Subscribe.endpoint
     """,
     "the node writes it": """
+        ChangeAudiences.albums
         PictureVector.model
         AlertAdmin.detail ClaimJob.worker DerivedBlob.name EndLinkedPost.reason EndOrder.node,trouble
         FailArchive.reason FailJob.reason FailStep.reason GivenUp.reason HoldOrder.domain,node,challenge
