@@ -178,11 +178,25 @@ def _more_writes(report: Report, load: Load, name: str) -> str:
     return f"Up to {CLUSTERS[-1]} nodes accept no more {name} than one machine."
 
 
+def _archive(report: Report) -> str:
+    imported = report.find("folder-import", "time for")
+    steps = "a start", "checking all", "a first backup", "an unchanged backup", "a restore", "replacing"
+    lines = [f"| importing them, with 12 megapixels and 5 MB each | {imported.value_text} |"]
+    lines += [
+        f"| {row.what} | {row.value_text} |" for row in (report.find("many-files", step) for step in steps)
+    ]
+    machine = imported.machine or report.machine
+    return "\n".join(
+        [f"On a virtual machine ({machine}):", "", "| 100,000 photos | time |", "|---|---|", *lines]
+    )
+
+
 def passages(report: Report) -> dict[str, str]:
     names: dict[Load, str] = {"likes": "likes", "mixed writes": "mixed writes with photos"}
     return {
         "more-writes": "\n".join(_more_writes(report, load, name) for load, name in names.items()),
         "machines": _machines(report),
+        "archive": _archive(report),
         "rates": _rates(report),
         "clusters": _clusters(report),
         **_cells(report),

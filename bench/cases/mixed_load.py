@@ -7,6 +7,7 @@ node is measured. Then one author posts photos, on the idle node and under a ful
 
 import shutil
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import Final
 
 from msgspec.structs import replace
@@ -42,22 +43,13 @@ WITHOUT_GOAL: Final = ("like",)
 
 def measure(run: Run) -> list[Row]:
     manifest = bench_data.ensure(run)
-    members = manifest.members
     photo = photograph_of(PHOTO_BYTES, TINY_CAMERA if run.tiny else CAMERA)
     flags = tls_flags(write_certificate(run.folder))
     with copied_data(run) as data, single_node.running(data, flags=flags) as node:
         finish_start(run, node.pid)
-        tokens = single_node.tokens(data, members)
-        token_of = {member.user: token for member, token in zip(members, tokens, strict=True)}
-        authors = [
-            Author(token_of[author], token_of[viewer])
-            for viewer, followed in list(manifest.following.items())[:AUTHORS]
-            if viewer in token_of
-            for author in followed[:1]
-        ]
+        readers, authors = _people(data, manifest)
         posts = [str(post.post) for post in manifest.posts[-LIKED_POSTS:]]
         highest_s, open_s = run.size((20.0, 90.0), quick=(8.0, 20.0), tiny=(0.3, 0.5))
-        readers = tokens[:READERS]
         warm_s = run.size(WARM_S, quick=WARM_S, tiny=0.1)
         warm = open_load.run(Mix(node.port, readers, posts, authors, [], photo, warm_s, rate=0))
         highest = open_load.run(
@@ -70,8 +62,23 @@ def measure(run: Run) -> list[Row]:
         after = resident_bytes(node.pid, data)
     with copied_data(run) as data, cli_node.running(cli_node.ROOT, data, flags=flags) as served:
         finish_start(run, served.pid)
+        readers, authors = _people(data, manifest)
         posting = _posting(run, served, Mix(served.port, readers, posts, authors, [], photo, 0, rate=0))
     return [*_rows(run, highest, half), posting, _memory(run, after)]
+
+
+def _people(data: Path, manifest: bench_data.Manifest) -> tuple[list[str], list[Author]]:
+    """Return the tokens of readers and authors, which are valid only for this copy of the data."""
+    members = manifest.members
+    tokens = single_node.tokens(data, members)
+    token_of = {member.user: token for member, token in zip(members, tokens, strict=True)}
+    authors = [
+        Author(token_of[author], token_of[viewer])
+        for viewer, followed in list(manifest.following.items())[:AUTHORS]
+        if viewer in token_of
+        for author in followed[:1]
+    ]
+    return tokens[:READERS], authors
 
 
 def _posting(run: Run, node: cli_node.CliNode, mix: Mix) -> Row:
