@@ -178,16 +178,21 @@ def _more_writes(report: Report, load: Load, name: str) -> str:
     return f"Up to {CLUSTERS[-1]} nodes accept no more {name} than one machine."
 
 
+def _import(report: Report) -> str:
+    row = report.find("folder-import", "time for")
+    machine = ", ".join((row.machine or report.machine).split(", ")[:3])
+    return (
+        f"[Importing folders](../users/folders.md) with 100,000 photos of 12 megapixels takes about "
+        f"{row.value:.0f} hours on a virtual machine ({machine}).\n"
+        "[Raise the daily limit first](capacity.md#100000-photos)."
+    )
+
+
 def _archive(report: Report) -> str:
-    imported = report.find("folder-import", "time for")
     steps = "a start", "checking all", "a first backup", "an unchanged backup", "a restore", "replacing"
-    lines = [f"| importing them, with 12 megapixels and 5 MB each | {imported.value_text} |"]
-    lines += [
-        f"| {row.what} | {row.value_text} |" for row in (report.find("many-files", step) for step in steps)
-    ]
-    machine = imported.machine or report.machine
+    rows = (report.find("many-files", step) for step in steps)
     return "\n".join(
-        [f"On a virtual machine ({machine}):", "", "| 100,000 photos | time |", "|---|---|", *lines]
+        ["| step | time |", "|---|---|", *(f"| {row.what} | {row.value_text} |" for row in rows)]
     )
 
 
@@ -196,6 +201,7 @@ def passages(report: Report) -> dict[str, str]:
     return {
         "more-writes": "\n".join(_more_writes(report, load, name) for load, name in names.items()),
         "machines": _machines(report),
+        "import": _import(report),
         "archive": _archive(report),
         "rates": _rates(report),
         "clusters": _clusters(report),
