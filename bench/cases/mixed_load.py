@@ -82,7 +82,7 @@ def _people(data: Path, manifest: bench_data.Manifest) -> tuple[list[str], list[
 
 
 def _posting(run: Run, node: cli_node.CliNode, mix: Mix) -> Row:
-    """The node has its reader processes, and h2load leaves them so much of the cores that they fill all."""
+    """The node has its reader processes, and h2load leaves them more of the cores than our own client."""
     name = "from the upload of a photo until a follower sees it: under a full load of reads, relative to idle"
     if not shutil.which(h2load.PROGRAM):
         return skipped(run.benchmark, name, f"{h2load.PROGRAM} is not installed", "×", at_most(5))
@@ -91,14 +91,17 @@ def _posting(run: Run, node: cli_node.CliNode, mix: Mix) -> Row:
     idle = open_load.run(author)
     with ThreadPoolExecutor(1) as thread:
         headers = [f"authorization: Bearer {mix.readers[0]}", "accept-encoding: gzip"]
+        for _ in range(0 if run.tiny else 2):  # Reader processes start under load, and get new connections.
+            h2load.run(node, "h2", PAGE, headers, CONNECTIONS, WARM_S)
         reading = thread.submit(h2load.run, node, "h2", PAGE, headers, CONNECTIONS, 1.5 * seconds)
-        busy, (rate, _) = open_load.run(author), reading.result()
+        busy, (rate, cpu_us) = open_load.run(author), reading.result()
     for mixed in (idle, busy):
         _check_all_succeeded(mixed)
     idle_ms, timing = idle.timings["post"].p50_ms, busy.timings["post"]
     details = (
         f"{timing.p50_ms:.0f} and {idle_ms:.0f} ms; at most {timing.worst_ms:.0f} ms, {rate:,.0f} reads/s"
     )
+    details += f"; node and workers used {rate * cpu_us / 1e6:.1f} cores"
     return Row(run.benchmark, name, "×", timing.p50_ms / idle_ms, at_most(5), details)
 
 

@@ -1,6 +1,6 @@
 """Places albums in trees, and passes through a tree in bounded steps.
 
-A change of a tree begins at its top, in the command. What does not fit there continues as work.
+A change of a tree begins at its top, in the command. The rest continues as work.
 """
 
 from collections.abc import Callable, Iterable

@@ -25,7 +25,7 @@ COVER_ALBUMS_TRIED_MAX: Final = 3  # those of them whose photos are read
 
 
 class AudiencePlan(NamedTuple):
-    """What giving a tree one audience does."""
+    """The effects of giving a tree one audience."""
 
     audience: str
     changed: list[Listed]  # each before its children

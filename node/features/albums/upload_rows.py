@@ -1,4 +1,4 @@
-"""What imports of folders have added (`folders/`). The rows outlast the photos, so that a repeated import
+"""The folders and files that were imported (`folders/`). The rows outlast the photos, so that a repetition
 brings back nothing that was removed. They have no names, and end with the album or account of their key."""
 
 from typing import Final
