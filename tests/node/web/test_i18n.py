@@ -29,10 +29,9 @@ def test_no_shipped_text_is_broken_and_german_is_complete():
 
 
 @pytest.mark.parametrize("language", ["fr", "es"])
-def test_members_have_all_their_texts_in_french_and_spanish(language):
+def test_french_and_spanish_lack_only_the_pages_of_the_cluster_and_the_log(language):
     missing = {key for key, text in originals().items() if text} - shipped().languages[language].keys()
-    assert [key for key in missing if not key.startswith(("admin_", "cluster_", "log_"))] == []
-    assert not missing & {"admin_reason", "admin_old_session", "admin_invalid"}  # members see these too
+    assert [key for key in missing if not key.startswith(("cluster_", "log_"))] == []
 
 
 @pytest.mark.parametrize("tag", INCLUDED_TRAITS)
