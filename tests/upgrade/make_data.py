@@ -6,8 +6,9 @@
     python -m tests.upgrade.make_data 56f4824c tests/fixtures/format-1-level-10
     python -m tests.upgrade.make_data 37b35c35 tests/fixtures/format-1-level-11
     python -m tests.upgrade.make_data 4092cb2d tests/fixtures/format-1-level-12
+    python -m tests.upgrade.make_data HEAD tests/fixtures/format-1-level-13
 
-Runs that release, lets a few people use it, and kills it.
+Runs that commit, lets a few people use it, and kills it.
 
 | file            | contents                                                             | from    |
 |-----------------|----------------------------------------------------------------------|---------|
@@ -43,7 +44,7 @@ from tests.node.features.oauth.apps import CALLBACK, answer_in, fields_of
 from tests.node.features.picture_search.progress import ALL_MATCH
 from tests.node.node_fixture import NO_LIMITS_FOR_NEW_ACCOUNTS
 from tests.node.web.visitors import HTML, csrf_of
-from tests.upgrade import level_12
+from tests.upgrade import level_12, level_13
 from tests.upgrade.other_servers import SITE_URL, eventually, other_servers
 from tests.upgrade.releases import LEVELS, require_tree, unpacked
 from tests.upgrade.surroundings import environment
@@ -62,10 +63,10 @@ LEFT_OUT = {"reserve", "lock", "picture-search"}  # a file of zeros, the process
 class Person:
     """One user's session at a running node."""
 
-    def __init__(self, url, name, *, sign_up=False):
+    def __init__(self, url, name, *, sign_up=False, password=None):
         self.name = name
         self.client = httpx.Client(base_url=url, trust_env=False, timeout=60)
-        form = {"username": name, "password": PASSWORDS[name]}
+        form = {"username": name, "password": password or PASSWORDS[name]}
         signed_in = self.do("POST", "/v1/users" if sign_up else "/v1/sessions", json=form)
         self.client.headers["Authorization"] = f"Bearer {signed_in['access_token']}"
         self.id = signed_in["user"]["id"]
@@ -296,6 +297,17 @@ def use_federation(node, peer, ada, post):
     return paths, {address: hash_of(ada, address) for address in sorted(photos_in(json.dumps(note)))}
 
 
+def use_level_13(node, people, posts, issued):
+    """Add to `issued` what the checks of `level_13.py` need, and return the paths that show the new rows."""
+    library_paths, issued["library"] = level_13.use_library(node, people[0])
+    outside_paths, issued["outside"] = level_13.use_showing_outside(node, people, posts)
+    issued["invitation"] = level_13.use_invitation(node)
+    level_13.join(node, issued["invitation"], level_13.LEAVER)
+    greta = Person(node.url, level_13.LEAVER["username"], password=level_13.LEAVER["password"])
+    leaving_paths, issued["leaving"] = level_13.use_hand_over_and_retiring(node, people, greta)
+    return [*library_paths, *outside_paths, *leaving_paths]
+
+
 def download_archive(person):
     path = "/v1/archives/" + person.do("POST", "/v1/archives", json={})["id"]
     eventually(lambda: person.do("GET", path)["state"] == "ready")
@@ -381,6 +393,9 @@ def make_site(root, level, servers, folder, out):
         node.settle()
         heliograph("site", "set", "--federation", "open", "--data", data, root=root)
         remote_paths, issued["remote_photos"] = use_federation(node, servers.peer, ada, posts[0])
+        if level >= 13:  # before the archive, which thus has both
+            tree_paths, issued["trash"] = level_13.use_tree_and_trash(node, people, posts[3])
+            paths += tree_paths
         (out / "archive.zip").write_bytes(download_archive(bruno))
         if level >= 10:
             paths += use_consents_and_mentions(node, people)
@@ -393,8 +408,11 @@ def make_site(root, level, servers, folder, out):
             group_paths, issued["video"] = level_12.use_groups(node, people, folder)
             contest_paths, issued["contest"] = level_12.use_contests(node, people)
             issued["linked_user"] = level_12.use_provider(node, servers.provider)
-            issued["vectors"] = level_12.use_picture_search(node, people, posts[0], folder)
             paths += [*group_paths, *contest_paths, f"/v1/users/{issued['linked_user']}"]
+        if level >= 13:
+            paths += use_level_13(node, people, posts, issued)
+        if level >= 12:  # last, so that no photo is left without a vector
+            issued["vectors"] = level_12.use_picture_search(node, people, posts[0], folder)
         everything = (*addresses(people, posts), *paths, *remote_paths)
         back_up(node, root, folder)
         write_json(folder / "backup" / "seen.json", seen_by(people, everything))
