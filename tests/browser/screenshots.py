@@ -1,15 +1,13 @@
-"""Takes the screenshots in `docs/web` (`make screenshots`), of a demo with three nodes, one of which is
-killed."""
+"""Takes the screenshots in `docs/web` (`make screenshots`). All photos in them are drawn by `cli.drawings`.
 
-import json
+The feed, the phones and the cluster show a demo with three nodes, one of which is killed. The users' manual
+shows a demo with one node.
+"""
+
 import os
 import signal
-import subprocess
-import sys
 import tempfile
-from contextlib import contextmanager
 from io import BytesIO
-from itertools import takewhile
 from pathlib import Path
 
 import av
@@ -20,26 +18,16 @@ from playwright.sync_api import expect, sync_playwright
 from cli.demos.activity import PASSWORD, PEOPLE
 from cli.drawings import landscape
 from tests.browser.conftest import BROWSER, DESK, FLAGS, PHONE
+from tests.browser.screenshots_camera import demo, save, signed_in
+from tests.browser.screenshots_manual import DOMAIN_FLAGS, take_manual, take_other_servers
+from tests.browser.screenshots_terminal import take_terminals
 from tests.browser.test_videos import plays
-from tests.cli.live import HELIOGRAPH, Person, environment
+from tests.cli.live import Person
 
-FOLDER = Path(__file__).parents[2] / "docs" / "web"
 OPERATOR, AUTHOR, GUEST = PEOPLE[0], PEOPLE[1], PEOPLE[4]
 AWAY_MS = 30_000  # for the page to show that a node is unreachable
-QUALITY = 82
 WIDE = {**DESK, "device_scale_factor": 1}
 SMALL = {**PHONE, "device_scale_factor": 1.3}
-
-
-@contextmanager
-def demo(folder, *options):
-    """Run the demo, and yield its addresses and people."""
-    words, variables = [*HELIOGRAPH, "demo", "--json", *options], environment(TMPDIR=str(folder))
-    with subprocess.Popen(words, stdout=subprocess.PIPE, text=True, env=variables) as process:
-        try:
-            yield json.loads("".join(takewhile(lambda line: line != "}\n", process.stdout)) + "}")
-        finally:
-            process.send_signal(signal.SIGINT)
 
 
 def film(path, number, size, seconds=5, rate=15):
@@ -83,24 +71,6 @@ def drawn(number):
     return {"name": f"weekend{number}.jpg", "mimeType": "image/jpeg", "buffer": landscape(number)}
 
 
-def kept(page, name):
-    page.wait_for_load_state("networkidle")
-    picture = Image.open(BytesIO(page.screenshot())).convert("RGB")
-    picture.save(FOLDER / f"{name}.jpg", quality=QUALITY, optimize=True)
-    print(name, picture.size, file=sys.stderr)
-
-
-def signed_in(browser, url, name, path, **options):
-    page = browser.new_context(reduced_motion="reduce", **options).new_page()
-    page.goto(f"{url}/sign-in?next={path}")
-    page.fill("#username", name)
-    page.fill("#password", PASSWORD)
-    page.click("main form button")
-    page.wait_for_url(url + path)
-    page.wait_for_load_state("networkidle")
-    return page
-
-
 def take_phones(browser, url):
     phone = signed_in(browser, url, GUEST, "/", **SMALL, color_scheme="dark")
     player = phone.locator("video-player").first
@@ -108,23 +78,18 @@ def take_phones(browser, url):
     player.press(" ")
     player.evaluate("(one) => one.blur()")
     plays(player)
-    kept(phone, "feed-phone")
+    save(phone, "feed-phone")
     phone.goto(f"{url}/@{AUTHOR}")
-    kept(phone, "profile-phone")
+    save(phone, "profile-phone")
     phone = signed_in(browser, url, GUEST, "/new", **SMALL, color_scheme="light")
     phone.set_input_files("#files", [drawn(number) for number in (21, 5, 12)])
     phone.get_by_label("Caption", exact=True).fill("Three from the weekend")
-    kept(phone, "new-phone")
+    save(phone, "new-phone")
 
 
 def take_desk(browser, url):
     desk = signed_in(browser, url, OPERATOR, "/", **WIDE, color_scheme="dark")
-    kept(desk, "feed-desk")
-    desk.goto(f"{url}/@{OPERATOR}")
-    desk.locator(".tile").first.click()
-    desk.get_by_role("button", name="Full screen").first.click()
-    expect(desk.locator(".stage img:not(.coming)")).to_have_js_property("complete", True)
-    kept(desk, "photo-desk")
+    save(desk, "feed-desk")
 
 
 def take_cluster(browser, made):
@@ -132,27 +97,37 @@ def take_cluster(browser, made):
     page = signed_in(browser, url, OPERATOR, "/admin/cluster", **WIDE, color_scheme="dark")
     page.goto(f"{url}/admin/cluster?plan")
     page.locator("#layout").evaluate("(part) => part.scrollIntoView()")
-    kept(page, "cluster-layout")
+    save(page, "cluster-layout")
     page.goto(f"{url}/admin/cluster")
     os.kill(made["nodes"][2]["pid"], signal.SIGKILL)
     expect(page.locator(".node.away")).to_have_count(1, timeout=AWAY_MS)
     expect(page.locator(".segments .hue-none")).to_have_count(0, timeout=AWAY_MS)
-    kept(page, "cluster-desk")
+    save(page, "cluster-desk")
+
+
+def take_three_nodes(browser, folder):
+    with demo(folder, "--nodes", "3", "--http", "127.0.0.1:8710") as site:
+        post_photos(site["url"], folder)
+        take_desk(browser, site["url"])
+        post_film(site["url"], folder)
+        take_phones(browser, site["url"])
+        take_cluster(browser, site)
+
+
+def take_one_node(browser, folder):
+    with demo(folder, "--http", "127.0.0.1:8715") as site:
+        take_manual(browser, site["url"])
+        take_terminals(browser, site["url"], folder)
 
 
 def main():
-    with (
-        tempfile.TemporaryDirectory() as folder,
-        sync_playwright() as playwright,
-        demo(folder, "--nodes", "3", "--http", "127.0.0.1:8710") as site,
-    ):
-        browser = playwright.chromium.launch(executable_path=BROWSER, args=list(FLAGS))
-        post_photos(site["url"], Path(folder))
-        take_desk(browser, site["url"])
-        post_film(site["url"], Path(folder))
-        take_phones(browser, site["url"])
-        take_cluster(browser, site)
-        browser.close()
+    with sync_playwright() as playwright:
+        for take in (take_three_nodes, take_one_node, take_other_servers):
+            with (
+                tempfile.TemporaryDirectory() as folder,
+                playwright.chromium.launch(executable_path=BROWSER, args=[*FLAGS, *DOMAIN_FLAGS]) as browser,
+            ):
+                take(browser, Path(folder))
 
 
 if __name__ == "__main__":
