@@ -18,6 +18,7 @@ from tests.hangs import killed_if_late
 ROOT = Path(__file__).parent.parent
 DOCUMENTS = sorted([*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("node/features/*/*.md")])
 LINK = re.compile(r"\]\(([^)\s]+)\)")
+PICTURE = re.compile(r"!\[[^\]]+\]\(([^)\s]+)\)")
 FENCE = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 URL = "http://127.0.0.1:8000"
 BETWEEN = "@@@"  # printed after each block, so that what each printed is known
@@ -80,6 +81,23 @@ def test_each_index_lists_its_pages():
     for index in ROOT.glob("docs/*/README.md"):
         pages = {page.name for page in index.parent.glob("*.md")} - {index.name}
         assert pages <= set(LINK.findall(index.read_text())), index
+
+
+@pytest.mark.parametrize("page", sorted(ROOT.glob("docs/users/*.md")), ids=lambda path: path.name)
+def test_a_page_for_users_begins_with_a_picture_and_ends_with_its_exceptions(page):
+    text = FENCE.sub("", page.read_text())
+    picture = PICTURE.fullmatch(text.split("\n\n")[1])
+    assert picture and (page.parent / picture[1]).is_file()
+    assert re.findall(r"^## (.*)$", text, re.MULTILINE)[-1] == "Exceptions"
+
+
+def test_each_picture_is_used():
+    used = {
+        (document.parent / target).resolve()
+        for document in DOCUMENTS
+        for target in PICTURE.findall(document.read_text())
+    }
+    assert [path.name for path in ROOT.glob("docs/web/*") if path.resolve() not in used] == []
 
 
 @pytest.mark.slow
