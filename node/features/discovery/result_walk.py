@@ -4,10 +4,11 @@ The ranked matches come first. If the index has more, all others follow, the new
 `Order` has only this second part.
 """
 
-from collections.abc import Callable, Collection, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from heapq import merge
+from itertools import islice
+from operator import attrgetter
 from typing import Any, Final
-
-from msgspec.structs import astuple
 
 from node.features.discovery.search import UNRANKED, Kind, Match, Order, Rank, is_cut
 from node.features.discovery.site_search import SiteSearch
@@ -21,8 +22,8 @@ View = Callable[[Kind, Sequence[Match]], Mapping[int, Any]]  # returns the visib
 class ResultWalk:
     """Fills one list of a page. Until `is_done`, call `choose_batch`, `check` and `advance`.
 
-    `ranked` has several kinds if they share the list, as posts and uploads do. `skipped`: ids that the list
-    has in an earlier place."""
+    `ranked` has several kinds if they share the list, as posts and uploads do, each in the order of its
+    ranks. `skipped`: ids that the list has in an earlier place."""
 
     def __init__(
         self,
@@ -44,28 +45,27 @@ class ResultWalk:
         self._order = order or Order()
         self._is_corrected = is_corrected
         self._skipped = skipped
-        self._ranked = {
-            kind: {} if order else {-match.rank.id: match for match in matches}
-            for kind, matches in ranked.items()
-        }
-        self._found = self._ranked  # the matches from which `_pending` is made
-        self._pending = self._merged()
+        self._ranked = dict.fromkeys(ranked, ()) if order else ranked
+        self._walk_through(self._ranked)
         self._unranked_kinds = [kind for kind, matches in ranked.items() if order or is_cut(kind, matches)]
         if after and after.is_corrected > is_corrected:
             self._unranked_kinds = []
         elif after and (after.is_corrected, after.is_strange) == (is_corrected, UNRANKED):
             self._order = self._order._replace(before=(-after.popularity, -after.id))
 
-    def _merged(self) -> list[Match]:
-        """Return each match once, in its best place."""
-        matches = [match for found in self._found.values() for match in found.values()]
-        if sum(map(bool, self._found.values())) > 1:
-            ranks = [astuple(match.rank) for match in matches]
-            places = sorted(range(len(matches)), key=ranks.__getitem__)
-            best = {ranks[place][-1]: place for place in reversed(places)}
-            matches = [matches[place] for place in places if best[ranks[place][-1]] == place]
-        passed, skipped = self._passed, self._skipped
-        return [hit for hit in matches if (not passed or hit.rank > passed) and -hit.rank.id not in skipped]
+    def _walk_through(self, matches: Mapping[Kind, Sequence[Match]]) -> None:
+        self._found = matches
+        self._upcoming = self._merged()  # A page usually needs only the first of a thousand matches.
+        self._pending = list(islice(self._upcoming, self._size))
+
+    def _merged(self) -> Iterator[Match]:
+        """Yield each match once, in its best place."""
+        passed, seen = self._passed, set(self._skipped)
+        for match in merge(*self._found.values(), key=attrgetter("rank")):
+            if (number := -match.rank.id) not in seen:
+                seen.add(number)
+                if not passed or match.rank > passed:
+                    yield match
 
     @property
     def is_done(self) -> bool:
@@ -83,16 +83,18 @@ class ResultWalk:
             matches, last = await search.in_order(
                 self._unranked_kinds, self._order, is_corrected=self._is_corrected
             )
-            self._found = {
-                kind: {hit.id: hit for hit in hits if hit.id not in self._ranked[kind]}
-                for kind, hits in matches.items()
-            }
-            self._pending = self._merged()
+            ranked_ids = {kind: {hit.rank.id for hit in self._ranked[kind]} for kind in matches}
+            self._walk_through(
+                {
+                    kind: [hit for hit in hits if hit.rank.id not in ranked_ids[kind]]
+                    for kind, hits in matches.items()
+                }
+            )
             if last is None:
                 self._unranked_kinds = []
             else:
                 self._order = self._order._replace(before=last)
-        self.batch = self._pending[: self._size]
+        self.batch = self._pending
 
     def check(self, view: View) -> dict[int, Any]:
         """Return the results in the batch. This has no effect, so it can run again with more rows."""
@@ -101,12 +103,13 @@ class ResultWalk:
         earlier = () if self._found is self._ranked else self._visible(self._ranked, view)
         return {number: result for number, result in visible.items() if number not in earlier}
 
-    def _visible(self, matches: Mapping[Kind, Mapping[int, Match]], view: View) -> dict[int, Any]:
+    def _visible(self, matches: Mapping[Kind, Sequence[Match]], view: View) -> dict[int, Any]:
         """A match is checked as the kinds that found it."""
         visible: dict[int, Any] = {}
-        ids = [-match.rank.id for match in self.batch]
+        ids = {match.rank.id for match in self.batch}
+        is_one_kind = matches is self._found and sum(map(bool, matches.values())) == 1
         for kind, found in reversed(list(matches.items())):
-            if own := [found[number] for number in ids if number in found]:
+            if own := self.batch if found and is_one_kind else [hit for hit in found if hit.rank.id in ids]:
                 visible |= view(kind, own)
         return visible
 
@@ -115,6 +118,6 @@ class ResultWalk:
         self.shown += [(hit.rank, visible[-hit.rank.id]) for hit in self.batch if -hit.rank.id in visible]
         self._hidden += len(self.batch) - len(visible)
         self._passed = self.batch[-1].rank if self.batch else self._passed
-        del self._pending[: len(self.batch)]
         if not visible:  # Each batch may take rounds of fetches.
             self._size = max(self._size, min(2 * self._size, BATCH_MAX))
+        self._pending = list(islice(self._upcoming, self._size))
