@@ -13,6 +13,7 @@ from typing import Any, Final
 
 import msgspec
 from jinja2 import Environment, FileSystemLoader, StrictUndefined
+from jinja2.runtime import Context
 from markupsafe import Markup, escape
 
 from cluster.row_cache.exactness import exactness
@@ -67,7 +68,19 @@ class OpenGraph(msgspec.Struct, frozen=True):
     alt: str = ""
 
 
+class _Context(Context):
+    def call(self, function: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Any:
+        """Call a function or macro of a template. None of ours takes the context, and Jinja's search for one
+        that does is slower than most of them."""
+        if kwargs:
+            kwargs.pop("_block_vars", None)
+            kwargs.pop("_loop_vars", None)
+        return function(*args, **kwargs)
+
+
 class _Environment(Environment):
+    context_class = _Context
+
     def make_globals(self, own: MutableMapping[str, Any] | None) -> MutableMapping[str, Any]:
         """Give all templates the same dictionary. Jinja's chain of two is slow to copy for each page."""
         return self.globals
