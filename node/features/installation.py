@@ -22,7 +22,7 @@ from node.runtime.leader_tasks import DueTimes, NextTime, propose_when_due
 from node.runtime.logs import get_logger
 from node.runtime.node import Node, ReadNode
 from node.runtime.supervision import Task, supervised
-from node.social.index_fills import CHECK_INTERVAL_S, IndexFill
+from node.social.index_fills import CHECK_INTERVAL_S
 from node.web.assets import Assets
 from node.web.i18n import Catalogue
 from node.web.rendering import Pages
@@ -105,21 +105,31 @@ class App(ReadApp):
         self.run(service.run, self.partitions)
 
     def when_due(
-        self, next_ms: NextTime, command: msgspec.Struct, *, every_s: float, event: str, grows: bool = False
-    ) -> None:
+        self, next_ms: NextTime, command: msgspec.Struct, *, every_s: float, event: str, grows: bool = False,
+        is_migration: bool = False,
+    ) -> None:  # fmt: skip
         """Let the leader of each partition send the command when the time has come that `next_ms` reads from
         its rows. `event` is for the log."""
         database = self.node.database
 
         async def propose() -> None:
             times = DueTimes(database, self.partitions, next_ms)
-            await propose_when_due(database, times, command, interval_s=every_s, grows=grows, done=event)
+            await propose_when_due(
+                database,
+                times,
+                command,
+                interval_s=every_s,
+                grows=grows,
+                is_migration=is_migration,
+                done=event,
+            )
 
         self.run(propose)
 
-    def fill(self, fill: IndexFill, command: msgspec.Struct) -> None:
+    def fill(self, next_ms: NextTime, command: msgspec.Struct) -> None:
         """Let the leader of each partition with earlier rows begin to fill an index."""
-        self.when_due(fill.next_ms, command, every_s=CHECK_INTERVAL_S, event="index_fill_begun", grows=True)
+        event = "index_fill_begun"
+        self.when_due(next_ms, command, every_s=CHECK_INTERVAL_S, event=event, grows=True, is_migration=True)
 
     def expire(self, is_due: IsDue, command: msgspec.Struct) -> None:
         """Like `when_due`, for work that can wait for the garbage collector's next round."""

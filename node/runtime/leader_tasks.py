@@ -90,15 +90,21 @@ async def propose_when_due(
     *,
     interval_s: float,
     grows: bool = False,
+    is_migration: bool = False,
     done: str,
 ) -> None:
     """Propose a command in each partition whose time has come, until cancelled. If a node stops, the next
-    leader does it. `done` is the event in the log."""
+    leader does it. `done` is the event in the log. A migration is due only after an upgrade, so its checks
+    become rarer while they find nothing."""
+    pause_s = interval_s
     while True:
-        await sleep_until_check(database, interval_s, times.idle_s)
+        await sleep_until_check(database, pause_s, times.idle_s)
         if database.level < level_of("command", type(command)):
+            pause_s = interval_s
             continue
-        for partition in times.due():
+        due = times.due()
+        pause_s = min(2 * pause_s, IDLE_S_MAX) if is_migration and not due else interval_s
+        for partition in due:
             try:
                 result = (await database.do(partition, command, int | None, grows=grows)).result
                 log.info(done, partition=partition, count=result)

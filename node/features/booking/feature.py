@@ -5,7 +5,6 @@ from node.features.booking.agenda_commands import FillAgendas, next_fill_ms
 from node.features.booking.rows import BOOKING_ROWS
 from node.features.booking.service import BookingService
 from node.features.installation import App
-from node.social.index_fills import CHECK_INTERVAL_S
 
 
 def install(app: App) -> None:
@@ -18,5 +17,5 @@ def install(app: App) -> None:
     holdings.reset_listeners.append(lambda _: booking.requests.installed())
     app.run(booking.requests.follow_others)
     app.run(booking.run)
-    app.when_due(next_fill_ms, FillAgendas(), every_s=CHECK_INTERVAL_S, event="agenda_fill_begun", grows=True)
+    app.fill(next_fill_ms, FillAgendas())
     app.serve(api.routes, log_api.routes, organiser_pages.routes, pages.routes, seats_api.routes)

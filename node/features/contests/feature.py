@@ -33,5 +33,5 @@ def install(app: App) -> None:
     app.serve(marking_api.routes, marking_pages.routes)
     app.serve(night_api.routes, night_pages.routes)
     app.add(EntryContests(contest_of_entry))
-    app.fill(AWARDS_FILL, FillAwards())
+    app.fill(AWARDS_FILL.next_ms, FillAwards())
     app.when_due(next_deadline_ms, CloseDueContests(), every_s=1, event="contests_closed")

@@ -15,4 +15,10 @@ def install_reads(app: ReadApp) -> None:
 
 def install(app: App) -> None:
     app.serve(uploads_api.routes, close_friends_pages.routes, privacy_pages.routes)
-    app.when_due(next_move_ms, SetUploadsApart(), every_s=MOVE_CHECK_INTERVAL_S, event="uploads_set_apart")
+    app.when_due(
+        next_move_ms,
+        SetUploadsApart(),
+        every_s=MOVE_CHECK_INTERVAL_S,
+        event="uploads_set_apart",
+        is_migration=True,
+    )

@@ -7,4 +7,4 @@ from node.features.library.index_commands import LIBRARIES_FILL, FillLibraries
 
 def install(app: App) -> None:
     app.serve(api.routes, pages.routes, change_pages.routes)
-    app.fill(LIBRARIES_FILL, FillLibraries())
+    app.fill(LIBRARIES_FILL.next_ms, FillLibraries())

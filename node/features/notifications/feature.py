@@ -38,6 +38,6 @@ def install(app: App) -> None:
     app.run(push.key.run)
     app.run(alerts.backlog.run)
     app.lead(ModeratorAlerts(node.database, node.get(Mailer)))
-    app.fill(REACTIONS_FILL, FillReactionSpans())
+    app.fill(REACTIONS_FILL.next_ms, FillReactionSpans())
     app.closers.append(push.aclose)
     app.serve(pages.routes, push_api.routes)
