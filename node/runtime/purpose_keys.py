@@ -69,9 +69,15 @@ class PurposeSigner(Signer):
     def keys_for(self, use: str, issued_ms: int | None = None) -> Iterator[bytes]:
         purpose = _PURPOSE_OF.get(use)
         if purpose is None:
-            yield self._secret
-            return
+            return iter((self._secret,))
         salts = self.salts().get(purpose) or [(0, b"")]
+        if len(salts) == 1:  # A page of an album signs 150 URLs, and generators are slow.
+            return iter((self.key(purpose, salts[0][1]),))
+        return self._generations(purpose, salts, issued_ms)
+
+    def _generations(
+        self, purpose: str, salts: list[tuple[int, bytes]], issued_ms: int | None
+    ) -> Iterator[bytes]:
         at_ms = now_ms() if issued_ms is None else issued_ms
         # After the generation of that time was ended, the oldest remaining one takes its place.
         in_force = next((salt for from_ms, salt in salts if from_ms <= at_ms), salts[-1][1])

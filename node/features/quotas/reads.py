@@ -16,7 +16,7 @@ from node.features.album_access.rows import (
     WaitingPhotoKey,
 )
 from node.social import media, space_sums
-from node.social.album_uses import ALBUM_USES, AlbumKey, guest_of
+from node.social.album_uses import ALBUM_USES, UPLOAD_GUESTS, AlbumKey, UploadGuestKey
 from node.social.custody import CUSTODIANS
 from node.social.guest_photos import GUEST_PHOTOS, SHOWN, WAITING, GuestPhoto, GuestPhotoKey
 from node.social.held_uploads import is_held_upload
@@ -118,10 +118,13 @@ def media_between(rows: Reader, user: int, after: int, last: int) -> dict[int, M
 
 
 def uses_of(rows: Reader, stored: Mapping[int, Media]) -> list[MediumUse]:
-    posts = POSTS.get_many(rows, {PostKey(medium.posts[0]) for medium in stored.values() if medium.posts})
+    first_ids = {medium.posts[0] for medium in stored.values() if medium.posts}
+    posts = POSTS.get_many(rows, map(PostKey, first_ids))
+    of_guests = {key.post for key in UPLOAD_GUESTS.get_many(rows, map(UploadGuestKey, first_ids))}
     uses = []
     for media_id, medium in stored.items():
-        post_id, album_id = media.album_of(medium), _awaited_album(rows, media_id, medium)
+        post_id, is_of_guest = media.album_of(medium), medium.posts and medium.posts[0] in of_guests
+        album_id = _awaited_album(rows, media_id, medium) if is_of_guest else 0
         of_guest = GUEST_PHOTOS.get(rows, GuestPhotoKey(post_id, media_id)) if post_id else None
         first = posts.get(PostKey(medium.posts[0])) if medium.posts else None
         use: Use
@@ -157,8 +160,6 @@ def account_space(rows: Reader, user: int, tally: Tally, bytes_max: int, now_ms:
 
 def _awaited_album(rows: Reader, media_id: int, medium: Media) -> int:
     """Return the album for whose owner a guest's upload waits, or 0."""
-    if not medium.posts or guest_of(rows, medium.posts[0]) is None:
-        return 0
     albums = [use.album for use, _ in ALBUM_USES.scan(rows, medium.posts[0])]
     own = (album_id for album_id in albums if partition_of(album_id) == partition_of(media_id))
     return next((id for id in own if WAITING_PHOTOS.has(rows, WaitingPhotoKey(id, media_id))), 0)
