@@ -49,7 +49,9 @@ def as_client(core: int = CLIENT_CORE) -> Iterator[None]:
 
 
 def _processor() -> str:
-    for line in Path("/proc/cpuinfo").read_text().splitlines():
-        if line.startswith("model name"):
-            return line.partition(":")[2].strip()
-    return platform.machine()
+    """Virtual machines often give several generations the same name, so the family follows it."""
+    lines = (line.partition(":") for line in Path("/proc/cpuinfo").read_text().splitlines())
+    fields = {name.strip(): value.strip() for name, _, value in lines}
+    if "model name" in fields and "cpu family" in fields:
+        return f"{fields['model name']} (family {fields['cpu family']})"
+    return fields.get("model name", platform.machine())

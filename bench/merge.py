@@ -13,8 +13,8 @@ def can_merge(earlier: Report, later: Report) -> bool:
 
 def merge(earlier: Report, later: Report) -> Report:
     """Return the later report with the earlier rows of all that it has not measured, in the order of a whole
-    run. Comparisons with other versions are kept, so that none of their goals disappears. The earlier
-    machine stays that of the report, and rows from another one name it."""
+    run. A comparison with another version replaces the whole earlier one. The earlier machine stays that of
+    the report, and rows from another one name it."""
     if later.machine != earlier.machine:
         machines = {"": later.machine, earlier.machine: ""}
         named = [replace(row, machine=machines.get(row.machine, row.machine)) for row in later.rows]
@@ -24,14 +24,11 @@ def merge(earlier: Report, later: Report) -> Report:
     order += [(AGAINST.name, part) for part in ("", *AGAINST_PARTS)]  # a failed comparison names no part
     replaced = {(row.benchmark, part) for row in later.rows for part in ("", row.part)}
 
-    def with_version(row: Row) -> Row:
-        version = row.against or earlier.against
-        return replace(row, against="" if version == against else version) if row.part else row
-
     def is_kept(row: Row) -> bool:
         key = row.benchmark, row.part
-        return key in order and (key not in replaced or bool(row.against))
+        is_outdated = row.benchmark == AGAINST.name and against != earlier.against
+        return key in order and key not in replaced and not is_outdated
 
-    rows = [*filter(is_kept, map(with_version, earlier.rows)), *later.rows]
-    rows.sort(key=lambda row: (row.against, order.index((row.benchmark, row.part))))
+    rows = [*filter(is_kept, earlier.rows), *later.rows]
+    rows.sort(key=lambda row: order.index((row.benchmark, row.part)))
     return replace(later, rows=rows, against=against)

@@ -13,7 +13,7 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from bench.results import Row, failed
+from bench.results import Row, at_least, at_most, failed
 
 T = TypeVar("T")
 
@@ -55,10 +55,13 @@ class Run(msgspec.Struct, frozen=True):
 
 DATA: Final = "data"
 AGAINST: Final = Benchmark("against", "bench.against", 10_800, needs_data=False)  # not in `BENCHMARKS`
+OTHER: Final = "the other version"
+COST_GOAL: Final = at_most(1.2)  # at most a fifth more than in the other version
+RATE_GOAL: Final = at_least(1 / COST_GOAL.value)
 AGAINST_PARTS: Final = (
     "feed", "home", "profile", "profile-json", "variant", "feed-with-likes", "like", "comment", "mixed",
     "create-posts", "upload", "start", "idle", "three-nodes", "six-nodes", "import", "write-scaling",
-    "first-visits",
+    "first-visits", "upgrade",
 )  # fmt: skip
 
 # In this order, because benchmarks that add to the data must come after those that only read it.
@@ -81,6 +84,7 @@ BENCHMARKS: Final = (
     Benchmark("http-processes", "bench.cases.http_processes", 900),
     Benchmark("feed-page", "bench.cases.feed_page", 900),
     Benchmark("cold-start", "bench.cases.cold_start", 300),
+    Benchmark("small-site", "bench.versions.small_site", 1200, needs_data=False),
     Benchmark("serve-media", "bench.cases.serve_media", 900),
     Benchmark("uploads", "bench.cases.uploads", 900),
     Benchmark("album-uploads", "bench.cases.album_uploads", 300, needs_data=False),

@@ -45,7 +45,6 @@ class Row(msgspec.Struct, frozen=True):
     note: str = ""  # how it was measured, or why it was skipped
     has_failed: bool = False
     part: str = ""  # of the comparison of versions
-    against: str = ""  # the other version, if it is not that of the report
     machine: str = ""  # if it is not that of the report
 
     @property

@@ -3,6 +3,8 @@
 Each of its *terms* adds a share of everything, so that hidden and visible things alternate in all lists. Ids
 begin in 2024, so the terms are squeezed into the time since then, and only the dates of posts and albums span
 ten years. Uploads have originals of their own, but share their author's variants. Most blobs have no file.
+
+The state machine of version 1.2 can store a tenth of it, without a trash, dates of albums and some links.
 """
 
 import random
@@ -30,6 +32,7 @@ from bench.content.bench_data import (
 )
 from bench.content.bulk import Bulk, open_directory, open_engine
 from cluster.clock import now_ms
+from cluster.partition.commands import FEATURE_LEVEL
 from cluster.replication import leader_task_runner
 from node.app import CLUSTER_SECRET
 from node.features.accounts.commands import SetRole
@@ -58,16 +61,17 @@ from node.features.posts.choices import Choices
 from node.features.posts.commands import CreatePost
 from node.features.posts.comment_commands import AddComment
 from node.features.posts.like_commands import Like
-from node.features.trash.commands import Item, TrashItems
 from node.runtime.tokens import derive, load_secret
 from node.social.audiences import EVERYONE, group_audience
 from node.social.blob_references import PROVISIONAL, Reference, Reserve, blob_partition
+from node.social.guest_links import LINKS_MAX
 from node.social.keys import SITE_PARTITION
 from node.social.media_jobs import ClaimJob, CompleteJob
 from node.social.people import rfc3339
 from node.social.records import MediaMore, PhotoDescription, PhotoFacts
 from storage.ids import EPOCH_MS, partition_of
 
+IS_VERSION_1_2: Final = FEATURE_LEVEL == 12
 TEN_YEARS_MS: Final = 3652 * DAY_MS
 ACTIVE_SHARE: Final = 0.2  # of the accounts; the others have left
 OPEN_EVERY: Final = 10  # one of so many albums, events and contests is for everyone, the others for a group
@@ -163,8 +167,9 @@ class OldSiteGenerator:
         own = await self._create_albums(
             [(photographer, audience) for _, audience in self._audiences(scale.own_albums)]
         )
+        linked = own[: LINKS_MAX // scale.terms] if IS_VERSION_1_2 else own
         await self._do(
-            (album, MakeFullAlbumLink(photographer.user, album, 0, "", False, True)) for album in own
+            (album, MakeFullAlbumLink(photographer.user, album, 0, "", False, True)) for album in linked
         )
         uploads = self._share(scale.uploads - scale.large_album)
         media = await self._upload([(photographer, own[number % len(own)]) for number in uploads])
@@ -251,10 +256,8 @@ class OldSiteGenerator:
         await self._upload(
             [(photographer, large)] * scale.large_album + [(staff["deputy"], small)] * UPLOADS_EACH
         )
-        trashed = await self._photos([photographer] * scale.trashed)
-        await self._do(
-            (post, TrashItems(photographer.user, (Item(post, is_album=False),))) for post, _ in trashed
-        )
+        if not IS_VERSION_1_2:
+            await self._trash()
         post = max(post.post for post in self.manifest.posts if post.author == photographer.user)
         await self._do((post, Like(fan.user, post)) for fan in self._pupils[-scale.likes :])
         await self._do(
@@ -265,6 +268,13 @@ class OldSiteGenerator:
             [opened] = await self._do([(member.user, sign_in)])
             staff[role] = msgspec.structs.replace(member, session=opened[0])
         self.manifest.ids |= {"album": large, "small_album": small, "post": post}
+
+    async def _trash(self) -> None:
+        from node.features.trash.commands import Item, TrashItems
+
+        user = self._photographer.user
+        trashed = await self._photos([self._photographer] * self._scale.trashed)
+        await self._do((post, TrashItems(user, (Item(post, is_album=False),))) for post, _ in trashed)
 
     # --- parts -----------------------------------------------------------------------------------------
     def _share(self, amount: int) -> range:
@@ -286,12 +296,11 @@ class OldSiteGenerator:
         return " ".join(self._random.choices(WORDS[:-2], k=self._random.randint(3, 24)))
 
     async def _create_albums(self, audiences: list[tuple[Member, str]]) -> list[int]:
+        dated = {} if IS_VERSION_1_2 else {"date": self._date()}
         return await self._do(
             (
                 owner.user,
-                CreateAlbum(
-                    owner.user, AlbumChoices("Trip to the bridge", audience=audience, date=self._date())
-                ),
+                CreateAlbum(owner.user, AlbumChoices("Trip to the bridge", audience=audience, **dated)),
             )
             for owner, audience in audiences
         )

@@ -14,6 +14,7 @@ from typing import Final
 from bench import capacity
 from bench.merge import merge
 from bench.pages import all_results, headlines
+from bench.registry import AGAINST
 from bench.results import PUBLISHED, Report
 from bench.servers.cli_node import ROOT
 
@@ -49,7 +50,10 @@ def publish(results: Path, published: Path = PUBLISHED) -> None:
     merged = merge(earlier, report)
     if failed := [row.benchmark for row in report.rows if row.has_failed]:
         sys.exit(f"{', '.join(failed)} failed; repeat that before you publish {results}")
-    if lost := _judged_goals(earlier) - _judged_goals(merged):
+    lost = _judged_goals(earlier) - _judged_goals(merged)
+    if merged.against != earlier.against:
+        del lost[AGAINST.name]
+    if lost:
         sys.exit(f"{results} lacks goals of {', '.join(lost)}; measure them, or copy their published rows")
     merged.write(published)
 

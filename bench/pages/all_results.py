@@ -2,13 +2,17 @@
 
 from collections import Counter
 from collections.abc import Iterable
-from itertools import groupby
 from typing import Final
 
+from bench.pages import caveats
 from bench.registry import AGAINST, AGAINST_PARTS, BENCHMARKS
 from bench.results import OTHER_MACHINE, Report, Row, Verdict
 
 DETAILS_TITLE: Final = "compared with, and details"
+COMPARISON: Final = (
+    "## Against the last release\n\n"
+    "The other version is commit {}. Each ratio is the figure of this version divided by that of the other."
+)
 
 
 def page(report: Report) -> str:
@@ -23,12 +27,12 @@ def page(report: Report) -> str:
         "Most ratios come from alternating rounds, so they differ from the quotients of other rows.\n"
         "`make figures` writes this page.",
     ]
-    for benchmark in BENCHMARKS:
+    for benchmark in (*BENCHMARKS, AGAINST):
         rows = [row for row in report.rows if row.benchmark == benchmark.name]
-        sections += f"## {benchmark.name}", table(rows, DETAILS_TITLE) if rows else "Not measured."
-    comparisons = (row for row in report.rows if row.benchmark == AGAINST.name)
-    for version, compared in groupby(comparisons, lambda row: row.against or report.against):
-        sections += f"## Against the other version, {version}", table(compared, DETAILS_TITLE)
+        sections.append(COMPARISON.format(report.against) if benchmark is AGAINST else f"## {benchmark.name}")
+        if caveat := caveats.OF_BENCHMARKS.get(benchmark.name):
+            sections.append(f"**Note:** {caveat}")
+        sections.append(table(rows, DETAILS_TITLE) if rows else "Not measured.")
     if absent := [part for part in AGAINST_PARTS if all(row.part != part for row in report.rows)]:
         sections.append(f"Not compared: {', '.join(absent)}.")
     return "\n\n".join(sections) + "\n"
@@ -49,6 +53,7 @@ def table(rows: Iterable[Row], details_title: str) -> str:
     lines = [f"| what | result | goal | {details_title} |", "|---|---|---|---|"]
     for row in rows:
         verdict = {Verdict.MET: ": met", Verdict.MISSED: ": **missed**"}.get(row.verdict, "")
-        cells = row.what, result_text(row), (row.goal_text or "none") + verdict, row.details or row.note
+        details = " ".join([*(f"**{caveat}**" for caveat in caveats.of_row(row)), row.details or row.note])
+        cells = row.what, result_text(row), row.goal_text + verdict, details
         lines.append("| " + " | ".join(" ".join(cell.split()).replace("|", r"\|") for cell in cells) + " |")
     return "\n".join(lines)

@@ -68,21 +68,19 @@ def running(
     core: int | None = None,
     flags: Sequence[str] = (),
     words: Sequence[str] = (),
-    script: Path | None = None,
     prelude: str = "",
     clock: SlowClock | None = None,
 ) -> Iterator[CliNode]:
     """Run a node of the version in `tree`. `core`: pin it to this core. `words`: further arguments.
-    `script` runs in place of the command, or the statements in `prelude` before it. With a `clock`, the node
-    also gets an even share of the cores."""
+    The statements in `prelude` run before the command. With a `clock`, the node also gets an even share of
+    the cores."""
     known = "".join(path.read_text() for path in (tree / "node").rglob("settings.py"))
     own = ("moderation.flood_accounts=0",) if "flood_accounts" in known else ()  # older versions lack it
     settings = [word for flag in (*FLAGS, *own, *flags) for word in ("--set", flag)]
     addresses = [word for name in ("http", "admin", "cluster") for word in (f"--{name}", "127.0.0.1:0")]
-    has_session = clock is not None and script is None
+    has_session = clock is not None
     prelude = STOP_WITH_INPUT + prelude if has_session else prelude
-    start = [python_of(tree), str(script)] if script else program(tree, prelude)
-    command = [*start, "node", "run", "--data", str(data), *addresses, *settings, *words]
+    command = [*program(tree, prelude), "node", "run", "--data", str(data), *addresses, *settings, *words]
     log = data.with_name(data.name + ".log")
     began = time.monotonic()
     with log.open("wb") as output:

@@ -1,4 +1,4 @@
-"""Clusters of two versions: idle nodes, feeds from a follower, and writes after a node is killed."""
+"""Small clusters: idle nodes, feeds from a follower, and writes after a node is killed."""
 
 import http.client
 import itertools
@@ -6,7 +6,7 @@ import os
 import signal
 import statistics
 import time
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AbstractContextManager, ExitStack
 from pathlib import Path
@@ -16,11 +16,12 @@ from bench.comparison import Contender, compare_cpu
 from bench.content.api_content import Content, call
 from bench.machine import SERVER_CORE
 from bench.measure import percentile
+from bench.registry import OTHER, RATE_GOAL
 from bench.results import Row, at_most
 from bench.servers import cli_node
 from bench.servers.cli_node import CliNode
 from bench.versions import requests
-from bench.versions.pair import OTHER, Pair
+from bench.versions.checkouts import Versions
 from bench.versions.starts import idle_shares
 
 FOLLOWER_FLAGS: Final = ("cluster.weight=1",)  # of 100, so that it leads only a few partitions
@@ -30,42 +31,45 @@ WRITE_TIMEOUT_S: Final = 30.0
 
 
 def _cluster(
-    pair: Pair, tree: Path, nodes: int, last_core: int | None = None, last_flags: Sequence[str] = ()
+    versions: Versions, tree: Path, nodes: int, last_core: int | None = None, last_flags: Sequence[str] = ()
 ) -> AbstractContextManager[list[CliNode]]:
-    first = pair.copy()
+    first = versions.copy()
     joining = [first.with_name(f"{first.name}-{number}") for number in range(1, nodes)]
     return cli_node.cluster(tree, first, joining, last_core, last_flags)
 
 
-def three_nodes(pair: Pair) -> list[Row]:
-    with (
-        _cluster(pair, pair.trees[0], 3, SERVER_CORE, FOLLOWER_FLAGS) as other,
-        _cluster(pair, pair.trees[1], 3, SERVER_CORE, FOLLOWER_FLAGS) as this,
-    ):
-        shares = idle_shares(pair, [*other, *this])
-        busiest = [max(shares[:3]), max(shares[3:])]
-        followers = Contender.of(other[-1]), Contender.of(this[-1])
-        feeds, per_round = itertools.cycle(requests.feeds(pair.content)), requests.PARTS["feed"].per_round
-        what = "feed page as JSON from a follower in a cluster of three"
-        return [
-            pair.row("idle node, the busiest of three", "% of a core", busiest, IDLE_GOAL),
-            compare_cpu(pair.run, what, OTHER, followers, feeds, per_round, requests.GOAL),
+def three_nodes(versions: Versions) -> Iterator[Row]:
+    with ExitStack() as stack:
+        clusters = [
+            stack.enter_context(_cluster(versions, tree, 3, SERVER_CORE, FOLLOWER_FLAGS))
+            for tree in versions.trees
         ]
+        shares = idle_shares(versions, [node for nodes in clusters for node in nodes])
+        busiest = [max(shares[first : first + 3]) for first in range(0, len(shares), 3)]
+        yield versions.row("idle node, the busiest of three", "% of a core", busiest, IDLE_GOAL)
+        if len(clusters) > 1:
+            followers = Contender.of(clusters[0][-1]), Contender.of(clusters[1][-1])
+            feeds, per_round = (
+                itertools.cycle(requests.feeds(versions.content)),
+                requests.PARTS["feed"].per_round,
+            )
+            what = "feed page as JSON from a follower in a cluster of three"
+            yield compare_cpu(versions.run, what, OTHER, followers, feeds, per_round, RATE_GOAL)
 
 
-def six_nodes(pair: Pair) -> list[Row]:
-    kills = pair.run.size(6, quick=2)
+def six_nodes(versions: Versions) -> list[Row]:
+    kills = versions.run.size(6, quick=2)
     shares, latencies = [], []
-    for tree in pair.trees:
-        with _cluster(pair, tree, 6) as nodes:
-            shares.append(max(idle_shares(pair, nodes)))
-            latencies.append(_kill_in_turn(nodes, pair.content, kills))
-    medians = " and ".join(f"{statistics.median(seconds) * 1000:.0f}" for seconds in reversed(latencies))
-    details = f"{kills} kills, each followed at once by a like for every author; medians {medians} ms"
+    for tree in versions.trees:
+        with _cluster(versions, tree, 6) as nodes:
+            shares.append(max(idle_shares(versions, nodes)))
+            latencies.append(_kill_in_turn(nodes, versions.content, kills))
+    median_ms = 1000 * statistics.median(latencies[-1])
+    details = f"{kills} kills, each followed at once by a like for every author; median {median_ms:.0f} ms"
     p99 = [percentile(seconds, 99) for seconds in latencies]
     return [
-        pair.row("idle node, the busiest of six", "% of a core", shares, IDLE_GOAL),
-        pair.row("writes after one of six nodes is killed, p99", "s", p99, at_most(1.5), details),
+        versions.row("idle node, the busiest of six", "% of a core", shares, IDLE_GOAL),
+        versions.row("writes after one of six nodes is killed, p99", "s", p99, at_most(1.5), details),
     ]
 
 

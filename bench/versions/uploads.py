@@ -9,8 +9,9 @@ from typing import Final
 from bench.content.api_content import call, wait_until
 from bench.content.pictures import TINY_CAMERA, multipart, numbered, photograph_of
 from bench.measure import CpuMeter
+from bench.registry import OTHER
 from bench.results import Row, at_most
-from bench.versions.pair import OTHER, Pair
+from bench.versions.checkouts import Versions
 
 GOAL: Final = at_most(1.05)
 PHOTO_SIZE: Final = (1600, 1200)  # small, so that the node's own work has a large share
@@ -19,10 +20,10 @@ ROUND_UPLOADS: Final = 9  # once in so many, the library's index follows
 TAIL_S: Final = 0.3  # for commits and indexes
 
 
-def uploads(pair: Pair) -> Iterator[Row]:
-    photo = photograph_of(PHOTO_BYTES, TINY_CAMERA if pair.run.tiny else PHOTO_SIZE)
-    token, rounds = pair.content.tokens[0], pair.run.size(12, quick=6, tiny=1)
-    with pair.nodes(None) as nodes:
+def uploads(versions: Versions) -> Iterator[Row]:
+    photo = photograph_of(PHOTO_BYTES, TINY_CAMERA if versions.run.tiny else PHOTO_SIZE)
+    token, rounds = versions.content.tokens[0], versions.run.size(12, quick=6, tiny=1)
+    with versions.nodes(None) as nodes:
         albums = [call(node.port, "POST", "/v1/albums", token, b'{"title": "Walk"}')["id"] for node in nodes]
 
         def round_s(side: int, kind: str, number: int) -> float:
@@ -40,7 +41,9 @@ def uploads(pair: Pair) -> Iterator[Row]:
             other_ms, this_ms = (1000 * statistics.median(times) for times in zip(*turns, strict=True))
             ratio = statistics.median(this_s / other_s for other_s, this_s in turns)
             details = f"{this_ms:.1f} ms; {OTHER}: {other_ms:.1f} ms"
-            yield Row(pair.run.benchmark, f"an upload {kind}: relative CPU time", "×", ratio, GOAL, details)
+            yield Row(
+                versions.run.benchmark, f"an upload {kind}: relative CPU time", "×", ratio, GOAL, details
+            )
 
 
 def _is_complete(post: dict[str, object]) -> bool:

@@ -12,9 +12,9 @@ from bench.__main__ import main
 from bench.registry import AGAINST, AGAINST_PARTS, BENCHMARKS, DATA
 from bench.servers.cli_node import ROOT
 
-# Each part with clusters is a test of its own, so that it has its own time limit and second try.
-WITH_CLUSTERS = ("three-nodes", "six-nodes", "write-scaling")
-COMPARISONS = ([part for part in AGAINST_PARTS if part not in WITH_CLUSTERS], *zip(WITH_CLUSTERS))
+# Each long part is a test of its own, so that it has its own time limit and second try.
+LONG_PARTS = ("three-nodes", "six-nodes", "write-scaling", "upgrade")
+COMPARISONS = ([part for part in AGAINST_PARTS if part not in LONG_PARTS], *zip(LONG_PARTS))
 # These cover the generated data, and reads, writes and uploads over HTTP.
 OF_LANDING = ("feed-page", "write-http", "uploads")
 NAMES = [

@@ -63,12 +63,11 @@ def test_a_p99_needs_more_than_a_hundred_latencies():
     assert describe(cost(*[2] * 200, 9, rounds=3), 6) == "latency 2 ms, p99 2 ms; 3.0 rounds of fetches"
 
 
-@pytest.mark.parametrize(("node_count", "goal"), [(1, 0.6), (6, 0.25)])
-def test_only_first_visits_must_be_cheaper_than_in_the_other_version(tmp_path, node_count, goal):
-    keys = (HOME, "first"), (HOME, "repeated"), (PAGES[-1], "first")
+def test_no_visit_may_cost_more_than_in_the_other_version(tmp_path):
+    keys = (HOME, "first"), (HOME, "repeated"), (HOME, "crowd")
     other, this = dict.fromkeys(keys, cost(4)), dict.fromkeys(keys, cost(1))
-    rows = ratio_rows(Run("against", tmp_path, True), node_count, other, this)
-    assert [(row.value, row.goal.value) for row in rows] == [(0.25, goal), (0.25, 1), (0.25, 1)]
+    rows = ratio_rows(Run("against", tmp_path, True), 1, other, this)
+    assert [(row.value, row.goal.value) for row in rows] == [(0.25, 1)] * 3
 
 
 def test_a_line_whose_port_is_in_use_fails_at_once():

@@ -1,7 +1,5 @@
 """The results of several runs end in one file."""
 
-import re
-
 import pytest
 from rich.console import Console
 
@@ -42,14 +40,13 @@ def test_parts_of_a_comparison_are_merged_and_replace_its_failure(saved):
     assert saved(feed, against="earlier") == [row("video", 3), feed, like]
 
 
-def test_comparisons_with_different_versions_are_kept_apart(saved, path):
-    saved(row("against", 1, "feed"), row("against", 2, "like"), against="earlier")
-    saved(row("against", 3, "like"), against="earliest")
-    saved(row("video", 4))
-    saved(row("against", 5, "like"), against="earlier")
-    sections = page(Report.read(path)).split("## Against the other version, ")[1:]
-    values = [(section.split()[0], re.findall(r"(\d) ms", section)) for section in sections]
-    assert values == [("earlier", ["1", "5"]), ("earliest", ["3"])]
+def test_a_comparison_with_a_later_release_replaces_the_earlier_one(saved, path, tmp_path):
+    saved(row("video", 1), Row("against", "a feed", "×", 1, at_most(1), part="feed"), against="earlier")
+    results, like = tmp_path / "results.json", row("against", 2, "like")
+    Report("a machine", "", 1.0, False, [like], [], against="later").write(results)
+    publish(results, path)
+    assert Report.read(path).rows == [row("video", 1), like]
+    assert "The other version is commit later." in page(Report.read(path))
 
 
 @pytest.mark.parametrize("difference", [{"machine": "another machine"}, {"tiny": True}])

@@ -3,7 +3,7 @@
 import pytest
 
 from bench import capacity
-from bench.pages import all_results, headlines
+from bench.pages import all_results, caveats, headlines
 from bench.pages.__main__ import fill, pages
 from bench.results import PUBLISHED, Report, Row, at_least, at_most, failed, skipped
 
@@ -31,17 +31,27 @@ def test_misses_failures_and_absent_benchmarks_are_shown():
     assert r"| new connections | 0.64× | ≥ 0.8×: **missed** | a \| b c |" in page
     assert "| p99 | 20 ms | ≤ 50 ms: met |" in page
     assert "| records | **skipped** | ≥ 1× | no client |" in page
-    assert "| video | **failed** | none | stopped |" in page
-    assert "## topics\n\nNot measured." in page and "Not compared: feed, home" in page
+    assert "| video | **failed** |  | stopped |" in page
+    assert "## trash\n\nNot measured." in page and "Not compared: feed, home" in page
 
 
 def test_headlines_share_their_units_and_keep_their_verdicts():
     report = Report.read(PUBLISHED)
     for headline in (*headlines.TEN, *headlines.OF_README):
         shown, measured = headlines.headline_row(report, headline), report.find(*headline.source)
-        assert shown.unit in ("ms", "×", "MB") and shown.verdict is measured.verdict
+        assert shown.unit in ("ms", "h", "×", "MB") and shown.verdict is measured.verdict
         if measured.goal:
             assert shown.goal.factor(shown.value) == pytest.approx(measured.goal.factor(measured.value))
+
+
+def test_each_caveat_stands_next_to_its_figure():
+    report = Report.read(PUBLISHED)
+    sections = dict(section.split("\n", 1) for section in all_results.page(report).split("\n## ")[1:])
+    sections["against"] = sections["Against the last release"]
+    for benchmark, caveat in caveats.OF_BENCHMARKS.items():
+        assert caveat in sections[benchmark]
+    for (benchmark, text), caveat in caveats.OF_ROWS.items():
+        assert any(text in line and caveat in line for line in sections[benchmark].splitlines()), text
 
 
 def test_a_row_is_found_below_the_one_that_it_continues():

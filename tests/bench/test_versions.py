@@ -7,8 +7,10 @@ import pytest
 from bench.against import OTHER_PARTS
 from bench.content import api_content
 from bench.content.api_content import Content
-from bench.registry import AGAINST_PARTS, Run
+from bench.registry import AGAINST_PARTS, COST_GOAL, RATE_GOAL, Run
+from bench.results import at_least, at_most
 from bench.servers import cli_node
+from bench.versions.checkouts import Versions
 from bench.versions.requests import MIX, PARTS, mix
 
 
@@ -20,6 +22,20 @@ def test_the_arguments_of_a_benchmark_survive_their_way_to_its_process(against):
 
 def test_every_part_can_be_selected():
     assert (*PARTS, *OTHER_PARTS) == AGAINST_PARTS
+
+
+@pytest.mark.parametrize(
+    ("values", "goal", "expected"),
+    [
+        ([3.0], at_most(2), (3.0, "s", at_most(2))),
+        ([2.0, 3.0], at_most(2), (1.5, "×", COST_GOAL)),
+        ([2.0, 3.0], at_least(2), (1.5, "×", RATE_GOAL)),
+    ],
+)
+def test_a_comparison_has_only_relative_goals(tmp_path, values, goal, expected):
+    versions = Versions(Run("a", tmp_path, True), (), Content([], []), "", tmp_path, tmp_path)
+    row = versions.row("a start", "s", values, goal)
+    assert (row.value, row.unit, row.goal) == expected
 
 
 def test_each_like_of_a_round_is_a_new_one():

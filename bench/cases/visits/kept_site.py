@@ -137,7 +137,7 @@ def wait_until_ready(nodes: Sequence[CliNode]) -> None:
         cli_node.wait_until_healthy(nodes[0], READY_TIMEOUT_S)
     deadline = time.monotonic() + READY_TIMEOUT_S
     for node in nodes:
-        while not _has_index(node) or _is_checking(node):
+        while not has_index(node) or _is_checking(node):
             if time.monotonic() > deadline:
                 raise RuntimeError(f"{node.data} still builds its search index, or checks its shards")
             time.sleep(STATUS_INTERVAL_S)
@@ -153,7 +153,7 @@ def _is_checking(node: CliNode) -> bool:
     return False
 
 
-def _has_index(node: CliNode) -> bool:
+def has_index(node: CliNode) -> bool:
     metrics = cli_node.metrics([node])
     return metrics["heliograph_search_built_ratio"] == 1 and metrics["heliograph_search_behind_seconds"] < 1
 

@@ -1,6 +1,6 @@
 """Measures writes and first visits on 1, 3, 6, 12 and 24 nodes with a core each: their rates and costs, the
-latency for a single client, pauses, elections and overload. With `--against`, both versions run at once, and
-get their rounds in turn."""
+latency for a single client, pauses, elections and overload. With `--against`, both versions run at once on up
+to three nodes, and only their costs are compared."""
 
 import shutil
 from collections import Counter
@@ -15,7 +15,7 @@ from bench.cases.writes.community import MIXED, VISIT, Community
 from bench.cases.writes.site_under_load import ELECTIONS, REPLICAS, Outcome, Round, Site
 from bench.machine import SERVER_CORE
 from bench.measure import folder_bytes, percentile
-from bench.registry import Run
+from bench.registry import COST_GOAL, OTHER, Run
 from bench.results import Goal, Row, at_least, at_most, with_unit
 from bench.servers import cli_node
 
@@ -26,20 +26,9 @@ FEW_NODES: Final = 6  # more get one round, because their clocks are slow
 OVERLOAD_TIMES: Final = 5
 OVERLOAD_NODES: Final = 6
 PROMPT_S: Final = 2.0
-CPU_GOALS: Final = {  # relative to commit 56f4824c
-    (1, "like"): at_most(0.75),
-    (1, "comment"): at_most(0.75),
-    (3, "like"): at_most(0.45),
-}
-RATE_GOALS: Final = {  # relative to one node; the other version is 56f4824c for likes, else 37b35c35
-    (6, "like", "the other"): at_least(1.5),
-    (12, "like", "the other"): at_least(2.5),
-    (12, "like", "this"): at_least(1.5),
-    (24, "like", "this"): at_least(2.8),
-    (12, VISIT, "the other"): at_least(2.0),
-    (24, VISIT, "the other"): at_least(3.5),
-}
+RATE_GOALS: Final = {(12, "like"): at_least(1.5), (24, "like"): at_least(2.8)}  # relative to one node
 LATENCY_GOAL: Final = at_most(1.05)  # no worse, within the noise of the measurement
+LONE_LIKE: Final = "latency of a single client's like"
 PAUSE_GOAL: Final = at_most(30)
 PROMPT_GOAL: Final = at_least(0.8)
 COUNTS: Final = {
@@ -57,7 +46,7 @@ TROUBLES: Final = {
     "unconfirmed sessions": "heliograph_stale_reads_total",
 }
 
-Rounds = Sequence[Outcome]  # of one version
+Rounds = Sequence[Outcome]  # of one site
 
 
 def measure(run: Run) -> Iterator[Row]:
@@ -68,21 +57,27 @@ def measure(run: Run) -> Iterator[Row]:
     writers = run.size(WRITERS, quick=WRITERS, tiny=12)
     people = community.create(trees[0], first_visits.data_set(run), folder / "content", writers)
     flags = small_caches(people)
-    with ExitStack() as stack, ExitStack() as other:
-        singles = [
-            Site(stack, tree, people, folder / f"single-{number}", core=SERVER_CORE, flags=flags)
-            for number, tree in enumerate(trees)
-        ]
-        yield from _Size(run, singles, ()).rows(has_overload=False)
-        sites = [Site(other, tree, people, folder / "other", flags=flags) for tree in trees[:-1]]
-        sites.append(Site(stack, trees[-1], people, folder / "this", flags=flags))
-        for size in sizes[1:]:
-            if size > REPLICAS:  # only the goals for CPU time need the other version's cluster
-                other.close()
-                del sites[:-1]
-            for site in sites:
-                site.grow(size)
-            yield from _Size(run, sites, singles).rows(has_overload=size == min(OVERLOAD_NODES, sizes[-1]))
+    with ExitStack() as stack:
+
+        def start(name: str, core: int | None = None) -> list[Site]:
+            return [
+                Site(stack, tree, people, folder / f"{name}-{number}", core=core, flags=flags)
+                for number, tree in enumerate(trees)
+            ]
+
+        singles = start("single", SERVER_CORE)
+        if run.against:
+            yield from _Size(run, singles).ratio_rows()
+            for site in (clusters := start("cluster")):
+                site.grow(REPLICAS)
+            yield from _Size(run, clusters).ratio_rows()
+        else:
+            yield from _Size(run, singles).rows(has_overload=False)
+            [cluster] = start("cluster")
+            for size in sizes[1:]:
+                cluster.grow(size)
+                has_overload = size == min(OVERLOAD_NODES, sizes[-1])
+                yield from _Size(run, [*singles, cluster]).rows(has_overload=has_overload)
     shutil.rmtree(folder)  # after a failure, the logs of the nodes stay
 
 
@@ -95,45 +90,48 @@ def small_caches(people: Community) -> list[str]:
 
 
 class _Size:
-    """The measurements with the present number of nodes. The last site has this version, and so has the
-    last of the `singles`, which stay at one node."""
+    """The measurements of the last site with its present number of nodes. It takes turns with the site before
+    it, if any, which is a single node or has the other version."""
 
-    def __init__(self, run: Run, sites: Sequence[Site], singles: Sequence[Site]) -> None:
-        self._run, self._sites, self._singles = run, sites, singles
-        self._size = len(sites[0].nodes)
+    def __init__(self, run: Run, sites: Sequence[Site]) -> None:
+        self._run, self._sites = run, sites
+        self._size = len(sites[-1].nodes)
+        self._name = first_visits.site_name(self._size)
+        self._kinds = (VISIT, "like", "comment", MIXED) if self._size == 1 else (VISIT, "like", MIXED)
         self._pauses_s: list[float] = []
 
     def rows(self, *, has_overload: bool) -> Iterator[Row]:
         run, nodes = self._run, self._sites[-1].nodes
         elections = cli_node.metrics(nodes)[ELECTIONS]
-        seconds, warm_s = run.size((ROUND_S, 2.0), quick=(ROUND_S, 2.0), tiny=(0.2, 0.0))
-        rounds = run.size(3 if self._size <= FEW_NODES else 1, quick=1)
         if self._size <= REPLICAS:
-            alone = self._in_turn(Round(seconds / 50, 0.0, 1, nodes=1), run.size(51, quick=19, tiny=1))
-            yield from self._cost("latency of a single client's like", alone, _latency_ms, LATENCY_GOAL)
-        for kind in (VISIT, "like", "comment", MIXED) if self._size == 1 else (VISIT, "like", MIXED):
-            load = Round(seconds, warm_s, 2 if run.tiny else CLIENTS[kind], kind)
-            outcomes = self._in_turn(load, rounds, self._singles)
-            singles, sites = outcomes[: len(self._singles)], outcomes[len(self._singles) :]
-            yield self._row(f"{kind}s a second", "/s", sites, _rate)
-            yield from self._gains(sites[-1], singles, kind)
-            goal = CPU_GOALS.get((self._size, kind))
-            yield from self._cost(f"CPU time of a {kind}", sites, _cpu_ms, goal, details="")
+            yield self._row(LONE_LIKE, "ms", self._lone_likes(self._sites[-1:])[0], _latency_ms)
+        for kind in self._kinds:
+            *singles, rounds = self._loaded(kind)
+            yield (rate := self._row(f"{kind}s a second", "/s", rounds, _rate))
+            for single in singles:
+                lone_rate, goal = max(1.0, median(map(_rate, single))), RATE_GOALS.get((self._size, kind))
+                gain, details = median(map(_rate, rounds)) / lone_rate, with_unit(lone_rate, "/s")
+                yield Row(run.benchmark, "… relative to one node", "×", gain, goal, details)
+            yield Row(run.benchmark, "… CPU time of each", "ms", median(map(_cpu_ms, rounds)))
         if has_overload:
-            yield from self._overload(load, max(1.0, median(map(_rate, sites[-1]))))
-        name = first_visits.site_name(self._size)
+            yield from self._overload(max(1.0, rate.value or 0))
         pause_ms = 1000 * max(self._pauses_s)
-        yield Row(run.benchmark, f"{name}: longest garbage collection", "ms", pause_ms, PAUSE_GOAL)
+        yield Row(run.benchmark, f"{self._name}: longest garbage collection", "ms", pause_ms, PAUSE_GOAL)
         if self._size > 1:
             elections = cli_node.metrics(nodes)[ELECTIONS] - elections
-            yield Row(run.benchmark, f"{name}: changes of leader", "", elections, at_most(0))
+            yield Row(run.benchmark, f"{self._name}: changes of leader", "", elections, at_most(0))
 
-    def _overload(self, load: Round, sustained: float) -> Iterator[Row]:
+    def ratio_rows(self) -> Iterator[Row]:
+        yield self._ratio_row(LONE_LIKE, self._lone_likes(self._sites), _latency_ms, LATENCY_GOAL)
+        for kind in self._kinds:
+            yield self._ratio_row(f"CPU time of a {kind} under load", self._loaded(kind), _cpu_ms, COST_GOAL)
+
+    def _overload(self, sustained: float) -> Iterator[Row]:
         seconds = self._run.size(60.0, quick=10.0, tiny=0.2)
-        overloaded = self._in_turn(load._replace(seconds=seconds, rate=OVERLOAD_TIMES * sustained), 1)
-        (outcome,) = overloaded[-1]
+        load = self._load(MIXED)._replace(seconds=seconds, rate=OVERLOAD_TIMES * sustained)
+        [[outcome]] = self._in_turn(self._sites[-1:], load, 1)
         what = f"mixed writes a second at {OVERLOAD_TIMES} times that rate, for {seconds:g} s"
-        yield self._row(what, "/s", overloaded, _rate)
+        yield self._row(what, "/s", [outcome], _rate)
         prompt = sum(latency_s <= PROMPT_S for latency_s in outcome.answers.latencies_s)
         what = f"… answered within {PROMPT_S:g} s, relative to the sustained rate"
         yield Row(self._run.benchmark, what, "×", prompt / outcome.answers.seconds / sustained, PROMPT_GOAL)
@@ -143,45 +141,34 @@ class _Size:
         ):
             yield Row(self._run.benchmark, f"… {what}", "", count, at_most(0))
 
-    def _in_turn(self, load: Round, rounds: int, before: Sequence[Site] = ()) -> list[Rounds]:
-        sites = *before, *self._sites
+    def _load(self, kind: str) -> Round:
+        seconds, warm_s = self._run.size((ROUND_S, 2.0), quick=(ROUND_S, 2.0), tiny=(0.2, 0.0))
+        return Round(seconds, warm_s, 2 if self._run.tiny else CLIENTS[kind], kind)
+
+    def _loaded(self, kind: str) -> list[Rounds]:
+        rounds = self._run.size(3 if self._size <= FEW_NODES else 1, quick=1)
+        return self._in_turn(self._sites, self._load(kind), rounds)
+
+    def _lone_likes(self, sites: Sequence[Site]) -> list[Rounds]:
+        load = Round(self._load("like").seconds / 50, 0.0, 1, nodes=1)
+        return self._in_turn(sites, load, self._run.size(51, quick=19, tiny=1))
+
+    def _in_turn(self, sites: Sequence[Site], load: Round, rounds: int) -> list[Rounds]:
         outcomes = list(zip(*([site.measure(load) for site in sites] for _ in range(rounds)), strict=True))
         self._pauses_s += (outcome.pause_s for outcome in outcomes[-1])
         return list(outcomes)
 
-    def _gains(self, cluster: Rounds, singles: Sequence[Rounds], kind: str) -> Iterator[Row]:
-        for version, single in zip(("this", "the other"), reversed(singles), strict=False):
-            rate = max(1.0, median(map(_rate, single)))
-            what, goal = f"… relative to one node of {version} version", (self._size, kind, version)
-            ratio = median(map(_rate, cluster)) / rate
-            yield Row(self._run.benchmark, what, "×", ratio, RATE_GOALS.get(goal), with_unit(rate, "/s"))
+    def _row(self, what: str, unit: str, rounds: Rounds, value: Callable[[Outcome], float]) -> Row:
+        what, details = f"{self._name}: {what}", describe(rounds)
+        return Row(self._run.benchmark, what, unit, median(map(value, rounds)), None, details)
 
-    def _row(
-        self,
-        what: str,
-        unit: str,
-        versions: Sequence[Rounds],
-        value: Callable[[Outcome], float],
-        details: str | None = None,
+    def _ratio_row(
+        self, what: str, versions: Sequence[Rounds], cost_ms: Callable[[Outcome], float], goal: Goal
     ) -> Row:
-        details = describe(versions[-1]) if details is None else details
-        for other in versions[:-1]:
-            details += f"{details and '. '}The other version: {with_unit(median(map(value, other)), unit)}"
-        what = f"{first_visits.site_name(self._size)}: {what}"
-        return Row(self._run.benchmark, what, unit, median(map(value, versions[-1])), None, details)
-
-    def _cost(
-        self,
-        what: str,
-        versions: Sequence[Rounds],
-        cost_ms: Callable[[Outcome], float],
-        goal: Goal | None,
-        details: str | None = None,
-    ) -> Iterator[Row]:
-        yield self._row(what, "ms", versions, cost_ms, details)
-        if len(versions) > 1:
-            ratio = median(cost_ms(this) / cost_ms(other) for other, this in zip(*versions, strict=True))
-            yield Row(self._run.benchmark, "… relative to the other version", "×", ratio, goal)
+        ratio = median(cost_ms(this) / cost_ms(other) for other, this in zip(*versions, strict=True))
+        other_ms, this_ms = (with_unit(median(map(cost_ms, rounds)), "ms") for rounds in versions)
+        details = f"{this_ms}; {OTHER}: {other_ms}"
+        return Row(self._run.benchmark, f"{self._name}: {what}", "×", ratio, goal, details)
 
 
 def describe(rounds: Rounds) -> str:

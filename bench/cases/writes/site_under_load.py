@@ -34,8 +34,6 @@ CORES: Final = len(os.sched_getaffinity(0))
 JOBS_RUNNING: Final = "heliograph_media_jobs_running"  # they must not slow down the next round
 ELECTIONS: Final = "heliograph_raft_elections_won_total"
 LONGEST_PAUSE: Final = "heliograph_gc_pause_max_seconds"
-COUNTS_MODULE: Final = "cluster/replication/raft_counts.py"
-COLLECTOR_MODULE: Final = "node/operations/admin/gauges.py"  # which `older_node` extends
 
 
 class Round(NamedTuple):
@@ -89,10 +87,8 @@ class Site:
 
     def _start(self, number: int, *words: str) -> CliNode:
         tree, data = self._tree, self._folder / str(number)
-        lacks_counts = not (tree / COUNTS_MODULE).exists() and (tree / COLLECTOR_MODULE).exists()
-        script = Path(__file__).with_name("older_node.py") if lacks_counts else None
         node = cli_node.running(
-            tree, data, self._core, self._flags, words, script, prelude=POSTPONE_CHECKS, clock=self.clock
+            tree, data, self._core, self._flags, words, prelude=POSTPONE_CHECKS, clock=self.clock
         )
         return self._stacks[number].enter_context(node)
 

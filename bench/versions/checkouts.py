@@ -1,13 +1,13 @@
-"""Two versions and the content that both serve.
+"""The versions that are measured, and the content that they serve: this one, after the other one if any.
 
-The other version creates the content through its API, once for a folder. Every measurement runs on new copies
+The first version creates the content through its API, once for a folder. Every measurement runs on new copies
 of that data directory, so both versions serve the same pages to the same readers.
 """
 
 import shutil
 import time
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 from typing import Final
 
@@ -17,12 +17,11 @@ from bench.cases.serve_media import publish
 from bench.content import api_content
 from bench.content.api_content import Content
 from bench.content.pictures import TINY_CAMERA, photograph
-from bench.registry import Run
+from bench.registry import COST_GOAL, OTHER, RATE_GOAL, Run
 from bench.results import Goal, Row, with_unit
 from bench.servers import cli_node
 from bench.servers.cli_node import ROOT, CliNode
 
-OTHER: Final = "the other version"
 IMAGE_SIZE: Final = (2400, 1800)  # of the photo whose variant is served
 CONTENT_AGE_MAX_S: Final = 12 * 3600  # its access tokens expire after a day
 
@@ -36,9 +35,9 @@ class Kept(msgspec.Struct, frozen=True):
     variant: str  # the path of an image
 
 
-class Pair(msgspec.Struct, frozen=True):
+class Versions(msgspec.Struct, frozen=True):
     run: Run
-    trees: tuple[Path, Path]  # the other version and this one
+    trees: tuple[Path, ...]  # the last one is this version
     content: Content
     variant: str
     original: Path  # the data directory with the content, on which no node runs again
@@ -53,32 +52,34 @@ class Pair(msgspec.Struct, frozen=True):
         return Path(shutil.copytree(data or self.original, self.new_folder("node")))
 
     @contextmanager
-    def nodes(self, core: int | None) -> Iterator[tuple[CliNode, CliNode]]:
-        """Run a node of the other version and one of this version, both with the content."""
-        with (
-            cli_node.running(self.trees[0], self.copy(), core) as other,
-            cli_node.running(self.trees[1], self.copy(), core) as this,
-        ):
-            yield other, this
+    def nodes(self, core: int | None) -> Iterator[list[CliNode]]:
+        """Run a node of each version, with the content."""
+        with ExitStack() as stack:
+            yield [stack.enter_context(cli_node.running(tree, self.copy(), core)) for tree in self.trees]
 
-    def row(self, what: str, unit: str, values: list[float], goal: Goal | None, details: str = "") -> Row:
-        """Return the row of a value that was measured for the other version and for this one."""
+    def row(self, what: str, unit: str, values: list[float], goal: Goal, details: str = "") -> Row:
+        """Return the row of a value that was measured for each version. A comparison shows the ratio, and
+        takes only the direction from `goal`."""
+        if len(values) == 1:
+            return Row(self.run.benchmark, what, unit, values[0], goal, details)
         other, this = values
-        text = f"{OTHER}: {with_unit(other, unit)}" + (f"; {details}" if details else "")
-        return Row(self.run.benchmark, what, unit, this, goal, text)
+        both = f"{with_unit(this, unit)}; {OTHER}: {with_unit(other, unit)}"
+        return Row(
+            self.run.benchmark, what, "×", this / other, COST_GOAL if goal.at_most else RATE_GOAL, both
+        )
 
 
 @contextmanager
-def open_pair(run: Run) -> Iterator[Pair]:
-    assert run.against is not None
-    if not (run.against / "cli" / "main.py").is_file():  # Python would find this version instead
+def open_versions(run: Run) -> Iterator[Versions]:
+    trees = (run.against, ROOT) if run.against else (ROOT,)
+    if not (trees[0] / "cli" / "main.py").is_file():  # Python would find this version instead
         raise FileNotFoundError(f"{run.against} is not a checkout of Heliograph")
-    folder = run.folder / ("against-tiny" if run.tiny else "against")
-    kept = _load(folder, run.against) or _create(folder, run.against, run.tiny)
+    folder = run.folder / (f"{run.benchmark}-tiny" if run.tiny else run.benchmark)
+    kept = _load(folder, trees[0]) or _create(folder, trees[0], run.tiny)
     scratch = folder / "scratch"
     shutil.rmtree(scratch, ignore_errors=True)
     scratch.mkdir()
-    yield Pair(run, (run.against, ROOT), kept.content, kept.variant, folder / "node", scratch)
+    yield Versions(run, trees, kept.content, kept.variant, folder / "node", scratch)
     shutil.rmtree(scratch)  # after a failure, the logs of the nodes stay
 
 
