@@ -21,7 +21,7 @@ from tests.cli.live import Person as Terminal
 from tests.crash.node_process import ROOT, NodeProcess
 from tests.node.features.oauth.apps import bearer
 from tests.node.features.picture_search.progress import ALL_MATCH
-from tests.upgrade import level_12
+from tests.upgrade import level_12, level_13
 from tests.upgrade.make_data import (
     FLAGS,
     PASSPHRASE,
@@ -39,9 +39,11 @@ from tests.upgrade.releases import extract
 from tests.upgrade.surroundings import environment
 
 FIXTURES = ROOT / "tests" / "fixtures"
-LEVEL_1, LEVEL_8, LEVEL_12 = "format-1", "format-1-level-8", "format-1-level-12"
-LATER_LEVELS = ["format-1-level-9", "format-1-level-10", "format-1-level-11", LEVEL_12]
+LEVEL_1, LEVEL_8 = "format-1", "format-1-level-8"
+LEVEL_12, LEVEL_13 = "format-1-level-12", "format-1-level-13"
+LATER_LEVELS = ["format-1-level-9", "format-1-level-10", "format-1-level-11", LEVEL_12, LEVEL_13]
 LATER_SITES = pytest.mark.parametrize("name", LATER_LEVELS)
+DATA_AND_BACKUP = pytest.mark.parametrize("is_restored", [False, True], ids=["data", "backup"])
 SOON_S = 60  # nothing has expired by then
 YEARS_S = 3 * 365 * 86400
 
@@ -263,13 +265,16 @@ def test_a_site_with_albums_an_app_remote_accounts_and_a_bucket_opens(name, tmp_
 
 @pytest.mark.slow
 @LATER_SITES
-def test_years_later_only_notifications_have_expired_and_the_bucket_is_complete(name, tmp_path):
+def test_years_later_only_notifications_and_the_trash_have_expired_and_the_bucket_is_complete(name, tmp_path):
     site = StoredSite(name, tmp_path, YEARS_S)
     with site.run_with_servers() as (node, _):
         ada, _, _ = people = sign_in(node)
+        if "trash" in site.issued:
+            level_13.check_expiry(node, people, site.issued["trash"])
         swept = json.loads(heliograph("storage", "sweep", "--json", "--data", site.data))
         assert swept["listed"] > 40 and (swept["missing"], swept["foreign"]) == (0, 0), swept
-        check_photos(check_views(people, site.seen, {"/v1/notifications"}), site.issued["remote_photos"])
+        expired = {"/v1/notifications", level_13.TRASH}
+        check_photos(check_views(people, site.seen, expired), site.issued["remote_photos"])
         check_app(site.issued["oauth"], ada)
         assert node.stop() == 0
     heliograph("node", "check", "--data", site.data)
@@ -291,9 +296,10 @@ def test_a_backup_of_a_site_with_a_bucket_is_restored_without_the_bucket(name, t
 
 
 @pytest.mark.slow
-@pytest.mark.parametrize("is_restored", [False, True], ids=["data", "backup"])
-def test_vectors_a_video_a_contest_and_a_linked_account_still_work(is_restored, tmp_path):
-    site = StoredSite(LEVEL_12, tmp_path)
+@DATA_AND_BACKUP
+@pytest.mark.parametrize("name", [LEVEL_12, LEVEL_13])
+def test_vectors_a_video_a_contest_and_a_linked_account_still_work(name, is_restored, tmp_path):
+    site = StoredSite(name, tmp_path)
     if is_restored:
         site.restore()
     level_12.install_model(site.data, tmp_path / "model")
@@ -303,6 +309,26 @@ def test_vectors_a_video_a_contest_and_a_linked_account_still_work(is_restored, 
         level_12.check_video(ada, site.issued["video"])
         level_12.check_contest(node, ada, site.issued["contest"])
         level_12.check_linked_account(node, servers.provider, site.issued["linked_user"])
+
+
+@pytest.mark.slow
+@DATA_AND_BACKUP
+@pytest.mark.parametrize("name", [LEVEL_13])
+def test_a_trash_a_tree_a_library_a_hand_over_and_a_retired_account_still_work(name, is_restored, tmp_path):
+    site = StoredSite(name, tmp_path)
+    if is_restored:
+        site.restore()
+    with site.run_with_servers() as (node, _):
+        ada, bruno, _ = people = sign_in(node)
+        assert level_13.check_tree(bruno) == site.issued["trash"]["tree"]
+        level_13.check_restoring(node, people, site.issued["trash"])
+        level_13.check_library(ada, site.issued["library"])
+        level_13.check_showing_outside(node, ada, site.issued["outside"])
+        level_13.check_invitation(node, site.issued["invitation"])
+        level_13.check_hand_over(node, people, site.issued["leaving"])
+        level_13.check_reinstating(node, site.issued["leaving"])
+        assert node.stop() == 0
+    heliograph("node", "check", "--data", site.data)
 
 
 @pytest.mark.slow
@@ -333,4 +359,6 @@ def test_an_archive_is_imported_into_a_new_site(name, tmp_path):
             post["caption"]: [bruno.client.get(one["urls"]["original"]).content for one in post["media"]]
             for post in eventually(processed_posts)
         }
+        if name == LEVEL_13:
+            level_13.check_tree(bruno)
     assert imported == expected
