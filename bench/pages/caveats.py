@@ -38,6 +38,7 @@ OF_ROWS: Final = {
     ("video", "feed page p99"): "This varies tenfold between runs.",
     ("archives", "feed page p99"): "The p99 before the load varies threefold between runs.",
     ("folder-import", "time for"): "This is extrapolated.",
+    ("folder-import", "feed page"): "This varies by half between runs.",
     ("folder-import", "memory"): "The machine has more than 1 GiB.",
     ("overload", "comments"): "This varies threefold between runs.",
     ("federation-inbox", "signed activities"): "This includes making the keys of 40 accounts.",

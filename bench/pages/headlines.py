@@ -42,7 +42,8 @@ TEN: Final = (
 OF_README: Final = (
     Headline("**first visit** of the home page: CPU time", ("first-visits", "1 node, home page")),
     Headline("… on six nodes with distributed rows, in total", ("first-visits", "6 nodes, home page")),
-    Headline("… on a school's site after ten years, relative to the first row", ("old-site", "reader, home")),
+    Headline("… on a school's site after ten years, relative to the usual site in the same run",
+             ("old-site", "reader, home")),
     Headline("… of a library with 50,000 photos there, likewise", ("old-site", "photographer, library")),
     Headline("**first visit** of the feed as JSON: CPU time", ("first-visits", "1 node, feed")),
     Headline("**repeated request** of the home page: CPU time",

@@ -44,6 +44,11 @@ def test_headlines_share_their_units_and_keep_their_verdicts():
             assert shown.goal.factor(shown.value) == pytest.approx(measured.goal.factor(measured.value))
 
 
+def test_the_figures_of_the_readme_are_from_one_machine():
+    report = Report.read(PUBLISHED)
+    assert {report.find(*headline.source).machine for headline in headlines.OF_README} == {""}
+
+
 def test_each_caveat_stands_next_to_its_figure():
     report = Report.read(PUBLISHED)
     sections = dict(section.split("\n", 1) for section in all_results.page(report).split("\n## ")[1:])
