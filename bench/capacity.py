@@ -172,7 +172,11 @@ def _cells(report: Report) -> dict[str, str]:
 
 
 def _more_writes(report: Report, load: Load, name: str) -> str:
-    rates = {nodes: per_s(report, load, nodes) / per_s(report, load, 1) for nodes in CLUSTERS}
+    """Use the ratios of alternating rounds, because the machine's speed changes between the sizes."""
+    rates = {
+        nodes: report.value("write-scaling", f"{nodes} nodes: {load} a second", "relative")
+        for nodes in CLUSTERS
+    }
     if nodes := break_even(rates):
         return f"A cluster accepts more {name} than one machine from about {nodes} nodes on."
     return f"Up to {CLUSTERS[-1]} nodes accept no more {name} than one machine."
@@ -183,7 +187,7 @@ def _import(report: Report) -> str:
     machine = ", ".join((row.machine or report.machine).split(", ")[:3])
     return (
         f"[Importing folders](../users/folders.md) with 100,000 photos of 12 megapixels takes about "
-        f"{row.value:.0f} hours on a virtual machine ({machine}).\n"
+        f"{row.value:.0f} hours on a virtual machine: {machine}.\n"
         "[Raise the daily limit first](capacity.md#100000-photos)."
     )
 
