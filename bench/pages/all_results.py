@@ -20,6 +20,7 @@ def page(report: Report) -> str:
     sections = [
         "# All results",
         f"{machines(report)}\n"
+        f"A result with {OTHER_MACHINE} can also be from earlier code.\n"
         f"{verdicts[Verdict.MET]} goals are met, and "
         f"{verdicts[Verdict.MISSED]} are missed.\n"
         "[Benchmarks](benchmarks.md) has the ten main figures, the method and reasons for some misses.\n"

@@ -23,7 +23,8 @@ OF_BENCHMARKS: Final = {
     "old-site": "Each figure is the median of five visits, and can differ by half between two runs.",
     "write-scaling": (
         "All nodes share two cores. Their clocks are slowed so that each seems to have its own, which also "
-        "makes their disks and network seem faster than they are."
+        "makes their disks and network seem faster than they are. The single node is slower next to the "
+        "largest clusters, which may overstate their gain."
     ),
     "steady-state": "The four nodes have slowed clocks, and their caches may still grow at the end.",
     "replication": "Three nodes and their clients share two cores and a disk.",
