@@ -20,7 +20,6 @@ def page(report: Report) -> str:
     sections = [
         "# All results",
         f"{machines(report)}\n"
-        f"A result with {OTHER_MACHINE} can also be from earlier code.\n"
         f"{verdicts[Verdict.MET]} goals are met, and "
         f"{verdicts[Verdict.MISSED]} are missed.\n"
         "[Benchmarks](benchmarks.md) has the ten main figures, the method and reasons for some misses.\n"
@@ -43,6 +42,7 @@ def machines(report: Report) -> str:
     text = f"Measured on a virtual machine: {report.machine}."
     if others := sorted({row.machine for row in report.rows} - {""}):
         text += f"\nResults with {OTHER_MACHINE} are from another: {'; or '.join(others)}."
+        text += f"\nA result with {OTHER_MACHINE} can also be from earlier code."
     return text
 
 
