@@ -162,7 +162,7 @@ async def test_a_new_owner_fills_the_tree_in_another_partition(node):
         await taker.sign_in(name)
         page = f"/albums/{top}/hand-over"
         await giver.send(page, page, person=name)
-        assert "includes 1 album" in (await taker.get(page)).text
+        assert "1 album inside it is handed over" in (await taker.get(page)).text
         await taker.send(page, page, do="accept")
     new = await make(ben, "New", child)
     media = await photo(ben, new, 1)
