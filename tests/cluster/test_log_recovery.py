@@ -74,10 +74,10 @@ def histories(draw):
         term += draw(st.integers(0, 1))
         if log and draw(st.booleans()):
             cut = draw(st.integers(1, len(log)))
+            del log[cut - 1 :]
             if draw(st.booleans()):
                 records.append(Truncation(7, cut))
-            del log[cut - 1 :]
-            if not isinstance(records[-1], Truncation):
+            else:
                 log.append((term, b"r"))
                 records.append(Entry(7, term, len(log), b"r"))
         for _ in range(draw(st.integers(0, 4))):
