@@ -25,6 +25,14 @@ CONTENT_SECURITY_POLICY: Final = (
     "base-uri 'none'; form-action 'none'; frame-ancestors 'none'"
 )
 ID_PATTERN: Final = "^[0-9]{1,19}$"
+BYTES_SCHEMA: Final = {"type": "string", "format": "binary"}
+# The schema of a stream describes each of its items.
+ITEM_SCHEMAS: Final = {
+    "text/event-stream": {
+        "type": "object",
+        "properties": {name: {"type": "string"} for name in ("id", "event", "data")},
+    },
+}
 # Codes of any route, besides those that it lists.
 PROBLEMS_OF_ALL: Final = (
     "malformed_request", "precondition_failed", "headers_too_large", "internal", "unavailable"
@@ -165,7 +173,7 @@ def _operation(route: Route, by_type: Mapping[int, Any], components: Mapping[str
         content = {"application/json": {"schema": by_type[id(route.body)]}}
         operation["requestBody"] = {"required": True, "content": content}
     elif route.upload is not None:
-        schema: dict[str, Any] = {"type": "string", "format": "binary"}
+        schema: dict[str, Any] = BYTES_SCHEMA
         if route.form:
             schema = {"type": "object", "properties": dict(route.form), "required": list(route.form_required)}
             schema["additionalProperties"] = False
@@ -203,7 +211,7 @@ def _responses(route: Route, by_type: Mapping[int, Any]) -> dict[str, Any]:
     for status, kind in route.answers.items():
         responses[str(status)] = {"description": "Done"}
         if isinstance(kind, str):
-            responses[str(status)]["content"] = {kind: {"schema": {"type": "string", "format": "binary"}}}
+            responses[str(status)]["content"] = {kind: {"schema": ITEM_SCHEMAS.get(kind, BYTES_SCHEMA)}}
         elif kind is not None:
             either = [by_type[id(member)] for member in _types_of(kind)]
             schema = either[0] if len(either) == 1 else {"anyOf": either}

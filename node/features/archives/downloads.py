@@ -33,7 +33,7 @@ from storage.rows import Reader
 
 LARGE: Final = -1  # the index of the largest variant
 ZIP: Final = "application/zip"
-ANY_FILE: Final = "application/octet-stream"
+ANY_FILE: Final = "*/*"  # a photo or video is sent with its own media type
 IDS_CHARACTERS_MAX: Final = 7000  # 350 ids; proxies usually limit a URL to 8 KB
 POSTS_MAX: Final = 1000  # in one file: up to 20,000 files, each with 300 bytes of memory
 

@@ -11,7 +11,7 @@ from tests.node.features.test_idempotency import TOKENS
 from tests.node.node_fixture import PASSWORD, picture, running
 
 MEDIA_TYPES = {
-    *("application/json", "application/problem+json", "image/*", "application/octet-stream"),
+    *("application/json", "application/problem+json", "*/*", "image/*", "application/octet-stream"),
     *("application/vnd.apple.mpegurl", "application/dash+xml", "application/zip", "text/event-stream"),
     *("text/calendar", "text/csv", "application/atom+xml", "application/xml", "text/plain", "image/jpeg"),
 }
