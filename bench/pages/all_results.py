@@ -54,7 +54,7 @@ def table(rows: Iterable[Row], details_title: str) -> str:
     lines = [f"| what | result | goal | {details_title} |", "|---|---|---|---|"]
     for row in rows:
         verdict = {Verdict.MET: ": met", Verdict.MISSED: ": **missed**"}.get(row.verdict, "")
-        details = " ".join([*(f"**{caveat}**" for caveat in caveats.of_row(row)), row.details or row.note])
-        cells = row.what, result_text(row), row.goal_text + verdict, details
+        notes = row.details or row.note, *(f"**{caveat}**" for caveat in caveats.of_row(row))
+        cells = row.what, result_text(row), row.goal_text + verdict, ". ".join(filter(None, notes))
         lines.append("| " + " | ".join(" ".join(cell.split()).replace("|", r"\|") for cell in cells) + " |")
     return "\n".join(lines)

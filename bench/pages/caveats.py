@@ -30,12 +30,17 @@ OF_BENCHMARKS: Final = {
     "replication": "Three nodes and their clients share two cores and a disk.",
     "topics": "Heliograph stores each record three times, and Redis once.",
     "against": (
-        "A ratio varies between runs by a few percent on one node, and by up to half for the cheapest pages "
-        "on six. So chance decides the verdict of one that is close to its goal."
+        "A ratio varies between runs by a few percent on one node, and by more on six. So chance decides the "
+        "verdict of one that is close to its goal. On six nodes, the idle CPU time that is subtracted varies "
+        "by as much as a cheap repeated page costs, so the ratios of pages below 4 ms say little."
     ),
 }
+_POSTED_AGAIN: Final = "Each photo is already in ten or more posts, and checking them halves the rate."
 # Each stands in those rows of a benchmark whose name has the text.
 OF_ROWS: Final = {
+    ("create-posts", "create a post"): _POSTED_AGAIN,
+    ("against", "create a post"): _POSTED_AGAIN,
+    ("overload", "new connections"): "On the main machine, the client cannot cause this overload.",
     ("video", "feed page p99"): "This varies tenfold between runs.",
     ("archives", "feed page p99"): "The p99 before the load varies threefold between runs.",
     ("folder-import", "time for"): "This is extrapolated.",
