@@ -28,6 +28,7 @@ OF_BENCHMARKS: Final = {
     ),
     "steady-state": "The four nodes have slowed clocks, and their caches may still grow at the end.",
     "replication": "Three nodes and their clients share two cores and a disk.",
+    "live-events": "Streams first use memory that the node has freed, so the smallest figures are too low.",
     "topics": "Heliograph stores each record three times, and Redis once.",
     "against": (
         "A ratio varies between runs by a few percent on one node, and by more on six. So chance decides the "
