@@ -22,13 +22,13 @@ def test_the_figures_are_current():
 def test_misses_failures_and_absent_benchmarks_are_shown():
     page = all_results.page(
         report_of(
-            Row("overload", "new connections", "×", 0.64, at_least(0.8), "a | b\nc"),
+            Row("overload", "kept connections", "×", 0.64, at_least(0.8), "a | b\nc"),
             Row("search", "p99", "ms", 20.0, at_most(50)),
             skipped("kafka", "records", "no client", "×", at_least(1)),
             failed("video", "stopped"),
         )
     )
-    assert r"| new connections | 0.64× | ≥ 0.8×: **missed** | a \| b c |" in page
+    assert r"| kept connections | 0.64× | ≥ 0.8×: **missed** | a \| b c |" in page
     assert "| p99 | 20 ms | ≤ 50 ms: met |" in page
     assert "| records | **skipped** | ≥ 1× | no client |" in page
     assert "| video | **failed** |  | stopped |" in page
