@@ -36,7 +36,7 @@ OF_BENCHMARKS: Final = {
         "by as much as a cheap repeated page costs, so the ratios of pages below 4 ms say little."
     ),
 }
-_POSTED_AGAIN: Final = "Each photo is already in ten or more posts, and checking them halves the rate."
+_POSTED_AGAIN: Final = "Each photo is in ten or more posts. Checking them takes over half of the time."
 # Each stands in those rows of a benchmark whose name has the text.
 OF_ROWS: Final = {
     ("create-posts", "create a post"): _POSTED_AGAIN,
