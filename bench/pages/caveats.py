@@ -50,6 +50,7 @@ OF_ROWS: Final = {
     ("overload", "comments"): "This varies threefold between runs.",
     ("federation-inbox", "signed activities"): "This includes making the keys of 40 accounts.",
     ("write-scaling", "garbage collection"): "This includes waits for a core.",
+    ("steady-state", "growth of memory"): "This is measured with several heaps; a node has only one.",
     ("steady-state", "garbage collection"): "This includes waits for a core.",
 }
 

@@ -34,6 +34,7 @@ from node.operations.maintenance.shard_watch import ShardsDamaged
 from node.operations.maintenance.startup import StoppedEarly
 from node.runtime.cluster_secret import SecretLost
 from node.runtime.cycle_collector import GC_THRESHOLDS, collect_cycles
+from node.runtime.heap import share_one_heap
 from node.runtime.listeners import CannotListen
 from node.runtime.logs import get_logger, set_up
 from node.runtime.settings import Settings, SettingsError
@@ -79,6 +80,7 @@ def run_until_signal(
         )
     set_up(form=settings.logs.format, level=settings.logs.level)
     gc.set_threshold(*GC_THRESHOLDS)
+    share_one_heap()
     return trio.run(_run_with_signals, data, settings, token, Restarts())
 
 
