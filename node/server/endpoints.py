@@ -66,6 +66,7 @@ class Endpoint(msgspec.Struct, frozen=True):
         finally:
             footprint.is_watched = False  # for tasks that the handler has left running
             footprint.side_reads = None  # they refer to the request, which would be a cycle
+            problem = None  # likewise: its traceback refers to this frame
             footprint.turn.end()
             FOOTPRINT.reset(token)
 

@@ -4,7 +4,7 @@ The ranked matches come first. If the index has more, all others follow, the new
 `Order` has only this second part.
 """
 
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from heapq import merge
 from itertools import islice
 from operator import attrgetter
@@ -55,17 +55,9 @@ class ResultWalk:
 
     def _walk_through(self, matches: Mapping[Kind, Sequence[Match]]) -> None:
         self._found = matches
-        self._upcoming = self._merged()  # A page usually needs only the first of a thousand matches.
+        # A page usually needs only the first of a thousand matches.
+        self._upcoming = _merged(matches.values(), self._passed, self._skipped)
         self._pending = list(islice(self._upcoming, self._size))
-
-    def _merged(self) -> Iterator[Match]:
-        """Yield each match once, in its best place."""
-        passed, seen = self._passed, set(self._skipped)
-        for match in merge(*self._found.values(), key=attrgetter("rank")):
-            if (number := -match.rank.id) not in seen:
-                seen.add(number)
-                if not passed or match.rank > passed:
-                    yield match
 
     @property
     def is_done(self) -> bool:
@@ -121,3 +113,16 @@ class ResultWalk:
         if not visible:  # Each batch may take rounds of fetches.
             self._size = max(self._size, min(2 * self._size, BATCH_MAX))
         self._pending = list(islice(self._upcoming, self._size))
+
+
+def _merged(
+    lists: Iterable[Sequence[Match]], passed: Rank | None, skipped: Collection[int]
+) -> Iterator[Match]:
+    """Yield each match once, in its best place. As a method, it would form a cycle with its walk, and a busy
+    node would keep all matches for hours."""
+    seen = set(skipped)
+    for match in merge(*lists, key=attrgetter("rank")):
+        if (number := -match.rank.id) not in seen:
+            seen.add(number)
+            if not passed or match.rank > passed:
+                yield match

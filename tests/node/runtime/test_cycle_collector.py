@@ -20,6 +20,8 @@ from cluster.peers.row_messages import Found, Wanted
 from cluster.replication.recent_outcomes import RecentOutcomes
 from cluster.row_cache.copies import Copy
 from cluster.row_cache.history import History
+from node.features.discovery.result_walk import ResultWalk
+from node.features.discovery.search import Match, Rank
 from node.features.live_events.recent_events import RecentEvent
 from node.features.live_events.service import LiveEvents
 from node.features.live_events.social_events import EVENT_TYPES
@@ -218,7 +220,7 @@ async def visit(node, ada, post):
     async with httpx.AsyncClient(base_url=node.url, headers=headers) as client:
         for path in ("/", "/v1/feed", f"/p/{post}", "/v1/posts/1", "/nothing"):
             assert (await client.get(path)).status_code in (200, 404)
-        for path in (f"/v1/posts/{post}/like", f"/v1/posts/{post}/comments"):
+        for path in (f"/v1/posts/{post}/like", f"/v1/posts/{post}/comments", "/v1/albums"):
             await client.post(path, json={"text": "The sea"})
         for path in ("/v1/events", "/api/v1/streaming/user", "/v1/topics/goals/records"):
             async with client.stream("GET", path, headers={"Accept": "text/event-stream"}) as events:
@@ -243,6 +245,12 @@ async def test_a_cluster_leaves_no_cycles_either(tmp_path, ended_streams_are_for
     ):
         await ready(edge)
         await check_cycles(second.node)
+
+
+def test_a_search_that_stops_among_its_matches_leaves_no_cycle():
+    matches = [Match(Rank(0, 0, 0, 0, -number)) for number in range(100, 0, -1)]
+    with no_cycles():
+        assert not ResultWalk({"posts": matches}, limit=20).is_done
 
 
 async def test_metrics_search_no_packages_for_the_version(node, monkeypatch):
