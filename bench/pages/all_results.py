@@ -11,7 +11,8 @@ from bench.results import OTHER_MACHINE, Report, Row, Verdict
 DETAILS_TITLE: Final = "compared with, and details"
 COMPARISON: Final = (
     "## Against the last release\n\n"
-    "The other version is commit {}. Each ratio is the figure of this version divided by that of the other."
+    "The other version is commit {}, [the last release](releases.md). Each ratio divides this version's\n"
+    "figure by the other's, where possible turn by turn. So it can differ from the quotient of the details."
 )
 
 

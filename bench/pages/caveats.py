@@ -33,10 +33,11 @@ OF_BENCHMARKS: Final = {
     "against": (
         "A ratio varies between runs by a few percent on one node, and by more on six. So chance decides the "
         "verdict of one that is close to its goal. On six nodes, the idle CPU time that is subtracted varies "
-        "by as much as a cheap repeated page costs, so the ratios of pages below 4 ms say little."
+        "by as much as a cheap repeated page costs, so ignore the ratios and verdicts of pages below 4 ms."
     ),
 }
 _POSTED_AGAIN: Final = "Each photo is in ten or more posts. Checking them takes over half of the time."
+_STARTS: Final = "The times of starts vary twofold between runs."
 # Each stands in those rows of a benchmark whose name has the text.
 OF_ROWS: Final = {
     ("create-posts", "create a post"): _POSTED_AGAIN,
@@ -44,9 +45,11 @@ OF_ROWS: Final = {
     ("overload", "new connections"): "On the main machine, the client cannot cause this overload.",
     ("video", "feed page p99"): "This varies tenfold between runs.",
     ("archives", "feed page p99"): "The p99 before the load varies threefold between runs.",
-    ("folder-import", "time for"): "This is extrapolated.",
+    ("folder-import", "photos of 12 megapixels"): "This is extrapolated.",
     ("folder-import", "feed page"): "This varies by half between runs.",
     ("folder-import", "memory"): "The machine has more than 1 GiB.",
+    ("small-site", "start until"): _STARTS,
+    ("small-box", "start after"): _STARTS,
     ("overload", "comments"): "This varies threefold between runs.",
     ("federation-inbox", "signed activities"): "This includes making the keys of 40 accounts.",
     ("write-scaling", "garbage collection"): "This includes waits for a core.",

@@ -21,7 +21,7 @@ MEMORY: Final = Headline("memory after a start with 200,000 posts", ("cold-start
 KILLED: Final = Headline("pause of writes when one of three nodes is killed, p99", ("replication", "killed"))
 TEN: Final = (
     Headline("CPU time of a member's first home page on a site after ten years", ("old-site", "reader, home"),
-             "the same page on a site with 2,000 members"),
+             "the same page on a site with 2,000 members. **This can differ by half between runs.**"),
     Headline("the slowest feed pages (p99) during an import of folders", ("folder-import", "feed page"),
              "those before the import"),
     Headline("repeated feed pages per second on one core, as JSON", ("feed-http", "relative to the same API"),
@@ -42,9 +42,6 @@ TEN: Final = (
 OF_README: Final = (
     Headline("**first visit** of the home page: CPU time", ("first-visits", "1 node, home page")),
     Headline("… on six nodes with distributed rows, in total", ("first-visits", "6 nodes, home page")),
-    Headline("… on a school's site after ten years, relative to the usual site in the same run",
-             ("old-site", "reader, home")),
-    Headline("… of a library with 50,000 photos there, likewise", ("old-site", "photographer, library")),
     Headline("**first visit** of the feed as JSON: CPU time", ("first-visits", "1 node, feed")),
     Headline("**repeated request** of the home page: CPU time",
              ("first-visits", "1 node, home page", "repeated")),
@@ -52,9 +49,14 @@ OF_README: Final = (
              ("feed-page", "compressed HTML", "CPU time")),
     Headline("**repeated request** of the feed as JSON: CPU time",
              ("first-visits", "1 node, feed", "repeated")),
+    Headline("**a school's site after ten years**: CPU time of a first home page, relative to one with 2,000 "
+             "members in the same run; varies by half", ("old-site", "reader, home")),
+    Headline("… of a library with 50,000 photos, relative to the same page",
+             ("old-site", "photographer, library")),
     Headline("a photo of 12 megapixels, until a follower sees it", ("photograph", "a follower")),
     Headline("an import of 100,000 such photos, extrapolated from 150", ("folder-import", "time for")),
-    Headline("start after a clean stop, with a million posts and a simulated 2 GiB of memory",
+    Headline("start of an empty node; varies twofold between runs", ("small-site", "start")),
+    Headline("… with a million posts and a simulated 2 GiB of memory, in another run",
              ("small-box", "start")),
     KILLED,
     Headline("… when it freezes", ("replication", "frozen")),
