@@ -53,10 +53,11 @@ def film(
     with av.open(str(path), "w") as out:
         options = {"preset": "ultrafast"} if codec.startswith("libx26") else {}
         stream = out.add_stream(codec, rate=rate, options=options)
-        stream.width, stream.height, stream.pix_fmt = width, height, "yuv420p"
-        stream.bit_rate = bit_s
-        stream.codec_context.gop_size = rate * KEY_FRAMES_S
-        stream.codec_context.thread_count = len(os.sched_getaffinity(0))
+        context = stream.codec_context
+        context.width, context.height, context.pix_fmt = width, height, "yuv420p"
+        context.bit_rate = bit_s
+        context.gop_size = rate * KEY_FRAMES_S
+        context.thread_count = len(os.sched_getaffinity(0))
         sound = out.add_stream("aac", rate=48_000) if with_sound else None
         for number in range(round(seconds * rate)):
             shown = last.pull()

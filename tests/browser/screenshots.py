@@ -38,7 +38,8 @@ def film(path, number, size, seconds=5, rate=15):
     picture = picture.resize((round(picture.width * scale), round(picture.height * scale)))
     with av.open(str(path), "w") as out:
         stream = out.add_stream("libx264", rate=rate)
-        stream.width, stream.height, stream.pix_fmt = width, height, "yuv420p"
+        context = stream.codec_context
+        context.width, context.height, context.pix_fmt = width, height, "yuv420p"
         for frame in range(seconds * rate):
             left = (picture.width - width) * frame // (seconds * rate)
             shown = picture.crop((left, picture.height // 12, left + width, picture.height // 12 + height))

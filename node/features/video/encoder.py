@@ -28,7 +28,17 @@ from node.features.video.inspection import frames
 from node.features.video.jobs import EncodedPiece, EncodePiece, OutputFile
 from node.features.video.parts_file import PartsFile
 from node.features.video.recipes import FRAMES_PER_S_MAX, quality_of, segment_of
-from node.features.video.streams import BT709, LATE_S_MAX, PLAIN, STILL_S, THREADS, Original, opened, refusing
+from node.features.video.streams import (
+    BT709,
+    FRAGMENTED,
+    LATE_S_MAX,
+    PLAIN,
+    STILL_S,
+    THREADS,
+    Original,
+    opened,
+    refusing,
+)
 
 PRESET: Final = "veryfast"  # half the bytes of superfast for a fifth more work
 TIME_BASE: Final = Fraction(1, 90_000)
@@ -36,7 +46,6 @@ MARGIN_S: Final = Fraction(1, 4)  # seen by the filters before and after the pie
 # Key frames are found by the time at which they are decoded, which is earlier than that at which they are
 # shown.
 SEEK_MARGIN_S: Final = Fraction(1)
-FRAGMENTED: Final = "+cmaf+delay_moov+frag_keyframe+frag_discont+skip_trailer"
 # No other key frames than those at the beginning of segments, and the same head for all pieces.
 X264: Final = "scenecut=0:keyint=100000:min-keyint=1:open-gop=0:stitchable=1"
 TV_RANGE: Final = 1
@@ -60,7 +69,8 @@ def encode_piece(job: EncodePiece) -> EncodedPiece:
             order = sorted(range(len(job.sizes)), key=lambda number: job.sizes[number], reverse=True)
             sizes = [job.sizes[number] for number in order]
             paths = [job.paths()[number] for number in order]
-            rate = min(stream.average_rate or Fraction(FRAMES_PER_S_MAX), Fraction(FRAMES_PER_S_MAX))
+            average = stream.average_rate or FRAMES_PER_S_MAX
+            rate = min(Fraction(average.numerator, average.denominator), Fraction(FRAMES_PER_S_MAX))
             outputs = [
                 _Output(path, *size, rate, job.kbit_s_max) for path, size in zip(paths, sizes, strict=True)
             ]
@@ -153,7 +163,7 @@ class _Output:
 
     def add(self, frame: VideoFrame, start: Fraction, end: Fraction) -> None:
         """Encode the frame if it belongs to the piece."""
-        if frame.pts is None or frame.time_base is None:
+        if frame.pts is None or not frame.time_base:
             return
         at = frame.pts * frame.time_base
         if self._held is not None:
@@ -163,7 +173,7 @@ class _Output:
 
     def _encode_held(self, until: Fraction | None) -> None:
         frame, self._held = self._held, None
-        assert frame is not None and frame.pts is not None and frame.time_base is not None
+        assert frame is not None and frame.pts is not None and frame.time_base
         at = frame.pts * frame.time_base
         until = until or at + (frame.duration * frame.time_base or 1 / self._rate)
         if self._container is None:
@@ -179,9 +189,8 @@ class _Output:
 
     def _open(self) -> None:
         quality = quality_of(self._width, self._height)
-        self._container = av.open(
-            str(self._path), "w", format="mp4", options=PLAIN | {"movflags": FRAGMENTED}
-        )
+        flags = FRAGMENTED + "+frag_keyframe+frag_discont"
+        self._container = av.open(str(self._path), "w", format="mp4", options=PLAIN | {"movflags": flags})
         options = {
             "preset": PRESET,
             "crf": str(quality.crf),
@@ -193,8 +202,8 @@ class _Output:
         }
         stream = self._container.add_stream("libx264", rate=self._rate, options=options)
         assert isinstance(stream, VideoStream)
-        stream.width, stream.height, stream.pix_fmt = self._width, self._height, "yuv420p"
         codec = stream.codec_context
+        codec.width, codec.height, codec.pix_fmt = self._width, self._height, "yuv420p"
         codec.thread_count = THREADS
         codec.time_base = stream.time_base = TIME_BASE
         codec.color_range = TV_RANGE

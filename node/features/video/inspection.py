@@ -128,7 +128,7 @@ def _facts(original: Original, frame: VideoFrame) -> VideoFacts:
         raise ImageRefused(
             f"This video is longer than {VIDEO_SECONDS_MAX // 3600} hours; upload it in parts."
         )
-    kbit_s = (stream.bit_rate or original.container.bit_rate or 0) // 1000
+    kbit_s = (stream.codec_context.bit_rate or original.container.bit_rate or 0) // 1000
     return VideoFacts(
         width,
         height,
@@ -178,7 +178,7 @@ def _can_copy(original: Original, frame: VideoFrame, duration: Fraction) -> bool
         return False
     if frame.interlaced_frame or codec.field_order not in PROGRESSIVE:
         return False
-    if (stream.sample_aspect_ratio or 1) != 1 or stream.time_base is None:
+    if (stream.sample_aspect_ratio or 1) != 1 or not stream.time_base:
         return False
     if (stream.average_rate or 0) > COPIED_RATE_MAX:
         return False
@@ -231,7 +231,7 @@ def _has_stills(original: Original, duration: Fraction) -> bool:
     """Return whether a picture is shown for longer than STILL_S. The index of Matroska has only key frames,
     so the end of such a file is read."""
     stream = original.video
-    assert stream.time_base is not None
+    assert stream.time_base
     if original.container.format.name.startswith("mov"):
         stamps = [entry.timestamp for entry in stream.index_entries]
         late = (stream.start_time or 0) - stamps[0]  # frames are decoded earlier than they are shown
@@ -258,7 +258,7 @@ def _poster(original: Original) -> VideoFrame:
 def _most_contrast(original: Original, start: Fraction) -> VideoFrame | None:
     best: tuple[float, VideoFrame] | None = None
     for number, frame in enumerate(frames(original, start)):
-        small = _picture(frame.reformat(*CONTRAST_SIZE, format="gray"))
+        small = frame.reformat(*CONTRAST_SIZE, format="gray").to_image()
         contrast = ImageStat.Stat(small).stddev[0]
         if best is None or contrast > best[0]:
             best = contrast, frame
@@ -335,14 +335,9 @@ def _pictures(
     pictures = Pictures(original, [size], "rgb24", folder, limits_rate=False)
     for frame in shown:
         for _, finished in pictures.push(frame):
-            yield _picture(finished)
+            yield finished.to_image()
     for _, finished in pictures.finish():
-        yield _picture(finished)
-
-
-def _picture(frame: VideoFrame) -> Image.Image:
-    picture: Image.Image = frame.to_image()  # type: ignore[no-untyped-call]
-    return picture
+        yield finished.to_image()
 
 
 # --- forbidden pictures --------------------------------------------------------------------------------
@@ -359,13 +354,13 @@ def _bytes(file: PartsFile) -> Iterator[bytes]:
 
 def _checked_frames(original: Original, poster: VideoFrame, facts: VideoFacts) -> Iterator[Image.Image]:
     """Yield the poster, and key frames from the whole video."""
-    yield _picture(poster.reformat(*CHECKED_SIZE, format="gray"))
+    yield poster.reformat(*CHECKED_SIZE, format="gray").to_image()
     original.video.codec_context.skip_frame = "NONKEY"
     for number in range(FRAMES_CHECKED):
         at = Fraction(facts.duration_ms * (2 * number + 1), 2000 * FRAMES_CHECKED)
         frame = next(frames(original, at), None)
         if frame is not None:
-            yield _picture(frame.reformat(*CHECKED_SIZE, format="gray"))
+            yield frame.reformat(*CHECKED_SIZE, format="gray").to_image()
     original.video.codec_context.skip_frame = "DEFAULT"
 
 
@@ -375,7 +370,7 @@ def _previewed(original: Original, duration_ms: int) -> Iterator[VideoFrame]:
     chosen = 0
     first: Fraction | None = None
     for frame in frames(original, Fraction(duration_ms, 3000)):
-        if frame.pts is None or frame.time_base is None:
+        if frame.pts is None or not frame.time_base:
             continue
         at = original.time(frame.pts, frame.time_base)
         first = at if first is None else first

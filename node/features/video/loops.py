@@ -63,10 +63,10 @@ def _encode(source: Path, path: Path) -> tuple[int, list[Image.Image]]:
 
         for picture, length_ms, is_checked in _frames(source):
             if not at_ms:
-                stream.width, stream.height = picture.size
+                stream.codec_context.width, stream.codec_context.height = picture.size
             if is_checked:
                 checked.append(picture.convert("L").resize(CHECKED_SIZE))
-            frame = VideoFrame.from_image(picture)  # type: ignore[no-untyped-call]
+            frame = VideoFrame.from_image(picture)
             frame.pts, frame.time_base, lengths[at_ms] = at_ms, MILLISECOND, length_ms
             at_ms += length_ms
             if at_ms > DURATION_MS_MAX:

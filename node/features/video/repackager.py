@@ -27,10 +27,17 @@ from node.features.video.jobs import CopyStreams, MadePlain, MakePlain, StreamFi
 from node.features.video.parts_file import PartsFile
 from node.features.video.recipes import SEGMENT_S
 from node.features.video.sound import SAMPLES_PER_S, Mixer, decoded
-from node.features.video.streams import LATE_S_MAX, MICROSECONDS, PLAIN, Original, opened, refusing
+from node.features.video.streams import (
+    FRAGMENTED,
+    LATE_S_MAX,
+    MICROSECONDS,
+    PLAIN,
+    Original,
+    opened,
+    refusing,
+)
 from node.images.variant_specs import ImageRefused
 
-FRAGMENTED: Final = "+cmaf+delay_moov+skip_trailer"
 SEGMENT_US: Final = SEGMENT_S * MICROSECONDS
 # A copied segment ends with the first key frame after this time.
 SEGMENT_US_MIN: Final = SEGMENT_US - MICROSECONDS // 2
@@ -89,7 +96,7 @@ def _copy(original: Original, writers: "dict[int, StreamCopy | SoundEncoder]") -
             stack.callback(writer.close)
         for packet in original.packets(*(original.container.streams[index] for index in writers)):
             if packet.dts is not None or packet.pts is not None:
-                writers[packet.stream.index].add(packet)
+                writers[packet.stream_index].add(packet)
 
 
 def can_copy_sound(original: Original) -> bool:
@@ -163,6 +170,7 @@ class StreamCopy:
         self._stream.metadata.clear()
         filters = ONLY_PICTURES if self._is_video else "null"
         self._filter = BitStreamFilterContext(filters, self._template, self._stream)
+        self._container.start_encoding()  # a failure here must not pass for a damaged packet
 
     def _write(self, packets: "list[Packet[Any]]") -> None:
         assert self._container is not None
@@ -189,7 +197,7 @@ class _CheckedSound(StreamCopy):
     def __init__(self, original: Original, path: Path) -> None:
         track = original.sounds[0]
         super().__init__(original, track, path)
-        self._shape = track.sample_rate, track.channels
+        self._shape = track.codec_context.sample_rate, track.codec_context.channels
         self._packets = 0
 
     def add(self, packet: "Packet[Any]") -> None:
@@ -215,7 +223,7 @@ class SoundEncoder:
         self.is_whole = False  # everything in `kept` is written
         encoder = self._container.add_stream("aac", rate=SAMPLES_PER_S, layout="stereo")
         assert isinstance(encoder, AudioStream)
-        encoder.bit_rate = SOUND_BIT_S
+        encoder.codec_context.bit_rate = SOUND_BIT_S
         self._encoder = encoder
         self._begin = original.begin
         self._mixer = Mixer([track.index for track in original.sounds], first)
@@ -226,7 +234,7 @@ class SoundEncoder:
             if frame.pts is not None and frame.time_base:
                 frame.pts -= round(self._begin / frame.time_base)
             with refusing(UNUSABLE_SOUND):
-                for mixed in self._mixer.push(packet.stream.index, frame):
+                for mixed in self._mixer.push(packet.stream_index, frame):
                     self._write(self._encoder.encode(mixed))
             self._has_frames = True
 

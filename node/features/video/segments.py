@@ -50,7 +50,7 @@ def plan_segments(job: PlanSegments) -> StreamFiles:
             _keep_head(video, starts[0], sizes, durations)
             bit_s = SOUND_BIT_S
             if can_copy_sound(original):
-                bit_s = original.sounds[0].bit_rate or SOUND_BIT_S
+                bit_s = original.sounds[0].codec_context.bit_rate or SOUND_BIT_S
             heard = [max(1, bit_s * duration // (8 * MICROSECONDS)) for duration in durations]
             _keep_head(sound, starts[0], heard, durations)
     finally:
@@ -74,7 +74,7 @@ def _segments(original: Original, duration_ms: int) -> tuple[list[int], list[int
     """Return the microseconds at which each segment begins, and at which the last one ends; and their
     sizes."""
     stream = original.video
-    assert stream.time_base is not None
+    assert stream.time_base
     if not is_repackaged(original) or any(entry.is_discard for entry in stream.index_entries):
         raise ImageRefused("The pictures of this video are not copied.")
     starts: list[int] = []
@@ -91,7 +91,7 @@ def _segments(original: Original, duration_ms: int) -> tuple[list[int], list[int
         raise ImageRefused("This video has no index.")
     starts.append(max(duration_ms * 1000, starts[-1] + 1))
     if not all(sizes):  # the index has only positions
-        bit_s = stream.bit_rate or original.container.bit_rate or 0
+        bit_s = stream.codec_context.bit_rate or original.container.bit_rate or 0
         sizes = [max(1, bit_s * (end - start) // (8 * MICROSECONDS)) for start, end in pairwise(starts)]
     return starts, sizes
 
@@ -123,7 +123,7 @@ def _copy(original: Original, start_us: int, end_us: int | None, video: Path, so
     original.seek(max(Fraction(0), Fraction(start_us, MICROSECONDS) - margin))
     for packet in original.packets(*(original.container.streams[index] for index in writers)):
         if packet.dts is not None or packet.pts is not None:
-            writers[packet.stream.index].add(packet)
+            writers[packet.stream_index].add(packet)
         if all(writer.is_whole for writer in writers.values()):
             break
     for writer in set(writers.values()):

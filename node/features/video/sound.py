@@ -97,7 +97,7 @@ def _try_tracks(container: InputContainer, enough_packets: int) -> dict[int, boo
     tried, intact, read_bytes = Counter[int](), Counter[int](), 0
     with suppress(av.error.FFmpegError):  # the file was cut off
         for packet in container.demux():
-            index = packet.stream.index
+            index = packet.stream_index
             if index in undecided and not packet.is_discard:
                 has_sound = bool(decoded(packet))
                 if has_sound or packet.size:  # an empty packet ends each track
@@ -115,7 +115,7 @@ def heard_tracks(container: InputContainer, damaged: Collection[int]) -> list[Au
     """Return the tracks that players play: the default one, and those that belong to it. Others have another
     language, a commentary, or a codec for the players of a phone."""
     known = known_tracks(container)
-    usable = [stream for stream in known if stream.channels and stream.index not in damaged]
+    usable = [stream for stream in known if stream.codec_context.channels and stream.index not in damaged]
     if not usable:
         return known[:1]  # its sound may begin later
     main = min(usable, key=lambda stream: (not _is_default(stream), bool(stream.disposition & SECONDARY)))
@@ -124,13 +124,13 @@ def heard_tracks(container: InputContainer, damaged: Collection[int]) -> list[Au
         for stream in usable
         if stream is not main and stream.language == main.language and not stream.disposition & SECONDARY
     ]
-    if main.channels == 1:  # editors and cameras write one track for each channel
-        mono = [stream for stream in (main, *others) if stream.channels == 1]
+    if main.codec_context.channels == 1:  # editors and cameras write one track for each channel
+        mono = [stream for stream in (main, *others) if stream.codec_context.channels == 1]
         microphones = [stream for stream in mono if stream.codec_context.name.startswith("pcm_")]
         if len(microphones) > 1 and main is microphones[0] is usable[0]:  # nobody chose a later one
             switched_on = [stream for stream in others if stream not in microphones and _is_default(stream)]
             return [*microphones, *switched_on][:TRACKS_MAX]
-        channels = {stream.layout.name: stream for stream in reversed(mono)}
+        channels = {stream.codec_context.layout.name: stream for stream in reversed(mono)}
         if len(channels) > 1:
             return list(channels.values())[:TRACKS_MAX]
     if container.format.name.startswith("mov"):  # all tracks that are switched on are heard

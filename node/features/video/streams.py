@@ -16,6 +16,7 @@ import av.error
 import av.logging
 from av.container import InputContainer
 from av.packet import Packet
+from av.rational import AVRational
 from av.sidedata.sidedata import Type
 from av.video.frame import VideoFrame
 from av.video.stream import VideoStream
@@ -51,6 +52,9 @@ BT709, BT601 = 1, 6
 HD_HEIGHT: Final = 720  # from which pictures without a declared colour matrix use BT.709
 HDR: Final = frozenset({16, 18})  # transfer curves of H.273: PQ and HLG
 PLAIN: Final = {"fflags": "+bitexact"}  # for new files: without the name and version of the program
+# For new files with fragments. Negative offsets let each fragment name the times at which its frames are
+# shown, so those of several files can share a head. The flag `cmaf` would move that into the edit list.
+FRAGMENTED: Final = "+default_base_moof+negative_cts_offsets+delay_moov+skip_trailer"
 
 
 @contextmanager
@@ -86,13 +90,13 @@ class Original:
         self.container = container
         self.video = _main_video(container)
         self.crop = _crop(container, self.video)
-        self.video.thread_type = "AUTO"
+        self.video.codec_context.thread_type = "AUTO"
         self.video.codec_context.thread_count = THREADS
         self.sounds = heard_tracks(container, damaged)
         # Recordings may begin at any time; here they begin at 0.
         self.begin = Fraction(container.start_time or 0, MICROSECONDS)
 
-    def time(self, stamp: int, time_base: Fraction) -> Fraction:
+    def time(self, stamp: int, time_base: AVRational) -> Fraction:
         """Seconds since the beginning."""
         return stamp * time_base - self.begin
 
@@ -149,7 +153,7 @@ def loses_sound(file: PartsFile, mime: str) -> bool:
 
 def _open(file: PartsFile, mime: str) -> InputContainer:
     with refusing("This video cannot be read. It may be incomplete; upload it again"):
-        return av.open(file, "r", format=FORMATS[mime], metadata_errors="replace")
+        return av.open(file, "r", format=FORMATS[mime])
 
 
 def _main_video(container: InputContainer) -> VideoStream:
@@ -163,7 +167,9 @@ def _main_video(container: InputContainer) -> VideoStream:
         if container.streams.video:
             raise ImageRefused("This video uses a codec that is not supported; convert it to H.264 or HEVC.")
         raise ImageRefused("This file has no pictures, only sound.")
-    return max(videos, key=lambda stream: (stream.frames, stream.width * stream.height))
+    return max(
+        videos, key=lambda video: (video.frames, video.codec_context.width * video.codec_context.height)
+    )
 
 
 def _crop(container: InputContainer, stream: VideoStream) -> Crop:
@@ -172,7 +178,7 @@ def _crop(container: InputContainer, stream: VideoStream) -> Crop:
     level = av.logging.get_level()
     av.logging.set_level(av.logging.INFO)
     try:
-        description: str = container.dumps_format()  # type: ignore[attr-defined]
+        description = container.dumps_format()
     finally:
         av.logging.set_level(level)
     own = re.search(rf"^  Stream #0:{stream.index}\b.*(?:\n    .*)*", description, re.MULTILINE)

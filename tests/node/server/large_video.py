@@ -22,7 +22,8 @@ def large_video(path):
         # Each frame is a key frame and is encoded at once, so that one serves for a whole second.
         options = {"preset": "ultrafast", "tune": "zerolatency", "qp": "14", "g": "1"}
         stream = out.add_stream("libx264", rate=RATE, options=options)
-        stream.width, stream.height, stream.pix_fmt = *SIZE, "yuv420p"
+        context = stream.codec_context
+        context.width, context.height, context.pix_fmt = *SIZE, "yuv420p"
         for second in range(SECONDS):
             picture = Image.frombytes("RGB", SIZE, rng.randbytes(3 * WIDTH * HEIGHT))
             picture.paste((second * GREY_PER_S,) * 3, (0, 0, WIDTH, 16))

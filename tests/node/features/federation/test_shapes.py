@@ -113,7 +113,9 @@ async def test_a_large_video_waits_for_a_size_that_fits(site, monkeypatch):
     (file,) = (await peer.received("Create"))["object"]["attachment"]
     data = (await node.http.get(file["url"])).content
     with av.open(BytesIO(data)) as container:
-        assert len(data) < bytes_max and container.streams.video[0].height == file["height"] == 360
+        assert (
+            len(data) < bytes_max and container.streams.video[0].codec_context.height == file["height"] == 360
+        )
 
 
 @pytest.mark.slow

@@ -47,16 +47,15 @@ def video(
     matrix. `colours`: colour primaries, transfer curve and matrix (H.273)."""
     with av.open(str(path), "w", options=container_options or {}) as out:
         out.metadata.update(metadata or {})
-        stream = out.add_stream(
-            codec, rate=rate, options={"preset": "ultrafast", "bf": "2"} | (options or {})
-        )
-        stream.width, stream.height, stream.pix_fmt = *size, pixels
-        stream.codec_context.gop_size = int(rate * key_every_s)
-        stream.codec_context.time_base = Fraction(1, 1000) if times else Fraction(1, rate)
+        speed = {"preset": "ultrafast"} if codec.startswith("libx26") else {}
+        stream = out.add_stream(codec, rate=rate, options=speed | {"bf": "2"} | (options or {}))
+        context = stream.codec_context
+        context.width, context.height, context.pix_fmt = *size, pixels
+        context.gop_size = int(rate * key_every_s)
+        context.time_base = Fraction(1, 1000) if times else Fraction(1, rate)
         if aspect:
-            stream.codec_context.sample_aspect_ratio = aspect
+            context.sample_aspect_ratio = aspect
         if colours:
-            context = stream.codec_context
             context.color_primaries, context.color_trc, context.colorspace = colours
         if turn:
             stream.set_display_matrix(turn)
@@ -64,7 +63,7 @@ def video(
         times = times or [round(1000 * number / rate) for number in range(int(seconds * rate))]
         for number, at in enumerate(times):
             frame = VideoFrame.from_image(picture(size, number)).reformat(format=pixels)
-            frame.time_base = stream.codec_context.time_base
+            frame.time_base = context.time_base
             frame.pts = round(Fraction(at, 1000) / frame.time_base)
             if colours:
                 frame.color_primaries, frame.color_trc, frame.colorspace = colours

@@ -22,7 +22,8 @@ def film(path):
     scenes = [photo(*SIZE, seed) for seed in range(SCENES)]
     with av.open(str(path), "w") as container:
         stream = container.add_stream("libx264", rate=5, options={"g": "10", "preset": "ultrafast"})
-        stream.width, stream.height, stream.pix_fmt = *SIZE, "yuv420p"
+        context = stream.codec_context
+        context.width, context.height, context.pix_fmt = *SIZE, "yuv420p"
         for number in range(SCENES * 10):
             container.mux(stream.encode(av.VideoFrame.from_image(scenes[number // 10])))
         container.mux(stream.encode())

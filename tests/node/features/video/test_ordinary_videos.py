@@ -49,7 +49,7 @@ def clip(path, times=SECOND, draw=numbered, codec="libx264", end_ms=0, tracks=()
         options = {"preset": "veryfast", "qp": "10", "x264-params": "scenecut=0:b-adapt=0"}
         stream = out.add_stream(codec, rate=rate, options=options if codec == "libx264" else {})
         context = stream.codec_context
-        stream.width, stream.height = draw(0).size
+        context.width, context.height = draw(0).size
         context.gop_size = 25
         context.max_b_frames = 2 if codec in ("libx264", "mpeg4", "mpeg2video") else 0
         unit = Fraction(1, rate if path.suffix in (".avi", ".mpg", ".mts") else 1000)
@@ -143,6 +143,14 @@ def test_joined_recordings_are_refused_and_not_shortened(tmp_path, name):
         Workshop(tmp_path, tmp_path / name).inspect()
 
 
+@pytest.mark.parametrize("name", ["a.mp4", "a.mkv", "a.avi"])
+def test_metadata_need_not_be_utf_8(tmp_path, name):
+    path = video(tmp_path / name, SIZE, 1, codec="mpeg4", sound=None, metadata={"title": "Gr__e"})
+    assert b"Gr__e" in path.read_bytes()
+    path.write_bytes(path.read_bytes().replace(b"Gr__e", "Grüße".encode("cp1252")))
+    assert len(frames_of(published(path).plain)) == 15
+
+
 def test_a_copy_without_pictures_is_a_failure(tmp_path):
     with pytest.raises(ImageRefused):
         Workshop(tmp_path, clip(tmp_path / "a.avi")).copy()
@@ -204,7 +212,7 @@ def test_turned_h264_is_published_without_a_matrix(tmp_path):
 def test_pictures_of_another_shape_get_bars(tmp_path, name, codec):
     with av.open(str(tmp_path / name), "w") as out:
         stream = out.add_stream(codec, rate=10)
-        stream.width, stream.height = SIZE
+        stream.codec_context.width, stream.codec_context.height = SIZE
         for part, size in enumerate((SIZE, (24, 48))):
             encoder = av.CodecContext.create(codec, "w")
             encoder.width, encoder.height, encoder.pix_fmt, encoder.time_base = (

@@ -152,7 +152,7 @@ def test_aac_is_copied_unless_it_has_a_program_config_element(tmp_path, has_elem
     options = {"aac_pce": str(int(has_element))}
     path = recording(tmp_path / "a.mp4", tone("stereo", rate=44_100), codec="aac", options=options)
     with av.open(io.BytesIO(sound_of(path))) as container:
-        assert container.streams.audio[0].rate == (48_000 if has_element else 44_100)
+        assert container.streams.audio[0].codec_context.rate == (48_000 if has_element else 44_100)
 
 
 def test_aac_whose_channels_change_is_encoded(tmp_path):

@@ -129,7 +129,8 @@ def tone(path, seconds, codec):
     """Write a video with a steady tone."""
     with av.open(str(path), "w") as out:
         pictures, sound = out.add_stream("mpeg4", rate=1), out.add_stream(codec, rate=RATE)
-        pictures.width, pictures.height, pictures.pix_fmt = 64, 36, "yuv420p"
+        context = pictures.codec_context
+        context.width, context.height, context.pix_fmt = 64, 36, "yuv420p"
         for number in range(seconds):
             frame = av.VideoFrame.from_image(Image.new("RGB", (64, 36), (number * 9, 90, 90)))
             frame.pts = number
