@@ -244,8 +244,8 @@ def _decode_jpeg(data: bytes, edge: int) -> Original:
         _reduce(parsed, picture, edge)
         picture.load()
         plain = _plain(picture)
-        if (not parsed.is_ended or _ends_grey(plain)) and not _is_complete(parsed, plain, edge):
-            raise ImageRefused(_damaged(JPEG, "its lower part is missing"))
+        if not parsed.is_ended or _ends_grey(plain):
+            plain = _complete(parsed, plain, edge)
     except DECODER_ERRORS as error:
         raise _refusal(JPEG, error) from error
     source = Source(b"", exif=parsed.exif, xmp=parsed.xmp)
@@ -355,36 +355,38 @@ def _ends_grey(picture: Image.Image) -> bool:
     return all(level in (GREY, 255 - GREY) for level in levels)
 
 
-def _is_complete(parsed: jpeg.Jpeg, shown: Image.Image, edge: int) -> bool:
-    """Return whether a JPEG has data for all of its pixels: then it does not matter what follows that data.
+def _complete(parsed: jpeg.Jpeg, shown: Image.Image, edge: int) -> Image.Image:
+    """Return the picture if a JPEG has data for all of its pixels: then it does not matter what follows that
+    data. Raises ImageRefused otherwise.
 
     `shown` is what comes out if nothing does.
     """
-    if _looks_like(shown, parsed, parsed.scans + OTHER_DATA, edge):
-        return True
-    if not parsed.padding:
-        return False
-    # Zeros at the end count as padding. But flat areas can also be zeros, and then each of them is needed.
-    whole = parsed.scans + bytes(parsed.padding)
-    return _looks_like(None, parsed, whole, edge) and not _looks_like(
-        None, parsed, whole[: -parsed.padding // 8], edge
-    )
 
-
-def _looks_like(shown: Image.Image | None, parsed: jpeg.Jpeg, scans: bytes, edge: int) -> bool:
-    """Return whether the picture with these scans looks like `shown`; without that, as with other data behind
-    them."""
-    pictures = [shown] if shown else []
-    for rest in (scans,) if shown else (scans, scans + OTHER_DATA):
-        picture = _open_jpeg(parsed, parsed.head + rest + jpeg.END)
+    def decoded(scans: bytes) -> Image.Image:
+        picture = _open_jpeg(parsed, parsed.head + scans + jpeg.END)
         _reduce(parsed, picture, edge)
         picture.load()
-        pictures.append(_plain(picture))
-    differing = ImageChops.difference(*pictures).getbbox(alpha_only=False)
+        return _plain(picture)
+
+    if _look_alike(shown, decoded(parsed.scans + OTHER_DATA)):
+        return shown
+    if parsed.padding:
+        # Zeros at the end count as padding. But flat areas can also be zeros, and then all are needed.
+        whole = parsed.scans + bytes(parsed.padding)
+        shorter = whole[: -parsed.padding // 8]
+        if not _look_alike(decoded(shorter), decoded(shorter + OTHER_DATA)):
+            padded = decoded(whole)
+            if _look_alike(padded, decoded(whole + OTHER_DATA)):
+                return padded
+    raise ImageRefused(_damaged(JPEG, "its lower part is missing"))
+
+
+def _look_alike(one: Image.Image, other: Image.Image) -> bool:
+    differing = ImageChops.difference(one, other).getbbox(alpha_only=False)
     if differing is None:
         return True
     left, top, right, bottom = differing
-    return (right - left) * (bottom - top) * INVISIBLE <= pictures[0].width * pictures[0].height
+    return (right - left) * (bottom - top) * INVISIBLE <= one.width * one.height
 
 
 def _deep(data: bytes, colours: Colours) -> tuple[Image.Image, Colours]:

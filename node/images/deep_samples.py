@@ -40,7 +40,7 @@ def decode_deep(kind: MediaType, data: bytes, bits: int, profile: bytes) -> tupl
     elif kind is AVIF:
         samples = imagecodecs.avif_decode(data, 0, numthreads=1)
     elif kind is JXL:
-        samples = imagecodecs.jpegxl_decode(data, 0, numthreads=1)
+        samples = _jxl_samples(data)
     else:
         import pillow_heif
 
@@ -53,6 +53,17 @@ def decode_deep(kind: MediaType, data: bytes, bits: int, profile: bytes) -> tupl
     bits = min(bits, 8 * samples.itemsize)
     check_range(kind, samples)
     return reduced(samples, MODES[samples.shape[2]], profile, lambda band: sixteen_bits(band, bits))
+
+
+def _jxl_samples(data: bytes) -> Samples:
+    """Return the colours and the transparency of the first frame. Other channels are depths or selections."""
+    extras = imagecodecs.jpegxl_info(data)["extrachannels"]
+    samples = np.atleast_3d(imagecodecs.jpegxl_decode(data, 0, numthreads=1))
+    count = samples.shape[2] - len(extras)
+    if imagecodecs.JPEGXL.CHANNEL.ALPHA in extras:  # it moves next to the colours, to need no second array
+        samples[..., count] = samples[..., count + extras.index(imagecodecs.JPEGXL.CHANNEL.ALPHA)]
+        count += 1
+    return samples[..., :count]
 
 
 def check_range(kind: MediaType, samples: Samples) -> None:

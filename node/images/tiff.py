@@ -6,6 +6,7 @@ supported. Runs in worker processes only, and is imported on demand.
 
 import logging
 import math
+import re
 from collections.abc import Iterator
 from functools import partial
 from io import BytesIO
@@ -46,7 +47,17 @@ COMPRESSIONS: Final = frozenset(
 LINEAR_P3: Final = Colours(DISPLAY_P3, "gamma", 1.0)
 ALPHA: Final = (EXTRASAMPLE.ASSOCALPHA, EXTRASAMPLE.UNASSALPHA)
 
-logging.getLogger("tifffile").disabled = True  # it remarks on metadata, which is discarded anyway
+
+def _refuse_truncated(record: logging.LogRecord) -> bool:
+    """Raise EOFError when tifffile fills up a short strip or tile with black, which it tells only its log.
+    Its other remarks are about metadata, which is discarded anyway."""
+    if re.search(r" truncated (strip|tile) ", record.getMessage()):
+        raise EOFError("a part of the picture data is missing")
+    return False
+
+
+logging.getLogger("tifffile").setLevel(logging.ERROR)
+logging.getLogger("tifffile").addFilter(_refuse_truncated)
 
 
 def main_page(data: bytes) -> TiffPage:
@@ -176,7 +187,8 @@ def _channels(page: TiffPage, bits: int, band: Samples) -> Samples:
         channel, is_multiplied = transparency
         alpha = (sixteen_bits(band[..., channel : channel + 1], bits),)
         if mode == "CMYK":
-            return colours if is_multiplied else (colours * (alpha[0] / WHITE)).astype(np.uint16)
+            on_paper: Samples = colours if is_multiplied else (colours * (alpha[0] / WHITE)).astype(np.uint16)
+            return on_paper
         if is_multiplied and alpha[0].min() < WHITE:
             colours = sixteen_bits(colours / np.maximum(alpha[0], np.float32(1)), bits)
     if page.tags.valueof("PhotometricInterpretation") == PHOTOMETRIC.MINISWHITE:

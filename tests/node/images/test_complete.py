@@ -123,6 +123,14 @@ def test_flat_areas_of_a_jpeg_are_not_mistaken_for_missing_ones(form, colour):
     assert is_accepted(whole.removesuffix(END))
 
 
+def test_a_jpeg_without_an_end_keeps_a_flat_area_that_is_coded_as_zeros():
+    """Only a file whose last byte is full ends with a zero, so several lengths are tried."""
+    pictures = [Image.new("L", (8 * blocks, 808), 255) for blocks in range(100, 104)]
+    files = [jpeg_of("optimised", picture).removesuffix(END) for picture in pictures]
+    assert any(file.endswith(bytes(100)) for file in files)
+    assert all(decode(file).picture.getextrema() == (255, 255) for file in files)
+
+
 @pytest.mark.slow
 @pytest.mark.parametrize("options", [{}, {"lossless": True, "quality": 0, "method": 0}])
 def test_flat_areas_of_a_webp_are_not_mistaken_for_missing_ones(options):

@@ -27,6 +27,7 @@ SHADOWS = np.arange(2, 26, 2).repeat(16)[None, :, None].repeat(16, 0)
 SRGB = compact_profile(Colours(BT709))
 LINEAR = icc_profile(Colours(BT709, "gamma", 1.0))
 LINEAR_GREY = imagecodecs.cms_profile("gray", gamma=1.0)
+LINEAR_CURVE = imagecodecs.JPEGXL.TRANSFER_FUNCTION.LINEAR
 # The stored levels of each colour model, and those that are published.
 MODELS = {
     "rgb": (CHART, CHART),
@@ -171,13 +172,13 @@ LINEAR_FILES = {
     "PNG with a profile": lambda levels: png_file(stored(levels), b"iCCP", b"a\0\0" + zlib.compress(LINEAR)),
     "PNG with a gamma": lambda levels: png_file(stored(levels), b"gAMA", struct.pack(">I", 100_000)),
     "PNG with code points": lambda levels: png_file(stored(levels), b"cICP", b"\1\x08\0\1"),
-    "JPEG XL": lambda levels: imagecodecs.jpegxl_encode(stored(levels), effort=1),
+    "JPEG XL": lambda levels: imagecodecs.jpegxl_encode(stored(levels), effort=1, transfer=LINEAR_CURVE),
     "JPEG XL with 12 bits": lambda levels: imagecodecs.jpegxl_encode(
-        stored(levels, bits=12), bitspersample=12
+        stored(levels, bits=12), bitspersample=12, transfer=LINEAR_CURVE
     ),
     "JPEG XL with floats": lambda levels: imagecodecs.jpegxl_encode(stored(levels, "f4"), effort=1),
     "JPEG XL with frames": lambda levels: imagecodecs.jpegxl_encode(
-        np.stack([stored(levels, bits=14)] * 2), bitspersample=14, effort=1
+        np.stack([stored(levels, bits=14)] * 2), bitspersample=14, effort=1, transfer=LINEAR_CURVE
     ),
     "AVIF": lambda levels: imagecodecs.avif_encode(
         stored(levels, bits=12), bitspersample=12, primaries=1, transfer=8, speed=10
@@ -200,11 +201,27 @@ def test_linear_greys_keep_their_shadows():
         tiff_file(samples, "minisblack", iccprofile=LINEAR_GREY),
         tiff_file(65_535 - samples, "miniswhite", iccprofile=LINEAR),
         png_file(with_alpha, b"iCCP", b"a\0\0" + zlib.compress(LINEAR_GREY)),
-        imagecodecs.jpegxl_encode(with_alpha, effort=1),
+        imagecodecs.jpegxl_encode(with_alpha, effort=1, transfer=LINEAR_CURVE),
         imagecodecs.jpegxl_encode(stored(linear(SHADOWS), "f2").squeeze(), effort=1),
     ):
         assert error(bytes(data), SHADOWS) <= 1
     assert error(heic_file(linear(SHADOWS.repeat(3, 2)), LINEAR_GREY), SHADOWS) <= 3
+
+
+@pytest.mark.parametrize(("photometric", "levels"), [("gray", GREYS), ("rgb", CHART)])
+@pytest.mark.parametrize("extra_count", [1, 2])
+@pytest.mark.parametrize("first", ["UNSPECIFIED", "UNASSALPHA"])
+def test_other_channels_of_jpeg_xl_are_neither_colours_nor_transparency(
+    photometric, levels, extra_count, first
+):
+    extras = [np.full_like(GREYS, level) for level in (100, 200)[:extra_count]]
+    data = imagecodecs.jpegxl_encode(
+        stored(np.dstack((linear(levels), *extras))), photometric=photometric, frames=False, effort=1,
+        extrasample=imagecodecs.JPEGXL.EXTRA[first], transfer=LINEAR_CURVE,
+    )  # fmt: skip
+    expected = np.dstack((levels, extras[0])) if first == "UNASSALPHA" else levels
+    found = np.atleast_3d(decode(bytes(data)).picture)
+    assert found.shape == expected.shape and np.abs(found - expected).max() <= 1
 
 
 def test_usual_files_do_not_need_the_second_library(monkeypatch):
@@ -283,3 +300,14 @@ def test_changed_tags_never_crash_the_decoder():
         except ImageRefused:
             refused += 1
     assert 20 < refused < 180
+
+
+@pytest.mark.parametrize("layout", [{"rowsperstrip": 32}, {"tile": (32, 48)}])
+def test_a_strip_or_tile_with_too_few_rows_is_called_damaged(layout):
+    samples, out = stored(CHART), BytesIO()
+    tifffile.imwrite(
+        out, iter([zlib.compress(samples[:16].tobytes())]), shape=samples.shape, dtype=samples.dtype,
+        photometric="rgb", compression="zlib", iccprofile=LINEAR, **layout,
+    )  # fmt: skip
+    with pytest.raises(ImageRefused, match="a part of the picture data is missing"):
+        decode(out.getvalue())
