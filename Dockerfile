@@ -2,7 +2,7 @@
 #   docker build -t heliograph .                               # --build-arg EXTRAS='[video,jxl]' adds videos, JPEG XL
 #   docker run -p 8000:8000 -v heliograph-data:/data --stop-timeout 60 --ulimit nofile=65536 heliograph
 #   docker exec CONTAINER heliograph node status
-FROM python:3.11-slim AS build
+FROM python:3.14-slim AS build
 WORKDIR /src
 # With [video] or [jxl], the image contains parts under the GPL (README, "License").
 ARG EXTRAS=
@@ -16,7 +16,7 @@ RUN python -m venv /opt/heliograph \
  && /opt/heliograph/bin/pip install --no-cache-dir --disable-pip-version-check --constraint requirements.lock ".$EXTRAS" \
  && touch /opt/heliograph/is-image
 
-FROM python:3.11-slim
+FROM python:3.14-slim
 RUN useradd --system --uid 10001 --home-dir /data --shell /usr/sbin/nologin heliograph \
  && install -d -o heliograph -g heliograph -m 0700 /data /backups /invitations
 COPY --from=build /opt/heliograph /opt/heliograph

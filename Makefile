@@ -1,8 +1,8 @@
 # Everything a person types. `make` alone lists the targets.
 VENV   := .venv
-# Distributions build Python with profile-guided optimisation, which pyenv does not: theirs needs a tenth less time.
-FITS   := import ensurepip, sys; sys.exit(not (3, 11) <= sys.version_info < (3, 15))
-PYTHON ?= $(shell /usr/bin/python3 -c '$(FITS)' 2> /dev/null && echo /usr/bin/python3 || echo python3)
+# onnxruntime and pillow-jxl-plugin have no wheels for a later Python than that in .python-version, so it comes first.
+TESTED := python$(file < .python-version)
+PYTHON ?= $(shell $(TESTED) -c '' 2> /dev/null && echo $(TESTED) || echo python3)
 BIN    := $(VENV)/bin
 STAMP  := $(VENV)/.installed
 TO_RUN := $(VENV)/.installed-to-run
@@ -13,7 +13,7 @@ INSTALL = { test -x $(BIN)/uv || $(PIP) uv; } 2> /dev/null && $(BIN)/uv pip inst
 EXTRAS := video,jxl
 LOWEST := .venv-lowest
 NEWEST := .venv-newest
-PYTHON_NEWEST := 3.14
+PYTHON_NEWEST := 3.15
 # Programs for the proofs, from Debian (program:package) and conda-forge, and the folder of the latter. package.json lists those from npm.
 TEST_PACKAGES := kcat:kcat pebble:pebble mkfs.btrfs:btrfs-progs exiftool:libimage-exiftool-perl curl:curl npm:npm \
 	systemd-sysusers:systemd redis-server:redis-server nginx:nginx-light pg_ctlcluster:postgresql nghttp:nghttp2-client
@@ -50,20 +50,21 @@ help:
 	@sed -n 's/^\([a-z-]*\):.*## /  make \1	/p' $(MAKEFILE_LIST) | expand -t 20
 
 # The stamps make a second `make run` start at once: the install is redone only when its inputs change.
-$(TO_RUN): setup.cfg pyproject.toml requirements.lock | $(BIN)/pip
+$(TO_RUN): .python-version setup.cfg pyproject.toml requirements.lock | $(BIN)/pip
 	@echo 'Installing what Heliograph needs into $(VENV); once, and again when that changes. It may take a minute.'
 	@$(call INSTALL,$(EXTRAS))
 	@touch $@
 
-$(STAMP): setup.cfg pyproject.toml requirements.lock | $(BIN)/pip
+$(STAMP): .python-version setup.cfg pyproject.toml requirements.lock | $(BIN)/pip
 	@echo 'Installing Heliograph and the tools for its development into $(VENV). It may take a minute.'
 	@$(call INSTALL,dev)
 	@touch $@ $(TO_RUN)
 
-$(BIN)/pip:
-	@$(PYTHON) -c 'import sys; (3, 11) <= sys.version_info < (3, 15) or sys.exit("Heliograph needs Python 3.11 to 3.14, \
-		not %d.%d; choose one with: make PYTHON=python3.13 run" % sys.version_info[:2])'
-	@$(PYTHON) -m venv $(VENV)
+# The environment is made anew when the project moves to another Python.
+$(BIN)/pip: .python-version
+	@$(PYTHON) -c 'import sys; (3, 14) <= sys.version_info < (3, 16) or sys.exit("Heliograph needs Python 3.14 or 3.15, \
+		not %d.%d; choose one with: make PYTHON=/path/to/python3.14 run" % sys.version_info[:2])'
+	@$(PYTHON) -m venv --clear $(VENV)
 
 install: $(STAMP)  ## make the environment in .venv
 
@@ -154,11 +155,9 @@ test-lowest: ## the quick tests with the lowest versions that setup.cfg allows
 	@$(LOWEST)/bin/pip install --quiet --disable-pip-version-check --constraint $(LOWEST)/pins.txt --editable '.[dev]'
 	$(LOWEST)/bin/python -m pytest -m 'not proof' $(QUICK)
 
-# conda-forge builds for old kernels, so its Python also lacks some names that others have.
-test-newest: ## the quick tests with the newest supported Python, from conda-forge
-	@test -x $(NEWEST)/base/bin/python$(PYTHON_NEWEST) || { rm -rf $(NEWEST) && micromamba create --yes --quiet \
-		--prefix $(CURDIR)/$(NEWEST)/base --override-channels --channel conda-forge python=$(PYTHON_NEWEST); }
-	@$(MAKE) --no-print-directory test VENV=$(NEWEST) PYTHON=$(NEWEST)/base/bin/python
+# The variable lets pyenv ignore .python-version.
+test-newest: ## the quick tests with the newest supported Python
+	@PYENV_VERSION=$(PYTHON_NEWEST) $(MAKE) --no-print-directory test VENV=$(NEWEST) PYTHON=python$(PYTHON_NEWEST)
 
 test-web-needs: $(STAMP) test-web-programs
 	@$(PIP) --editable '.[web]'

@@ -136,7 +136,7 @@ def run_benchmark(run: Run, output: Path) -> None:
 
 
 def _describe_error() -> str:
-    error = sys.exception() if hasattr(sys, "exception") else sys.exc_info()[1]
+    error = sys.exception()
     while isinstance(error, BaseExceptionGroup):
         error = error.exceptions[0]
     return f"{type(error).__name__}: {error}"[:200]

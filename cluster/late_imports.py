@@ -5,9 +5,8 @@
     else:
         jwt = LateModule("jwt")
 
-Annotations that name the library need `from __future__ import annotations`. An import blocks its thread, so
-the event loop leaves those of more than about 20 ms to a worker thread. `tests/budgets/test_start.py` lists
-the libraries that a starting node must not load.
+An import blocks its thread, so the event loop leaves those of more than about 20 ms to a worker thread.
+`tests/budgets/test_start.py` lists the libraries that a starting node must not load.
 """
 
 from importlib import import_module
@@ -15,7 +14,7 @@ from typing import Any
 
 
 class LateModule:
-    """Stands for a module. Any thread may use it, unlike `importlib.util.LazyLoader` before Python 3.12."""
+    """Stands for a module. Any thread may use it."""
 
     def __init__(self, name: str) -> None:
         self.__name = name

@@ -109,9 +109,10 @@ async def run_node(
     """
     sys.setswitchinterval(SWITCH_INTERVAL_S)
     with await startup.unless_stopped(_open_directory(data, settings, token), stop) as directory:
-        kafka = (settings.kafka,) if settings.kafka.enabled else ()
-        for listener in (settings.admin, settings.http, *kafka):
+        for listener in (settings.admin, settings.http):
             await check_free(listener.host, listener.port)
+        if settings.kafka.enabled:
+            await check_free(settings.kafka.host, settings.kafka.port)
         if settings.acme.domain:
             await check_free(settings.http.host, settings.acme.http_port)
         start_check = await startup.prepare(directory, settings, stop)

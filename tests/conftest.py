@@ -21,7 +21,7 @@ from hypothesis import HealthCheck, settings
 from hypothesis.internal.conjecture import providers
 
 from node.runtime import supervision
-from tests import almost_nothing, forks, hangs, late, proof_scale, quick, syncs
+from tests import almost_nothing, forks, hangs, late, proof_scale, quick, syncs, wheels
 from tests.landing import outcome, stages
 from tests.node.node_fixture import PARTITIONS, spread_blobs
 
@@ -139,6 +139,11 @@ def pytest_ignore_collect(collection_path, config):
     if marks and is_tests and not re.search(rf"mark\.({marks})", collection_path.read_text()):
         return True
     return None
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report():
+    return wheels.skip_without_onnxruntime((yield))
 
 
 def pytest_collection_modifyitems(config, items):

@@ -18,7 +18,7 @@ def pins(extras=("dev",)):
     texts = [parser["options"]["install_requires"]]
     texts += [parser["options.extras_require"][extra] for extra in extras]
     found = []
-    for line in "\n".join(texts).split():
+    for line in re.sub(";.*", "", "\n".join(texts)).split():
         bound = BOUND.fullmatch(line)
         if bound is None:
             raise ValueError(f"{line}: write a lower bound as name>=version")

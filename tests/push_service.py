@@ -171,7 +171,7 @@ class PushService:
             values = {"t": parameters, "k": _parameters(headers["crypto-key"], ";")["p256ecdsa"]}
         self.public_keys.add(values["k"])
         key = ec.EllipticCurvePublicKey.from_encoded_point(ec.SECP256R1(), to_bytes(values["k"]))
-        claims = jwt.decode(values["t"], key, algorithms=["ES256"], audience=self.url)
+        claims = jwt.decode(values["t"], jwt.Key.load(key, "ES256"), audience=self.url)
         assert claims["exp"] <= time.time() + 24 * 3600
 
     def _handler(service):

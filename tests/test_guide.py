@@ -46,8 +46,8 @@ def test_the_guide_fits_two_pages():
 
 
 def test_the_guide_installs_what_videos_need():
-    (requirement,) = re.findall(r"^video =\n +(.*)$", (ROOT / "setup.cfg").read_text(), re.MULTILINE)
-    assert set(re.findall(r'"(av\W.*)"', GUIDE)) == {requirement}
+    (package,) = re.findall(r"^video =\n +(\w+)>=.*$", (ROOT / "setup.cfg").read_text(), re.MULTILINE)
+    assert set(re.findall(r'requirements.lock "\$SOURCE"(.*)', GUIDE)) == {f" {package}"}
 
 
 def source_of(kind, folder):
@@ -111,6 +111,7 @@ def test_the_guide_leads_to_a_public_site(kind, server, tmp_path, tell):  # noqa
     script = script.replace("/usr/local/bin", '"$HELIOGRAPH_ROOT/bin"').replace(
         "photos.example.org", "localhost"
     )
+    script = script.replace("python3 -m venv", f"{sys.executable} -m venv")
     script = script.replace("smtp.example.org:587", f"127.0.0.1:{mail_port}")
     # The doctor exits with 1 for faults of the testing machine, such as its clock.
     script = script.replace("heliograph doctor", "heliograph doctor || [ $? = 1 ]")

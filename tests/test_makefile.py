@@ -104,6 +104,6 @@ def test_each_test_runs_once_and_the_marker_release_decides_in_which_set(folder)
 
 def test_the_release_set_has_the_quick_tests_with_the_newest_python_that_is_allowed():
     first_refused = int(re.search(r"python_requires = .*<3\.(\d+)", (ROOT / "setup.cfg").read_text())[1])
-    assert f"python=3.{first_refused - 1};" in commands(NEWEST_PYTHON)
+    assert f"python3.{first_refused - 1} -m venv" in commands(NEWEST_PYTHON)
     assert ".venv-newest/bin/python -m pytest" in commands(NEWEST_PYTHON)
     assert runs_of([NEWEST_PYTHON], "tests/node/test_new.py", []) == 1

@@ -11,6 +11,7 @@ from node.runtime.listeners import files_needed
 from node.runtime.settings import Acme, Kafka, Settings
 from tests.lowest import pins
 from tests.test_layering import SOURCES, imports, source
+from tests.wheels import needs_wheels
 
 ROOT = Path(__file__).parents[1]
 UNIT = ROOT / "cli/operator/setup/heliograph.service"
@@ -46,7 +47,7 @@ def test_the_unit_and_the_containers_allow_the_open_files_of_a_public_site():
 def test_advice_names_the_packages_of_extras_because_heliograph_is_not_on_pypi():
     for extra, packages in EXTRAS.items():
         listed = re.search(rf"^{extra} =\n((?: +.*\n)+)", (ROOT / "setup.cfg").read_text(), re.MULTILINE)
-        assert tuple(listed[1].split()) == packages
+        assert tuple(re.sub(";.*", "", listed[1]).split()) == packages
     texts = {path: source(path) for path in SOURCES} | {
         doc: doc.read_text() for doc in ROOT.glob("docs/**/*.md")
     }
@@ -61,6 +62,7 @@ def test_the_image_contains_exactly_the_files_that_the_dockerfile_copies():
     assert all((ROOT / name).exists() for name in allowed)
 
 
+@needs_wheels
 def test_every_imported_package_is_required_with_a_lower_bound():
     required = {
         pin.partition("==")[0].lower().replace("_", "-")

@@ -80,7 +80,8 @@ def _video(path: Path, size: int) -> bytes:
 
     with av.open(str(path), "w", format="mp4", options={"movflags": "faststart"}) as output:
         stream = output.add_stream("libx264", rate=10)
-        stream.width, stream.height, stream.pix_fmt = 64, 48, "yuv420p"
+        codec = stream.codec_context
+        codec.width, codec.height, codec.pix_fmt = 64, 48, "yuv420p"
         for _ in range(10):
             output.mux(stream.encode(VideoFrame(64, 48, "yuv420p")))
         output.mux(stream.encode(None))

@@ -1,5 +1,5 @@
 /* Slows the clocks of a process that loads this library with LD_PRELOAD. `slow_clock.py` builds it, and writes
- * the file that SLOW_CLOCK names. Covers the calls that CPython 3.11 and trio make.
+ * the file that SLOW_CLOCK names. Covers the calls that CPython and trio make.
  */
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -86,6 +86,9 @@ int sem_clockwait(sem_t *semaphore, clockid_t id, const struct timespec *t) {
     struct timespec until = real_deadline(id, t);
     return real(semaphore, id, &until);
 }
+
+/* Builds for an old glibc, such as conda-forge's, call this one instead. */
+int sem_timedwait(sem_t *semaphore, const struct timespec *t) { return sem_clockwait(semaphore, CLOCK_REALTIME, t); }
 
 int pthread_cond_timedwait(pthread_cond_t *condition, pthread_mutex_t *lock, const struct timespec *t) {
     REAL(pthread_cond_timedwait);

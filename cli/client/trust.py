@@ -1,8 +1,6 @@
 """The certificate authorities that commands trust: those of `SSL_CERT_FILE` or `SSL_CERT_DIR`, or else the
 public ones. Libraries are imported late, so that other commands start sooner."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 from cli.client.output import USAGE, Failure

@@ -155,10 +155,11 @@ def film_of(picture: bytes) -> bytes:
     file = BytesIO()
     with av.open(file, "w", format="mp4") as out:
         stream = out.add_stream("libx264", rate=FILM_RATE, options={"preset": "veryfast"})
-        stream.width, stream.height, stream.pix_fmt = width, height, "yuv420p"
+        codec = stream.codec_context
+        codec.width, codec.height, codec.pix_fmt = width, height, "yuv420p"
         for left in range(0, 2 * FILM_FRAMES, 2):
             shown = wide.crop((left, 0, left + width, height))
-            frame = av.VideoFrame.from_image(shown)  # type: ignore[no-untyped-call]
+            frame = av.VideoFrame.from_image(shown)
             out.mux(stream.encode(frame))
         out.mux(stream.encode(None))
     return file.getvalue()

@@ -216,7 +216,7 @@ def create(
 
 def _attempt(client: AdminClient, body: dict[str, Any]) -> "BackupMade | BackupFailed":
     """Ask the node for a backup, show its progress, and return how it ended."""
-    from node.operations.backups.backup import BackupFailed, BackupLine, BackupMade, BackupProgress
+    from node.operations.backups.backup import BackupFailed, BackupLine, BackupProgress
 
     outcome: BackupMade | BackupFailed = BackupFailed("the node stopped before the backup was complete")
     with progress() as bar:

@@ -6,8 +6,6 @@ and by nothing else. The CA takes only the key from a certificate request, and c
 is Unix time in ms; only a TLS handshake reads the machine's clock.
 """
 
-from __future__ import annotations
-
 import os
 import ssl
 from datetime import UTC, datetime, timedelta

@@ -129,8 +129,8 @@ class Reader:
         return frames
 
     def _checked_length(self, data: bytes | bytearray, start: int) -> int:
-        length: int
-        length, kind, _, _, _ = HEAD.unpack_from(data, start)
+        head: tuple[int, ...] = HEAD.unpack_from(data, start)
+        length, kind, _, _, _ = head
         if kind not in self.kinds:
             self._broken = True
             raise FrameError(f"a frame of kind {KINDS.get(kind, kind)}, which is not allowed here")

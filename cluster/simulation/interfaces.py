@@ -4,8 +4,6 @@ The world owns its nodes, and a node its threads, but each of them also calls it
 these views, so that no module imports one that imports it. The implementations document the methods.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from typing import Any, Protocol

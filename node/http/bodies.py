@@ -5,8 +5,6 @@ counted here. Clients must also send a minimum number of bytes in a certain time
 chunk, a client that sends one byte per second could keep a request open for a week.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator, Collection
 from typing import TYPE_CHECKING, Any, TypeVar

@@ -198,8 +198,8 @@ def bind(route: Route, handler: Callable[..., Any], given: Mapping[type, Any]) -
             with given[ReadNode].database.read() as rows:
                 response: Response = handler(**arguments, rows=rows)
                 return response
-        response = await handler(**arguments) if waits else handler(**arguments)
-        return response
+        plain: Response = await handler(**arguments) if waits else handler(**arguments)
+        return plain
 
     return answer
 

@@ -8,8 +8,6 @@ hosts of the own network with `outgoing.allowed_hosts`.
 Nothing else in the node calls URLs, except those that are settings (`tests/test_layering.py`).
 """
 
-from __future__ import annotations
-
 import ipaddress
 import re
 import ssl

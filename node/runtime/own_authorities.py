@@ -1,6 +1,6 @@
-"""Lets TLS clients accept an operator's own certificate authority in the same way on every Python.
+"""Lets TLS clients accept an operator's own certificate authority.
 
-From 3.13 on, Python and urllib3 demand extensions that `openssl req -x509` and many appliances leave out,
+Python and urllib3 demand extensions that `openssl req -x509` and many appliances leave out,
 such as an authority's key usage. Browsers and curl accept these certificates. An own authority can be in a
 setting, in `SSL_CERT_FILE` or in the system's store, so every client that reads one of them needs this.
 """

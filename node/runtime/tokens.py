@@ -223,8 +223,7 @@ class TokenVerifier:
             key, issuer = self._find(token, kid, now)
             claims = jwt.decode(
                 token,
-                key,
-                algorithms=[ALGORITHM],
+                jwt.Key.load(key, ALGORITHM),
                 issuer=issuer,
                 # Times are compared by the caller, with its own clock.
                 options={
@@ -284,7 +283,7 @@ class Keyring(TokenVerifier):
             "iat": now,
             "exp": now + self._token_s,
         }
-        token = jwt.encode(claims, self._private, algorithm=ALGORITHM, headers={"kid": self._kid})
+        token = jwt.encode(claims, jwt.Key.load(self._private, ALGORITHM), headers={"kid": self._kid})
         # Its first request usually follows at once, and over the same connection.
         self._keep(token, Claims(user_id, session_id, now, now + self._token_s, self._own))
         return token

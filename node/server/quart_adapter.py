@@ -77,7 +77,7 @@ def problem_of_framework(error: HTTPException) -> Problem:
 
 def _request() -> Any:
     """Return the current request of the framework, without its slow proxy object."""
-    return current_request._get_current_object()  # type: ignore[attr-defined]
+    return current_request._get_current_object()
 
 
 def request_of(request: Any, parameters: Mapping[str, Any]) -> Request:

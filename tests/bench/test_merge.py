@@ -46,7 +46,7 @@ def test_a_comparison_with_a_later_release_replaces_the_earlier_one(saved, path,
     Report("a machine", "", 1.0, False, [like], [], against="later").write(results)
     publish(results, path)
     assert Report.read(path).rows == [row("video", 1), like]
-    assert "The other version is commit later." in page(Report.read(path))
+    assert "The other version is commit later," in page(Report.read(path))
 
 
 @pytest.mark.parametrize("difference", [{"machine": "another machine"}, {"tiny": True}])

@@ -10,7 +10,6 @@ from typing import NamedTuple
 ROOT = Path(__file__).parents[2]
 # Only our own functions count, because those of Python and of libraries change with their versions.
 OURS = tuple(f"{ROOT / package}/" for package in ("storage", "cluster", "node"))
-NO_FUNCTIONS = ("<listcomp>", "<dictcomp>", "<setcomp>")  # since Python 3.12
 CALLS, READS, WAKE_UPS = range(3)
 # Each gives work to another thread. `notify` is behind events, conditions and queues.
 HAND_OVERS = ("TrioToken.run_sync_soon", "ThreadCache.start_thread_soon", "Condition.notify")
@@ -35,7 +34,7 @@ class Counts(NamedTuple):
 def _kind_of(filename, name):
     if name in HAND_OVERS:
         return WAKE_UPS
-    return CALLS if filename.startswith(OURS) and not name.endswith(NO_FUNCTIONS) else None
+    return CALLS if filename.startswith(OURS) else None
 
 
 class Counter:

@@ -4,8 +4,9 @@
         server.run("systemctl is-system-running")
 
 The tree is built once, with the mirror of this machine's apt, and kept in ~/.cache/heliograph-tests (about
-0.8 GB). Python's packages come from the index of this machine's pip. The booted system has only a loopback
-of its own, so its pip finds them in a folder.
+1 GB). Debian's Python is too old, so the tree gets a copy of the one that runs the tests. Its packages come
+from the index of this machine's pip. The booted system has only a loopback of its own, so its pip finds them
+in a folder.
 """
 
 import fcntl
@@ -24,12 +25,10 @@ import pytest
 ROOT = Path(__file__).parents[2]
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache", "heliograph-tests")
 # What a rented server has, what the guide installs, and the certificate authority and mail server of tests.
-PACKAGES = (
-    "systemd-sysv dbus sudo ca-certificates curl procps git gcc python3 python3-dev python3-venv "
-    "pebble python3-aiosmtpd"
-)
+PACKAGES = "systemd-sysv dbus sudo ca-certificates curl procps git gcc python3-venv pebble python3-aiosmtpd"
+PYTHON = Path(sys.base_prefix).resolve()
 WHEELS = "/var/cache/wheels"
-PROGRAMS = ("debootstrap", "systemd-nspawn", "nsenter", "/usr/bin/python3")
+PROGRAMS = ("debootstrap", "systemd-nspawn", "nsenter")
 VARIABLES = {"PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin", "LANG": "C.UTF-8"}
 BUILD_TIMEOUT_S = 1200  # for each step
 TIMEOUT_S = 180  # for a command or a state; only ends a hang
@@ -40,7 +39,7 @@ needs_debian = pytest.mark.skipif(
     os.geteuid() != 0
     or RELEASE["ID"] != "debian"
     or not all(shutil.which(program, path=VARIABLES["PATH"]) for program in PROGRAMS),
-    reason="needs root on Debian, and the packages debootstrap, systemd-container and python3",
+    reason="needs root on Debian, and the packages debootstrap and systemd-container",
 )
 
 
@@ -68,7 +67,7 @@ def cached_tree():
     tree = CACHE / "debian"
     requirements = (ROOT / "requirements.lock").read_text() + (ROOT / "setup.cfg").read_text()
     with _locked("build"):
-        _build_unless_current(tree, f"{RELEASE['VERSION_CODENAME']} {PACKAGES}", _bootstrap)
+        _build_unless_current(tree, f"{RELEASE['VERSION_CODENAME']} {PACKAGES} {sys.version}", _bootstrap)
         _build_unless_current(tree / WHEELS[1:], requirements, _download_wheels)
     return tree
 
@@ -94,11 +93,21 @@ def _bootstrap(tree):
     for package in tree.glob("var/cache/apt/archives/*.deb"):
         package.unlink()
     (tree / "etc/pip.conf").write_text(f"[global]\nno-index = true\nfind-links = {WHEELS}\n")
+    _add_python(tree)
+
+
+def _add_python(tree):
+    if not (copy := tree / PYTHON.relative_to("/")).exists():  # otherwise it is Debian's own
+        shutil.copytree(PYTHON, copy, symlinks=True)
+    for name in ("python", "python3"):
+        (tree / "usr/local/bin" / name).symlink_to(PYTHON / "bin/python3")
+    if (authorities := copy / "ssl/cert.pem").exists():  # conda-forge's build has its own list
+        authorities.unlink()
+        authorities.symlink_to("/etc/ssl/certs/ca-certificates.crt")
 
 
 def _download_wheels(folder):
-    """The system's Python is that of the tree."""
-    pip = (sys.executable, "-m", "pip", "--python", "/usr/bin/python3", "download", "--dest", folder)
+    pip = (sys.executable, "-m", "pip", "download", "--dest", folder)
     requirements = ("--constraint", "requirements.lock", ".[video,jxl]", "setuptools", "wheel")
     output_of(*pip, *requirements, cwd=ROOT, timeout_s=BUILD_TIMEOUT_S)
 

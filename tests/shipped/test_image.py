@@ -1,6 +1,6 @@
 """Builds the Dockerfile with Buildah, and runs the image's command with its user, variables and volume.
 
-No registry is needed: a new Debian with its own Python stands in for the base image. Buildah runs each
+No registry is needed: a new Debian with a copy of this Python stands in for the base image. Buildah runs each
 command in a chroot, which needs no container runtime, so published ports and limits are not tested.
 """
 
@@ -27,7 +27,6 @@ tar --directory "$TREE" --create --file base.tar \\
 base=$(buildah from scratch)
 buildah add --quiet $base base.tar /
 buildah config --env PATH=/usr/local/bin:/usr/sbin:/usr/bin $base
-buildah run $base -- ln -s /usr/bin/python3 /usr/local/bin/python
 buildah commit --quiet --rm $base "docker.io/library/$BASE" >&2
 
 buildah build --pull-never --format docker --build-arg 'EXTRAS=[video,jxl]' --tag heliograph "$SOURCES" >&2

@@ -55,7 +55,7 @@ openssl req -x509 -newkey rsa:2048 -nodes -keyout key.pem -out cert.pem -subj /C
     -addext subjectAltName=DNS:smtp.example.org,DNS:ca.example.org
 cp cert.pem /usr/local/share/ca-certificates/providers.crt
 echo 'root_cert = "/opt/providers/cert.pem"' >> /etc/heliograph.toml
-systemd-run --unit mail python3 /opt/providers/mail.py
+systemd-run --unit mail /usr/bin/python3 /opt/providers/mail.py
 systemd-run --unit ca --setenv PEBBLE_VA_NOSLEEP=1 pebble -config /opt/providers/pebble.json
 """
 TRUST_THE_CA = """

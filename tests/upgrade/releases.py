@@ -29,19 +29,13 @@ LEVELS = {
 *_, PREVIOUS_RELEASE = (release for release, level in LEVELS.items() if level < FEATURE_LEVEL)
 
 
-def extract(archive, folder):
-    """Extract one of our own tar files. Debian 12's Python has no filters, and later ones demand a choice."""
-    archive.extraction_filter = lambda member, _: member
-    archive.extractall(folder)
-
-
 def unpacked(release, folder):
     """Write the source tree of `release` to `folder` and return it. Skips where there is no history of it."""
     archive = subprocess.run(["git", "archive", release], cwd=ROOT, capture_output=True)
     if archive.returncode:
         pytest.skip(f"the history of this checkout does not reach back to {release}")
     with tarfile.open(fileobj=io.BytesIO(archive.stdout)) as tree:
-        extract(tree, folder)
+        tree.extractall(folder, filter="fully_trusted")
     return folder.resolve()
 
 

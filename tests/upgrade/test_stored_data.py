@@ -35,7 +35,6 @@ from tests.upgrade.make_data import (
     view,
 )
 from tests.upgrade.other_servers import SITE_FLAGS, SITE_URL, eventually, other_servers
-from tests.upgrade.releases import extract
 from tests.upgrade.surroundings import environment
 
 FIXTURES = ROOT / "tests" / "fixtures"
@@ -62,7 +61,7 @@ class StoredSite:
     def unpack(self, part):
         """Returns the time of its newest file."""
         with tarfile.open(self.source / f"{part}.tar.xz") as archive:
-            extract(archive, self.folder)
+            archive.extractall(self.folder, filter="fully_trusted")
             return max(member.mtime for member in archive)
 
     def run(self, *flags, ports=None):

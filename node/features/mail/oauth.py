@@ -3,8 +3,6 @@
 Everything here blocks, so the node calls it in worker threads. No error contains a secret.
 """
 
-from __future__ import annotations
-
 import re
 import ssl
 import threading

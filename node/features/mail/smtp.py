@@ -1,7 +1,5 @@
 """Gives one mail to the site's mail server, with Python's smtplib in a worker thread."""
 
-from __future__ import annotations
-
 import os
 import re
 import ssl
@@ -38,7 +36,6 @@ RESPONSE_TIMEOUT_S: Final = (
 ACCEPT_TIMEOUT_S: Final = 150.0
 QUIT_TIMEOUT_S: Final = 5.0
 REASON_MAX: Final = 250  # characters
-_SPECIALS: Final = re.compile(r'[()<>@,:;".\[\]\\]')  # RFC 5322 §3.2.3
 _TRUST_AUTHORITY: Final = "add your own authority to the system's certificates"
 # Explanations of errors of OpenSSL.
 _HINTS: Final = {
@@ -107,9 +104,7 @@ def compose(
 ) -> EmailMessage:
     """`id` is the same for each attempt, so that mail servers recognise a repetition."""
     message = EmailMessage(policy.SMTP.clone(cte_type="7bit"))  # not every server accepts bytes above 127
-    # Python 3.11 does not quote a comma next to an encoded word, so the header would have two senders.
-    name = site if site.isascii() else _SPECIALS.sub(" ", site)
-    message["From"] = formataddr((" ".join(name.split()), settings.sender))
+    message["From"] = formataddr((" ".join(site.split()), settings.sender))
     message["To"] = to
     message["Subject"] = " ".join(subject.split())
     message["Date"] = format_datetime(datetime.fromtimestamp(now_s, UTC))

@@ -139,9 +139,10 @@ def _tag_days(
         )
     """
     return [
-        (name, day, *tables.execute(count, (name, _first_id(day), _first_id(day + DAY_MS))).fetchone())
+        (name, day, posts, authors)
         for name in names
         for day in days
+        for posts, authors in tables.execute(count, (name, _first_id(day), _first_id(day + DAY_MS)))
     ]
 
 

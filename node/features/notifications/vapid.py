@@ -63,7 +63,7 @@ class Vapid:
         if until - now < RENEW_S or until - now > TOKEN_S:  # the clock may have been corrected
             until = now + TOKEN_S
             claims = {"aud": origin, "exp": until, "sub": self._contact}
-            token = jwt.encode(claims, self._key, algorithm="ES256")
+            token = jwt.encode(claims, jwt.Key.load(self._key, "ES256"))
             if len(self._tokens) >= TOKENS_MAX:
                 self._tokens.clear()
             self._tokens[origin] = until, token

@@ -12,7 +12,7 @@ from node.runtime.settings import Settings
 
 # Heliograph is not on PyPI, so advice names the packages of an extra (setup.cfg), and never the extra.
 EXTRAS: Final = {
-    "video": ("av>=18,<19",),
+    "video": ("av>=19.2,<20",),
     "jxl": ("pillow-jxl-plugin>=1.3.8",),
     "classifier": ("onnxruntime>=1.20",),
     "picture-search": (
@@ -24,6 +24,7 @@ EXTRAS: Final = {
         "tqdm>=4.67",
     ),
 }
+WITHOUT_WHEELS: Final = ("jxl", "classifier", "picture-search") if sys.version_info >= (3, 15) else ()
 IMAGE_MARKER: Final = Path(sys.prefix, "is-image")  # the Dockerfile creates it
 LOCKS: Final = (  # in a checkout, and where pip installs it
     Path(__file__).parents[3] / "requirements.lock",
@@ -47,6 +48,9 @@ class Deployment(msgspec.Struct, frozen=True):
                 f"write EXTRAS=[{extra}] into the file .env, with any extras that the image has now, and run "
                 f"`docker compose up -d --build`; without Compose, use `--build-arg EXTRAS='[{extra}]'`"
             )
+        if extra in WITHOUT_WHEELS:
+            packages = shlex.join(EXTRAS[extra])
+            return f"install Heliograph with Python 3.14, and add {packages}; this Python has no build of it"
         lock = [word for path in LOCKS if path.exists() for word in ("--constraint", str(path))][:2]
         sudo = [] if self is not SERVICE and os.access(sys.prefix, os.W_OK) else ["sudo"]
         words = [*sudo, sys.executable, "-m", "pip", "install", *lock, *EXTRAS[extra]]

@@ -19,7 +19,7 @@ export class LibraryPiece extends Piece {
     this.mark = `library ${id}`;
     this.alt.value = alt;
     for (const tool of [this.focal, this.detailer, (!isCopied || kind === "video") && this.cropper, kind === "video" && this.tagger]) if (tool) tool.remove();
-    this.medium = null;
+    this.medium = /** @type {any} */ (null);
     this.forget();
   }
 

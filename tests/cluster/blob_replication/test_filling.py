@@ -1,6 +1,6 @@
 """A node that joins late gets the state of every partition from its leader, while writes continue."""
 
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from functools import partial
 
 import pytest
@@ -78,10 +78,8 @@ class Died(Exception):
 
 
 async def run_until_it_dies(node, task_status):
-    try:
+    with suppress(Died):
         await node.run(task_status)
-    except* Died:
-        pass
 
 
 def state(node, partition):

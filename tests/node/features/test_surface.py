@@ -131,8 +131,8 @@ async def test_tokens_can_be_verified_with_the_published_keys(node):
     head = jwt.get_unverified_header(ada.access_token)
     (key,) = [key for key in keys if key["kid"] == head["kid"]]
     assert (key["kty"], key["crv"], key["alg"]) == ("OKP", "Ed25519", "EdDSA")
-    public = jwt.PyJWK(key).key
-    assert isinstance(public, Ed25519PublicKey)
+    public = jwt.PyJWK(key)
+    assert isinstance(public.key, Ed25519PublicKey)
     claims = jwt.decode(ada.access_token, public, algorithms=["EdDSA"])
     assert claims["sub"] == ada.id and claims["exp"] - claims["iat"] == 900 and claims["sid"].isdigit()
 

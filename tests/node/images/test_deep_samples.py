@@ -19,6 +19,7 @@ from node.images.decode import decode
 from node.images.variant_specs import ImageRefused
 from node.images.variants import finish
 from node.images.web_colours import in_srgb
+from tests.wheels import needs_wheels
 
 FIELDS = np.array([[(30, 60, 200), (210, 50, 50)], [(50, 180, 70), (230, 150, 30)]])
 CHART = FIELDS.repeat(16, 0).repeat(24, 1)
@@ -188,12 +189,14 @@ LINEAR_FILES = {
 
 
 @pytest.mark.parametrize("name", LINEAR_FILES)
+@needs_wheels
 def test_linear_files_keep_their_shadows_and_colours(name):
     for levels in (SHADOWS.repeat(3, 2), CHART):
         # HEIC has ten bits, whose first step is three levels of sRGB.
         assert error(bytes(LINEAR_FILES[name](linear(levels))), levels) <= (3 if name == "HEIC" else 2)
 
 
+@needs_wheels
 def test_linear_greys_keep_their_shadows():
     samples = stored(linear(SHADOWS))
     with_alpha = np.dstack((samples, np.full_like(samples, 65_535)))
@@ -211,6 +214,7 @@ def test_linear_greys_keep_their_shadows():
 @pytest.mark.parametrize(("photometric", "levels"), [("gray", GREYS), ("rgb", CHART)])
 @pytest.mark.parametrize("extra_count", [1, 2])
 @pytest.mark.parametrize("first", ["UNSPECIFIED", "UNASSALPHA"])
+@needs_wheels
 def test_other_channels_of_jpeg_xl_are_neither_colours_nor_transparency(
     photometric, levels, extra_count, first
 ):

@@ -2,10 +2,10 @@
 
 import random
 import struct
+from contextlib import suppress
 from io import BytesIO
 
 import av
-import pillow_jxl  # noqa: F401  (registers itself)
 import pytest
 from PIL import Image, ImageChops, ImageStat
 
@@ -19,6 +19,12 @@ from node.images.photo_facts import read_photo
 from node.images.variant_specs import ImageRefused
 from node.images.variants import make_variants
 from node.social.records import PhotoDescription, PhotoEdit
+from tests.wheels import needs_wheels
+
+with suppress(ModuleNotFoundError):
+    import pillow_jxl  # noqa: F401  (registers itself)
+
+JXL_CASE = pytest.param("JXL", {"use_container": True, "effort": 1}, marks=needs_wheels)
 
 XMP = b"""<x:xmpmeta xmlns:x="adobe:ns:meta/"><rdf:RDF xmlns:rdf="http://www.w3.org/1999/02/22-rdf-syntax-ns#">
 <rdf:Description xmlns:dc="http://purl.org/dc/elements/1.1/" xmlns:o="urn:other" o:City="Secret"
@@ -85,7 +91,7 @@ def test_a_raw_file_is_shown_and_offered_as_its_largest_preview(tmp_path, kind):
         decode(raw_file(kind, 160))
 
 
-@pytest.mark.parametrize(("kind", "options"), [("TIFF", {}), ("JXL", {"use_container": True, "effort": 1})])
+@pytest.mark.parametrize(("kind", "options"), [("TIFF", {}), JXL_CASE])
 def test_tiff_and_jpeg_xl_are_upright_and_offered_without_private_data(tmp_path, kind, options):
     tags = Image.Exif()
     tags.update({exif.MODEL: "Secret", exif.ORIENTATION: 6 if kind == "TIFF" else 1})
@@ -98,6 +104,7 @@ def test_tiff_and_jpeg_xl_are_upright_and_offered_without_private_data(tmp_path,
         decode(data[: len(data) // 2])
 
 
+@needs_wheels
 def test_the_size_of_jpeg_xl_is_checked_before_it_is_decoded():
     for size in ((64, 32), (37, 601), (48, 36)):
         assert jxl.header(saved(halves(*size), "JXL", effort=1)) == (*size, 8)

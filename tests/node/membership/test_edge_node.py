@@ -60,8 +60,8 @@ async def test_an_edge_node_serves_photos_from_its_cache(tmp_path, monkeypatch):
             everything = a.blobs() | b.blobs() | c.blobs()
             assert hash_of(new["photo_url"]) in everything
             await e.until(lambda: not e.blobs())
-            for member in (a, b, c):
-                await member.until(lambda member=member: everything <= member.blobs())
+            for holder in (a, b, c):
+                await holder.until(lambda holder=holder: everything <= holder.blobs())
 
             # New photos are fetched before anybody asks for them.
             shown = hash_of(new["media"][0]["urls"]["medium"]["webp"])

@@ -41,19 +41,6 @@ def issue(name, extension, signer=None):
     return SimpleNamespace(subject=subject, key=key, pem=certificate.public_bytes(Encoding.PEM))
 
 
-@pytest.fixture(autouse=True)
-def strict_python(monkeypatch):
-    """Give new contexts the default of Python 3.13 on older ones too."""
-    create = ssl.SSLContext.__new__
-
-    def strict(*arguments):
-        context = create(*arguments)
-        context.verify_flags |= ssl.VERIFY_X509_STRICT
-        return context
-
-    monkeypatch.setattr(ssl.SSLContext, "__new__", staticmethod(strict))
-
-
 @pytest.fixture
 def own(tmp_path):
     """The authority's file, and a server's certificate and context."""

@@ -79,7 +79,7 @@ def test_tokens_stay_valid_until_they_expire_when_the_key_is_rotated(tmp_path):
 def test_tokens_can_be_verified_with_the_published_key(tmp_path):
     keyring = make_keyring(tmp_path)
     (entry,) = jwk_set({kid: raw for kid, raw, _ in keyring.public_keys()})["keys"]
-    key = jwt.PyJWK(entry).key
+    key = jwt.PyJWK(entry)
     claims = jwt.decode(
         keyring.issue(5, 6, NOW),
         key,
@@ -105,13 +105,13 @@ def test_forged_tokens_are_rejected(tmp_path):
         "x" * 100_000,
         f"{head}.{body}.",
         f"{head}.{body}.{signature[:-4]}AAAA",
-        jwt.encode({**claims, "sub": "2"}, other, algorithm="EdDSA", headers={"kid": kid}),
+        jwt.encode({**claims, "sub": "2"}, jwt.Key.load(other, "EdDSA"), headers={"kid": kid}),
         jwt.encode(claims, None, algorithm="none", headers={"kid": kid}),
-        jwt.encode(claims, b"x" * 32, algorithm="HS256", headers={"kid": kid}),
-        jwt.encode(claims, other, algorithm="EdDSA", headers={"kid": "../../etc/passwd"}),
-        jwt.encode({**claims, "iss": "node-2"}, keyring._private, algorithm="EdDSA", headers={"kid": kid}),
-        jwt.encode({"sub": "1"}, keyring._private, algorithm="EdDSA", headers={"kid": kid}),
-        jwt.encode({**claims, "sub": "me"}, keyring._private, algorithm="EdDSA", headers={"kid": kid}),
+        jwt.encode(claims, jwt.Key.load(b"x" * 32, "HS256"), headers={"kid": kid}),
+        jwt.encode(claims, jwt.Key.load(other, "EdDSA"), headers={"kid": "../../etc/passwd"}),
+        jwt.encode({**claims, "iss": "node-2"}, jwt.Key.load(keyring._private, "EdDSA"), headers={"kid": kid}),
+        jwt.encode({"sub": "1"}, jwt.Key.load(keyring._private, "EdDSA"), headers={"kid": kid}),
+        jwt.encode({**claims, "sub": "me"}, jwt.Key.load(keyring._private, "EdDSA"), headers={"kid": kid}),
     ]
     last = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_"
     surplus_bits = signature[:-1] + last[last.index(signature[-1]) + 1]
@@ -130,11 +130,11 @@ def test_tokens_are_read_in_the_same_way_once_their_header_is_known(tmp_path):
     kid = jwt.get_unverified_header(tokens[0])["kid"]
     claims = jwt.decode(tokens[0], options={"verify_signature": False})
     other_form = {"sub": "3", "nbf": NOW - 10**9, **{k: v for k, v in claims.items() if k != "sub"}}
-    tokens.append(jwt.encode(other_form, keyring._private, algorithm="EdDSA", headers={"kid": kid}))
+    tokens.append(jwt.encode(other_form, jwt.Key.load(keyring._private, "EdDSA"), headers={"kid": kid}))
     another = make_keyring(tmp_path)
     assert [another.verify(token, NOW).user_id for token in tokens] == [1, 2, 3]
     not_yet = {**other_form, "nbf": 10**11}
-    token = jwt.encode(not_yet, keyring._private, algorithm="EdDSA", headers={"kid": kid})
+    token = jwt.encode(not_yet, jwt.Key.load(keyring._private, "EdDSA"), headers={"kid": kid})
     with pytest.raises(TokenError, match="not yet valid"):
         another.verify(token, NOW)
 
@@ -174,9 +174,9 @@ def test_a_member_can_sign_only_as_itself(two_keyrings):
     kid = jwt.get_unverified_header(good)["kid"]
     claims = jwt.decode(good, options={"verify_signature": False})
     with pytest.raises(TokenError, match="issuer"):
-        b.verify(jwt.encode({**claims, "iss": B}, a._private, algorithm="EdDSA", headers={"kid": kid}), NOW)
+        b.verify(jwt.encode({**claims, "iss": B}, jwt.Key.load(a._private, "EdDSA"), headers={"kid": kid}), NOW)
     with pytest.raises(TokenError, match="Signature"):
-        b.verify(jwt.encode(claims, b._private, algorithm="EdDSA", headers={"kid": kid}), NOW)
+        b.verify(jwt.encode(claims, jwt.Key.load(b._private, "EdDSA"), headers={"kid": kid}), NOW)
 
 
 def test_the_tokens_of_a_revoked_member_are_rejected_within_a_second(two_keyrings):

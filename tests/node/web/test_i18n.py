@@ -1,9 +1,11 @@
 """Translations: no text is broken, and every text that the code uses exists."""
 
 import re
+from io import BytesIO
 from pathlib import Path
 
 import pytest
+from PIL import Image
 
 from node.http.admin_routes import AdminRoutes
 from node.web import icons
@@ -144,7 +146,9 @@ def test_texts_have_plural_forms_and_values():
 
 def test_every_icon_is_used_and_every_used_icon_exists():
     for icon in icons.ICONS:
-        assert (icons.FOLDER / icon.name).read_bytes() == icon.png()
+        # The bytes of a PNG file depend on the version of zlib.
+        with Image.open(icons.FOLDER / icon.name) as stored, Image.open(BytesIO(icon.png())) as drawn:
+            assert stored.convert("RGBA") == drawn.convert("RGBA")
 
 
 def test_a_changed_asset_changes_the_urls_of_all_assets(tmp_path):

@@ -4,8 +4,6 @@ The rules are those of OpenID Connect Core 1.0, section 3.1.3.7, and Back-Channe
 All checks raise ProviderError.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from typing import TYPE_CHECKING, Any, Final
@@ -150,7 +148,7 @@ def signed_claims(token: str, header: dict[str, Any], keys: list[SigningKey]) ->
     for key in keys:
         if header["alg"] in key.algorithms and (not key.key_id or header.get("kid") in (None, key.key_id)):
             try:
-                return json_object(jwt.PyJWS().decode(token, key.public_key, [header["alg"]]))
+                return json_object(jwt.PyJWS().decode(token, jwt.Key.load(key.public_key, header["alg"])))
             except jwt.PyJWTError:
                 continue
     return None

@@ -40,7 +40,7 @@ def test_mails_have_only_ascii(server):
     [mail] = server.mails
     assert mail.as_bytes().isascii() and mail["Content-Transfer-Encoding"] != "8bit"
     assert mail.get_content().splitlines() == ["Grüße", "x" * 3000] and mail["Subject"] == "Größe"
-    assert [str(one) for one in mail["From"].addresses] == ["Müllers Fotos 2026 <photos@photos.example>"]
+    assert [str(one) for one in mail["From"].addresses] == ['"Müllers Fotos, 2026" <photos@photos.example>']
 
 
 def test_the_reply_that_accepts_a_mail_has_a_longer_timeout(server, monkeypatch):

@@ -22,6 +22,7 @@ from tests.node.images.test_deep_samples import FIELDS, stored, tiff_file
 from tests.node.images.test_more_formats import XMP, animation, halves, raw_file, saved
 from tests.node.node_fixture import running
 from tests.node.social.social_fixture import refused
+from tests.wheels import needs_wheels
 
 LEFT = {"crop": {"x": 0, "y": 0, "width": 0.45, "height": 1}}
 
@@ -89,6 +90,7 @@ async def test_what_was_cropped_away_is_never_served_to_others(node, audience):
 
 
 @pytest.mark.slow
+@needs_wheels
 async def test_animations_raw_files_descriptions_and_credits(node, monkeypatch):
     ada = await node.sign_up("ada")
     await ada.call("PATCH", "/v1/users/me/preferences", json={"keep_credits": True})

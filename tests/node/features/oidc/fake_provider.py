@@ -87,7 +87,8 @@ class FakeProvider(ThreadingHTTPServer):
     def sign(self, claims):
         usual = {"iss": self.issuer, "aud": CLIENT_ID, "iat": self._now_s(), "exp": self._now_s() + 300}
         payload = json.dumps(present(usual | claims)).encode()
-        return jwt.PyJWS().encode(payload, self.key, self.algorithm, self.header)
+        key = self.key and jwt.Key.load(self.key, self.algorithm)
+        return jwt.PyJWS().encode(payload, key, self.algorithm, self.header)
 
     def rotate(self, key=None, algorithm="ES256", has_id=True):
         """Publish a new key, and sign with it."""

@@ -44,7 +44,6 @@ from storage.part_list import PART_BYTES
 from storage.shard import Shard
 from storage.space import DiskSpace
 from tests.node.node_fixture import SMALL, large_picture, picture, running
-from tests.upgrade.releases import extract
 
 PASSPHRASE = "two words or more"
 NOW = 1_800_000_000.0
@@ -262,7 +261,7 @@ async def test_the_passphrase_can_be_changed_without_rewriting_the_backups(tmp_p
 async def test_backups_in_the_old_format_stay_readable_and_new_ones_are_encrypted(tmp_path):
     fixture = Path(__file__).parents[3] / "fixtures" / "format-1" / "backup.tar.xz"
     with tarfile.open(fixture) as archive:
-        extract(archive, tmp_path)
+        archive.extractall(tmp_path, filter="fully_trusted")
     destination, passphrase = tmp_path / "backup", "a passphrase of the first release"
     (old,) = backups_in(destination)
     async with running(tmp_path / "node") as node:

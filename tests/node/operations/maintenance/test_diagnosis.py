@@ -94,7 +94,10 @@ BAD = [
     (check_videos(SERVICE, is_supported=False), "systemctl restart heliograph"),
     (check_videos(IMAGE, is_supported=False), "--build-arg EXTRAS='[video]'"),
     (check_videos(IMAGE, is_supported=False), "EXTRAS=[video] into the file .env"),
-    (check_classifier("model.onnx", SERVICE, is_supported=False), f"sudo {sys.executable} -m pip install"),
+    (
+        check_classifier("model.onnx", SERVICE, is_supported=False),
+        "with Python 3.14" if sys.version_info >= (3, 15) else f"sudo {sys.executable} -m pip install",
+    ),
     (check_open_files(1024, 30_000, SERVICE), "sudo heliograph setup"),
     (check_open_files(1024, 30_000, IMAGE), "--ulimit nofile=30000"),
     (check_backup(0, 0, NOW_MS, SERVICE, has_posts=True), "setup --backups"),
