@@ -38,7 +38,7 @@ class Contender(msgspec.Struct, frozen=True):
     pids: tuple[int, ...]  # the processes whose CPU time counts, with their children
 
     @classmethod
-    def of(cls, node: CliNode) -> "Contender":
+    def of(cls, node: CliNode) -> Contender:
         return cls(node.port, (node.pid,))
 
 

@@ -104,7 +104,7 @@ class PeakMemory:
         self._finished = threading.Event()
         self._thread = threading.Thread(target=self._poll)
 
-    def __enter__(self) -> "PeakMemory":
+    def __enter__(self) -> PeakMemory:
         self._thread.start()
         return self
 

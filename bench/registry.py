@@ -9,13 +9,11 @@ import importlib
 import sys
 import traceback
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
 from bench.results import Row, at_least, at_most, failed
-
-T = TypeVar("T")
 
 
 class Benchmark(msgspec.Struct, frozen=True):
@@ -35,7 +33,7 @@ class Run(msgspec.Struct, frozen=True):
     tiny: bool = False  # only shows that the benchmark works; implies `quick`
     parts: tuple[str, ...] = ()  # of the comparison of versions; empty: all
 
-    def size(self, full: T, *, quick: T, tiny: T | None = None) -> T:
+    def size[T](self, full: T, *, quick: T, tiny: T | None = None) -> T:
         """Choose counts, or durations in seconds. By default a tiny run has a fifth of a quick one's."""
         if not self.tiny:
             return quick if self.quick else full
@@ -49,7 +47,7 @@ class Run(msgspec.Struct, frozen=True):
         return msgspec.json.encode(self, enc_hook=str).decode()
 
     @classmethod
-    def decode(cls, text: str) -> "Run":
+    def decode(cls, text: str) -> Run:
         return msgspec.json.decode(text, type=cls, dec_hook=lambda _type, value: Path(value))
 
 

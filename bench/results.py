@@ -116,7 +116,7 @@ class Report(msgspec.Struct, frozen=True):
     against: str = ""  # the name of the folder with the other version
 
     @classmethod
-    def read(cls, path: Path) -> "Report":
+    def read(cls, path: Path) -> Report:
         return msgspec.json.decode(path.read_bytes(), type=cls)
 
     def find(self, benchmark: str, *texts: str) -> Row:

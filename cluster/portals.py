@@ -5,7 +5,7 @@ that every write wakes, and that read only held partitions, are marked with `wit
 """
 
 from collections.abc import Awaitable, Callable
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import trio
 
@@ -16,12 +16,10 @@ if TYPE_CHECKING:
 else:
     greenback = LateModule("greenback")
 
-Function = TypeVar("Function", bound=Callable[..., Awaitable[Any]])
-
 _MARKED: Final[set[int]] = set()  # ids of code objects, whose hashes are slow
 
 
-def without_portal(function: Function) -> Function:
+def without_portal[Function: Callable[..., Awaitable[Any]]](function: Function) -> Function:
     """Mark a function that runs as a task, or handles a peer's request. If it reads an absent partition after
     all, that raises NotHeld."""
     _MARKED.add(id(function.__code__))

@@ -16,7 +16,7 @@ def name_of(digest: bytes, reserve_index: int) -> str:
     return f"{digest.hex()}.{reserve_index:016x}"
 
 
-def index_in(path: "Path | os.DirEntry[str]") -> int:
+def index_in(path: Path | os.DirEntry[str]) -> int:
     return int(path.name.rpartition(".")[2], 16)
 
 

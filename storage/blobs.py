@@ -97,7 +97,7 @@ class Staged:
     """An upload in progress. It counts and hashes the bytes while it writes them. Only one thread at a time
     may use it."""
 
-    def __init__(self, blobs: "Blobs", path: Path, bytes_max: int) -> None:
+    def __init__(self, blobs: Blobs, path: Path, bytes_max: int) -> None:
         self.path = path
         self._blobs = blobs
         self._bytes_max = bytes_max

@@ -119,7 +119,7 @@ class DataDirectory:
         partition_count: int = PARTITION_COUNT,
         boot: bool = True,
         cluster: bytes = b"",
-    ) -> "DataDirectory":
+    ) -> DataDirectory:
         """Lock the directory at `path`. If it is missing or empty, make it first.
 
         `now` is Unix time in seconds. The counts apply only to a new directory; an existing one keeps its
@@ -173,7 +173,7 @@ class DataDirectory:
             os.close(self._lock)
             self._lock = -1
 
-    def __enter__(self) -> "DataDirectory":
+    def __enter__(self) -> DataDirectory:
         return self
 
     def __exit__(

@@ -125,7 +125,7 @@ class Journal:
         segment_bytes: int = SEGMENT_BYTES,
         state: JournalState | None = None,
         is_applied: bool = False,
-    ) -> "Journal":
+    ) -> Journal:
         """Recover the journal in the directory `path`, or make one if there is none.
 
         Reads and checks every record, cuts off an unfinished write, and syncs the rest. Raises JournalDamaged

@@ -64,7 +64,7 @@ class Key(tuple[Any, ...]):
 
     __slots__ = ()
     KIND: int
-    _codec: "_Codec"
+    _codec: _Codec
 
     def __init_subclass__(cls, *, kind: int, family: int | None = None) -> None:
         hints = get_type_hints(cls, include_extras=True)

@@ -68,7 +68,7 @@ class MemoryRows:
 class _CommittedRows:
     """Rows with the previous values of those that an open transaction has changed."""
 
-    def __init__(self, rows: "SortedDict[bytes, bytes]", before: dict[bytes, bytes | None]) -> None:
+    def __init__(self, rows: SortedDict[bytes, bytes], before: dict[bytes, bytes | None]) -> None:
         self._rows = rows
         self._before = before
 

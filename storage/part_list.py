@@ -66,7 +66,7 @@ class PartList:
             self.size += size
 
     @classmethod
-    def decode(cls, data: bytes) -> "PartList":
+    def decode(cls, data: bytes) -> PartList:
         """Raises InvalidPartList."""
         if len(data) % _PART.size:
             raise InvalidPartList(f"{len(data)} bytes, want a multiple of {_PART.size}")

@@ -10,7 +10,7 @@ of all versions are in tests/fixtures.
 
 import struct
 from collections.abc import Callable, Mapping
-from typing import Any, Generic, TypeVar, cast
+from typing import Any, TypeVar, cast
 
 import msgspec
 from isal.isal_zlib import crc32
@@ -53,7 +53,7 @@ def encode_stored(value: object) -> bytes:
     return _encode(_decode_untyped(body)) if _LONG_MAP_HEAD in body else body
 
 
-class Codec(Generic[T]):
+class Codec[T]:
     """Encodes and decodes the records of one type, with its version and upgrades."""
 
     def __init__(

@@ -6,15 +6,12 @@ type and a record type, so that its users handle keys and records instead of byt
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final, Generic, Protocol, TypeVar
+from typing import Final, Protocol
 
 import msgspec
 
 from storage.keys import Key, after
 from storage.records import Codec
-
-K = TypeVar("K", bound=Key)
-V = TypeVar("V")
 
 
 class Reader(Protocol):
@@ -173,7 +170,7 @@ class Present(msgspec.Struct, array_like=True, frozen=True):
 PRESENT: Final = Present()
 
 
-class Table(Generic[K, V]):
+class Table[K: Key, V]:
     """A key type with its record type."""
 
     __slots__ = ("codec", "key")

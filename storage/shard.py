@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import lmdb
 import msgspec
@@ -56,8 +56,6 @@ DOUBTFUL_FAILURES_MAX: Final = 10
 IDLE_READS_MAX: Final = 8  # read transactions that LMDB keeps for reuse
 READS_END_TIMEOUT_S: Final = 2.0  # before a shard is reopened; other threads wait meanwhile
 _READS_POLL_S: Final = 0.002
-
-_Answer = TypeVar("_Answer")
 
 
 class ShardFull(Exception):
@@ -279,7 +277,7 @@ class Shard:
         if self._is_stuck:
             raise MustReopen(f"{self.path}: there was no space to complete a commit")
 
-    def _use(self, operation: Callable[[Any], _Answer]) -> _Answer:
+    def _use[Answer](self, operation: Callable[[Any], Answer]) -> Answer:
         """Call `operation` with the environment, in any thread. Waits if the shard is being reopened."""
         try:
             return operation(self._environment)
@@ -305,11 +303,11 @@ class Shard:
         if left < TRANSACTION_BYTES:
             raise ShardFull(f"{self.path}: the map has only {left} bytes left. Raise storage.map_bytes")
 
-    def begin(self) -> "WriteTransaction":
+    def begin(self) -> WriteTransaction:
         return self._write_type(self, self._environment.begin(write=True))
 
     @contextmanager
-    def reading(self) -> Iterator["_ReadTransaction"]:
+    def reading(self) -> Iterator[_ReadTransaction]:
         """Read the last commit, within one synchronous block."""
         read = self.read()
         try:
@@ -317,7 +315,7 @@ class Shard:
         finally:
             read.close()
 
-    def read(self) -> "_ReadTransaction":
+    def read(self) -> _ReadTransaction:
         try:  # `_use` would add two calls to every read
             return self._read_type(self._environment.begin())
         except lmdb.Error:
@@ -334,7 +332,7 @@ class Shard:
         that they saw."""
         self._use(lambda environment: environment.reader_check())
 
-    def freeze(self) -> "FrozenShard":
+    def freeze(self) -> FrozenShard:
         """Begin a read transaction that stays open while another thread copies the shard for a backup."""
         return self._use(lambda environment: FrozenShard(environment, environment.begin()))
 
@@ -371,7 +369,7 @@ class ReadOnlyShard:
         )
         self._rows = self._environment.open_db(None, create=False)
 
-    def read(self) -> "_ReadTransaction":
+    def read(self) -> _ReadTransaction:
         """Begin to read the last commit."""
         return _CheckedRead(self._environment.begin(db=self._rows))
 
@@ -452,7 +450,7 @@ class WriteTransaction:
         shard.doubtful_failures = 0
         shard.commits += 1
 
-    def retry(self) -> "WriteTransaction":
+    def retry(self) -> WriteTransaction:
         """Begin a new transaction with all rows of this one, whose commit raised ShardFull."""
         renewed = self._shard.begin()
         renewed.write(self._written)
@@ -613,7 +611,7 @@ class Snapshot:
         self._mask = len(shards) - 1
         self._reads: list[_ReadTransaction | None] = [None] * len(shards)
 
-    def __enter__(self) -> "Snapshot":
+    def __enter__(self) -> Snapshot:
         return self
 
     def __exit__(self, _: object, error: BaseException | None, _trace: object) -> None:

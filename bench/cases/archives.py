@@ -111,7 +111,7 @@ def _memory(run: Run, what: str, node: int, done: Done) -> list[Row]:
     ]
 
 
-def _feeds(run: Run, what: str, quiet: "Feeds", busy: "Feeds") -> Row:
+def _feeds(run: Run, what: str, quiet: Feeds, busy: Feeds) -> Row:
     before, during = quiet.p99_ms, busy.p99_ms
     details = f"{before:.1f} and {during:.1f} ms, {len(busy.times_ms):,} requests"
     return Row(
@@ -119,7 +119,7 @@ def _feeds(run: Run, what: str, quiet: "Feeds", busy: "Feeds") -> Row:
     )
 
 
-def quiet_feeds(run: Run, port: int, tokens: Sequence[str]) -> "Feeds":
+def quiet_feeds(run: Run, port: int, tokens: Sequence[str]) -> Feeds:
     """Read feeds while nothing else happens. The first pages of each reader take longer, and do not count."""
     for token in (*tokens, *tokens):
         call(port, "GET", "/v1/feed", token)
@@ -171,7 +171,7 @@ class Feeds:
     def p99_ms(self) -> float:
         return percentile(self.times_ms, 99)
 
-    def __enter__(self) -> "Feeds":
+    def __enter__(self) -> Feeds:
         self._thread.start()
         return self
 

@@ -48,7 +48,7 @@ class Client:
         self.open: dict[int, Connection] = {}  # by descriptor
         self._buffer = memoryview(bytearray(BUFFER_BYTES))
 
-    def __enter__(self) -> "Client":
+    def __enter__(self) -> Client:
         return self
 
     def __exit__(self, *_: object) -> None:
@@ -59,7 +59,7 @@ class Client:
             connection.close()
         self.poll.close()
 
-    def receive(self, timeout_s: float) -> list[tuple["Connection", Exchange]]:
+    def receive(self, timeout_s: float) -> list[tuple[Connection, Exchange]]:
         """Wait once for the sockets. Returns the exchanges that have ended, perhaps with NO_RESPONSE."""
         ended = []
         for descriptor, _ in self.poll.poll(timeout_s):
@@ -69,7 +69,7 @@ class Client:
                 ended.append((connection, exchange))
         return ended
 
-    def responses(self) -> list[tuple["Connection", Exchange]]:
+    def responses(self) -> list[tuple[Connection, Exchange]]:
         """Wait until some exchanges have ended. Raises RuntimeError after RESPONSE_TIMEOUT_S."""
         deadline = time.monotonic() + RESPONSE_TIMEOUT_S
         while not (ended := self.receive(RESPONSE_TIMEOUT_S)):

@@ -38,7 +38,7 @@ class Readers:
             for number in range(READERS_PER_NODE)
         ]
 
-    def __enter__(self) -> "Readers":
+    def __enter__(self) -> Readers:
         for thread in self._threads:
             thread.start()
         return self

@@ -45,7 +45,7 @@ class LoadResult(msgspec.Struct, frozen=True):
     client_us: float  # CPU time of the client per response
     cipher: str  # with the version of TLS
 
-    def require(self, status: int = 200) -> "LoadResult":
+    def require(self, status: int = 200) -> LoadResult:
         """Return this result. Raises RuntimeError if any response had another status, because then the rate
         is meaningless."""
         if set(self.statuses) != {status}:

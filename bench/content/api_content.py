@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -24,8 +24,6 @@ CLIENTS: Final = 8
 TIMEOUT_S: Final = 60.0
 SEED: Final = 17
 PASSWORD: Final = "a password of the benchmark"
-
-T = TypeVar("T")
 
 
 class Content(msgspec.Struct, frozen=True):
@@ -109,7 +107,7 @@ def create(port: int, tiny: bool = False) -> Content:
     return Content([user.token for user in users], posts)
 
 
-def wait_until(
+def wait_until[T](
     read: Callable[[], T], is_done: Callable[[T], bool], timeout_s: float = TIMEOUT_S, interval_s: float = 0.1
 ) -> T:
     """Return the first result of `read` for which `is_done`. Raises RuntimeError after the timeout."""

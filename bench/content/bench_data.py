@@ -62,7 +62,7 @@ class Scale(msgspec.Struct, frozen=True):
     eager_follows: int = 2000
 
     @property
-    def tenth(self) -> "Scale":
+    def tenth(self) -> Scale:
         return msgspec.structs.replace(self, users=self.users // 10, eager=2)
 
 

@@ -102,7 +102,7 @@ class OldScale(msgspec.Struct, frozen=True):
     comments: int = 2000
     trashed: int = 1000  # further uploads of the photographer
 
-    def divided(self, divisor: int, *, terms: int) -> "OldScale":
+    def divided(self, divisor: int, *, terms: int) -> OldScale:
         return OldScale(terms, *(amount // divisor for amount in msgspec.structs.astuple(self)[1:]))
 
 

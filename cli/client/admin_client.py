@@ -4,7 +4,7 @@ import os
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 import msgspec
@@ -18,9 +18,6 @@ DATA: Final = "heliograph-data"  # the default data directory
 RESPONSE_TIMEOUT_S: Final = 60.0  # seconds to wait for a response: hashing a password may have to queue
 READY_TIMEOUT_S: Final = 5.0  # for `/readyz`, which is answered at once
 CODES: Final = {401: DENIED, 403: DENIED, 404: NOT_FOUND}  # HTTP status → exit code; any other is FAILED
-
-T = TypeVar("T")
-F = TypeVar("F", bound=Callable[..., Any])
 
 
 class Target(msgspec.Struct, frozen=True):
@@ -40,7 +37,7 @@ def _default_data() -> str:
     return str(service_data(installation_root()) or configured_data(installation_root()) or DATA)
 
 
-def data_option(command: F) -> F:
+def data_option[F: Callable[..., Any]](command: F) -> F:
     """Adds `--data DIR`, as the parameter `data`."""
     return click.option(
         "--data",
@@ -100,7 +97,7 @@ class AdminClient:
     def close(self) -> None:
         self._client.close()
 
-    def get(self, path: str, kind: type[T], **query: Any) -> T:
+    def get[T](self, path: str, kind: type[T], **query: Any) -> T:
         return self._ask("GET", path, kind, params={k: v for k, v in query.items() if v is not None})
 
     def account_named(self, username: str) -> dict[str, Any]:
@@ -110,14 +107,14 @@ class AdminClient:
         bare = username.strip().rstrip("/").rpartition("/")[2].removeprefix("@")
         return self.get(f"/v1/admin/accounts/by-name/{quote(bare, safe='')}", dict)
 
-    def post(self, path: str, kind: type[T], body: Any = None) -> T:
+    def post[T](self, path: str, kind: type[T], body: Any = None) -> T:
         return self.call("POST", path, kind, body)
 
-    def call(self, method: str, path: str, kind: type[T], body: Any = None) -> T:
+    def call[T](self, method: str, path: str, kind: type[T], body: Any = None) -> T:
         content = msgspec.json.encode({} if body is None else body)
         return self._ask(method, path, kind, content=content, headers={"Content-Type": "application/json"})
 
-    def send(self, method: str, path: str, kind: type[T], content: bytes, content_type: str) -> T:
+    def send[T](self, method: str, path: str, kind: type[T], content: bytes, content_type: str) -> T:
         """Send a file. Reading it may take the node minutes."""
         headers = {"Content-Type": content_type}
         return self._ask(method, path, kind, content=content, headers=headers, timeout=None)
@@ -142,7 +139,7 @@ class AdminClient:
         with self._connection_errors(), self._client.stream("GET", path, headers=headers) as answer:
             yield answer
 
-    def _ask(self, method: str, path: str, kind: type[T], **request: Any) -> T:
+    def _ask[T](self, method: str, path: str, kind: type[T], **request: Any) -> T:
         with self._connection_errors():
             answer = self._client.request(method, path, **request)
         if answer.status_code >= 300:

@@ -16,7 +16,7 @@ from importlib.metadata import version
 from ipaddress import ip_address
 from platform import system
 from types import TracebackType
-from typing import Any, Final, ParamSpec, TypeVar, cast
+from typing import Any, Final, cast
 from uuid import uuid4
 
 import click
@@ -36,9 +36,6 @@ ID_DIGITS_MAX: Final = 20
 MARKS: Final = "Heliograph-Token"
 DEVICE: Final = "Heliograph-Device"
 COMMENT_MARK: Final = "#comment-"  # in a comment's link, before its id
-
-P = ParamSpec("P")
-T = TypeVar("T")
 
 
 class ShortUser(msgspec.Struct, frozen=True):
@@ -131,7 +128,7 @@ class ApiClient:
                 )
         self._client = self._clients[url]
 
-    def __enter__(self) -> "ApiClient":
+    def __enter__(self) -> ApiClient:
         return self
 
     def __exit__(
@@ -145,7 +142,7 @@ class ApiClient:
         """Return the id of the signed-in user."""
         return self._stored_session().user_id
 
-    def call(self, method: str, path: str, kind: type[T], **request: Any) -> T:
+    def call[T](self, method: str, path: str, kind: type[T], **request: Any) -> T:
         """Send a request as the signed-in user; return the response as `kind` (None if it has no body)."""
         return decoded(self.answer(method, path, **request), kind)
 
@@ -177,7 +174,7 @@ class ApiClient:
         with self._connection_errors(), self._client.stream("GET", path, headers=headers) as answer:
             yield answer
 
-    def call_unsigned(self, method: str, path: str, kind: type[T], **request: Any) -> T:
+    def call_unsigned[T](self, method: str, path: str, kind: type[T], **request: Any) -> T:
         """Send a request without a session: for sign-in, and for signed URLs."""
         return decoded(self._send(method, path, **request), kind)
 
@@ -347,7 +344,7 @@ class ApiClient:
             raise Failure(words, UNREACHABLE) from None
 
 
-def api_command(command: Callable[..., T]) -> Callable[..., T]:
+def api_command[T](command: Callable[..., T]) -> Callable[..., T]:
     """Adds `--url`, and the parameter `api`: the chosen node."""
 
     @wraps(command)
@@ -400,7 +397,7 @@ def _second_step(content: bytes) -> str:
         return ""
 
 
-def decoded(answer: Any, kind: type[T]) -> T:
+def decoded[T](answer: Any, kind: type[T]) -> T:
     """Return the body of a response as `kind`. Raises Failure for an error response."""
     if not answer.is_success:
         raise failure(answer.status_code, answer.content)

@@ -51,12 +51,12 @@ def fail(message: str, code: int = FAILED) -> NoReturn:
     raise Failure(message, code)
 
 
-def json_option(command: F) -> F:
+def json_option[F: Callable[..., Any]](command: F) -> F:
     """`--json`, as the parameter `as_json`."""
     return click.option("--json", "as_json", is_flag=True, help="Print JSON to standard output.")(command)
 
 
-def watch_option(command: F) -> F:
+def watch_option[F: Callable[..., Any]](command: F) -> F:
     """`--watch`, as the parameter `watch`."""
     return click.option("--watch", is_flag=True, help="Refresh every two seconds until Ctrl-C.")(command)
 

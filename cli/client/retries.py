@@ -3,7 +3,7 @@
 import time
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from uuid import uuid4
 
 from cli.client.admin_client import failure
@@ -16,10 +16,8 @@ RETRY_DELAY_S_MAX: Final = 15.0
 GIVE_UP_S: Final = 600.0  # without a response
 WAIT_S_MAX: Final = 3600.0  # that a rate limit may ask for
 
-T = TypeVar("T")
 
-
-def steady_call(api: ApiClient, method: str, path: str, kind: type[T], **request: Any) -> T:
+def steady_call[T](api: ApiClient, method: str, path: str, kind: type[T], **request: Any) -> T:
     """Like `ApiClient.call`, but continues after interruptions, if a node has responded before. A command
     whose first request gets no response probably has the wrong URL."""
     if not api.has_answered:

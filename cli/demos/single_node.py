@@ -132,7 +132,7 @@ def demo(
 
 
 async def _run(
-    folder: Path, settings: "Settings", pictures: list[DemoPhoto], once: bool, as_json: bool
+    folder: Path, settings: Settings, pictures: list[DemoPhoto], once: bool, as_json: bool
 ) -> None:
     from node.app import run_node
 

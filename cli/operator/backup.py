@@ -68,7 +68,7 @@ def bucket_options(command: Any) -> Any:
     return key_options(settings_options(command))
 
 
-def _given_access(key_file: str | None, region: str | None) -> "Access":
+def _given_access(key_file: str | None, region: str | None) -> Access:
     from node.buckets.signature import read_key
     from node.operations.backups.bucket_access import Access
     from node.runtime.settings import SettingsError
@@ -98,7 +98,7 @@ def _interruption() -> Iterator[Callable[[], bool]]:
 @contextmanager
 def located(
     name: str, key_file: str | None, region: str | None, file: Path | None, flags: tuple[str, ...]
-) -> Iterator["Location"]:
+) -> Iterator[Location]:
     """Yield the folder or bucket, and turn errors of the work on it into failures with one line."""
     from node.operations.backups.backup_format import FAILURES
     from node.operations.backups.bucket_access import access_to, is_url, locate
@@ -214,7 +214,7 @@ def create(
         )
 
 
-def _attempt(client: AdminClient, body: dict[str, Any]) -> "BackupMade | BackupFailed":
+def _attempt(client: AdminClient, body: dict[str, Any]) -> BackupMade | BackupFailed:
     """Ask the node for a backup, show its progress, and return how it ended."""
     from node.operations.backups.backup import BackupFailed, BackupLine, BackupProgress
 

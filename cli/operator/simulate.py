@@ -158,7 +158,7 @@ def _chosen(workload: str) -> str:
     return "" if workload == WORKLOADS[0] else f" --workload {workload}"
 
 
-def _numbers(history: "History") -> dict[str, int]:
+def _numbers(history: History) -> dict[str, int]:
     return {name: getattr(history, name) for name in history.__struct_fields__}
 
 

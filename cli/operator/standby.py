@@ -117,7 +117,7 @@ def promote(
     )
 
 
-def _show_plan(plan: "PromotionPlan", as_json: bool) -> None:
+def _show_plan(plan: PromotionPlan, as_json: bool) -> None:
     from cluster.standby_status import describe_loss
 
     newest = plan.newest_write_ms
@@ -138,7 +138,7 @@ def _show_plan(plan: "PromotionPlan", as_json: bool) -> None:
     note("If the old site is only cut off, it still accepts writes, and these are lost too")
 
 
-def _show_photos(loss: "Loss", limit: int | None) -> None:
+def _show_photos(loss: Loss, limit: int | None) -> None:
     for photo in loss.photos[:limit]:
         posts = f"post {', '.join(photo.posts)}" if photo.posts else "a photo without a post"
         note(f"files are missing: {posts} by {photo.username}")

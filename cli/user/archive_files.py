@@ -145,7 +145,7 @@ class _Stored:
     def close(self) -> None:
         self._file.close()
 
-    def __enter__(self) -> "_Stored":
+    def __enter__(self) -> _Stored:
         return self
 
     def __exit__(self, *_: object) -> None:

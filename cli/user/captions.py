@@ -7,7 +7,7 @@ Files are read and converted before anything is uploaded, so that a mistake in t
 import re
 from collections.abc import Callable, Sequence
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 import msgspec
@@ -30,8 +30,6 @@ NAMES: Final = {
     "ru": "Русский", "sk": "Slovenčina", "sl": "Slovenščina", "sr": "Српски", "sv": "Svenska", "th": "ไทย",
     "tr": "Türkçe", "uk": "Українська", "ur": "اردو", "vi": "Tiếng Việt", "zh": "中文",
 }  # fmt: skip
-
-F = TypeVar("F", bound=Callable[..., Any])
 
 
 class CaptionOption(msgspec.Struct, frozen=True):
@@ -60,7 +58,7 @@ class _Written(click.ParamType[CaptionOption]):
         return CaptionOption(int(number) if number else None, language, Path(path) if path else None)
 
 
-def captions_option(help_text: str) -> Callable[[F], F]:
+def captions_option[F: Callable[..., Any]](help_text: str) -> Callable[[F], F]:
     return click.option(
         "--captions", "captions", multiple=True, metavar="LANGUAGE=FILE", type=_Written(), help=help_text
     )

@@ -3,7 +3,7 @@ drafts` and `heliograph preferences`."""
 
 from collections.abc import Callable
 from functools import wraps
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 import click
 
@@ -27,11 +27,10 @@ NOTHING: Final = "none"
 DRAFTS_LIMIT: Final = 100  # per page of the API
 CAPTION_SHOWN: Final = 40  # characters
 
-F = TypeVar("F", bound=Callable[..., Any])
 Options = dict[str, Any]  # fields of the API
 
 
-def _usual(command: F) -> F:
+def _usual[F: Callable[..., Any]](command: F) -> F:
     """Add the options that are also preferences."""
     for option in (
         click.option(
@@ -54,7 +53,7 @@ def _usual(command: F) -> F:
     return command
 
 
-def post_options(command: F) -> F:
+def post_options[F: Callable[..., Any]](command: F) -> F:
     """Add the options; the command receives them as `options`, with the names and types of the API."""
 
     @wraps(command)

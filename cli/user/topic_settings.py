@@ -1,7 +1,7 @@
 """`heliograph topic create` and `change`: who may use a topic, and how long it keeps records."""
 
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 from urllib.parse import quote
 
 import click
@@ -13,10 +13,8 @@ PATH: Final = "/v1/topics"
 KEEP_S_MIN: Final = 60
 DAY_S: Final = 86400
 
-F = TypeVar("F", bound=Callable[..., Any])
 
-
-def settings_options(*, is_new: bool) -> Callable[[F], F]:
+def settings_options[F: Callable[..., Any]](*, is_new: bool) -> Callable[[F], F]:
     """Return the options that both commands have. Those of a new topic have defaults; a change leaves the
     others as they are."""
 

@@ -82,7 +82,7 @@ class Batches:
         finally:
             receiver.abandon()
 
-    async def _receive(self, node: bytes, request: FetchBlobs, receiver: "_Receiver") -> None:
+    async def _receive(self, node: bytes, request: FetchBlobs, receiver: _Receiver) -> None:
         assert self._links is not None
         try:
             async with self._links.stream(node, request, idle_s=IDLE_TIMEOUT_S) as chunks:
@@ -195,7 +195,7 @@ def _store(blobs: Blobs, group: Sequence[tuple[BlobReference, _Incoming]]) -> li
         raise
 
 
-def _pieces(blobs: Blobs, hashes: Sequence[bytes]) -> Generator[bytes, None, None]:
+def _pieces(blobs: Blobs, hashes: Sequence[bytes]) -> Generator[bytes]:
     """Read the blobs in the format of `blob_stream`, in pieces of about PIECE_BYTES."""
     piece = bytearray()
     hashes = [digest for digest in hashes if len(digest) == DIGEST_BYTES]

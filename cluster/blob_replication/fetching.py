@@ -22,7 +22,7 @@ from contextlib import AbstractAsyncContextManager, aclosing, suppress
 from functools import partial
 from io import FileIO
 from math import inf
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol
 
 import msgspec
 import trio
@@ -63,7 +63,6 @@ DISK_THREADS: Final = 8  # for files from other nodes; uploads have their own th
 AFTER_BUCKET_TIMEOUT_S: Final = 1.5  # for all other nodes, which may wait for the same bucket
 COPIES_MIN: Final = 2  # as soon as there are two nodes
 MISMATCH: Final = (BlobMismatch, BlobTooLarge)
-T = TypeVar("T")
 
 
 class BlobUnavailable(Exception):
@@ -123,7 +122,7 @@ class Buckets(Protocol):
         """Return whether the rows name an object of the blob."""
         ...
 
-    async def read(self, digest: bytes, use: Callable[[bytes], T], *, is_urgent: bool = True) -> T:
+    async def read[T](self, digest: bytes, use: Callable[[bytes], T], *, is_urgent: bool = True) -> T:
         """Call `use` with the verified bytes, in a thread, and return its result. Raises BlobUnavailable."""
         ...
 
@@ -188,7 +187,7 @@ class Fetching:
         self._sent_at: dict[bytes, float] = {}  # when the last one ended
         self.disk = trio.CapacityLimiter(DISK_THREADS)
         # Sends blobs that this node does not store, while it restores a backup. Raises PeerRefused.
-        self.send_from_backup: Callable[[bytes], AsyncGenerator[bytes, None]] | None = None
+        self.send_from_backup: Callable[[bytes], AsyncGenerator[bytes]] | None = None
         self.is_standby: Callable[[bytes], bool] = lambda _: False
         self._turn = self._fetched = self._bytes = self._failed = self._sent = 0
 
@@ -299,7 +298,7 @@ class Fetching:
         if isinstance(error, BlobArchived) and self.request_restore is not None:
             await self.request_restore(digest)
 
-    async def _from_bucket(
+    async def _from_bucket[T](
         self,
         reference: BlobReference,
         stage: Callable[[int], Staged],
@@ -350,7 +349,7 @@ class Fetching:
         self._bytes += reference.size
         return node
 
-    async def _try_each(
+    async def _try_each[T](
         self,
         reference: BlobReference,
         nodes: Sequence[bytes],
@@ -388,7 +387,7 @@ class Fetching:
         BlobTooLarge (the peer's fault), BlobsFull, BlobsFailed."""
         await self._receive(node, reference, self._blobs.stage, self._blobs.place)
 
-    async def _receive(
+    async def _receive[T](
         self,
         node: bytes,
         reference: BlobReference,
@@ -522,7 +521,7 @@ class Fetching:
             await self._in_thread(self._cache.make_space)
             return await self._receive(node, reference, self._cache.stage, self._cache.store)
 
-    async def _in_thread(self, function: Callable[..., T], *arguments: Any) -> T:
+    async def _in_thread[T](self, function: Callable[..., T], *arguments: Any) -> T:
         """Call the function in a thread. Errors bypass trio, whose frames would form a cycle with them."""
         errors: list[Exception] = []
 
@@ -588,7 +587,7 @@ class Fetching:
             self._sends_of[receiver] -= 1
             self._sent_at[receiver] = trio.current_time()
 
-    async def _send_from_bucket(self, digest: bytes) -> AsyncGenerator[bytes, None]:
+    async def _send_from_bucket(self, digest: bytes) -> AsyncGenerator[bytes]:
         try:
             file = await self.fetch_cached(digest, asks_nodes=False)
         except (BlobMissing, BlobUnavailable) as error:
@@ -625,7 +624,7 @@ def _read(file: FileIO, count: int) -> bytes:
     return data
 
 
-def _finish(
+def _finish[T](
     stage: Callable[[int], Staged],
     store: Callable[[Staged, bytes, int], T],
     staged: Staged | None,

@@ -281,7 +281,7 @@ class Repair:
         if missing:
             log.warning("blobs_missing", count=missing)
 
-    async def _search(self) -> "_Moves":
+    async def _search(self) -> _Moves:
         """Count the missing blobs of all partitions that may lack some. Fetch those at once that have too few
         copies, and return the others."""
         moves = _Moves()
@@ -334,7 +334,7 @@ class Repair:
             await trio.lowlevel.checkpoint()
         return unneeded
 
-    async def _move(self, known: "_Moves") -> None:
+    async def _move(self, known: _Moves) -> None:
         """Fetch the other missing blobs, until a new search is necessary."""
         partitions = [
             partition for partition, shortfall in self._found.items() if shortfall.blobs > shortfall.lacking
@@ -406,7 +406,7 @@ class Repair:
     # --- missing files ---------------------------------------------------------------------------------
     async def _process(
         self,
-        missing: AsyncGenerator[list[BlobReference], None],
+        missing: AsyncGenerator[list[BlobReference]],
         process: Callable[[list[BlobReference], Held], Awaitable[None]],
     ) -> None:
         """Call `process` for groups of missing blobs, with the nodes that have them. Meanwhile, find the next
@@ -433,7 +433,7 @@ class Repair:
         partitions = {self._references.home(reference.digest) for reference in references}
         return references, await self._transfers.locate(references, partitions)
 
-    async def _missing_files(self, partitions: Collection[int]) -> AsyncGenerator[list[BlobReference], None]:
+    async def _missing_files(self, partitions: Collection[int]) -> AsyncGenerator[list[BlobReference]]:
         """Yield referenced blobs without a file, in portions. Small partitions are checked together."""
         portion: list[BlobReference] = []
         for partition in partitions:
@@ -474,7 +474,7 @@ class Repair:
         log.info("repair_postponed", partition=partition, reason=str(error))
         self._found.pop(partition, None)
 
-    async def _missing_of(self, noted: list[bytes]) -> AsyncGenerator[list[BlobReference], None]:
+    async def _missing_of(self, noted: list[bytes]) -> AsyncGenerator[list[BlobReference]]:
         for start in range(0, len(noted), ROWS_AT_ONCE):
             piece = sorted(noted[start : start + ROWS_AT_ONCE])
             references = [reference for digest in piece if (reference := self._owned_reference(digest))]

@@ -7,18 +7,16 @@ in the end, and a node that has just started soon knows all others.
 
 from collections import OrderedDict
 from collections.abc import Iterable
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import msgspec
 
 from cluster.gossip.messages import encode
 
-Item = TypeVar("Item", bound=msgspec.Struct)
-
 REPEATED: Final = 2  # known items in each message
 
 
-class _Entry(Generic[Item]):
+class _Entry[Item: msgspec.Struct]:
     __slots__ = ("item", "sent", "size")
 
     def __init__(self, item: Item) -> None:
@@ -27,7 +25,7 @@ class _Entry(Generic[Item]):
         self.sent = 0
 
 
-class NewsQueue(Generic[Item]):
+class NewsQueue[Item: msgspec.Struct]:
     """The latest item about each node."""
 
     def __init__(self) -> None:

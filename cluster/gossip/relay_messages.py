@@ -31,7 +31,7 @@ class Run(msgspec.Struct, array_like=True, frozen=True, gc=False):
     def last(self) -> int:
         return self.first + len(self.entries) - 1
 
-    def after(self, index: int) -> "Run":
+    def after(self, index: int) -> Run:
         """Return the part after this entry."""
         known = index + 1 - self.first
         if known <= 0:

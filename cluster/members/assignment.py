@@ -19,7 +19,7 @@ from fractions import Fraction
 from functools import lru_cache
 from math import floor, inf, log
 from struct import unpack
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from blake3 import blake3
 
@@ -28,7 +28,6 @@ from cluster.members.layout import divide
 _HASH_BYTES: Final = 4
 _LOG_HASHES: Final = log(1 << 32)  # of the number of different hashes
 _DRAWS_CACHED: Final = 256  # nodes; their voters, leaders and blobs are assigned with the same draws
-Name = TypeVar("Name", int, str)
 
 
 class Place(NamedTuple):
@@ -178,7 +177,7 @@ class _Table:
         }
 
     # --- choosing --------------------------------------------------------------------------------------
-    def keep(self, previous: Mapping[int, Iterable[bytes]], zones: "_Zones") -> None:
+    def keep(self, previous: Mapping[int, Iterable[bytes]], zones: _Zones) -> None:
         """Start from the previous assignment, as far as its nodes and the zones allow. Then compute the
         quotas, which depend on it because they are rounded to avoid moves."""
         for row, partition in enumerate(self.partitions):
@@ -188,7 +187,7 @@ class _Table:
                     self.add(row, node)
         self.quotas = zones.quotas()
 
-    def fill(self, zones: "_Zones") -> None:
+    def fill(self, zones: _Zones) -> None:
         """Choose the missing nodes of each row by their draws, first among the nodes below their quota."""
         everyone = range(len(self.ids))
         below = [node for node in everyone if self._excess(node) < 0]
@@ -199,7 +198,7 @@ class _Table:
                 if any(self._excess(node) == 0 for node in inside):
                     below = [node for node in below if self._excess(node) < 0]
 
-    def _complete(self, row: int, nodes: Sequence[int], zones: "_Zones") -> None:
+    def _complete(self, row: int, nodes: Sequence[int], zones: _Zones) -> None:
         """Add the nodes with the highest draws, until the row is complete or no more of them may be added."""
         missing = zones.copies - len(self.nodes[row])
         draws = [self.draws[node][row] for node in nodes] if missing else []
@@ -213,7 +212,7 @@ class _Table:
                 missing -= 1
 
     # --- balancing -------------------------------------------------------------------------------------
-    def balance(self, may_move: "MayMove") -> None:
+    def balance(self, may_move: MayMove) -> None:
         """Move rows from nodes above their quota to nodes below it: those for which the new node has its
         highest draws. If a node can get no row directly, others pass rows on. If that is impossible too, for
         example because of the zones, the difference remains."""
@@ -230,7 +229,7 @@ class _Table:
     def _excess(self, node: int) -> int:
         return len(self.rows[node]) - self.quotas[node]
 
-    def _give(self, new: int, may_move: "MayMove") -> None:
+    def _give(self, new: int, may_move: MayMove) -> None:
         draws = self.draws[new]
         for row in sorted(self.possible[new], key=lambda row: (-draws[row], row)):
             if new in self.nodes[row]:
@@ -242,7 +241,7 @@ class _Table:
                 if not self._excess(new):
                     return
 
-    def _path(self, may_move: "MayMove") -> list[tuple[int, int, int]]:
+    def _path(self, may_move: MayMove) -> list[tuple[int, int, int]]:
         """Return the shortest way from a node above its quota to one below it, as (row, old, new) of each
         move. Empty if there is none."""
         frontier = [node for node in range(len(self.ids)) if self._excess(node) > 0]
@@ -331,7 +330,9 @@ class _Zones:
         return node_quotas
 
 
-def _round(shares: Mapping[Name, Fraction], total: int, now: Mapping[Name, int]) -> dict[Name, int]:
+def _round[Name: (int, str)](
+    shares: Mapping[Name, Fraction], total: int, now: Mapping[Name, int]
+) -> dict[Name, int]:
     """Round the shares up or down, to the sum `total`. Those that are above the lower number now are rounded
     up first, because that saves a move."""
     rounded = {name: floor(share) for name, share in shares.items()}
@@ -343,7 +344,7 @@ def _round(shares: Mapping[Name, Fraction], total: int, now: Mapping[Name, int])
 
 
 @lru_cache(_DRAWS_CACHED)
-def _draws(node: bytes, weight: int, partitions: range) -> "array[float]":
+def _draws(node: bytes, weight: int, partitions: range) -> array[float]:
     """Return the node's draw for each partition; the highest wins."""
     count = len(partitions)
     data = blake3(node).digest(length=count * _HASH_BYTES, seek=partitions.start * _HASH_BYTES)

@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterable, Mapping
 from fractions import Fraction
 from itertools import pairwise
 from math import ceil, floor
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -24,7 +24,6 @@ from cluster.partition.keys import META_PARTITION
 META_VOTERS_MAX: Final = 5
 REPLICATION_FACTOR_MAX: Final = 7
 ON_EVERY_NODE: Final = frozenset({0, META_PARTITION})  # even if rows are distributed
-Name = TypeVar("Name")
 # Fraction of a node's share, in both directions. With a smaller value, more partitions move when members
 # change.
 _TOLERANCE: Final = Fraction(2, 25)
@@ -182,7 +181,7 @@ class _Assignment:
         return leaders
 
 
-def divide(
+def divide[Name](
     total: Fraction, weights: Mapping[Name, int], low: Mapping[Name, int], high: Mapping[Name, int]
 ) -> dict[Name, Fraction]:
     """Divide `total` in proportion to the weights, with each part within its limits. `total` must lie between

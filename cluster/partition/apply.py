@@ -47,11 +47,11 @@ class StateMachine(Protocol):
     message or a piece of work that is refused becomes a dead letter. Any other exception is a bug, and stops
     the shard."""
 
-    def execute(self, apply: "Apply", body: bytes) -> bytes: ...
+    def execute(self, apply: Apply, body: bytes) -> bytes: ...
 
-    def receive(self, apply: "Apply", source: int, body: bytes) -> None: ...
+    def receive(self, apply: Apply, source: int, body: bytes) -> None: ...
 
-    def continue_work(self, apply: "Apply", work: bytes) -> bytes | None:
+    def continue_work(self, apply: Apply, work: bytes) -> bytes | None:
         """Do a bounded piece of the work and return the rest, or None."""
         ...
 
@@ -139,10 +139,10 @@ class Partition:
         self._machine = machine
 
     @classmethod
-    def load(cls, number: int, machine: StateMachine, rows: Reader) -> "Partition":
+    def load(cls, number: int, machine: StateMachine, rows: Reader) -> Partition:
         return cls(number, machine, HEADS.get(rows, HeadKey(HEADS_PARTITION, number)))
 
-    def reload(self, rows: Reader) -> "Partition":
+    def reload(self, rows: Reader) -> Partition:
         """Return the partition as its rows are now, after a snapshot has replaced them."""
         return Partition.load(self.number, self._machine, rows)
 

@@ -44,7 +44,7 @@ class Chunks(AsyncIterator[bytes]):
             self._count(0)
         self._ready.reverse()
 
-    def __aiter__(self) -> "Chunks":
+    def __aiter__(self) -> Chunks:
         return self
 
     async def __anext__(self) -> bytes:

@@ -67,7 +67,7 @@ class PeerContext(NamedTuple):
     on_refusal: Callable[[Refusal], None]
     on_gossip: Callable[[bytes, bytes], None]
     is_on_demand: Callable[[], bool]  # whether unused links are closed
-    helpers: Callable[[bytes], Sequence["Peer"]]  # the peers through which a tunnel to a node may lead
+    helpers: Callable[[bytes], Sequence[Peer]]  # the peers through which a tunnel to a node may lead
     defer: Defer
 
 

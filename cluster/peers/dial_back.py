@@ -6,7 +6,7 @@ joining node responds with its id. That finds mistakes; the invitation is what k
 
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
-from typing import Final, TypeVar
+from typing import Final
 
 import outcome
 import trio
@@ -21,7 +21,6 @@ GREETING_TIMEOUT_S: Final = 2.0  # less, so that a silent stranger does not make
 ACCEPT_DELAY_S: Final = 0.01  # after a failure, which may repeat at once
 ANSWERING_LEVEL: Final = 13  # an older node listens, but is silent until it is admitted …
 SILENCE_S: Final = 0.5  # … whereas a member ends the connection at once
-T = TypeVar("T")
 
 
 async def check(address: str, node: bytes, level: int) -> str:
@@ -42,7 +41,7 @@ async def check(address: str, node: bytes, level: int) -> str:
     return f"the cluster cannot connect to this node at {address}: {reason}. {addresses.remedy(address)}"
 
 
-async def answer_during(
+async def answer_during[T](
     joining: Callable[[], Awaitable[T]], listeners: Sequence[trio.SocketListener], node: bytes
 ) -> T:
     """Return the result of `joining`, and meanwhile respond to one check. Later connections are links of

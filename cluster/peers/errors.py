@@ -23,5 +23,5 @@ class PeerRefused(Exception):
         self.leader = leader
 
     @classmethod
-    def of(cls, failed: Failed) -> "PeerRefused":
+    def of(cls, failed: Failed) -> PeerRefused:
         return cls(failed.code, failed.detail, failed.leader)

@@ -13,7 +13,7 @@ import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 import trio
@@ -33,8 +33,6 @@ from cluster.peers.sockets import Transport, tcp
 from cluster.peers.tunnels import NO_ROUTE, TUNNEL_LEVEL
 
 __all__ = ["Links", "LinksStatistics", "PeerRefused", "PeerSilent", "PeerUnreachable", "introduction", "tcp"]
-
-R = TypeVar("R", bound=Request)
 
 NEAR_S: Final = 0.05  # helpers are ordered by their round trips in steps of this size, so the order is stable
 
@@ -107,17 +105,19 @@ class Links:
         self.use_credentials(credentials)
 
     # --- requests of others ---------------------------------------------------------------------------
-    def serve(self, request: type[R], handler: Callable[[bytes, R], Awaitable[Response]]) -> None:
+    def serve[R: Request](self, request: type[R], handler: Callable[[bytes, R], Awaitable[Response]]) -> None:
         """Call `handler(sender, request)` for requests of this type. The sender of a Describe or Join may be
         b"", a node without a certificate. A handler refuses a request with PeerRefused."""
         self._acceptor.instant_handlers.pop(request, None)
         self._acceptor.handlers[request] = handler
 
-    def serve_at_once(self, request: type[R], handler: Callable[[bytes, R], Response]) -> None:
+    def serve_at_once[R: Request](self, request: type[R], handler: Callable[[bytes, R], Response]) -> None:
         """Like `serve`, for a handler that never waits. It runs as the request arrives, without a task."""
         self._acceptor.instant_handlers[request] = handler
 
-    def serve_stream(self, request: type[R], handler: Callable[[bytes, R], AsyncIterator[bytes]]) -> None:
+    def serve_stream[R: Request](
+        self, request: type[R], handler: Callable[[bytes, R], AsyncIterator[bytes]]
+    ) -> None:
         """Call `handler(sender, request)` for requests of this type, and send the bytes that it yields."""
         self._acceptor.stream_handlers[request] = handler
 

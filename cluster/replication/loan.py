@@ -12,9 +12,6 @@ queue. So full disks, pauses, snapshots and all writes to files stay with the th
 from collections.abc import Callable
 from queue import SimpleQueue
 from threading import Lock
-from typing import TypeVar
-
-Item = TypeVar("Item")
 
 
 class Loan:
@@ -26,7 +23,7 @@ class Loan:
         self._lock = Lock()
         self._lock.acquire()  # nothing is lent before the thread runs, or after it has ended
 
-    def lend_while_waiting(
+    def lend_while_waiting[Item](
         self, queue: SimpleQueue[Item], timeout_s: float | None, lent: Callable[[], None] | None = None
     ) -> Item:
         """Return the next item, in the thread. Call `lent` once the state can be borrowed. Raises

@@ -125,7 +125,7 @@ class Question:
 
     def __init__(
         self,
-        ask: Callable[["MultiRaft", "Question"], Any],
+        ask: Callable[[MultiRaft, Question], Any],
         done: Callable[[Any], None],
         failed: Callable[[Exception], None],
     ) -> None:

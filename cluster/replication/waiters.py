@@ -388,7 +388,7 @@ class TrackedCommand:
         self._result: Applied | Exception | None = None
         self._tracking = tracker.track(partition, command_id, term, self._settle)
 
-    def __enter__(self) -> "TrackedCommand":
+    def __enter__(self) -> TrackedCommand:
         return self
 
     def __exit__(self, *_: object) -> None:

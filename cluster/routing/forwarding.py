@@ -145,7 +145,7 @@ class _PendingCommand:
     )
 
     def __init__(
-        self, forwarding: "Forwarding", partition: int, started: int, *, is_command: bool = True
+        self, forwarding: Forwarding, partition: int, started: int, *, is_command: bool = True
     ) -> None:
         self.is_command = is_command
         self._forwarding = forwarding
@@ -157,7 +157,7 @@ class _PendingCommand:
         self.term = 0  # the term of the request
         self.stage = "finding the leader"  # for the log, if it times out
 
-    def __enter__(self) -> "_PendingCommand":
+    def __enter__(self) -> _PendingCommand:
         self._forwarding.pending += self.is_command
         self._forwarding._pending[self.partition].add(self)
         self.scope.__enter__()
@@ -325,7 +325,7 @@ class Forwarding:
         command: Execute,
         grows: bool,
         awaits: int | None,
-    ) -> tuple[Event, "Result"]:
+    ) -> tuple[Event, Result]:
         """Send the command to the leader. If the response is lost, find out whether the command took
         effect."""
         leader, lane = status.leader or b"", self._lane(status.leader or b"")
@@ -364,7 +364,7 @@ class Forwarding:
 
     async def _ask_for_outcome(
         self, pending: _PendingCommand, request: FindOutcome
-    ) -> tuple[Event, "Result"]:
+    ) -> tuple[Event, Result]:
         """Find out from the present leader whether the command took effect. Has no timeout."""
         assert self.links is not None
         while True:
@@ -387,7 +387,7 @@ class Forwarding:
             lane = self._lanes[leader] = int.from_bytes(os.urandom(8), "big")
         return lane
 
-    async def _resolve(self, watch: TrackedCommand, leader: bytes, lane: int) -> tuple[Event, "Result"]:
+    async def _resolve(self, watch: TrackedCommand, leader: bytes, lane: int) -> tuple[Event, Result]:
         """Find out from the entries applied here whether the command took effect. Has no timeout."""
         found: tuple[Event, Result] | None = None
 
@@ -453,7 +453,7 @@ class Forwarding:
         return Unavailable(pending.partition, waited_ms, settled=settled)
 
     # --- one attempt ----------------------------------------------------------------------------------
-    async def _propose(self, partition: int, data: bytes, term: int, grows: bool) -> tuple[Event, "Result"]:
+    async def _propose(self, partition: int, data: bytes, term: int, grows: bool) -> tuple[Event, Result]:
         """Propose the command on this node. Only the leader checks for disk space. A follower without space
         acknowledges nothing, but the majority does not wait for it. A leader without space that is handing
         over its leadership responds as if it no longer led, so that the command goes to the next leader."""
@@ -474,7 +474,7 @@ class Forwarding:
         except Unknown:
             return Event.UNKNOWN, None
 
-    async def _call(self, leader: bytes, request: Propose) -> tuple[Event, "Result"]:
+    async def _call(self, leader: bytes, request: Propose) -> tuple[Event, Result]:
         """Send the command to the leader."""
         assert self.links is not None
         self.forwarded += 1
@@ -538,7 +538,7 @@ class Forwarding:
             is_delivered = await self._engine.has_delivered(max(awaited))  # they take effect in order
         return is_delivered, _now() - began
 
-    def _refusal(self, partition: int, event: Event, result: "Result") -> PeerRefused:
+    def _refusal(self, partition: int, event: Event, result: Result) -> PeerRefused:
         leader = self._engine.leader_status(partition).leader or b""
         return PeerRefused(CODES[event], str(result or event.value), leader)
 

@@ -6,7 +6,7 @@ acknowledged before its request.
 """
 
 from collections.abc import Awaitable, Callable, Iterable, Sequence
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import trio
 
@@ -14,10 +14,8 @@ import trio
 # Then they get no answer, as after a failure.
 OVERTIME_S: Final = 0.5
 
-Answer = TypeVar("Answer")
 
-
-class _Request(Generic[Answer]):
+class _Request[Answer]:
     def __init__(self) -> None:
         self.partitions: set[int] = set()
         self.answers: dict[int, Answer] = {}
@@ -25,7 +23,7 @@ class _Request(Generic[Answer]):
         self.call = trio.CancelScope(shield=True)  # other readers wait for it too
 
 
-class SharedRequests(Generic[Answer]):
+class SharedRequests[Answer]:
     """`send(node, partitions, timeout_s)` must return in about that time, with answers for the first
     partitions; after a failure with none."""
 

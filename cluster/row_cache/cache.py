@@ -11,7 +11,7 @@ or begins to walk through all partitions. Both forms can also wait for other ans
 
 from collections.abc import Awaitable, Callable, Hashable, Iterator
 from contextlib import contextmanager
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 import trio
@@ -36,7 +36,6 @@ if TYPE_CHECKING:
 else:
     greenback = LateModule("greenback")
 
-T = TypeVar("T")
 WAITING_MAX: Final = 250  # tasks inside of a read; each keeps one or two of LMDB's slots for readers
 RUNS_MAX: Final = 200  # of a function; pages need up to six, and walks through many rows one per step
 # In so many rounds, a function asks as few nodes as it can. These may answer for later moments, so a long
@@ -137,7 +136,7 @@ class RowCache:
             raise NoHolder(moved.args[0]) from None
         return True
 
-    def _in_place(self, wait: Callable[[], Awaitable[T]]) -> T:
+    def _in_place[T](self, wait: Callable[[], Awaitable[T]]) -> T:
         if self._waiting >= WAITING_MAX:
             raise Overloaded(f"{self._waiting} reads are waiting for other nodes")
         self._waiting += 1
@@ -148,7 +147,7 @@ class RowCache:
             self._waiting -= 1
             self._open, exactness.is_current = own, not own  # the held rows, too, may have changed meanwhile
 
-    def awaited(self, key: Hashable, fetch: Callable[[], Awaitable[T]], guess: T) -> T:
+    def awaited[T](self, key: Hashable, fetch: Callable[[], Awaitable[T]], guess: T) -> T:
         """Return the result of `fetch` to a plain function, while rows are distributed.
 
         Within `whole`, a run gets `guess` and is thrown away; later runs get the result that is kept under
@@ -161,7 +160,7 @@ class RowCache:
         result: T = self._results.get(key, guess)
         return result
 
-    async def whole(self, function: Callable[[], T]) -> T:
+    async def whole[T](self, function: Callable[[], T]) -> T:
         """Return the result of the first run of `function` that has missed no row. Raises NoHolder."""
         reading = Reading(self.fetcher.copies, _guess)
         results: dict[Hashable, Any] = {}

@@ -2,9 +2,6 @@
 
 from collections.abc import Iterable
 from itertools import islice
-from typing import TypeVar
-
-T = TypeVar("T")
 
 
 class ReadAhead:
@@ -14,7 +11,7 @@ class ReadAhead:
 read_ahead = ReadAhead()
 
 
-def first_rows(entries: Iterable[T], count: int, *, expected: int = 0) -> list[T]:
+def first_rows[T](entries: Iterable[T], count: int, *, expected: int = 0) -> list[T]:
     """Return the first entries of an iterator that scans rows. `expected`: how many rows from there on this
     and later scans will read, if they are more."""
     read_ahead.rows = max(count, expected)

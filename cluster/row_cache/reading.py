@@ -25,7 +25,7 @@ class Reading:
     """`on_miss` is called when rows are lacking. If it returns True, it has fetched some of `wanted`;
     otherwise they pass for absent."""
 
-    def __init__(self, copies: Mapping[int, Copy], on_miss: Callable[["Reading"], bool]) -> None:
+    def __init__(self, copies: Mapping[int, Copy], on_miss: Callable[[Reading], bool]) -> None:
         self._copies = copies
         self._on_miss = on_miss
         self.has_missed = False  # rows have passed for absent since the last `wanted`

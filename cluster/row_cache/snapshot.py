@@ -25,7 +25,7 @@ class PartialSnapshot(Snapshot):
         held: Snapshot,
         absent: frozenset[int],
         reading: Reading,
-        on_close: Callable[["PartialSnapshot"], None],
+        on_close: Callable[[PartialSnapshot], None],
     ) -> None:
         self.reading = reading
         self._held = held

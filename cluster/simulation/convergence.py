@@ -37,7 +37,7 @@ class Convergence:
         for checker, detail in self._world.traffic.wrong(rows, self._world.options.partitions):
             raise Violation(checker, detail)
 
-    def _holders(self, number: int) -> "list[NodeView]":
+    def _holders(self, number: int) -> list[NodeView]:
         """Return the nodes that should have the partition."""
         return self._world.nodes
 

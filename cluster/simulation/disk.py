@@ -42,7 +42,7 @@ class Disk:
                     continue
         self.spools.clear()
 
-    def copied(self) -> "Disk":
+    def copied(self) -> Disk:
         return copy.deepcopy(self)
 
 

@@ -26,7 +26,7 @@ class Receiver:
 
     partitions = (PARTITION,)
 
-    def __init__(self, cluster: "FanOutCluster", number: int) -> None:
+    def __init__(self, cluster: FanOutCluster, number: int) -> None:
         self.number = number
         self.id = cluster.scheduler.draw_bytes(16)
         self.is_alive = True

@@ -95,14 +95,14 @@ class Faults:
         while not self._ended and self.world.history.faults < least:
             self.stall()
 
-    def _later(self, span: tuple[int, int], call: "partial[None]") -> None:
+    def _later(self, span: tuple[int, int], call: partial[None]) -> None:
         self.scheduler.after(self.scheduler.between(*span) * MS, self._unless_ended, call)
 
-    def _unless_ended(self, call: "partial[None]") -> None:
+    def _unless_ended(self, call: partial[None]) -> None:
         if not self._ended:
             call()
 
-    def _living(self) -> "list[NodeView]":
+    def _living(self) -> list[NodeView]:
         return [node for node in self.world.nodes if node.alive]
 
     def _any(self) -> NodeView:

@@ -22,7 +22,7 @@ DELAY_US: Final = (200, 1_200)  # one way: minimum and maximum
 class GossipNode:
     """One process."""
 
-    def __init__(self, cluster: "GossipCluster", number: int, boot: int = 1) -> None:
+    def __init__(self, cluster: GossipCluster, number: int, boot: int = 1) -> None:
         self.number = number
         self.boot = boot
         self.is_alive = True

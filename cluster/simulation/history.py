@@ -57,7 +57,7 @@ class History(msgspec.Struct):
     frames: int = 0
     events: int = 0
 
-    def add(self, other: "History") -> None:
+    def add(self, other: History) -> None:
         for name in self.__struct_fields__:
             setattr(self, name, getattr(self, name) + getattr(other, name))
 

@@ -90,7 +90,7 @@ class LayoutOperations:
         stage = partial(self._world.operators.decide, StageRole(node.id, change), lambda _: self._apply())
         self._world.operators.decide(meta.RaiseLevel(LAYOUT_LEVEL), lambda _: stage())
 
-    def _planner(self, running: "list[NodeView]") -> NodeView:
+    def _planner(self, running: list[NodeView]) -> NodeView:
         """Return the member that computes the next layout."""
         return self._scheduler.random.choice(running)
 

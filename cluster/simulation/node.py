@@ -39,7 +39,7 @@ class CheckedReplicator(Replicator):
 
     segments_kept = 2  # fewer than in production, because histories are short
 
-    def __init__(self, node: "Node") -> None:
+    def __init__(self, node: Node) -> None:
         super().__init__(
             node.groups,
             node.disk.journal,

@@ -168,7 +168,7 @@ class Operators:
         if not node.alive and node in self.world.nodes:
             node.start()
 
-    def _restore(self, node: NodeView, disk: "object", tries: int) -> None:
+    def _restore(self, node: NodeView, disk: object, tries: int) -> None:
         """Start the copy when all members know the later start of the original. Before that, they cannot tell
         the two apart."""
         world = self.world

@@ -20,7 +20,7 @@ from bisect import bisect_left
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from itertools import islice
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from cluster.partition.keys import (
     GROUPS,
@@ -46,9 +46,6 @@ class Transaction(BulkWriter, Protocol):
     def commit(self) -> None: ...
 
     def abort(self) -> None: ...
-
-
-T = TypeVar("T", bound=Transaction)
 
 
 class ReceivedState(Protocol):
@@ -91,7 +88,7 @@ def unfinished_installs(rows: Reader) -> dict[int, InstallRow]:
     return {key.of: row for key, row in INSTALLS.scan(rows, HEADS_PARTITION)}
 
 
-def install_steps(
+def install_steps[T: Transaction](
     begin: Callable[[], T],
     state: ReceivedState,
     commit: Callable[[T], bool] | None = None,
@@ -134,7 +131,7 @@ def dropped_replicas(rows: Reader) -> dict[int, GroupRow]:
     return {key.of: row for key, row in GROUPS.scan(rows, HEADS_PARTITION) if row.is_dropped}
 
 
-def drop_steps(
+def drop_steps[T: Transaction](
     begin: Callable[[], T], partition: int, term: int, last: int, commit: Callable[[T], bool] | None = None
 ) -> Iterator[list[bytes]]:
     """Return the steps that delete a replica whose log ends with this entry, like `install_steps`."""
@@ -154,7 +151,7 @@ def drop_steps(
 
 
 @contextmanager
-def _aborted_on_error(transaction: T) -> Iterator[T]:
+def _aborted_on_error[T: Transaction](transaction: T) -> Iterator[T]:
     try:
         yield transaction
     except BaseException:
@@ -162,7 +159,7 @@ def _aborted_on_error(transaction: T) -> Iterator[T]:
         raise
 
 
-def _committed(transaction: T, commit: Callable[[T], bool] | None) -> bool:
+def _committed[T: Transaction](transaction: T, commit: Callable[[T], bool] | None) -> bool:
     if commit is not None:
         return commit(transaction)
     transaction.commit()

@@ -69,7 +69,7 @@ class Spool:
         except OSError as error:
             raise _as_spool_full(error) from error
 
-    def finish(self) -> "SpooledState":
+    def finish(self) -> SpooledState:
         """Make the complete state durable. Raises StateDamaged, SpoolFull."""
         begin = self._check.finish()
         try:
@@ -101,7 +101,7 @@ class SpooledState:
         self.begin = begin
 
     @classmethod
-    def open(cls, path: Path, partition: int) -> "SpooledState":
+    def open(cls, path: Path, partition: int) -> SpooledState:
         """Open a spool, and check all of it. Raises FileNotFoundError, StateDamaged."""
         begin: Begin | None = None
         for piece in read_state(partition, _portions(path)):

@@ -81,7 +81,7 @@ _encode = msgspec.msgpack.Encoder().encode
 _decode = msgspec.msgpack.Decoder(Piece).decode
 
 
-def state_pieces(rows: Reader, partition: int, founder: Configuration) -> Generator[bytes, None, None]:
+def state_pieces(rows: Reader, partition: int, founder: Configuration) -> Generator[bytes]:
     """Yield the stream, from one consistent view of a shard's rows. `founder` replaces the members if the
     rows name none yet.
 

@@ -16,7 +16,7 @@ The rows of absent partitions come from their holders. If none answers, nothing 
 
 from collections.abc import Awaitable, Callable, Container, Iterable, Iterator
 from contextlib import AbstractContextManager, contextmanager
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from cluster.blob_replication.copies import BlobReference
 from cluster.blob_replication.fetching import BlobUnavailable, Fetching
@@ -28,8 +28,6 @@ from node.social.blob_references import HASH_BYTES
 from node.social.keys import BlobKey
 from storage.blobs import BlobDamaged, BlobMissing
 from storage.shard import Snapshot
-
-T = TypeVar("T")
 
 
 def blobs_of(keys: Iterable[bytes]) -> list[bytes]:
@@ -141,7 +139,7 @@ class CopiedBlobIndex(BlobIndex):
         return None if self.is_offloaded(digest) else super().reference(digest)
 
 
-async def had(fetching: Fetching, digest: bytes, use: Callable[[], Awaitable[T]]) -> T:
+async def had[T](fetching: Fetching, digest: bytes, use: Callable[[], Awaitable[T]]) -> T:
     """Return the result of `use` on the blob; if the blob is missing here or damaged, fetch it and try once
     more.
 

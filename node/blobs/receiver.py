@@ -13,7 +13,7 @@ import os
 from collections.abc import AsyncIterable, Callable, Sequence
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 import trio
@@ -48,7 +48,6 @@ SIZED_BYTES: Final = 4 << 20  # the same for uploads of a known size, which need
 PARTS_PARALLEL_MAX: Final = 4  # of an upload placed at the same time; others get a turn
 
 Chunks = list[bytes]  # as they arrived
-Result = TypeVar("Result")
 
 
 class TooLarge(CodedError):
@@ -310,7 +309,7 @@ class UploadReceiver:
             return (await self._database.do(partition, command, result)).result
 
 
-async def _in_background(
+async def _in_background[Result](
     function: Callable[..., Result], *arguments: Any, limiter: trio.CapacityLimiter | None = None
 ) -> Result:
     """Run work in a thread that has its usual share of the processors, but takes no core from the event loop

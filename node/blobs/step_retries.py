@@ -1,7 +1,7 @@
 """Repeats a step that a busy cluster did not complete, so that a job need not repeat the work before it."""
 
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
 
@@ -12,14 +12,13 @@ from node.runtime.logs import get_logger
 
 log = get_logger("media")
 
-T = TypeVar("T")
 # Of each step. A step that times out takes up to 10 s. Without a majority it fails at once, and the job soon
 # makes room for others.
 JOB_RETRIES: Final = 4
 RETRY_DELAY_S: Final = 0.5
 
 
-async def with_retries(retries: int, step: Callable[[], Awaitable[T]]) -> T:
+async def with_retries[T](retries: int, step: Callable[[], Awaitable[T]]) -> T:
     """Return the result of a step that may take effect twice. Raises the error of its last try."""
     for _ in range(retries):
         try:

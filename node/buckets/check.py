@@ -37,7 +37,7 @@ class Checked(msgspec.Struct, frozen=True):
     versioning: str = "unknown"  # or "off", "enabled", "suspended"
 
 
-def check_bucket(setting: str, bucket: "Bucket", contents: Contents, prefix: str = "") -> Checked:
+def check_bucket(setting: str, bucket: Bucket, contents: Contents, prefix: str = "") -> Checked:
     """Write, read, list and delete an object below `prefix`, and ask for versioning and for rules that
     harm the contents. Blocks."""
     name, content = f"{prefix}{CHECKS}/{secrets.token_hex(16)}", secrets.token_bytes(OBJECT_BYTES)
@@ -85,7 +85,7 @@ def check_bucket(setting: str, bucket: "Bucket", contents: Contents, prefix: str
     )
 
 
-def harmful_rules(bucket: "Bucket", contents: Contents) -> list[str]:
+def harmful_rules(bucket: Bucket, contents: Contents) -> list[str]:
     """Blocks. Many servers have no rules, and many keys may not read them; then none are known."""
     try:
         rules = read_rules(bucket)

@@ -174,7 +174,7 @@ class Bucket:
 
     def request(
         self, method: str, name: str | None, query: Mapping[str, str] | None = None, **options: Any
-    ) -> "Answer":
+    ) -> Answer:
         """Send a request for an object, or with None for the bucket. Passing failures are retried."""
         path, prefix = self._styles[0]
         target = (self._own_path() or "/") if name is None else f"{path}/{quote(prefix + name)}"
@@ -190,7 +190,7 @@ class Bucket:
         bytes_max: int = DOCUMENT_BYTES_MAX,
         attempts: int = ATTEMPTS,
         before: Callable[[], None] | None = None,
-    ) -> "Answer":
+    ) -> Answer:
         """`before` is called before each attempt, and may raise."""
         if query:
             target += "?" + "&".join(f"{key}={quote(value, safe='')}" for key, value in sorted(query.items()))
@@ -203,7 +203,7 @@ class Bucket:
 
     def _send(
         self, method: str, target: str, headers: dict[str, str], body: bytes, bytes_max: int
-    ) -> "Answer":
+    ) -> Answer:
         self.requests[method] += 1
         sent = signed(self._key, self._region, method, target, headers, time.time())
         if body:

@@ -19,7 +19,7 @@ Contents = Mapping[str, tuple[str, bool]]
 PHOTOS: Final[Contents] = {"originals/": ("photos", False), "pages/": ("photos", True)}
 
 
-def read_rules(bucket: "Bucket") -> list[Element]:
+def read_rules(bucket: Bucket) -> list[Element]:
     """Return the bucket's rules, without namespaces. Raises BucketError."""
     try:
         if not bucket.request("GET", None, QUERY).body:  # some servers say "none" this way

@@ -8,7 +8,7 @@ import random
 import time
 from collections.abc import Awaitable, Callable
 from itertools import count
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
 
@@ -25,8 +25,6 @@ PATIENCE_S: Final = 600.0  # of a long operation, for each request
 POLL_S: Final = 0.2  # while it waits, for its cancellation
 LOG_INTERVAL_S: Final = 30.0
 
-T = TypeVar("T")
-
 
 class Retries:
     """`is_abandoned` makes them patient. It is called while they wait, and may also raise."""
@@ -39,7 +37,9 @@ class Retries:
         self._refused: dict[str, tuple[float, BucketError]] = {}  # by method: until when, and why
         self._log_at = 0.0
 
-    def run(self, method: str, send: Callable[[], T], attempts: int, before: Callable[[], None] | None) -> T:
+    def run[T](
+        self, method: str, send: Callable[[], T], attempts: int, before: Callable[[], None] | None
+    ) -> T:
         """Call `before` and `send` until `send` succeeds. Raises its last error."""
         until = time.monotonic() + self._patience_s
         for attempt in count(1):
@@ -81,7 +81,7 @@ class Retries:
             time.sleep(min(left_s, POLL_S))
 
 
-async def patiently(request: Callable[[], Awaitable[T]]) -> T:
+async def patiently[T](request: Callable[[], Awaitable[T]]) -> T:
     """Repeat a step of a long operation while a bucket without patience throttles it. Raises the last error,
     which is a BucketError or is raised from one."""
     until, delay_s = trio.current_time() + PATIENCE_S, FIRST_DELAY_S

@@ -7,7 +7,7 @@ chunk, a client that sends one byte per second could keep a request open for a w
 
 import re
 from collections.abc import AsyncIterator, Collection
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 import msgspec
 import trio
@@ -45,8 +45,6 @@ VISITOR_BYTES_MAX = 16 * 1024
 _UNQUOTED_BOUNDARY = re.compile(r";\s*boundary=([^\s\";]+)", re.IGNORECASE)
 _PART_HEAD = re.compile(rb".*?(?:\r\n\r\n|\r\r|\n\n)", re.DOTALL)
 _SPLIT_CHARACTER = re.compile(rb"[\x80-\xff]\\")
-
-T = TypeVar("T")
 
 
 class Pace:
@@ -108,7 +106,7 @@ class FileEnd(msgspec.Struct, frozen=True):
 FormEvent = Field | FileStart | FileChunk | FileEnd
 
 
-async def read_json(
+async def read_json[T](
     request: Any, kind: type[T], bytes_max: int | None = None, large: LargeBody | None = None
 ) -> T:
     """Read the JSON body as `kind` (a problems.Body). It may have the listener's json_bytes_max bytes, or

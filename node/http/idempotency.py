@@ -35,7 +35,7 @@ class IdempotencyKeys:
         self._secret = secret
         self._running: set[bytes] = set()
 
-    def once(self, request: Request, body: bytes = b"", scope: str | None = None) -> "_Once":
+    def once(self, request: Request, body: bytes = b"", scope: str | None = None) -> _Once:
         """Surrounds the writes of a request. Yields what its commands need; None without a key.
 
         A key belongs to its sender (`scope`, or the signed-in user), method and path. `body` is what makes

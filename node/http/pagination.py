@@ -1,7 +1,7 @@
 """Pagination of lists: the `cursor` and `limit` of requests, and the `next_cursor` of responses."""
 
 from collections.abc import Callable
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Any, Final
 
 import msgspec
 
@@ -12,7 +12,6 @@ from node.runtime.cursors import Cursors
 from node.runtime.node import ReadNode
 from node.social.people import AvatarUrl, PeoplePage, UserView
 
-T = TypeVar("T")
 PAGE_LIMIT: Final = 30  # items of a page, if neither the request nor the list says otherwise
 Limit = Annotated[int, msgspec.Meta(ge=1, le=100)]
 
@@ -37,7 +36,7 @@ class ListCursors:
         self._name = name
         self._viewer = viewer
 
-    def position(self, cursor: str | None, kind: type[T]) -> T | None:
+    def position[T](self, cursor: str | None, kind: type[T]) -> T | None:
         """Return where the page begins; None for the first page. Raises Problem invalid_cursor."""
         if cursor is None:
             return None
@@ -72,7 +71,7 @@ class Page:
         self._cursors, self._viewer, self._query = cursors, viewer, query
         self.limit = query.limit or PAGE_LIMIT
 
-    def open(self, name: str, kind: type[T]) -> T | None:
+    def open[T](self, name: str, kind: type[T]) -> T | None:
         """Return where the page begins, or None for the first one. `name` identifies the list with its owner,
         such as `followers/123`. Raises Problem invalid_cursor."""
         self._list = ListCursors(self._cursors, name, self._viewer)

@@ -41,7 +41,7 @@ class SpansBody:
         """Close the open part. Can be called several times."""
         self._current.close()
 
-    def __aiter__(self) -> "SpansBody":
+    def __aiter__(self) -> SpansBody:
         return self
 
     async def __anext__(self) -> bytes:
@@ -52,7 +52,7 @@ class SpansBody:
                 if not await self._open_next():
                     raise
 
-    async def files(self) -> AsyncGenerator[FilePart, None]:
+    async def files(self) -> AsyncGenerator[FilePart]:
         """Return the spans one after the other, for connections on which the kernel can send files. Each is
         closed before the next one."""
         yield self._current

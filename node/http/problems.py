@@ -2,7 +2,7 @@
 
 import re
 from functools import cache
-from typing import Any, Final, TypeVar, cast
+from typing import Any, Final, cast
 
 import msgspec
 
@@ -39,9 +39,6 @@ FRAMEWORK_CODES: Final = {
 
 class Body(msgspec.Struct, frozen=True, forbid_unknown_fields=True, kw_only=True):
     """The base of all JSON request bodies and queries: unknown fields are rejected."""
-
-
-T = TypeVar("T")
 
 
 def document(problem: Problem) -> bytes:
@@ -90,7 +87,7 @@ def of_validation(error: msgspec.ValidationError) -> Problem:
     return Problem(code, f"{field}: {words}" if field else words)
 
 
-def parse(kind: type[T], raw: bytes) -> T:
+def parse[T](kind: type[T], raw: bytes) -> T:
     """Decode a JSON body strictly.
 
     Raises Problem: 400 malformed_json for what is not JSON or not UTF-8, 422 unknown_field, 422 invalid_field

@@ -168,7 +168,7 @@ class Response(msgspec.Struct):
         if close is not None:
             close()
 
-    def add(self, name: str, value: str) -> "Response":
+    def add(self, name: str, value: str) -> Response:
         self.headers.append((name, value))
         return self
 

@@ -53,7 +53,6 @@ Handler = TypeVar("Handler", bound=Callable[..., Any])
 Answer = Callable[[Request], Awaitable[Response]]
 OnProblem = Callable[[Request, Problem], Response]
 AnswerProblem = Callable[[ReadNode, Request, Problem], Response]
-T = TypeVar("T")
 
 
 class Route(msgspec.Struct, frozen=True):
@@ -114,7 +113,9 @@ class Routes:
         self.on_problem = on_problem
         self.handlers: list[tuple[Route, Callable[..., Any]]] = []
 
-    def add(self, method: str, path: str, summary: str, **description: Any) -> Callable[[Handler], Handler]:
+    def add[Handler: Callable[..., Any]](
+        self, method: str, path: str, summary: str, **description: Any
+    ) -> Callable[[Handler], Handler]:
         """Describe the handler below. Raises KeyError for a problem code that is not in the table."""
 
         def register(handler: Handler) -> Handler:
@@ -222,7 +223,7 @@ class Queries:
         return query
 
 
-def parse_query(kind: type[T], arguments: Mapping[str, str]) -> T:
+def parse_query[T](kind: type[T], arguments: Mapping[str, str]) -> T:
     """Return the query's arguments as `kind` (a problems.Body). Raises Problem 422 unknown_field,
     invalid_field."""
     try:

@@ -35,7 +35,7 @@ class FilePart:
         """Close the file. Can be called several times."""
         self.file.close()
 
-    def __aiter__(self) -> "FilePart":
+    def __aiter__(self) -> FilePart:
         return self
 
     async def __anext__(self) -> bytes:

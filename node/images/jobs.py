@@ -10,7 +10,7 @@ To add a job, declare it and its result here, add both to the unions, and name i
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, ClassVar, Generic, Protocol, TypeVar
+from typing import Any, ClassVar, Protocol, TypeVar
 
 import msgspec
 
@@ -40,7 +40,7 @@ class WorkerResult(Protocol):
 R = TypeVar("R", bound=WorkerResult)
 
 
-class WorkerJob(msgspec.Struct, Generic[R], frozen=True):
+class WorkerJob[R: WorkerResult](msgspec.Struct, frozen=True):
     """A job for the original at `source`. Its files are written into the directory `into`."""
 
     RESULT: ClassVar[type[Any]]  # R

@@ -5,7 +5,7 @@ A frame is a length of four bytes, big-endian, and as many bytes of msgpack.
 
 from functools import cache
 from pathlib import Path
-from typing import Any, Generic, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -13,9 +13,6 @@ FRAME_BYTES_MAX = 64 * 1024  # an answer needs about one kilobyte
 LENGTH_BYTES = 4
 EXIT_MEMORY = 3  # exit status: the job needed more memory than the limit
 EXIT_HINDERED = 4  # exit status: the system denied a file or a library, whatever the image
-
-
-R = TypeVar("R")
 
 
 class Limits(msgspec.Struct, frozen=True):
@@ -35,7 +32,7 @@ class Ready(msgspec.Struct, frozen=True, tag="ready"):
     """Reports that the worker has started and accepts its first job."""
 
 
-class Done(msgspec.Struct, Generic[R], frozen=True, tag="done"):
+class Done[R](msgspec.Struct, frozen=True, tag="done"):
     """Reports that the files are written. `cpu_s`: CPU seconds of this job."""
 
     result: R

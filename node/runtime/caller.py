@@ -1,7 +1,7 @@
 """The user on whose behalf an action runs, whichever protocol the request came by."""
 
 from collections.abc import Awaitable, Callable
-from typing import Any, NamedTuple, Self, TypedDict, TypeVar, Unpack, overload
+from typing import Any, NamedTuple, Self, TypedDict, Unpack, overload
 
 import msgspec
 
@@ -16,9 +16,6 @@ from node.social.people import NOBODY, Signed
 from node.social.published_texts import marked_fields
 from storage.ids import partition_of
 
-T = TypeVar("T")
-Command = TypeVar("Command", bound=msgspec.Struct)
-
 
 class AuditNote(msgspec.Struct):
     """What the audit log will say about an admin's request. Handlers may correct it."""
@@ -31,7 +28,7 @@ class AuditNote(msgspec.Struct):
 class PublishingRules(NamedTuple):
     """The service behind `Caller.check`. The feature `checks` adds it, because it has the forbidden words."""
 
-    apply: Callable[["Caller", Any, msgspec.Struct | None, bool], Awaitable[Any]]
+    apply: Callable[[Caller, Any, msgspec.Struct | None, bool], Awaitable[Any]]
 
 
 class Options(TypedDict, total=False):
@@ -107,7 +104,7 @@ class Caller:
         return partition_of(self.user)
 
     @overload
-    async def do(
+    async def do[T](
         self,
         partition: int,
         command: msgspec.Struct,
@@ -151,7 +148,7 @@ class Caller:
         self.wrote(executed.token)
         return executed.result
 
-    async def check(
+    async def check[Command: msgspec.Struct](
         self, command: Command, checked: msgspec.Struct | None = None, *, counts: bool = True
     ) -> Command:
         """Apply the site's terms, forbidden words and limits for new accounts to the marked texts of a

@@ -1,7 +1,7 @@
 """Keeps a node that lags from rejecting a valid token, which would make its client sign out."""
 
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 from cluster.members import meta_rows
 from cluster.partition.keys import META_PARTITION
@@ -12,10 +12,9 @@ from node.runtime.tokens import TokenError, UnknownKey
 from node.social.keys import SITE_PARTITION
 
 RETRY_AFTER_S: Final = "2"
-T = TypeVar("T")
 
 
-async def with_current_keys(node: ReadNode, verify: Callable[[], T]) -> T:
+async def with_current_keys[T](node: ReadNode, verify: Callable[[], T]) -> T:
     """Return the result of `verify`. If it raises UnknownKey, repeat it once this node has all keys of the
     cluster. Raises its errors, and Problem unavailable."""
     try:

@@ -7,7 +7,7 @@ only that two cursors are equal. That is even useful: the same page always has t
 
 from base64 import urlsafe_b64decode, urlsafe_b64encode
 from functools import lru_cache
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 from cryptography.exceptions import InvalidTag
@@ -21,8 +21,6 @@ AGE_S_MAX = 30 * 86400  # after a month, the list has little to do with what the
 DAY_S = 86400
 SEALED_KEPT_MAX = 20_000  # about 6 MB
 SEALED_KEPT_BYTES_MAX = 64  # longer positions are read once
-
-T = TypeVar("T")
 
 
 class Cursors:
@@ -48,7 +46,7 @@ class Cursors:
     def _encrypt(self, plain: bytes, bound: bytes) -> str:
         return urlsafe_b64encode(self._cipher.encrypt(NONCE, plain, bound)).rstrip(b"=").decode()
 
-    def open(self, cursor: str, kind: type[T], *, reader: int, name: str, now: int) -> T:
+    def open[T](self, cursor: str, kind: type[T], *, reader: int, name: str, now: int) -> T:
         """Return the position in a cursor, as `kind`. Raises Problem invalid_cursor if it is malformed,
         expired or of another reader or list; the problem does not say which."""
         if len(cursor) > CURSOR_CHARACTERS_MAX:

@@ -6,7 +6,7 @@ makes the `Heliograph-Token` with which a client reads its own writes.
 
 import re
 from collections.abc import Callable, Collection, Sequence
-from typing import Any, Final, Generic, Protocol, TypeVar, overload
+from typing import Any, Final, Protocol, overload
 
 import msgspec
 import trio
@@ -28,7 +28,6 @@ from node.social.state_machine import encode
 from storage.ids import PARTITIONS_MAX, SEQUENCE_BITS
 from storage.shard import Snapshot
 
-T = TypeVar("T")
 TOKEN_POSITIONS_MAX: Final = 8
 SPACE_WAIT_S: Final = 5.0  # well below the timeouts of clients and proxies
 SPACE_CHECK_S: Final = 0.1
@@ -71,7 +70,7 @@ class Retry(msgspec.Struct, frozen=True):
         return blake3(name.encode(), key=self.base).digest(length=_COMMAND_ID_BYTES)
 
 
-class CommandResult(msgspec.Struct, Generic[T], frozen=True):
+class CommandResult[T](msgspec.Struct, frozen=True):
     """A command's result, its position in the log, and the messages that it sent."""
 
     result: T
@@ -139,7 +138,7 @@ class Database:
         self._edges = -1, False  # the version of the meta group at the last `has_edges`, and the result
 
     @overload
-    async def do(
+    async def do[T](
         self,
         partition: int,
         command: msgspec.Struct,
@@ -275,12 +274,12 @@ class Database:
         footprint = FOOTPRINT.get()
         return WatchedSnapshot(rows, footprint) if footprint is not None and footprint.is_watched else rows
 
-    async def whole(self, function: Callable[[], T]) -> T:
+    async def whole[T](self, function: Callable[[], T]) -> T:
         """Return the result of a function that only reads. If other nodes hold partitions, it runs several
         times, and their rows are fetched in few rounds."""
         return await self.row_cache.whole(function) if self.holdings.absent else function()
 
-    async def with_rows(self, function: Callable[[Snapshot], T]) -> T:
+    async def with_rows[T](self, function: Callable[[Snapshot], T]) -> T:
         """The same for a function that takes a snapshot."""
 
         def run() -> T:

@@ -11,13 +11,11 @@ So it is also kept in a run that has guessed rows of other nodes, unless it has 
 
 from collections.abc import Callable, Hashable, Iterable, Iterator
 from itertools import repeat
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from cluster.row_cache.exactness import exactness
 from storage.keys import after
 from storage.rows import Reader
-
-T = TypeVar("T")
 
 # A scan depends on all rows with the same partition, kind and first id; a wider one is never cached.
 PREFIX_BYTES: Final = 11
@@ -64,7 +62,7 @@ class DerivedValues:
     def clear(self) -> None:
         self._young, self._old, self._written, self._young_bytes = {}, {}, {}, 0
 
-    def get(
+    def get[T](
         self,
         rows: Reader,
         name: Hashable,
@@ -102,7 +100,7 @@ class DerivedValues:
         known: T = value.result
         return known
 
-    def stage(
+    def stage[T](
         self,
         rows: Reader,
         name: Hashable,
@@ -132,7 +130,7 @@ class DerivedValues:
             self._old, self._young, self._young_bytes = self._young, {}, 0
 
 
-def _by_itself(compute: Callable[[Reader], T], rows: Reader) -> tuple[T, bool]:
+def _by_itself[T](compute: Callable[[Reader], T], rows: Reader) -> tuple[T, bool]:
     """Return the result, and whether no row was guessed for it. A computation may cut its work short after a
     guess, so it must not learn of earlier ones."""
     earlier, exactness.guesses = exactness.guesses, 0

@@ -127,7 +127,7 @@ class GuardedClient:
     @asynccontextmanager
     async def download(
         self, url: str, *, bytes_max: int, timeout_s: float = TIMEOUT_S
-    ) -> AsyncGenerator[Reply, None]:
+    ) -> AsyncGenerator[Reply]:
         """Request a file, and follow redirects. The timeout includes what the caller does with the chunks.
         Raises UrlNotAllowed and RequestFailed."""
         async with self._stream("GET", url, {}, b"", bytes_max, timeout_s, REDIRECTS_MAX) as reply:
@@ -136,7 +136,7 @@ class GuardedClient:
     @asynccontextmanager
     async def get(
         self, url: str, headers: Mapping[str, str], bytes_max: int, timeout_s: float
-    ) -> AsyncGenerator[Reply, None]:
+    ) -> AsyncGenerator[Reply]:
         """Like `download`, for callers that check each redirect themselves."""
         async with self._stream("GET", url, headers, b"", bytes_max, timeout_s, 0) as reply:
             yield reply
@@ -161,7 +161,7 @@ class GuardedClient:
         bytes_max: int,
         timeout_s: float,
         redirects_max: int,
-    ) -> AsyncGenerator[Reply, None]:
+    ) -> AsyncGenerator[Reply]:
         if self._pool is None:
             await trio.to_thread.run_sync(lambda: (httpx.URL, httpcore.URL))  # imports both libraries
         target = self._parse(url)
@@ -355,7 +355,7 @@ async def _resolve(host: str, port: int) -> list[str]:
 
 async def _limited(
     response: httpcore.Response, headers: dict[str, str], bytes_max: int
-) -> AsyncGenerator[bytes, None]:
+) -> AsyncGenerator[bytes]:
     size = 0
     if headers.get("content-length", "").isdecimal() and int(headers["content-length"]) > bytes_max:
         raise ResponseTooLarge(f"a response of more than {bytes_max} bytes")

@@ -45,7 +45,7 @@ class HotRows:
         self._young_bytes = self._old_bytes = 0
         self._hits = self._misses = self._forgotten = 0
 
-    def over(self, rows: Reader) -> "HotReader":
+    def over(self, rows: Reader) -> HotReader:
         assert type(rows) is not Recorder, "rows from the cache would not be recorded"
         return HotReader(self, rows)
 

@@ -4,7 +4,7 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from functools import cached_property, partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import urlsplit
 
 import trio
@@ -32,8 +32,6 @@ from storage.blobs import Blobs
 from storage.directory import DataDirectory
 from storage.rows import Reader
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True)
 class ReadNode:
@@ -55,7 +53,7 @@ class ReadNode:
     partitions: int
     services: dict[type, Any]  # that features have added, by their types
 
-    def get(self, kind: Callable[..., T]) -> T:
+    def get[T](self, kind: Callable[..., T]) -> T:
         """Return the service of this type. In a reader process, raises ForMainProcess if it has none."""
         service: T = self.services[kind]  # type: ignore[index]  # `type[T]` excludes abstract classes
         return service

@@ -220,7 +220,7 @@ class ConnectionLimiter:
     of open connections.
     """
 
-    def __init__(self, most_each: int, proxies: "Proxies") -> None:
+    def __init__(self, most_each: int, proxies: Proxies) -> None:
         self._most_each = most_each
         self._proxies = proxies
         self._held: dict[str, int] = {}

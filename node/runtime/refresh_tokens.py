@@ -38,7 +38,7 @@ class RefreshToken(msgspec.Struct, frozen=True):
         return f"{encoded}.{signer.sign(REFRESH, (encoded,), 0)}"
 
     @classmethod
-    def parse(cls, token: str, signer: Signer) -> "RefreshToken":
+    def parse(cls, token: str, signer: Signer) -> RefreshToken:
         """Parse the text of a token. Raises Problem unauthenticated."""
         try:
             return cls.verified(token, signer)
@@ -46,7 +46,7 @@ class RefreshToken(msgspec.Struct, frozen=True):
             raise invalid_token() from None
 
     @classmethod
-    def verified(cls, token: str, signer: Signer) -> "RefreshToken":
+    def verified(cls, token: str, signer: Signer) -> RefreshToken:
         """Like `parse`, but raises TokenError."""
         encoded, _, signature = token.partition(".")
         try:

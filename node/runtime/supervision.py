@@ -53,7 +53,9 @@ def is_postponed(error: Exception) -> bool:
     return BaseExceptionGroup("", [error]).split((Postponed, Stopped))[1] is None
 
 
-async def supervised(run: Callable[[*Arguments], Awaitable[object]], *arguments: *Arguments) -> None:
+async def supervised[*Arguments](
+    run: Callable[[*Arguments], Awaitable[object]], *arguments: *Arguments
+) -> None:
     """Run a task until it returns, and start it again after each error."""
     delay_s = RESTART_S
     while True:

@@ -54,7 +54,7 @@ class TokenError(Exception):
 class Expired(TokenError):
     """The token or URL was valid, but has expired. `claims` are those of an access token."""
 
-    def __init__(self, why: str, claims: "Claims | None" = None) -> None:
+    def __init__(self, why: str, claims: Claims | None = None) -> None:
         super().__init__(why)
         self.claims = claims
 

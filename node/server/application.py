@@ -46,7 +46,7 @@ class LimitedRequest(TrioRequest):
 class RequestHandler(TrioASGIHTTPConnection):
     """Processes one request, between the server and Quart."""
 
-    app: "Application"
+    app: Application
 
     async def __call__(self, receive: Any, send: Any) -> None:
         scope: Any = in_origin_form(self.scope)

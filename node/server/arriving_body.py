@@ -33,7 +33,7 @@ class ArrivingBody(ArrivedBody):
         self.is_complete = False
         self._is_malformed = False
 
-    def __aiter__(self) -> "ArrivingBody":
+    def __aiter__(self) -> ArrivingBody:
         return self
 
     async def __anext__(self) -> bytes:

@@ -72,7 +72,7 @@ _decode_number = msgspec.msgpack.Decoder(int).decode
 
 
 class BookingApplication(SocialApplication):
-    def traffic(self, random: Random, partitions: int, clients: int) -> "BookingTraffic":  # type: ignore[override]
+    def traffic(self, random: Random, partitions: int, clients: int) -> BookingTraffic:  # type: ignore[override]
         return BookingTraffic(random, partitions, clients)
 
 

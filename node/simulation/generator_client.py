@@ -14,7 +14,7 @@ from storage.ids import PARTITIONS_MAX, SEQUENCE_BITS
 
 UNSETTLED: Final = object()  # the result of a write that may have taken effect, or may still do so
 
-Life = Generator[Step, Any, None]
+Life = Generator[Step, Any]
 
 
 class GeneratorClient:
@@ -22,7 +22,7 @@ class GeneratorClient:
 
     note: Any = None  # called with the next result at the moment when it arrives
 
-    def __init__(self, live: "Callable[[GeneratorClient], Life]") -> None:
+    def __init__(self, live: Callable[[GeneratorClient], Life]) -> None:
         self.now = 0  # µs since the beginning of the history
         self._life = live(self)
         self._sent: Any = None

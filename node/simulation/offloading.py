@@ -42,7 +42,7 @@ COMPARES: Final = 0.4  # chance that a round lists a bucket
 class BucketEffects:
     """`node.features.offload.rules.Effects`. Commands and reads that fail raise PeerSilent."""
 
-    def __init__(self, node: NodeView, blobs: "OffloadingBlobs", *, is_impatient: bool) -> None:
+    def __init__(self, node: NodeView, blobs: OffloadingBlobs, *, is_impatient: bool) -> None:
         self._node = node
         self._history = node.world.history
         self._blobs = blobs

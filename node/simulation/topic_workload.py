@@ -52,7 +52,7 @@ _decode_appended = msgspec.msgpack.Decoder(logs.Appended).decode
 
 
 class TopicApplication(SocialApplication):
-    def traffic(self, random: Random, partitions: int, clients: int) -> "TopicTraffic":  # type: ignore[override]
+    def traffic(self, random: Random, partitions: int, clients: int) -> TopicTraffic:  # type: ignore[override]
         return TopicTraffic(random, partitions, clients)
 
 

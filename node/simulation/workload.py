@@ -76,28 +76,28 @@ class SocialApplication:
     def blob_rules(self, node: bytes, engine: Any) -> BlobRules:
         return SocialBlobRules(node, engine)
 
-    def traffic(self, random: Random, partitions: int, clients: int) -> "SocialTraffic":
+    def traffic(self, random: Random, partitions: int, clients: int) -> SocialTraffic:
         return SocialTraffic(random, partitions, clients)
 
 
 class PhotoApplication(SocialApplication):
     """Most users post, view and delete photos."""
 
-    def traffic(self, random: Random, partitions: int, clients: int) -> "SocialTraffic":
+    def traffic(self, random: Random, partitions: int, clients: int) -> SocialTraffic:
         return SocialTraffic(random, partitions, clients, photos=PHOTOS)
 
 
 class MessageApplication(SocialApplication):
     """Most users write to each other."""
 
-    def traffic(self, random: Random, partitions: int, clients: int) -> "SocialTraffic":
+    def traffic(self, random: Random, partitions: int, clients: int) -> SocialTraffic:
         return SocialTraffic(random, partitions, clients, messages=MESSAGES)
 
 
 class StoryApplication(SocialApplication):
     """Most users post and see stories."""
 
-    def traffic(self, random: Random, partitions: int, clients: int) -> "SocialTraffic":
+    def traffic(self, random: Random, partitions: int, clients: int) -> SocialTraffic:
         return SocialTraffic(random, partitions, clients, stories=STORIES)
 
 
@@ -105,14 +105,14 @@ class NotificationApplication(SocialApplication):
     """Most users mention others, and get notifications on their devices. In the other applications nobody
     does, so that known seeds keep their histories."""
 
-    def traffic(self, random: Random, partitions: int, clients: int) -> "SocialTraffic":
+    def traffic(self, random: Random, partitions: int, clients: int) -> SocialTraffic:
         return SocialTraffic(random, partitions, clients, notices=NOTICES)
 
 
 class TrashApplication(SocialApplication):
     """Most users trash and restore posts and albums. In the other applications nobody does."""
 
-    def traffic(self, random: Random, partitions: int, clients: int) -> "SocialTraffic":
+    def traffic(self, random: Random, partitions: int, clients: int) -> SocialTraffic:
         return SocialTraffic(random, partitions, clients, photos=2, trashings=TRASHINGS)
 
 

@@ -32,7 +32,7 @@ class Words:
         self._plural_form = traits.plural_form
         self._named: Words = self
 
-    def named(self, name: str) -> "Words":
+    def named(self, name: str) -> Words:
         """Return the same texts, with the name of the site."""
         if not name:
             return self

@@ -1,6 +1,5 @@
 """What pages with lists share: the cursor in their address, and the user whom it names."""
 
-from typing import TypeVar
 
 from node.http.pagination import ListCursors
 from node.http.request import Request
@@ -10,10 +9,8 @@ from node.social import people
 from node.social.people import UserView
 from storage.rows import Reader
 
-T = TypeVar("T")
 
-
-def list_of(node: ReadNode, request: Request, name: str, kind: type[T]) -> tuple[ListCursors, T | None]:
+def list_of[T](node: ReadNode, request: Request, name: str, kind: type[T]) -> tuple[ListCursors, T | None]:
     """Return the cursors of a list, and where this page begins: at the start, if the link is old or another
     user's."""
     cursors = ListCursors(node.cursors, name, request.viewer)

@@ -35,7 +35,7 @@ class Plan(NamedTuple):
     has_whole_seconds: bool = False
 
     @classmethod
-    def of(cls, run: Run, node_count: int = 1) -> "Plan":
+    def of(cls, run: Run, node_count: int = 1) -> Plan:
         quick = cls(passes=1, warm_visits=12, turns=7, turn_visits=8, crowd_clients=16, idle_s=0.5)
         if node_count > 1:
             quick = quick._replace(turns=3, turn_visits=24, idle_s=1.0, has_whole_seconds=True)
@@ -71,7 +71,7 @@ class Cost(NamedTuple):
     def latencies_ms(self) -> list[float]:
         return [seconds * 1000 for turn in self.turns for seconds in turn.latencies_s]
 
-    def relative_to(self, other: "Cost") -> float:
+    def relative_to(self, other: Cost) -> float:
         """Return the median ratio of the CPU times of neighbouring turns."""
         pairs = zip(self.turns, other.turns, strict=True)
         return statistics.median(ours.cpu_s / theirs.cpu_s for ours, theirs in pairs)

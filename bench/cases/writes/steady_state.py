@@ -49,11 +49,11 @@ class Sample(NamedTuple):
     pause_ms: float
 
     @classmethod
-    def of(cls, nodes: Sequence[CliNode]) -> "Sample":
+    def of(cls, nodes: Sequence[CliNode]) -> Sample:
         return cls(*map(max, zip(*map(cls._of_node, nodes), strict=True)))
 
     @classmethod
-    def _of_node(cls, node: CliNode) -> "Sample":
+    def _of_node(cls, node: CliNode) -> Sample:
         metrics = cli_node.metrics([node])
         return cls(
             memory_mb=resident_bytes(node.pid, excluded=node.data) / 1e6,

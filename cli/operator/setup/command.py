@@ -61,7 +61,7 @@ class Places:
     service_data: Path | None = None
 
     @classmethod
-    def of(cls, root: Path) -> "Places":
+    def of(cls, root: Path) -> Places:
         if root == Path("/") and not systemd.is_root():
             return cls(absolute("heliograph.toml"), absolute("heliograph-secrets"), absolute(DATA))
         return cls(root / CONFIG, root / "etc/heliograph", root / USUAL_DATA, service_data(root))

@@ -189,7 +189,7 @@ def _old_photos(settings: Settings) -> None:
         _use(_bucket(storage.old_bucket_url, storage.old_bucket_region or storage.bucket_region, key_file))
 
 
-def _bucket(url: str, region: str, key_file: str) -> "Bucket":
+def _bucket(url: str, region: str, key_file: str) -> Bucket:
     from node.buckets.client import Bucket
     from node.buckets.signature import read_key
 
@@ -199,7 +199,7 @@ def _bucket(url: str, region: str, key_file: str) -> "Bucket":
         raise SecretRefused(error) from None
 
 
-def _use(bucket: "Bucket", prefix: str = "", *, writes: bool = False) -> None:
+def _use(bucket: Bucket, prefix: str = "", *, writes: bool = False) -> None:
     from node.buckets.check import CHECKS
     from node.buckets.errors import BucketError
 

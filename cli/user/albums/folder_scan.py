@@ -38,7 +38,7 @@ class LocalFile:
     size: int
     stamp: str  # changes with the file's name, size and time
     sidecar: Path | None = None
-    raw: "LocalFile | None" = None  # is sent if this file is refused
+    raw: LocalFile | None = None  # is sent if this file is refused
     rank: int = 0  # in its folder
     blob: str = ""  # once it was read
 

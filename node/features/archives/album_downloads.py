@@ -269,7 +269,7 @@ class GrowingBody:
         if self._section is not None:
             self._section.close()
 
-    def __aiter__(self) -> "GrowingBody":
+    def __aiter__(self) -> GrowingBody:
         return self
 
     async def __anext__(self) -> bytes:

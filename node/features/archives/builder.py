@@ -230,7 +230,7 @@ class _Building:
         self._is_restoring = False
         self._at = datetime.fromisoformat(rfc3339(now_ms()))
 
-    async def chunks(self) -> AsyncGenerator[bytes, None]:
+    async def chunks(self) -> AsyncGenerator[bytes]:
         """Yield the bytes of the plan. Raises Restoring, after all archived originals were requested."""
         async with aclosing(self._chunks()) as chunks:
             async for chunk in chunks:
@@ -240,7 +240,7 @@ class _Building:
                 await self._record()
             raise Restoring
 
-    async def _chunks(self) -> AsyncGenerator[bytes, None]:
+    async def _chunks(self) -> AsyncGenerator[bytes]:
         for piece in await self._read(archives.checksums_of, self._due.id):
             self._checksums.update(_CHECKSUM.iter_unpack(piece))
             self._pieces += 1

@@ -53,7 +53,7 @@ class BundleBody:
         if self._current is not None:
             self._current.close()
 
-    def __aiter__(self) -> "BundleBody":
+    def __aiter__(self) -> BundleBody:
         return self
 
     async def __anext__(self) -> bytes:

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import datetime
 from time import monotonic, sleep, time
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Any, Final
 
 import msgspec
 import requests
@@ -29,7 +29,6 @@ from node.runtime.own_authorities import allow_own_authorities
 from node.runtime.settings import Acme
 from node.runtime.text_input import NotText, first_line
 
-T = TypeVar("T")
 REQUEST_TIMEOUT_S: Final = 20
 ORDER_TIMEOUT_S: Final = 180.0  # for the validation and the signature together
 FAILING_TIMEOUT_S: Final = 30.0  # from the first error of a challenge that the CA has not given up
@@ -245,7 +244,7 @@ class Order:
             raise OrderFailed(reason, is_refused=bool(self.trouble), wait_s=wait_s)
         sleep(max(wait_s, POLL_S))
 
-    def _read(self, url: str, kind: type[T], body: JSONDeSerializable | None = None) -> T:
+    def _read[T](self, url: str, kind: type[T], body: JSONDeSerializable | None = None) -> T:
         return msgspec.json.decode(self._post(url, body).content, type=kind)
 
     def _post(self, url: str, body: JSONDeSerializable | None = None) -> requests.Response:

@@ -6,7 +6,7 @@ Every node with that domain runs a keeper. The one that gets the lease orders; a
 import math
 from collections.abc import Callable, Iterable
 from functools import partial
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 import trio
 from blake3 import blake3
@@ -52,7 +52,6 @@ if TYPE_CHECKING:
 else:
     authority = LateModule("node.features.certificates.authority")
 
-T = TypeVar("T")
 IDLE_S_MAX: Final = 60.0  # due times follow the wall clock, which may jump
 POSTPONED_S: Final = 1.0  # after the cluster could not take a command
 HOLD_INTERVAL_S: Final = LEASE_MS / 4000
@@ -245,7 +244,7 @@ class Keeper:
         finally:
             self._running = None
 
-    async def _holding(self, hold: HoldOrder, work: Callable[[], T]) -> T:
+    async def _holding[T](self, hold: HoldOrder, work: Callable[[], T]) -> T:
         """Run `work` in a thread, and extend the lease meanwhile."""
 
         async def extend() -> None:
@@ -283,6 +282,6 @@ def _now_s() -> float:
     return now_ms() / 1000
 
 
-async def _in_thread(work: Callable[[], T]) -> T:
+async def _in_thread[T](work: Callable[[], T]) -> T:
     """The library is imported there too, which takes a fifth of a second."""
     return await trio.to_thread.run_sync(work, abandon_on_cancel=True)

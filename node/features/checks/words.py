@@ -19,7 +19,7 @@ and digits, such as an emoji, is found anywhere.
 import re
 import unicodedata
 from collections.abc import Iterable, Iterator
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 # Marks that are added to letters of several alphabets, and the vowel points of Hebrew and Arabic. In other
 # scripts, marks are letters of their own.
@@ -54,8 +54,6 @@ _REPEATED: Final = re.compile(r"([^\W\d_])\1{2,}")  # no word has three equal le
 _LETTERS_MAX: Final = 100  # for which a `*` stands: longer than all words
 _NOT_IN_ENTRIES: Final = re.compile(r"[^\w*?]+|_+")
 
-T = TypeVar("T")
-
 
 def folded(text: str) -> str:
     """Return the text without case, accents and invisible characters."""
@@ -88,7 +86,7 @@ def readings(text: str) -> list[str]:
     return list(variants)
 
 
-class WordFilter(Generic[T]):
+class WordFilter[T]:
     """Finds entries in texts. `entries`: each with any value, which `find` yields."""
 
     def __init__(self, entries: Iterable[tuple[str, T]]) -> None:

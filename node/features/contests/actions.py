@@ -2,7 +2,7 @@
 Problem or Refused."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 from msgspec.structs import asdict, replace
@@ -54,8 +54,6 @@ from node.social.visibility import has_left, is_remote, remote_among
 from storage.ids import partition_of
 from storage.rows import Reader
 
-Terms = TypeVar("Terms", ContestTerms, SeasonTerms)
-
 
 async def send(caller: Caller, target_id: int, command: msgspec.Struct, **options: Any) -> Any:
     """Execute a command in the partition of a season or contest."""
@@ -70,7 +68,7 @@ async def current_contest(caller: Caller, contest_id: int, *, organised: bool = 
         return require_contest(rows, contest_id, caller.user, organised=organised)
 
 
-def _changed(terms: Terms, changes: Mapping[str, Any]) -> Terms:
+def _changed[Terms: (ContestTerms, SeasonTerms)](terms: Terms, changes: Mapping[str, Any]) -> Terms:
     texts = {
         name: cleaned(changes[name], RULES_MAX, lines=name == "description")
         for name in changes.keys() & {"theme", "title", "description"}

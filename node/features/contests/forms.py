@@ -1,7 +1,7 @@
 """Converts between the organisers' forms and the types of the API."""
 
 from collections.abc import Mapping
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 from msgspec.structs import asdict
@@ -35,14 +35,12 @@ LIMITS: Final = {
     "mark": MARK_MAX, "edge_min": EDGE_MIN, "edge": EDGE_MAX, "contests": CONTESTS_MAX,
 }  # fmt: skip
 
-FormBody = TypeVar("FormBody", bound=Body)
-
 
 async def organiser_form(web: Web, request: Request, back: str) -> dict[str, str]:
     return await web.session_form(request, back, "contests", bytes_max=FORM_BYTES_MAX)
 
 
-def body_of(kind: type[FormBody], form: Mapping[str, str]) -> FormBody:
+def body_of[FormBody: Body](kind: type[FormBody], form: Mapping[str, str]) -> FormBody:
     """Raises Problem invalid_field."""
     values: dict[str, Any] = {name: plain_lines(text) for name, text in form.items()}
     values["half_marks"] = "half_marks" in form

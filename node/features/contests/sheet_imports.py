@@ -67,7 +67,7 @@ class SheetPlan(NamedTuple):
         """Identify the newer marks, so that an agreement covers only those that a page has shown."""
         return blake3(msgspec.msgpack.encode(self.newer_marks())).hexdigest()
 
-    def keeping_newer(self) -> "SheetPlan":
+    def keeping_newer(self) -> SheetPlan:
         """Return the plan that leaves the newer marks, comments and holds, and does everything else."""
         changes = []
         for change in self.changes:

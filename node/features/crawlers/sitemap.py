@@ -126,7 +126,7 @@ class _Slices:
         self._limit = limit
         self._at_once = at_once
 
-    def __aiter__(self) -> "_Slices":
+    def __aiter__(self) -> _Slices:
         return self
 
     async def __anext__(self) -> list[bytes]:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 import trio
@@ -15,7 +15,6 @@ from node.social.custody import with_held
 from node.social.feature_levels import Level
 from storage.rows import Reader
 
-T = TypeVar("T")
 NAMED_MAX: Final = 10
 
 
@@ -55,7 +54,7 @@ async def preview_deletion(node: Node, user: int) -> DeletionPreview:
     return DeletionPreview(deleted, kept, tuple(map(view_shared, newest[: NAMED_MAX * keeps])))
 
 
-async def _all(
+async def _all[T](
     node: Node, step: Callable[[Reader, int, int | None], tuple[list[T], int | None]], account: int
 ) -> list[T]:
     """Return the results of all steps, and let other requests run between them."""
@@ -69,5 +68,5 @@ async def _all(
         await trio.lowlevel.checkpoint()
 
 
-def _run(step: Callable[[Reader, int, int | None], T], account: int, after: int | None, rows: Reader) -> T:
+def _run[T](step: Callable[[Reader, int, int | None], T], account: int, after: int | None, rows: Reader) -> T:
     return step(rows, account, after)

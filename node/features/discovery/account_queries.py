@@ -4,7 +4,7 @@ import sqlite3
 from collections.abc import Sequence
 from functools import partial
 from itertools import chain
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -23,8 +23,6 @@ log = get_logger("discovery")
 NAMES_COMPARED_MAX: Final = 100_000  # about 10 ms
 NAMED_MAX: Final = 1000
 POSTS_READ_MAX: Final = 20_000  # the newest public ones, among which authors are ranked
-
-T = TypeVar("T")
 
 
 class IndexedAccounts(AccountIndex):
@@ -48,7 +46,7 @@ class IndexedAccounts(AccountIndex):
             return None
         return [author for _, author in sorted(chain(*answers), reverse=True)[:count]]
 
-    def _gather(self, query: "partial[T]") -> list[T] | None:
+    def _gather[T](self, query: partial[T]) -> list[T] | None:
         try:
             return self._index.gather_now(query) if self._index.answers_from(Level.VERSION_1_3) else None
         except NotReady as error:

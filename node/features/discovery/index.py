@@ -28,7 +28,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 import msgspec
 import trio
@@ -73,8 +73,6 @@ _DAMAGE: Final = ("SQLITE_CORRUPT", "SQLITE_NOTADB")  # beginnings of SQLite's n
 _COMPARED: Final = {key[2:3] + key[11:] for key in (AlbumKey(0).encode(), EventKey(0).encode())}
 _NAME: Final = "index-{}.db"
 _SUFFIXES: Final = ("", "-wal", "-shm")  # of the files of a database
-
-T = TypeVar("T")
 
 
 class NotReady(Exception):
@@ -236,14 +234,14 @@ class DiscoveryIndex:
         )
 
     # --- reading ---------------------------------------------------------------------------------------
-    async def read(self, query: Callable[[sqlite3.Connection], T]) -> T:
+    async def read[T](self, query: Callable[[sqlite3.Connection], T]) -> T:
         """Call `query` in a thread. Right after the start, wait until the index is open. Raises NotReady."""
         with trio.move_on_after(OPEN_TIMEOUT_S):
             while not self._files and not self._failure:
                 await trio.sleep(OPEN_INTERVAL_S)
         return await trio.to_thread.run_sync(partial(self.read_now, query), limiter=self._reading)
 
-    def read_now(self, query: Callable[[sqlite3.Connection], T]) -> T:
+    def read_now[T](self, query: Callable[[sqlite3.Connection], T]) -> T:
         """Call `query` in this thread, for at most a millisecond if it is the event loop's. Raises
         NotReady."""
         note_read_of_all()

@@ -369,7 +369,7 @@ class IndexFile:
 
 def _scan(
     rows: Reader, partition: int, stage: int, beyond: bytes, reached: dict[int, tuple[int, bytes]]
-) -> Generator[tuple[bytes, int, bytes, bytes], None, None]:
+) -> Generator[tuple[bytes, int, bytes, bytes]]:
     """Yield a partition's next rows of a stage: the key without its prefix, the partition, the key and the
     value. When the caller has taken all, the partition has reached the next stage."""
     prefix = STAGES[stage].prefix(partition)

@@ -98,7 +98,7 @@ class Order(NamedTuple):
     author: int | None = None
 
     @classmethod
-    def dated_before(cls, end_ms: int) -> "Order":
+    def dated_before(cls, end_ms: int) -> Order:
         return cls("date", (end_ms, 0))
 
 

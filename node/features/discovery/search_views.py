@@ -5,7 +5,7 @@ The index finds ids (`search.py`). Who may see them is decided here, from the pr
 
 from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 import trio
@@ -55,7 +55,6 @@ PAGE: Final = 24  # results of one kind
 # Nodes below these levels reject a query for these kinds.
 _LEVELS: Final = {"albums": Level.VERSION_1_1, "events": Level.VERSION_1_2, "uploads": Level.VERSION_1_2}
 UNRESOLVED: Final = Resolved()
-T = TypeVar("T")
 View = Callable[[Sequence[Match]], Mapping[int, Any]]  # returns the visible matches by their ids
 
 
@@ -435,7 +434,7 @@ def covered_by_id(rules: Mapping[str, str], posts: Iterable[bytes]) -> dict[int,
     return visible
 
 
-async def from_index(query: Awaitable[T]) -> T:
+async def from_index[T](query: Awaitable[T]) -> T:
     """Return the result of a query of the index. Raises Problem unavailable while the index is being
     built."""
     try:

@@ -12,7 +12,7 @@ completely, so the answers together lack nothing. A node that has indexed all of
 import inspect
 from collections.abc import Awaitable, Callable, Hashable, Iterable
 from functools import cache, partial
-from typing import Any, Final, TypeVar, get_type_hints
+from typing import Any, Final, get_type_hints
 
 import msgspec
 import trio
@@ -38,15 +38,12 @@ AVOIDED_S: Final = 5.0  # so long a node that did not answer is asked last
 SHARED_S: Final = 1.0  # so long a result from the indexes of other nodes is used again
 SHARED_MAX: Final = 1000  # results, each of a few KB at most
 
-T = TypeVar("T")
-F = TypeVar("F", bound=Callable[..., Any])
-
 _QUERIES: Final[dict[str, Callable[..., Any]]] = {}
 _NAMES: Final[dict[Callable[..., Any], str]] = {}
 _hints: Final = cache(get_type_hints)
 
 
-def index_query(name: str) -> Callable[[F], F]:
+def index_query[F: Callable[..., Any]](name: str) -> Callable[[F], F]:
     """Let other nodes call a function. Its name, keywords and result are part of the peer protocol.
 
     A plain function gets the index's tables first, and runs in a thread. An async one gets the node."""
@@ -81,7 +78,7 @@ class SiteIndex:
         """Return whether a query that is new in this level can be used."""
         return self.is_local or self._node.database.level >= level
 
-    async def gather(self, query: "partial[T]", *, for_visitors: bool = False) -> list[T]:
+    async def gather[T](self, query: partial[T], *, for_visitors: bool = False) -> list[T]:
         """Return the results of a query with keyword arguments, for scopes that cover all partitions. Raises
         NotReady, NoHolder. `for_visitors` is passed on only once accounts can be for members only, because
         older nodes reject that keyword."""
@@ -91,20 +88,20 @@ class SiteIndex:
             return [await self._run(query, ALL)]
         return await self._from_holders(query, FIRST_TIMEOUT_S)
 
-    async def gather_slowly(self, query: "partial[Any]") -> list[Any]:
+    async def gather_slowly(self, query: partial[Any]) -> list[Any]:
         """The same for an async query that may work for seconds."""
         if self.is_local:
             return [await self._run(query, ALL)]
         return await self._from_holders(query, SLOW_TIMEOUT_S)
 
-    def gather_now(self, query: "partial[T]") -> list[T]:
+    def gather_now[T](self, query: partial[T]) -> list[T]:
         """The same for plain functions of the event loop, and queries that take at most a millisecond."""
         if self.is_local:
             return [self.local.read_now(query)]
         key = _NAMES[query.func], msgspec.msgpack.encode(query.keywords)
         return self._node.database.row_cache.awaited(key, partial(self.gather, query), [])
 
-    async def shared(self, name: Hashable, compute: Callable[[], Awaitable[T]]) -> T:
+    async def shared[T](self, name: Hashable, compute: Callable[[], Awaitable[T]]) -> T:
         """Return the result of queries that are the same for all viewers, which nobody may change. It is kept
         until the local index changes, or for up to SHARED_S if other nodes answer."""
         state, known = self._state(), self._shared.get(name)
@@ -123,13 +120,13 @@ class SiteIndex:
         """Return a value that never comes again after a change; None while the local index is written."""
         return self.local.version if self.is_local else ("time", trio.current_time() // SHARED_S)
 
-    async def _run(self, query: "partial[Any]", scope: Scope) -> Any:
+    async def _run(self, query: partial[Any], scope: Scope) -> Any:
         if inspect.iscoroutinefunction(query.func):
             return await query(self._node, scope=scope)
         return await self.local.read(partial(query, scope=scope))
 
     # --- asking ----------------------------------------------------------------------------------------
-    async def _from_holders(self, query: "partial[T]", timeout_s: float) -> list[T]:
+    async def _from_holders[T](self, query: partial[T], timeout_s: float) -> list[T]:
         note_read_of_all()
         pending = set(range(self._node.partitions))
         results: list[T] = []
@@ -186,7 +183,7 @@ class SiteIndex:
         return plan
 
     async def _ask(
-        self, node: bytes, query: "partial[Any]", partitions: set[int], timeout_s: float
+        self, node: bytes, query: partial[Any], partitions: set[int], timeout_s: float
     ) -> tuple[list[int], Any]:
         assert self._links is not None
         request = QueryIndex(_NAMES[query.func], msgspec.msgpack.encode(query.keywords), sorted(partitions))
@@ -213,7 +210,7 @@ class SiteIndex:
         answered, result = await self._answer(partial(function, **values), request.partitions)
         return IndexAnswer(answered, msgspec.msgpack.encode(result))
 
-    async def _answer(self, query: "partial[Any]", partitions: Iterable[int]) -> tuple[list[int], Any]:
+    async def _answer(self, query: partial[Any], partitions: Iterable[int]) -> tuple[list[int], Any]:
         """Return those of the partitions for which this node can answer, and the result for them."""
         complete = self.local.complete().intersection(partitions)
         try:

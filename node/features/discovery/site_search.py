@@ -12,7 +12,6 @@ from collections.abc import Sequence
 from functools import partial
 from heapq import nlargest
 from itertools import chain
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -34,8 +33,6 @@ from node.features.discovery.search import (
 from node.features.discovery.site_index import SiteIndex, index_query
 from node.features.discovery.text import Term
 from node.social.feature_levels import Level
-
-T = TypeVar("T")
 
 
 class SiteSearch:
@@ -95,7 +92,7 @@ class SiteSearch:
             ]
         return await self._with_examples(matches), last
 
-    async def _gather(self, query: "partial[T]") -> list[T]:
+    async def _gather[T](self, query: partial[T]) -> list[T]:
         """Run a query for the reader. Older nodes reject the keyword `reach`."""
         query = partial(query, follows=self._follows)
         return await self._index.gather(partial(query, reach=self._reach) if self._reach else query)

@@ -33,13 +33,13 @@ class Activation(RemoteLookup):
     def is_on(self) -> bool:
         return self._app.node.site.view().federation != OFF
 
-    async def require_on(self) -> "Federation":
+    async def require_on(self) -> Federation:
         """Raises Problem not_found while federation is off."""
         if not self.is_on:
             raise Problem("not_found", "this site does not federate")
         return await self.load()
 
-    async def load(self) -> "Federation":
+    async def load(self) -> Federation:
         if self._federation is None:
             module = await trio.to_thread.run_sync(import_module, SERVICE)
             self._federation = self._federation or module.Federation(self._app)

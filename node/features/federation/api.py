@@ -40,7 +40,7 @@ class PageQuery(msgspec.Struct, frozen=True):
     after: Annotated[int, msgspec.Meta(ge=0, lt=(1 << 63) - 1)] | None = None
 
 
-def _signed(node: Node, request: Request, body: bytes = b"") -> "signatures.SignedRequest":
+def _signed(node: Node, request: Request, body: bytes = b"") -> signatures.SignedRequest:
     query = f"?{request.query_string.decode('latin-1')}" if request.query_string else ""
     names = {name.decode("latin-1") for name, _ in request.headers}
     headers = {name: request.header(name) or "" for name in names if name.isascii()}
@@ -105,7 +105,7 @@ async def actor(node: Node, activation: Activation, request: Request, user: int)
 
 
 async def _collection(
-    node: Node, activation: Activation, request: Request, read: "Callable[[Serving, Reader], dict[str, Any]]"
+    node: Node, activation: Activation, request: Request, read: Callable[[Serving, Reader], dict[str, Any]]
 ) -> Response:
     served = (await activation.require_on()).serving
     await served.admit(_signed(node, request), request.address)

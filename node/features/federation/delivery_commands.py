@@ -79,7 +79,7 @@ class ServerStatus(msgspec.Struct, frozen=True, omit_defaults=True):
     def is_given_up(self) -> bool:
         return bool(self.failing_ms) and self.failed_ms - self.failing_ms >= GIVE_UP_MS
 
-    def merged(self, other: "ServerStatus") -> "ServerStatus":
+    def merged(self, other: ServerStatus) -> ServerStatus:
         """Return what both say. Several nodes deliver to one server."""
         delivered_ms = max(self.delivered_ms, other.delivered_ms)
         received_ms = max(self.received_ms, other.received_ms)

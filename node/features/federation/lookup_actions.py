@@ -180,7 +180,7 @@ class Lookups:
             origin = remote_object(rows, subject)
         return origin.replies if origin else ""
 
-    async def _items(self, collection: str, budget: Budget) -> AsyncGenerator[Any, None]:
+    async def _items(self, collection: str, budget: Budget) -> AsyncGenerator[Any]:
         """Yield the first entries. Pages are embedded or linked, and must be on the collection's server."""
         reference: Any = collection
         count = 0

@@ -3,7 +3,7 @@ that for the partitions that it leads."""
 
 from collections.abc import AsyncIterator, Iterable
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
 
@@ -56,11 +56,10 @@ REACTIONS_READ_MAX: Final = 1000  # of a post, in search of a member's
 EXPIRY_INTERVAL_S_MAX: Final = 6 * 3600.0
 ROUNDS_PER_PERIOD: Final = 4  # of `federation.keep_days`, at least
 
-K = TypeVar("K", bound=Key)
-V = TypeVar("V")
 
-
-async def pages(node: Node, table: Table[K, V], partition: int) -> AsyncIterator[list[tuple[K, V]]]:
+async def pages[K: Key, V](
+    node: Node, table: Table[K, V], partition: int
+) -> AsyncIterator[list[tuple[K, V]]]:
     """Yield all rows that a table has in a partition."""
     beyond: K | None = None
     while True:

@@ -71,7 +71,7 @@ def fill(
     limit: int,
     renderer: Renderer,
     now_ms: int,
-    page: "PageBuilder | None" = None,
+    page: PageBuilder | None = None,
 ) -> Page:
     """Build a page, with `page` if it is given. Raises RecordDamaged."""
     page = page or PageBuilder(rows, viewer, renderer, now_ms)

@@ -42,7 +42,7 @@ class Folder(NamedTuple):
         return FolderKey(self.root, digest)
 
     @property
-    def above(self) -> "Folder | None":
+    def above(self) -> Folder | None:
         """The folder whose album has this one. Further parts are inside the first."""
         path = self.path if self.part > 1 else self.path[:-1]
         return Folder(self.root, path) if path else None

@@ -4,7 +4,7 @@ Unknown parameters in an address are ignored, because other sites add some to li
 """
 
 from collections.abc import Callable
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import quote
 
 import msgspec
@@ -81,7 +81,6 @@ from node.web.rendering import OpenGraph, shortened
 from node.web.shell import Web
 from storage.rows import Reader
 
-T = TypeVar("T")
 PageOf = Callable[[Reader, int, int, int | None, int, AvatarUrl], PeoplePage]
 routes = Routes(WEB)
 

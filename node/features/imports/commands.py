@@ -165,7 +165,7 @@ class AddImportedPhotos(msgspec.Struct, array_like=True, frozen=True, tag=870):
 
     author: int
     post: int
-    photos: tuple["ImportedPhoto", ...]
+    photos: tuple[ImportedPhoto, ...]
     waiting: tuple[
         bytes, ...
     ] = ()  # hashes of those that the author must accept; only from `Level.CONSENT` on

@@ -12,7 +12,7 @@ from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass
 from math import inf
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import trio
 from prometheus_client import CollectorRegistry, Counter, Gauge
@@ -39,8 +39,6 @@ START_EVERY_S: Final = 0.002  # a new leader may have thousands of lasting jobs,
 
 log = get_logger("node")
 
-Job = TypeVar("Job", bound=Hashable)
-
 
 class JobMetrics:
     def __init__(self, registry: CollectorRegistry) -> None:
@@ -66,7 +64,7 @@ class _Plan:
     is_postponed: bool = False  # at its last run; further ones are not logged
 
 
-class Jobs(Generic[Job]):
+class Jobs[Job: Hashable]:
     """The jobs of one kind. A job is any hashable value, and is never logged."""
 
     def __init__(

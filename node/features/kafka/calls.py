@@ -2,7 +2,7 @@
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
 
@@ -21,8 +21,6 @@ from storage.rows import Reader
 PACE_S: Final = 0.05  # until a client that sends too many requests is looked at again
 THREADS_MAX: Final = 2  # that check or convert records, so that others get processor time
 PER_TURN: Final = 100  # topics or partitions that are looked up in one turn of the event loop: some ms
-
-T = TypeVar("T")
 
 
 class FoundTopics(dict[str, TopicInfo]):
@@ -46,7 +44,7 @@ class KafkaServer:
     responses: MemoryBudget = field(default_factory=lambda: MemoryBudget(RESPONSE_BYTES_MAX))
     threads: trio.CapacityLimiter = field(default_factory=lambda: trio.CapacityLimiter(THREADS_MAX))
 
-    def caller(self, call: "Call") -> Caller:
+    def caller(self, call: Call) -> Caller:
         """Return the sender of a request, for actions."""
         return Caller(self.node, call.signed, address=call.host)
 
@@ -102,7 +100,7 @@ class Call:
 
 
 # --- requests that name many topics or partitions ------------------------------------------------------
-def in_turns(items: Sequence[T]) -> Iterator[Sequence[T]]:
+def in_turns[T](items: Sequence[T]) -> Iterator[Sequence[T]]:
     """Return pieces of a list, for a turn of the event loop each."""
     return (items[at : at + PER_TURN] for at in range(0, len(items), PER_TURN))
 

@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Callable, Iterator, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -36,8 +36,6 @@ _DEFAULTS: Final = {
     "retention.ms": str(DEFAULTS["keep_ms"]),
     "retention.bytes": str(DEFAULTS["keep_bytes"]),
 }
-
-R = TypeVar("R", AlterConfigsResource, IncrementalAlterConfigsResource)
 
 replace = msgspec.structs.replace
 
@@ -131,7 +129,7 @@ async def incremental_alter_configs(
     return await _alter(server, call, request.resources, change, request.validate_only)
 
 
-async def _alter(
+async def _alter[R: (AlterConfigsResource, IncrementalAlterConfigsResource)](
     server: KafkaServer,
     call: Call,
     resources: Sequence[R],

@@ -1,7 +1,7 @@
 """Answers requests of members of groups. Any node can: the state of a group is in rows, whose changes all
 nodes see (`node/features/topics/state/kafka_groups.py`)."""
 
-from typing import Final, TypeVar
+from typing import Final
 from uuid import uuid4
 
 import msgspec
@@ -61,8 +61,6 @@ LEADER_WAIT_S: Final = 5.0  # longer than an election: librdkafka gives up if it
 WAIT_S_MIN: Final = 0.01  # between looks at a group whose time has come
 RENEWALS: Final = 3  # of a membership, in the time in which a silent member is given up
 
-T = TypeVar("T")
-
 
 async def find_coordinator(
     server: KafkaServer, call: Call, request: FindCoordinatorRequest
@@ -97,7 +95,7 @@ class Member:
         self._home = home_of_groups(call.user)
         self.name = name
 
-    async def do(self, command: msgspec.Struct, result: type[T]) -> T:
+    async def do[T](self, command: msgspec.Struct, result: type[T]) -> T:
         """Change the group, and wait until this node can read the change."""
         return await change_group(self.caller, command, result)
 

@@ -14,7 +14,7 @@ class Held:
 
     __slots__ = ("_budget", "_who", "size")
 
-    def __init__(self, budget: "MemoryBudget", who: int, size: int) -> None:
+    def __init__(self, budget: MemoryBudget, who: int, size: int) -> None:
         self.size = size
         self._budget = budget
         self._who = who

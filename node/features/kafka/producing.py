@@ -53,7 +53,7 @@ class Turn:
 
     __slots__ = ("before", "begun", "ended")
 
-    def __init__(self, before: "Turn | None") -> None:
+    def __init__(self, before: Turn | None) -> None:
         self.before = before
         self.begun = trio.Event()
         self.ended = trio.Event()

@@ -16,7 +16,7 @@ from functools import cache
 from operator import attrgetter
 from struct import Struct, error
 from types import NoneType, UnionType
-from typing import Annotated, Any, Final, NamedTuple, TypeVar, get_args, get_origin, get_type_hints
+from typing import Annotated, Any, Final, NamedTuple, get_args, get_origin, get_type_hints
 
 import msgspec
 
@@ -32,9 +32,6 @@ class Malformed(Exception):
 
 class Message(msgspec.Struct, frozen=True):
     """A message, or a part of one. A field that a version lacks has its default, or is empty."""
-
-
-M = TypeVar("M", bound=Message)
 
 
 # --- types of fields -----------------------------------------------------------------------------------
@@ -136,7 +133,7 @@ class Codec(NamedTuple):
     write: Write
 
 
-def read_message(kind: type[M], version: int, flexible: bool, source: Source) -> M:
+def read_message[M: Message](kind: type[M], version: int, flexible: bool, source: Source) -> M:
     """Read a message. Some clients send more bytes than it has, which are ignored. Raises Malformed."""
     try:
         message: M = codec(kind, version, flexible).read(source)

@@ -4,7 +4,7 @@ for what concerns all of them, and return when their results can be read."""
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Mapping
 from functools import partial
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import msgspec
 import trio
@@ -51,7 +51,6 @@ from storage.rows import Reader
 READ_AT_ONCE: Final = 100  # photos; other requests run in between
 NO_ANSWER: Final = Step("outcome_unknown", trash.NO_ANSWER)
 
-T = TypeVar("T")
 Failures = dict[int, Refused]  # by medium
 Planner = Callable[[Uses, Photo], Plan]
 
@@ -75,7 +74,7 @@ class Changed(NamedTuple):
     trashed: trash.Result | None = None
 
 
-def _given(name: str, value: T | None) -> T:
+def _given[T](name: str, value: T | None) -> T:
     if value is None:
         raise Problem("invalid_field", f"{name}: this action needs it")
     return value

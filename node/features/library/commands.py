@@ -9,7 +9,7 @@ from contextlib import suppress
 from datetime import datetime, timedelta
 from functools import partial
 from itertools import islice, takewhile
-from typing import Any, ClassVar, Final, TypeVar
+from typing import Any, ClassVar, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -49,8 +49,6 @@ ITEMS_MAX: Final = 100  # of one command
 ITEM_CHANGES: Final = 1000  # for which an item needs room: a photo that 100 posts show with its time
 DAY_S: Final = 86_400
 IS_HELD: Final = "a guest's photo that came with an album can only get a caption, or be trashed"
-
-T = TypeVar("T")
 
 
 class Step(msgspec.Struct, array_like=True, frozen=True):
@@ -111,7 +109,7 @@ class AddLibraryPhotosForGuests(AddLibraryPhotos, frozen=True, tag=3173):
     FOR_GUESTS: ClassVar[bool] = True
 
 
-def _pass(apply: Apply, user: int, items: Iterable[T], step: Callable[[T], int | None]) -> list[Step]:
+def _pass[T](apply: Apply, user: int, items: Iterable[T], step: Callable[[T], int | None]) -> list[Step]:
     if partition_of(user) == apply.partition:  # Otherwise it has only the photos of custodians.
         require_active_user(apply, user)
     steps = []

@@ -29,7 +29,7 @@ class Circle(NamedTuple):
     has_guests: bool = False
     is_for_members: bool = False  # EVERYONE leaves out visitors
 
-    def contains(self, other: "Circle", author: int) -> bool:
+    def contains(self, other: Circle, author: int) -> bool:
         """Return whether the other circle has nobody else, apart from the photo's author."""
         if self.audience == EVERYONE and not self.is_for_members:
             return True

@@ -36,7 +36,7 @@ class Positions:
     def offsets(self) -> Sequence[int]:
         return self._offsets
 
-    def copy(self) -> "Positions":
+    def copy(self) -> Positions:
         duplicate = Positions(())
         duplicate._offsets, duplicate._parts = [*self._offsets], [*self._parts]
         return duplicate
@@ -45,7 +45,7 @@ class Positions:
         return b"".join(self._parts)
 
     @classmethod
-    def decode(cls, data: bytes, partitions: int) -> "Positions":
+    def decode(cls, data: bytes, partitions: int) -> Positions:
         """Raises ValueError."""
         offsets: list[int] = []
         offset = shift = 0

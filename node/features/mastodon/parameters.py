@@ -8,7 +8,7 @@ import re
 from collections.abc import AsyncIterator, Iterable, Mapping
 from contextlib import asynccontextmanager
 from functools import cache
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 from urllib.parse import parse_qsl
 
 import msgspec
@@ -37,12 +37,10 @@ QUERIES_KEPT_MAX: Final = 256
 FALSE: Final = ("0", "f", "false", "off", "no")
 _STEP: Final = re.compile(r"\[([^\[\]]*)\]")
 
-T = TypeVar("T")
-
 _parsed: Final[dict[tuple[type, bytes], Any]] = {}
 
 
-async def read_parameters(request: Request, kind: type[T]) -> T:
+async def read_parameters[T](request: Request, kind: type[T]) -> T:
     """Return the parameters as the frozen struct `kind`. Raises Problem."""
     if request.method not in ("GET", "HEAD"):
         return _converted(_query(request) | await _body(request), kind)
@@ -56,7 +54,7 @@ async def read_parameters(request: Request, kind: type[T]) -> T:
 
 
 @asynccontextmanager
-async def uploaded(
+async def uploaded[T](
     node: Node, request: Request, kind: type[T], bytes_max: Mapping[str, int]
 ) -> AsyncIterator[tuple[T, dict[str, Received]]]:
     """Yield the parameters, and those of the files named in `bytes_max` that were sent and are not empty.
@@ -131,7 +129,7 @@ def nested(pairs: Iterable[tuple[str, str]]) -> dict[str, Any]:
     return values
 
 
-def _converted(values: dict[str, Any], kind: type[T]) -> T:
+def _converted[T](values: dict[str, Any], kind: type[T]) -> T:
     hashable: type = kind
     try:
         return msgspec.convert(_fitted(values, _type_of(hashable)), kind, strict=False)
@@ -140,11 +138,11 @@ def _converted(values: dict[str, Any], kind: type[T]) -> T:
 
 
 @cache
-def _type_of(kind: Any) -> "types.Type":
+def _type_of(kind: Any) -> types.Type:
     return types.type_info(kind)
 
 
-def _fitted(value: Any, kind: "types.Type") -> Any:
+def _fitted(value: Any, kind: types.Type) -> Any:
     """Return the value in the shape of its type, as far as apps differ; None if it counts as left out."""
     if isinstance(kind, types.Metadata):
         return _fitted(value, kind.type)

@@ -83,7 +83,7 @@ def base_of(node: Node, request: Request) -> str:
     return node.get(Web).base(request)
 
 
-def rendering_for(node: Node, rows: Reader, request: Request) -> "Rendering":
+def rendering_for(node: Node, rows: Reader, request: Request) -> Rendering:
     return Rendering(node, rows, request.viewer, base_of(node, request))
 
 

@@ -25,7 +25,7 @@ class _Body:
     def close(self) -> None:
         self._rest.close()
 
-    def __aiter__(self) -> "_Body":
+    def __aiter__(self) -> _Body:
         return self
 
     async def __anext__(self) -> bytes:

@@ -8,7 +8,7 @@ may need several commands. Refusing one rolls nothing back, so each step checks 
 """
 
 from collections.abc import Callable, Iterable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -155,10 +155,9 @@ def _write_all(apply: Apply, posts: dict[int, tuple[Post, Post]], *, is_edit: bo
     return True
 
 
-Item = TypeVar("Item")
-
-
-def _pass(apply: Apply, owner: int, items: Iterable[Item], step: Callable[[Item], bool]) -> list[Outcome]:
+def _pass[Item](
+    apply: Apply, owner: int, items: Iterable[Item], step: Callable[[Item], bool]
+) -> list[Outcome]:
     require_active_user(apply, owner)
     outcomes = []
     for item in items:

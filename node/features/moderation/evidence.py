@@ -137,7 +137,7 @@ def pack(path: str, data: bytes) -> Document:
 
 async def send_package(
     package: Package, site: Site, key: bytes, open_file: OpenFile
-) -> AsyncGenerator[bytes, None]:
+) -> AsyncGenerator[bytes]:
     """Yield the bytes of the ZIP file. `open_file` opens a blob, from another node if necessary; it raises
     FileMissing. A file that no node has is named in `missing.txt`."""
     writer, at = ZipWriter(), datetime.fromisoformat(rfc3339(now_ms()))

@@ -9,7 +9,7 @@ also withdraws its notification. `social/reaction_spans.py` tells which posts ha
 import heapq
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from itertools import count
-from typing import Any, Final, Literal, NamedTuple, TypeVar, cast, get_args
+from typing import Any, Final, Literal, NamedTuple, cast, get_args
 
 from cluster.row_cache.exactness import exactness
 from cluster.row_cache.read_ahead import first_rows
@@ -67,7 +67,6 @@ Kind = (
     | StoredKind
 )
 STORED_KINDS: Final = frozenset(get_args(StoredKind))
-T = TypeVar("T")
 # All other kinds concern the reader alone.
 OF_OTHERS: Final = frozenset(("follow", "like", "comment", *STORED_KINDS)) - {*IMPERSONAL}
 ABOUT_COMMENTS: Final = ("mention", "reply", "comment_like")  # if they have a subject
@@ -221,7 +220,7 @@ def notifications_page(rows: Reader, user: int, after: int | None, limit: int) -
     return NotificationPage(tuple([notification for _, _, notification in visible]), last)
 
 
-def without_repeated(entries: Iterable[T], notification: Callable[[T], Notification]) -> Iterator[T]:
+def without_repeated[T](entries: Iterable[T], notification: Callable[[T], Notification]) -> Iterator[T]:
     """Yield only the newest reaction of each person to a story: it may have been taken back and given
     again."""
     reactions: set[tuple[int, int]] = set()

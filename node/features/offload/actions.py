@@ -31,7 +31,7 @@ class Offloading:
         self._is_edge = is_edge
         self._backlogs: deque[int] = deque(maxlen=BACKLOG_SAMPLES)
 
-    def require_mover(self) -> "Mover":
+    def require_mover(self) -> Mover:
         if self.mover is None:
             raise Refused(
                 "conflict", "this node has no bucket: it is an edge node, or storage.bucket_url is not set"

@@ -44,7 +44,7 @@ FETCHED_BYTES: Final = 2 << 20  # … of which those above this size move one by
 
 
 class NodeEffects:
-    def __init__(self, node: Node, store: "ObjectStore | None") -> None:
+    def __init__(self, node: Node, store: ObjectStore | None) -> None:
         """Without a store, only `release` of the rules may be used."""
         self._node = node
         self._database = node.database
@@ -61,7 +61,7 @@ class NodeEffects:
         self.withheld = 0  # deletions, while it was unknown whose the bucket is
 
     @property
-    def _store(self) -> "ObjectStore":
+    def _store(self) -> ObjectStore:
         assert self._optional_store is not None
         return self._optional_store
 

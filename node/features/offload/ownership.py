@@ -60,7 +60,7 @@ FIRST_CHECK_S_MAX: Final = 60.0  # for which mail and the like wait after a star
 
 
 class Ownership:
-    def __init__(self, node: Node, store: "ObjectStore", rules: OffloadRules) -> None:
+    def __init__(self, node: Node, store: ObjectStore, rules: OffloadRules) -> None:
         self._node = node
         self._copies = node.get(Copies)
         self._store = store
@@ -240,7 +240,7 @@ class Ownership:
         self._copies.holds_mark = True
         return True
 
-    def _read(self, bucket: "Bucket") -> str:
+    def _read(self, bucket: Bucket) -> str:
         """Return this node's mark; empty if it is missing or damaged, which is no sign of a clone."""
         mark = read_text(bucket, self._name)
         return mark if mark == _with_checksum(mark[:MARK_BYTES]) else ""

@@ -24,7 +24,7 @@ TEXT_BYTES_MAX: Final = 64
 class RollCall:
     """The roll call in one bucket. Methods raise BucketError."""
 
-    def __init__(self, store: "ObjectStore", bucket: int, name: Callable[[], str]) -> None:
+    def __init__(self, store: ObjectStore, bucket: int, name: Callable[[], str]) -> None:
         self.silent_polls = 0  # since this node's question was written
         self._store = store
         self._number = bucket
@@ -61,7 +61,7 @@ class RollCall:
         await self._store.call(self._number, partial(self._bucket.put, self._name(), text.encode()))
 
 
-def read_text(bucket: "Bucket", name: str) -> str:
+def read_text(bucket: Bucket, name: str) -> str:
     """Return the text of a small object; empty if it is missing or damaged. Blocks."""
     try:
         return bucket.get(name, TEXT_BYTES_MAX).decode("ascii", "ignore")

@@ -16,7 +16,7 @@ The rules are coroutines, which await only `Effects`. Their methods raise what `
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from itertools import islice
-from typing import Any, Final, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, NamedTuple, Protocol
 
 import msgspec
 
@@ -38,8 +38,6 @@ BUSY_DELAY_MS: Final = 500  # at least, until such a blob is checked again
 RETRY_MS: Final = 10_000
 ROWS_AT_ONCE: Final = 64  # read without a pause
 
-K = TypeVar("K", bound=Key)
-V = TypeVar("V")
 Entry = tuple[bytes, BucketObject]  # a blob's hash and an object
 
 
@@ -355,7 +353,7 @@ class OffloadRules:
         for portion in _portions(objects):
             await self._effects.execute(partition, command(portion))
 
-    def _pages(self, table: Table[K, V], partition: int) -> Iterator[list[tuple[K, V]]]:
+    def _pages[K: Key, V](self, table: Table[K, V], partition: int) -> Iterator[list[tuple[K, V]]]:
         beyond = None
         while True:
             with self._effects.read() as rows:

@@ -6,7 +6,7 @@ other slots than background work. After a bucket was unreachable or silent, read
 
 from collections import Counter
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
 from blake3 import blake3
@@ -40,8 +40,6 @@ AVOIDED_S: Final = {"unreachable": 1.0, "slow": 3.0}  # by cause
 LOG_INTERVAL_S: Final = 10.0  # between two lines about the same cause
 RESTORED_DAYS: Final = 10  # longer than an archive lasts, and than the time between weekly backups
 DAY_MS: Final = 24 * 3600 * 1000
-
-T = TypeVar("T")
 
 
 def bucket_id(url: str) -> int:
@@ -107,7 +105,7 @@ class ObjectStore:
         with blob_rows(self._database.read) as rows:
             return object_of(rows, digest)
 
-    async def read(self, digest: bytes, use: Callable[[bytes], T], *, is_urgent: bool = True) -> T:
+    async def read[T](self, digest: bytes, use: Callable[[bytes], T], *, is_urgent: bool = True) -> T:
         """Call `use` with the verified bytes, in a thread. Raises BlobUnavailable, from a BucketError."""
         row = self._row(digest)
         if row is None:
@@ -131,7 +129,7 @@ class ObjectStore:
             self.on_lost((digest, stored))
         raise BlobUnavailable(f"blob {name(digest)}…: {reason}") from failures[0]
 
-    async def _read_from(self, bucket: int, entry: Entry, use: Callable[[bytes], T], is_urgent: bool) -> T:
+    async def _read_from[T](self, bucket: int, entry: Entry, use: Callable[[bytes], T], is_urgent: bool) -> T:
         if (avoided := self._avoided.get(bucket)) and trio.current_time() < avoided[0]:
             raise BucketError(self.buckets[bucket].url, avoided[1].cause, str(avoided[1]).partition(": ")[2])
         timeout_s = READ_TIMEOUT_S + entry[1].size / SLOW_BYTES_PER_S if is_urgent else float("inf")
@@ -205,7 +203,7 @@ class ObjectStore:
 
         return await patiently(lambda: self.call(bucket, entries))
 
-    async def call(self, bucket: int, request: Callable[[], T]) -> T:
+    async def call[T](self, bucket: int, request: Callable[[], T]) -> T:
         """Run a request in a thread, and note its failure."""
         try:
             result = await trio.to_thread.run_sync(request, limiter=self._threads, abandon_on_cancel=True)

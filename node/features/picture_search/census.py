@@ -73,7 +73,7 @@ class Tally(NamedTuple):
     indexed: int
     waiting: int
     newest: WaitingPhoto | None  # of the waiting photos that are not deferred
-    media: "array[int]"  # the indexed ones, once for each of their gates
+    media: array[int]  # the indexed ones, once for each of their gates
     gates: tuple[Gate, ...]
 
 

@@ -8,7 +8,7 @@ from array import array
 from collections.abc import Callable, Container, Iterable
 from functools import partial
 from itertools import chain, islice
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import msgspec
 import trio
@@ -52,9 +52,6 @@ TALLIES_AT_ONCE: Final = 100  # of up to a hundred posts each
 BLOCKS_READ_MAX: Final = 1000  # The public photos of further accounts are dropped after the scan.
 CONSENT_BYTES: Final = 100  # of memory, for each medium in the cache
 OF_PUBLIC_ACCOUNT: Final = (EVERYONE, IN_ALBUM)
-
-K = TypeVar("K")
-T = TypeVar("T")
 
 
 class _OpenAlbum(NamedTuple):
@@ -171,7 +168,7 @@ class Mask:
         await self._read(consents, authors, partial(_has_consent, self._viewer, listed, authors))
         return [media for media, is_given in consents.items() if not is_given]
 
-    async def _read(self, known: dict[K, T], ids: Iterable[K], read: Callable[[Reader, K], T]) -> None:
+    async def _read[K, T](self, known: dict[K, T], ids: Iterable[K], read: Callable[[Reader, K], T]) -> None:
         """Add the values of those ids that are not known yet."""
         missing = iter(set(ids).difference(known))
         while step := list(islice(missing, READ_AT_ONCE)):

@@ -5,7 +5,7 @@ post's partition before reading it.
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -72,7 +72,6 @@ from node.social.visibility import find_post, require_own_post, story_of
 from storage.ids import partition_of
 
 MENTION_SIGNS: Final = "@＠"
-PostCommand = TypeVar("PostCommand", CreatePost, CreatePhoto, PromisePost, EditPost)
 
 
 class AddedComment(NamedTuple):
@@ -224,7 +223,9 @@ def _awaits_publication(post: records.Post) -> bool:
     return is_draft(post) or not (post.published or why_hidden(post) or story_of(post))
 
 
-async def _prepare(caller: Caller, command: PostCommand, edited: int = 0) -> PostCommand:
+async def _prepare[PostCommand: (CreatePost, CreatePhoto, PromisePost, EditPost)](
+    caller: Caller, command: PostCommand, edited: int = 0
+) -> PostCommand:
     """Check the command, and add its mentions. In this order, a refused caption causes no requests to other
     servers. `edited` is the post that the command changes."""
     command = await caller.check(command)

@@ -6,7 +6,7 @@ that stays in a list appears exactly once while new ones are added above.
 
 from collections.abc import Collection, Iterable, Iterator
 from itertools import chain, islice
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import msgspec
 
@@ -53,7 +53,6 @@ ENTRIES_READ_MAX: Final = 1000  # entries read for one page; then it ends short,
 _TOP: Final = (1 << 64) - 1
 SKIPPED: Final = GUESTS  # in place of the author of an entry that a list passes over
 
-T = TypeVar("T")
 CommentEntry = tuple[int, int, Comment]  # place, author, comment
 
 
@@ -294,7 +293,7 @@ def with_marks(
     return marked
 
 
-def visible_entries(
+def visible_entries[T](
     rows: Reader,
     viewer: int,
     entries: Iterator[tuple[int, int, T]],

@@ -6,7 +6,7 @@ all nodes are upgraded.
 
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
-from typing import Final, Literal, NamedTuple, TypeVar
+from typing import Final, Literal, NamedTuple
 
 import msgspec
 
@@ -44,8 +44,6 @@ from storage.rows import Reader
 log = get_logger("posts")
 KEYWORDS_MAX: Final = 50  # of a medium: those of its file, and room for more
 NO_ANSWER: Final = "the site could not confirm this one; send it again"
-
-Item = TypeVar("Item", NewKeywords, NewTexts)
 
 
 class _Effect(NamedTuple):
@@ -138,7 +136,7 @@ async def choose_file_texts(caller: Caller, post: int, publishes: bool) -> None:
         raise refusal
 
 
-async def _change(
+async def _change[Item: (NewKeywords, NewTexts)](
     caller: Caller,
     media_ids: Sequence[int],
     plan: Callable[[Reader, int], tuple[Item, _Effect]],

@@ -196,7 +196,7 @@ class Author:
         self.active = False
         self.private = False  # or limited, or for members only: its media need signed URLs
 
-    def update(self, value: bytes | None, renderer: "Renderer") -> None:
+    def update(self, value: bytes | None, renderer: Renderer) -> None:
         """Update the rendered user from the current row. Raises RecordDamaged."""
         if value is None:
             if exactness.is_guess:  # other requests may be using this object

@@ -11,7 +11,7 @@ account, and most passwords have one spelling.
 
 from collections.abc import Callable
 from enum import Enum
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
 from argon2 import PasswordHasher
@@ -20,8 +20,6 @@ from argon2.exceptions import InvalidHashError, VerificationError
 from node.runtime.opaque_strings import normalised, spellings
 from node.runtime.problems import CodedError
 from node.runtime.settings import Accounts
-
-T = TypeVar("T")
 
 PASSWORD_MIN: Final = 8
 PASSWORD_MAX: Final = 1024
@@ -76,7 +74,7 @@ class Passwords:
         except (VerificationError, InvalidHashError):
             return False
 
-    async def _run(self, function: Callable[..., T], *arguments: str) -> T:
+    async def _run[T](self, function: Callable[..., T], *arguments: str) -> T:
         if self._waiting >= self._queue_max:
             raise Busy(f"{self._waiting} sign-ins are waiting")
         self._waiting += 1

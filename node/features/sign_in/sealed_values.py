@@ -21,7 +21,7 @@ def seal(signer: Signer, record: msgspec.Struct, life_s: int) -> str:
     return f"{until_s:0{_TIME_DIGITS}}{signer.sign(_USE, (type(record).__name__, body), until_s)}{body}"
 
 
-def unseal(signer: Signer, record_type: type[Record], text: str) -> Record:
+def unseal[Record: msgspec.Struct](signer: Signer, record_type: type[Record], text: str) -> Record:
     """Raises TokenError."""
     until_s, signature, body = text[:_TIME_DIGITS], text[_TIME_DIGITS:_HEAD], text[_HEAD:]
     if not text.isascii() or not until_s.isdecimal():

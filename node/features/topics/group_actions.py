@@ -4,7 +4,6 @@ Groups are in the partition of their owner. Each action returns when this node c
 Refused.
 """
 
-from typing import TypeVar
 
 import msgspec
 
@@ -15,10 +14,10 @@ from node.features.topics.state.offsets import CommitOffsets, DeleteGroup, LogOf
 from node.features.topics.state.queues import FinishRecords, Held, OpenQueue
 from node.runtime.caller import Caller
 
-T = TypeVar("T")
 
-
-async def change_group(caller: Caller, command: msgspec.Struct, result: type[T], *, grows: bool = False) -> T:
+async def change_group[T](
+    caller: Caller, command: msgspec.Struct, result: type[T], *, grows: bool = False
+) -> T:
     """Send a command to the caller's groups, and return its result."""
     outcome = await caller.do(caller.home, command, result, grows=grows)
     await caller.node.database.visible(caller.home)

@@ -17,7 +17,7 @@ returns offsets and times within their limits, or an error.
 import zlib
 from collections.abc import Callable, Iterable, Iterator
 from struct import Struct, error
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple, Protocol
 
 import msgspec
 
@@ -76,9 +76,6 @@ class Fields(Protocol):
     def headers(self) -> tuple[tuple[str, bytes], ...]: ...
     @property
     def at_ms(self) -> int: ...
-
-
-T = TypeVar("T")
 
 
 class BadBatch(Exception):
@@ -257,7 +254,7 @@ def _add(body: bytearray, value: bytes | None) -> None:
 
 
 # --- reading -------------------------------------------------------------------------------------------
-def decode(data: bytes, first: int, record: Callable[..., T]) -> Iterator[tuple[int, T]]:
+def decode[T](data: bytes, first: int, record: Callable[..., T]) -> Iterator[tuple[int, T]]:
     """Yield the records with their offsets, which grow and do not leave the batch. Raises
     msgspec.DecodeError: stored batches may contain anything."""
     try:
@@ -269,7 +266,7 @@ def decode(data: bytes, first: int, record: Callable[..., T]) -> Iterator[tuple[
         raise msgspec.DecodeError(f"a damaged batch of a Kafka client: {wrong}") from None
 
 
-def _records(
+def _records[T](
     body: bytes, first: int, last: int, first_ms: int, count: int, record: Callable[..., T]
 ) -> Iterator[tuple[int, T]]:
     at, before = 0, -1

@@ -51,7 +51,7 @@ class TopicReader:
 
     def __init__(
         self,
-        feed: "TopicFeed",
+        feed: TopicFeed,
         stream: EventStream,
         who: str,
         position: Position,
@@ -401,7 +401,7 @@ async def _until_read(stream: EventStream) -> None:
 
 
 @contextmanager
-def _errors_logged(readers: "set[TopicReader] | list[TopicReader] | tuple[()]" = ()) -> Iterator[None]:
+def _errors_logged(readers: set[TopicReader] | list[TopicReader] | tuple[()] = ()) -> Iterator[None]:
     """Log errors, such as damaged rows, which must not end the node. They end the streams of `readers`, whose
     clients try again."""
     try:

@@ -13,7 +13,7 @@ exist; if a step fails too often, the old ones stay.
 """
 
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -64,7 +64,6 @@ FAILURE: Final = "Some sizes of this video could not be made."
 FOR_AUTHORS: Final = "This video "
 LANGUAGE_MAX: Final = 35  # characters of a BCP 47 tag, as its §4.4.1 recommends
 LABEL_MAX: Final = 100
-_V = TypeVar("_V", Video, VideoRemake)
 
 
 class CompleteVideo(msgspec.Struct, array_like=True, frozen=True, tag=230):
@@ -212,7 +211,7 @@ def finish_step(apply: Apply, command: FinishStep) -> None:
     _update(apply, command.media, after, medium, video)
 
 
-def _with_results(files: _V, encoding: Encoding, command: FinishStep) -> _V:
+def _with_results[V: (Video, VideoRemake)](files: V, encoding: Encoding, command: FinishStep) -> V:
     updated = replace(
         files,
         renditions=(*files.renditions, *command.renditions),

@@ -201,12 +201,12 @@ def _can_copy(original: Original, frame: VideoFrame, duration: Fraction) -> bool
     return not _changes_size(original, keys) and not _has_stills(original, duration)
 
 
-def _key_frame(original: Original, at: Fraction) -> "Packet[Any]":
+def _key_frame(original: Original, at: Fraction) -> Packet[Any]:
     original.seek(at)
     return next(original.packets(original.video), Packet())
 
 
-def _units(original: Original, packet: "Packet[Any]") -> dict[int, bytes]:
+def _units(original: Original, packet: Packet[Any]) -> dict[int, bytes]:
     """Return the units of H.264 in a packet, by their type."""
     data, size = bytes(packet), ((original.video.codec_context.extradata or bytes(5))[4] & 3) + 1
     units, start = {}, 0
@@ -292,7 +292,7 @@ def frames(original: Original, start: Fraction) -> Iterator[VideoFrame]:
             yield frame
 
 
-def _from_key_frame(original: Original, start: Fraction) -> "Iterator[Packet[Any]]":
+def _from_key_frame(original: Original, start: Fraction) -> Iterator[Packet[Any]]:
     """Return the packets from a key frame at or before `start`. A seek may end after it, so earlier ones
     follow."""
     earlier = 0

@@ -88,7 +88,7 @@ def _write_streams(job: CopyStreams, *, may_copy_sound: bool) -> StreamFiles:
     return files
 
 
-def _copy(original: Original, writers: "dict[int, StreamCopy | SoundEncoder]") -> None:
+def _copy(original: Original, writers: dict[int, StreamCopy | SoundEncoder]) -> None:
     if not writers:
         return
     with ExitStack() as stack:
@@ -141,7 +141,7 @@ class StreamCopy:
         self._container: OutputContainer | None = None
         self._last: int | None = None
 
-    def add(self, packet: "Packet[Any]") -> None:
+    def add(self, packet: Packet[Any]) -> None:
         if packet.is_corrupt:  # the last one of a file that was cut off; it would stop players
             return
         packet.pts = None if packet.pts is None else packet.pts - self._shift
@@ -172,7 +172,7 @@ class StreamCopy:
         self._filter = BitStreamFilterContext(filters, self._template, self._stream)
         self._container.start_encoding()  # a failure here must not pass for a damaged packet
 
-    def _write(self, packets: "list[Packet[Any]]") -> None:
+    def _write(self, packets: list[Packet[Any]]) -> None:
         assert self._container is not None
         for packet in packets:
             if packet.dts is not None and self._last is not None and packet.dts <= self._last:
@@ -200,7 +200,7 @@ class _CheckedSound(StreamCopy):
         self._shape = track.codec_context.sample_rate, track.codec_context.channels
         self._packets = 0
 
-    def add(self, packet: "Packet[Any]") -> None:
+    def add(self, packet: Packet[Any]) -> None:
         if packet.has_sidedata("new_extradata"):
             raise _SoundChanges
         if not packet.is_discard and not packet.is_corrupt:
@@ -229,7 +229,7 @@ class SoundEncoder:
         self._mixer = Mixer([track.index for track in original.sounds], first)
         self._has_frames = False
 
-    def add(self, packet: "Packet[Any]") -> None:
+    def add(self, packet: Packet[Any]) -> None:
         for frame in decoded(packet):
             if frame.pts is not None and frame.time_base:
                 frame.pts -= round(self._begin / frame.time_base)
@@ -238,7 +238,7 @@ class SoundEncoder:
                     self._write(self._encoder.encode(mixed))
             self._has_frames = True
 
-    def _write(self, packets: "list[Packet[Any]]") -> None:
+    def _write(self, packets: list[Packet[Any]]) -> None:
         for packet in packets:
             if self._kept is None or packet.pts in self._kept:
                 self._container.mux(packet)
@@ -282,7 +282,7 @@ def make_plain(job: MakePlain) -> MadePlain:
     return MadePlain(described(path))
 
 
-def _timed(container: InputContainer, number: int) -> "Iterator[tuple[Fraction, int, Packet[Stream]]]":
+def _timed(container: InputContainer, number: int) -> Iterator[tuple[Fraction, int, Packet[Stream]]]:
     """Yield the packets of a file with their times. FFmpeg shows files whose frames are reordered too late,
     by the distance between decoding and showing the first frame."""
     for _ in container.demux(container.streams[0]):  # that distance grows until all fragments are read

@@ -14,14 +14,12 @@ go before longer ones. It waits for idle nodes for IDLE_MS_MAX at most, because 
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from enum import Enum
 from itertools import islice
-from typing import Final, Generic, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from node.features.video.recipes import PIECE_S, PLAIN_S_MAX, SIZES
 from node.social.encodings import ENCODED, FIRST, IDLE, WHOLE_STEP
 from node.social.records import Encoding
 from storage.ids import time_of
-
-K = TypeVar("K")
 
 HERE: Final = b""  # this node, in place of the id of another one
 AWAITED_PIECES_MAX: Final = PLAIN_S_MAX // PIECE_S  # of a short video
@@ -49,7 +47,7 @@ class _Delay(NamedTuple):
     until_ms: int
 
 
-class Delays(Generic[K]):
+class Delays[K]:
     """What is tried again later: after `first_ms`, then after twice as long each time, up to `longest_ms`."""
 
     def __init__(self, first_ms: int, longest_ms: int) -> None:

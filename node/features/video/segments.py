@@ -130,7 +130,7 @@ def _copy(original: Original, start_us: int, end_us: int | None, video: Path, so
         writer.close()
 
 
-def _us(original: Original, packet: "Packet[Any]", stamp: int | None) -> int:
+def _us(original: Original, packet: Packet[Any], stamp: int | None) -> int:
     return round(original.time(stamp or 0, packet.time_base) * MICROSECONDS)
 
 
@@ -144,7 +144,7 @@ class _Pictures:
         self._copy = StreamCopy(original, original.video, path, is_beginning=not start_us)
         self._has_begun = self.is_whole = False
 
-    def add(self, packet: "Packet[Any]") -> None:
+    def add(self, packet: Packet[Any]) -> None:
         if packet.is_keyframe:
             stamp = packet.dts if self._is_decoding_time or packet.pts is None else packet.pts
             at = _us(self._original, packet, stamp)
@@ -168,7 +168,7 @@ class _Copied:
         self._copy = StreamCopy(original, stream, path)
         self.is_whole = False
 
-    def add(self, packet: "Packet[Any]") -> None:
+    def add(self, packet: Packet[Any]) -> None:
         at = _us(self._original, packet, packet.pts if packet.pts is not None else packet.dts)
         if self._end_us is not None and at >= self._end_us:
             self.is_whole = True
@@ -193,7 +193,7 @@ class _Encoded:
     def is_whole(self) -> bool:
         return self._encoder.is_whole
 
-    def add(self, packet: "Packet[Any]") -> None:
+    def add(self, packet: Packet[Any]) -> None:
         if not self.is_whole:
             self._encoder.add(packet)
 

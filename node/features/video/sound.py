@@ -67,7 +67,7 @@ def known_tracks(container: InputContainer) -> list[AudioStream]:
     return [stream for stream in container.streams.audio if stream.codec_context is not None]
 
 
-def decoded(packet: "Packet[Any]") -> list[AudioFrame]:
+def decoded(packet: Packet[Any]) -> list[AudioFrame]:
     """Return the frames of a packet of sound; none if it is damaged."""
     try:
         return cast(list[AudioFrame], packet.decode())

@@ -111,7 +111,7 @@ class Original:
         except av.error.PermissionError:  # some demuxers return -1 if the first picture comes later
             self.container.seek(stamp, stream=self.video, backward=False)
 
-    def packets(self, *streams: Any) -> "Iterator[Packet[Any]]":
+    def packets(self, *streams: Any) -> Iterator[Packet[Any]]:
         """Yield the packets of these streams, up to the end or to where the file was cut off."""
         with suppress(av.error.FFmpegError):
             yield from self.container.demux(streams)

@@ -116,7 +116,7 @@ def backup_status(node: Node) -> Response:
         return render(read_status(node, rows))
 
 
-async def backup_lines(node: Node, body: NewBackup) -> AsyncGenerator[bytes, None]:
+async def backup_lines(node: Node, body: NewBackup) -> AsyncGenerator[bytes]:
     """Yield the progress of a backup, which stops when the client disconnects."""
     line: BackupLine
     destination: Location = Path()  # an invalid URL is not logged, because it may contain a key
@@ -152,7 +152,7 @@ async def restore_photos_of_backup(node: Node, body: PhotoRestore) -> Response:
     return Response(200, lines, [("Content-Type", "application/x-ndjson")])
 
 
-async def photo_lines(node: Node, body: PhotoRestore) -> AsyncGenerator[bytes, None]:
+async def photo_lines(node: Node, body: PhotoRestore) -> AsyncGenerator[bytes]:
     """Yield the progress of restoring photos, which stops when the client disconnects."""
     target = RestoreTarget(
         node.directory.node_id,

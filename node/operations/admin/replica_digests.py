@@ -115,7 +115,7 @@ class ReplicaDigests:
                     await trio.sleep(POLL_INTERVAL_S)
         return comparison.result(trio.current_time() - started_at)
 
-    def _leave_out_dead(self, comparison: "Comparison") -> None:
+    def _leave_out_dead(self, comparison: Comparison) -> None:
         for node in comparison.nodes:
             if self._is_dead(node):
                 comparison.leave_out(node)
@@ -143,7 +143,7 @@ class ReplicaDigests:
                 nursery.start_soon(check, node)
         return "; ".join(sorted(damaged))
 
-    async def _collect(self, node: bytes, comparison: "Comparison") -> None:
+    async def _collect(self, node: bytes, comparison: Comparison) -> None:
         """Fetch the digests of one node for the partitions that are not compared yet."""
         request = GetDigests(tuple(sorted(comparison.pending)))
         response: Any

@@ -129,7 +129,7 @@ class BackupSource:
 
 async def create(
     source: BackupSource, destination: Location, passphrase: str
-) -> AsyncGenerator[BackupProgress | BackupMade, None]:
+) -> AsyncGenerator[BackupProgress | BackupMade]:
     """Make a backup in `destination`. Iterate to the end, or close the generator to cancel the backup.
 
     Memory use is constant, apart from 16 bytes for each blob in a bucket. Raises one of FAILURES.

@@ -24,7 +24,7 @@ import re
 from base64 import b64decode
 from collections.abc import Iterable, Iterator
 from contextlib import closing
-from typing import Final, Protocol, TypeVar, cast
+from typing import Final, Protocol, cast
 
 import msgspec
 from blake3 import blake3
@@ -55,7 +55,6 @@ DELETED_SUFFIX: Final = ".deleted"  # of a backup that is being deleted
 CHUNK_BYTES: Final = 1 << 20
 MANIFEST_BYTES_MAX: Final = 16 << 20  # a manifest has at most 100 KB
 
-L = TypeVar("L", bound=Location)
 Position = tuple[int, int]  # among the backups of a site, see `order.py`
 
 
@@ -312,7 +311,7 @@ def find_damage_without_key(folder: Location) -> Iterator[tuple[str, str]]:
         yield NAME_LIST, f"it cannot be read: {error.strerror}"
 
 
-def blob_path(blobs: L, name: str) -> L:
+def blob_path[L: Location](blobs: L, name: str) -> L:
     return cast(L, blobs / f"{name[:2]}/{name[2:4]}/{name}")
 
 

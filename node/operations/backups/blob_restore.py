@@ -32,7 +32,7 @@ Result = tuple[bytes, int | None]  # the hash, and the size unless the blob is m
 
 def restore_blobs(
     backup: Backup, store: Blobs, staging: Path, entries: Iterable[tuple[bytes, int]]
-) -> Generator[Result, None, None]:
+) -> Generator[Result]:
     """Store the blobs with these hashes and sizes, unless they exist. All are durable at the end."""
     is_local = isinstance(backup.folder, Path) and can_sync_file_system(backup.folder)
     portions = in_portions(entries, LOCAL_BLOBS_MAX if is_local else 1)

@@ -53,7 +53,7 @@ def _in_use(settings: Settings) -> list[str]:
     return [setting for setting, is_set in urls.items() if is_set]
 
 
-def _open(setting: str, settings: Settings) -> "Bucket":
+def _open(setting: str, settings: Settings) -> Bucket:
     from node.buckets.client import Bucket
 
     storage, destination = settings.storage, settings.backup.destination

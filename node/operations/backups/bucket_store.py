@@ -62,14 +62,14 @@ class BucketStore:
                     self._whole.add(blob.name, blob.size)
         return self.root / backup
 
-    def new_file(self, folder: Location, name: str) -> "_NewFile":
+    def new_file(self, folder: Location, name: str) -> _NewFile:
         return _NewFile(self.root / folder.name / name, UPLOADS_MAX)
 
     @property
     def group_folder(self) -> None:
         return None
 
-    def new_blob(self, name: str, group: object = None) -> "_NewFile":
+    def new_blob(self, name: str, group: object = None) -> _NewFile:
         return _NewFile(blob_path(self._blobs, name), 1)
 
     def has_blob(self, name: str, size: int) -> bool:

@@ -67,10 +67,10 @@ class FolderStore:
             self.group_folder, self._file_system = self._blobs, FileSystemSync(self._blobs)
         return folder
 
-    def new_file(self, folder: Location, name: str) -> "_NewFile":
+    def new_file(self, folder: Location, name: str) -> _NewFile:
         return _NewFile(str(self.root / folder.name / name))
 
-    def new_blob(self, name: str, group: FileSystemSync | None = None) -> "_NewFile":
+    def new_blob(self, name: str, group: FileSystemSync | None = None) -> _NewFile:
         path = self._blob_path(name)
         leaf = os.path.dirname(path)
         if self._file_system is None:

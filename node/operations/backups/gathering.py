@@ -284,7 +284,7 @@ class Gathering:
                     nursery.start_soon(confirm, partition, term)
         return CutResumed(tuple(confirmed), sum(shard.live_bytes for shard in engine.statistics().shards))
 
-    async def _send(self, _: bytes, request: FetchCut) -> AsyncGenerator[bytes, None]:
+    async def _send(self, _: bytes, request: FetchCut) -> AsyncGenerator[bytes]:
         cut = self._cuts.get(request.cut)
         if cut is None or not cut.shards or request.partition not in cut.terms:
             raise PeerRefused("not_found", "its part of the backup has expired")

@@ -28,11 +28,11 @@ PIECE_BYTES: Final = 8 << 20
 class BucketPath:
     """A file or folder in a bucket. It is shown as the bucket's URL and the path, without PREFIX."""
 
-    bucket: "Bucket"
+    bucket: Bucket
     path: PurePosixPath = field(default_factory=PurePosixPath)
     before_change: Callable[[], None] = field(default=lambda: None, compare=False)  # may raise
 
-    def __truediv__(self, name: str) -> "BucketPath":
+    def __truediv__(self, name: str) -> BucketPath:
         return replace(self, path=self.path / name)
 
     def __str__(self) -> str:
@@ -47,7 +47,7 @@ class BucketPath:
         return self.path.suffix
 
     @property
-    def parent(self) -> "BucketPath":
+    def parent(self) -> BucketPath:
         return replace(self, path=self.path.parent)
 
     @property
@@ -68,16 +68,16 @@ class BucketPath:
     def exists(self) -> bool:
         return not {self.key, self._inside}.isdisjoint(self.bucket.children(self.key))
 
-    def iterdir(self) -> Iterator["BucketPath"]:
+    def iterdir(self) -> Iterator[BucketPath]:
         names = {key.removeprefix(self._inside).rstrip("/") for key in self.bucket.children(self._inside)}
         return (self / name for name in sorted(names) if name)
 
-    def objects(self) -> Iterator["Listed"]:
+    def objects(self) -> Iterator[Listed]:
         """Yield all objects below this folder, in any order. Their names are paths within it."""
         for listed in self.bucket.list(self._inside):
             yield listed._replace(name=listed.name.removeprefix(self._inside))
 
-    def piece(self, number: int) -> "BucketPath":
+    def piece(self, number: int) -> BucketPath:
         return self.parent / f"{self.name}.{number}" if number else self
 
     def read_bytes(self) -> bytes:

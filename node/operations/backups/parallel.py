@@ -3,7 +3,7 @@
 from collections import deque
 from collections.abc import Awaitable, Callable, Generator, Iterable, Iterator
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import trio
 
@@ -11,11 +11,8 @@ STREAMS: Final = 8  # enough to keep a disk or a network busy; each needs a few 
 # Between two reports, all streams end. With a longer interval, less time is lost by waiting for the last one.
 REPORT_INTERVAL_S: Final = 3.0
 
-T = TypeVar("T")
-R = TypeVar("R")
 
-
-class Items(Generic[T]):
+class Items[T]:
     """Items to be processed. Processing an item may add others, which are next."""
 
     def __init__(self, source: Iterable[T]) -> None:
@@ -32,7 +29,7 @@ class Items(Generic[T]):
             return self._added.popleft() if self._added else next(self._source, None)
 
 
-async def process_some(items: Items[T], process: Callable[[T], Awaitable[None]]) -> bool:
+async def process_some[T](items: Items[T], process: Callable[[T], Awaitable[None]]) -> bool:
     """Process items, STREAMS at a time, and begin none after REPORT_INTERVAL_S. Returns False if there was
     none. After an error, cancels the others and raises it."""
     until = trio.current_time() + REPORT_INTERVAL_S
@@ -57,7 +54,7 @@ async def process_some(items: Items[T], process: Callable[[T], Awaitable[None]])
     return count > 0
 
 
-def in_threads(work: Callable[[T], R], items: Iterable[T]) -> Generator[R, None, None]:
+def in_threads[T, R](work: Callable[[T], R], items: Iterable[T]) -> Generator[R]:
     """Like `map`, but STREAMS at a time, and with bounded memory. No thread is left after an error."""
     threads = ThreadPoolExecutor(STREAMS)
     pending: deque[Future[R]] = deque()

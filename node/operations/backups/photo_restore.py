@@ -112,7 +112,7 @@ class _Lacking(NamedTuple):
 
 async def restore_photos(
     target: RestoreTarget, folder: Location, passphrase: str
-) -> AsyncGenerator[PhotoProgress | PhotosRestored, None]:
+) -> AsyncGenerator[PhotoProgress | PhotosRestored]:
     """Restore the photos that the cluster lacks from the backup in `folder`. Iterate to the end, or close the
     generator to stop. Raises one of FAILURES."""
     fetching = target.fetching
@@ -347,7 +347,7 @@ class _PhotoRestore:
             staged.abandon()
             raise
 
-    async def send(self, digest: bytes) -> AsyncGenerator[bytes, None]:
+    async def send(self, digest: bytes) -> AsyncGenerator[bytes]:
         """Send a blob of the backup to another node. Raises PeerRefused."""
         chunks = self._backup.blob(digest)
         try:

@@ -270,7 +270,7 @@ def certificate_age(days: int) -> Finding:
     return fine("certificate", f"valid for {days} days")
 
 
-def _covers(certificate: "x509.Certificate", host: str) -> bool:
+def _covers(certificate: x509.Certificate, host: str) -> bool:
     try:
         names = certificate.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
     except x509.ExtensionNotFound:

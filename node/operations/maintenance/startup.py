@@ -6,7 +6,7 @@ rows, and a fatal signal or a damaged page restarts the node, which then checks 
 """
 
 from collections.abc import Awaitable
-from typing import Final, TypeVar
+from typing import Final
 
 import trio
 
@@ -24,8 +24,6 @@ from storage.file_system_type import NETWORK_TYPES, file_system_type
 log = get_logger("node")
 
 MOVE: Final = "stop the node and move its data to a disk of this machine"
-
-T = TypeVar("T")
 
 
 class StoppedEarly(Exception):
@@ -51,7 +49,7 @@ async def prepare(directory: DataDirectory, settings: Settings, stop: trio.Event
     return start_check
 
 
-async def unless_stopped(step: Awaitable[T], stop: trio.Event) -> T:
+async def unless_stopped[T](step: Awaitable[T], stop: trio.Event) -> T:
     """Return the result of a step of joining, which may take minutes. Raises its error, or StoppedEarly."""
     error: Exception = StoppedEarly("the node was stopped while it joined; the next start continues")
     async with trio.open_nursery() as nursery:

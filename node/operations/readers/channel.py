@@ -6,7 +6,7 @@ import socket
 from collections import deque
 from collections.abc import Callable
 from contextlib import suppress
-from typing import Any, Final, Generic, TypeVar
+from typing import Any, Final
 
 import msgspec
 import trio
@@ -17,14 +17,12 @@ QUEUE_MAX: Final = 1024  # messages
 QUEUE_BYTES_MAX: Final = 4 * 1024 * 1024
 RECEIVED_AT_ONCE_MAX: Final = 64  # before other tasks run
 
-Incoming = TypeVar("Incoming")
-
 
 class TooLarge(Exception):
     """A message has more than MESSAGE_BYTES_MAX bytes."""
 
 
-class Channel(Generic[Incoming]):
+class Channel[Incoming]:
     """One end. `take` gets each message, and the descriptor that came with it or -1."""
 
     def __init__(self, sock: socket.socket, kinds: Any, take: Callable[[Incoming, int], None]) -> None:

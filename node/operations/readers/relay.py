@@ -68,7 +68,7 @@ class Relay:
         )
         return b"\r\n".join((b"%b %b HTTP/1.1" % (head.method, head.target), *lines, b"\r\n"))
 
-    async def response(self, body: AsyncIterable[bytes] | None, events: "RelayedEvents") -> Response:
+    async def response(self, body: AsyncIterable[bytes] | None, events: RelayedEvents) -> Response:
         """Send the rest of the request, and return the response. Raises NoResponse, Problem too_slow."""
         if body is None and not self._unsent:
             received = await self._receive_head()
@@ -137,7 +137,7 @@ class Relay:
             if (data := self._socket.read(RECEIVE_BYTES)) is not None:
                 return data
 
-    def __aiter__(self) -> "Relay":
+    def __aiter__(self) -> Relay:
         return self
 
     async def __anext__(self) -> bytes:

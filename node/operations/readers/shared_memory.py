@@ -48,7 +48,7 @@ class SharedMemory:
         self.limit = whole[_LIMIT_AT:]
 
     @classmethod
-    def create(cls, limit_bytes: int) -> "SharedMemory":
+    def create(cls, limit_bytes: int) -> SharedMemory:
         """Memory that lasts as long as one of the processes. `limit_bytes` is a multiple of 8."""
         descriptor = memory_file("heliograph-readers")
         os.truncate(descriptor, _LIMIT_AT + limit_bytes)

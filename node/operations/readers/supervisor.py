@@ -86,7 +86,7 @@ class Held(msgspec.Struct):
 class ReaderProcess:
     """One reader."""
 
-    def __init__(self, memory: SharedMemory, take: Callable[["ReaderProcess", ToMain, int], None]) -> None:
+    def __init__(self, memory: SharedMemory, take: Callable[[ReaderProcess, ToMain, int], None]) -> None:
         """Raises OSError if the system has no resources for another process."""
         ours, theirs = socket.socketpair(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         with theirs:

@@ -200,7 +200,7 @@ class Exchange(ArrivedBody):
         stream = self.stream
         return self.connection.frames.take(stream) if stream.state in (State.RECEIVED, State.CLOSED) else None
 
-    def __aiter__(self) -> "Exchange":
+    def __aiter__(self) -> Exchange:
         return self
 
     async def __anext__(self) -> bytes:

@@ -109,7 +109,9 @@ def test_forged_tokens_are_rejected(tmp_path):
         jwt.encode(claims, None, algorithm="none", headers={"kid": kid}),
         jwt.encode(claims, jwt.Key.load(b"x" * 32, "HS256"), headers={"kid": kid}),
         jwt.encode(claims, jwt.Key.load(other, "EdDSA"), headers={"kid": "../../etc/passwd"}),
-        jwt.encode({**claims, "iss": "node-2"}, jwt.Key.load(keyring._private, "EdDSA"), headers={"kid": kid}),
+        jwt.encode(
+            {**claims, "iss": "node-2"}, jwt.Key.load(keyring._private, "EdDSA"), headers={"kid": kid}
+        ),
         jwt.encode({"sub": "1"}, jwt.Key.load(keyring._private, "EdDSA"), headers={"kid": kid}),
         jwt.encode({**claims, "sub": "me"}, jwt.Key.load(keyring._private, "EdDSA"), headers={"kid": kid}),
     ]
@@ -173,8 +175,9 @@ def test_a_member_can_sign_only_as_itself(two_keyrings):
     good = a.issue(1, 2, NOW)
     kid = jwt.get_unverified_header(good)["kid"]
     claims = jwt.decode(good, options={"verify_signature": False})
+    key_of_a = jwt.Key.load(a._private, "EdDSA")
     with pytest.raises(TokenError, match="issuer"):
-        b.verify(jwt.encode({**claims, "iss": B}, jwt.Key.load(a._private, "EdDSA"), headers={"kid": kid}), NOW)
+        b.verify(jwt.encode({**claims, "iss": B}, key_of_a, headers={"kid": kid}), NOW)
     with pytest.raises(TokenError, match="Signature"):
         b.verify(jwt.encode(claims, jwt.Key.load(b._private, "EdDSA"), headers={"kid": kid}), NOW)
 

@@ -4,7 +4,7 @@ from collections import OrderedDict
 from collections.abc import AsyncIterator, Collection
 from functools import partial
 from itertools import islice
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import trio
 
@@ -46,9 +46,6 @@ PARCELS_KEPT: Final = 64
 CIRCLE_FRESH_S: Final = 60.0  # for changes that its stamp does not show, such as a suspension
 CIRCLES_KEPT: Final = 64
 FOLLOWERS_PER_READ: Final = 250
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 
 class Parcel(NamedTuple):
@@ -205,7 +202,7 @@ def _stamp(user: int, rows: Reader) -> tuple[int, ...]:
     return people.counts(rows, user).followers, *(end[0].version for end in ends if end)
 
 
-def _keep(cache: OrderedDict[K, V], key: K, value: V, size_max: int) -> None:
+def _keep[K, V](cache: OrderedDict[K, V], key: K, value: V, size_max: int) -> None:
     cache[key] = value
     cache.move_to_end(key)
     if len(cache) > size_max:

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import UTC, datetime
-from typing import Annotated, Any, Final, Literal, TypeVar
+from typing import Annotated, Any, Final, Literal
 
 import msgspec
 from msgspec import Meta
@@ -53,7 +53,6 @@ NO_RESTRICTED_COMMENTS: Final = "no_restricted_comments"
 NAMES_MAX: Final = 200  # of one list in settings: as many as a request to plan has items
 NULLS_DEPTH_MAX: Final = 6  # no field that is read is deeper
 
-T = TypeVar("T")
 Name = Annotated[str, Meta(max_length=400)]
 Names = Annotated[tuple[Name, ...], Meta(max_length=NAMES_MAX)]
 
@@ -251,7 +250,7 @@ class PlannedProfile(msgspec.Struct, frozen=True):
 Planned = PlannedPost | SkippedItem | FollowedPerson | PlannedProfile | PlannedChange | PlannedCollection
 
 
-def convert(item: Any, kind: type[T]) -> T | None:
+def convert[T](item: Any, kind: type[T]) -> T | None:
     """Return the item as `kind`; None if it has another structure. Fields that are null count as missing."""
     with suppress(msgspec.ValidationError):
         return msgspec.convert(item, kind, strict=False)

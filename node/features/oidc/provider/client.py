@@ -10,7 +10,7 @@ from base64 import urlsafe_b64encode
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager
 from hashlib import sha256
-from typing import Final, Generic, TypeVar
+from typing import Final
 from urllib.parse import quote, urlencode
 
 import trio
@@ -33,7 +33,6 @@ AUTHENTIK_AGE_S_MAX: Final = 15
 AUTHENTIK_PATH: Final = "/application/o/"
 ADFS: Final = re.compile(r"https?://[^/]+/adfs/?", re.IGNORECASE)
 
-T = TypeVar("T")
 log = get_logger("oidc")
 
 
@@ -158,7 +157,7 @@ class Provider:
         return await self._endpoints.keys(await self._metadata.get())
 
 
-class _Cached(Generic[T]):
+class _Cached[T]:
     """Fetches a value once for all who wait. They also share a failure, but the next caller tries again."""
 
     _value: T

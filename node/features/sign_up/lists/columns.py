@@ -135,7 +135,7 @@ class Columns(msgspec.Struct, frozen=True):
             return self.may_be_half
         return (FIRST in self.meanings) != (LAST in self.meanings)
 
-    def with_groups(self, chosen: Sequence[int]) -> "Columns":
+    def with_groups(self, chosen: Sequence[int]) -> Columns:
         """Return the columns with the chosen ones as groups, unless they have another meaning."""
         meanings = (meaning or (GROUP if at in chosen else "") for at, meaning in enumerate(self.meanings))
         return msgspec.structs.replace(self, meanings=tuple(meanings))

@@ -50,7 +50,8 @@ def test_the_key_of_the_site_follows_from_its_secret():
     header = one.authorization("https://push.example:444/abc?d", 1000)
     token, key = (part.split("=", 1)[1] for part in header.removeprefix("vapid ").split(","))
     assert to_bytes(key) == one.public_key
-    claims = jwt.decode(token, jwt.Key.load(parse_key(one.public_key), "ES256"), options={"verify_exp": False},
+    public = jwt.Key.load(parse_key(one.public_key), "ES256")
+    claims = jwt.decode(token, public, options={"verify_exp": False},
                         audience="https://push.example:444")  # fmt: skip
     assert claims["exp"] == 1000 + TOKEN_S and claims["sub"] == "https://photos.example"
     assert one.authorization("https://push.example:444/e", 2000) == header

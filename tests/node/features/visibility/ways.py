@@ -32,7 +32,7 @@ ALL = {*PHOTOS, ALBUM, ENTRY}  # that name Ada; JUDGED is anonymous, so blocks m
 class Way:
     run: Callable
     hides: dict[str, set[str]]  # things by reader
-    inner: list["Way"] = field(default_factory=list)
+    inner: list[Way] = field(default_factory=list)
 
     @property
     def name(self):
