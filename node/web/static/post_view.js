@@ -95,11 +95,12 @@ export function tileView(post) {
   const [medium] = post.media;
   if (medium?.video) import("./tile_previews.js");
   const label = medium?.alt || [...post.caption].slice(0, 80).join("") || t(medium?.video ? "film_of" : "photo_of", { name: nameOf(post.user), count: 1 });
+  const shown = medium?.video ? lengthText(medium.video.duration_s) : medium && !medium.urls && t(`state_${post.upload_status}`);
   return h(
     "a",
     {
       class: `tile ${post.upload_status}${post.sensitive ? " sensitive" : ""}`, href: href(`/p/${post.id}`), "data-post": post.id, "data-preview": medium?.video?.preview,
-      "aria-label": label, "data-ratio": ratio(medium),
+      "aria-label": shown ? `${label}, ${shown}` : label, "data-ratio": ratio(medium),
     },
     medium ? tilePicture(medium) : null,
     medium && !medium.urls ? h("span", { class: "state" }, t(`state_${post.upload_status}`)) : null,
