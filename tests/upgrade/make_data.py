@@ -8,7 +8,7 @@
     python -m tests.upgrade.make_data 4092cb2d tests/fixtures/format-1-level-12
     python -m tests.upgrade.make_data HEAD tests/fixtures/format-1-level-13
 
-Runs that commit, lets a few people use it, and kills it.
+Runs that commit, lets a few people use it, and kills it. Videos need the PyAV of that commit's lock file.
 
 | file            | contents                                                             | from    |
 |-----------------|----------------------------------------------------------------------|---------|

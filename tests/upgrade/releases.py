@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from cluster.partition.commands import FEATURE_LEVEL
+from node.server.client_socket import TCP_NOTSENT_LOWAT
 from tests.crash.node_process import ROOT
 
 FIRST_RELEASE = "0eb86d6"  # data format 1
@@ -36,6 +37,9 @@ def unpacked(release, folder):
         pytest.skip(f"the history of this checkout does not reach back to {release}")
     with tarfile.open(fileobj=io.BytesIO(archive.stdout)) as tree:
         tree.extractall(folder, filter="fully_trusted")
+    # Some builds of Python lack this name, and releases up to 1.2 end at their first connection there.
+    for path in folder.glob("node/server/*.py"):
+        path.write_text(path.read_text().replace("socket.TCP_NOTSENT_LOWAT", str(TCP_NOTSENT_LOWAT)))
     return folder.resolve()
 
 
