@@ -201,4 +201,4 @@ def _groups_of_nspawn():
     paths = dict(line.split(":", 2)[1:] for line in Path("/proc/self/cgroup").read_text().splitlines())
     places = (("", ""), ("unified", ""), ("systemd", "name=systemd"))
     ours = [Path("/sys/fs/cgroup", top, paths[key][1:]) for top, key in places if key in paths]
-    return {group for top in ours for made in ("payload/**", "supervisor/**") for group in top.glob(made)}
+    return {group for top in ours for made in ("payload/**/", "supervisor/**/") for group in top.glob(made)}

@@ -14,10 +14,10 @@ from node.runtime.settings import Settings
 EXTRAS: Final = {
     "video": ("av>=19.2,<20",),
     "jxl": ("pillow-jxl-plugin>=1.3.8",),
-    "classifier": ("onnxruntime>=1.20",),
+    "classifier": ("onnxruntime>=1.24.1",),
     "picture-search": (
-        "onnxruntime>=1.20",
-        "onnx>=1.18",
+        "onnxruntime>=1.24.1",
+        "onnx>=1.20",
         "sentencepiece>=0.2.1",
         "safetensors>=0.6.2",
         "huggingface_hub>=2.9",

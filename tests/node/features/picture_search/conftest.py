@@ -3,9 +3,11 @@
 import pytest
 from click.testing import CliRunner
 
-from bench.content.tiny_model import write_tiny_model
 from cli.main import main
-from node.features.picture_search.model.installer import install
+
+# Both need onnxruntime (tests/wheels.py).
+write_tiny_model = pytest.importorskip("bench.content.tiny_model").write_tiny_model
+install = pytest.importorskip("node.features.picture_search.model.installer").install
 
 
 @pytest.fixture
