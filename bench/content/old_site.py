@@ -371,7 +371,7 @@ class OldSiteGenerator:
 
 async def generate(node: Path, scale: OldScale) -> OldManifest:
     """Create a data directory with the site."""
-    start_ms = max(EPOCH_MS, now_ms() - TEN_YEARS_MS)
+    start_ms = max(EPOCH_MS + 1, now_ms() - TEN_YEARS_MS)  # at the epoch itself, an account may get the id 0
     with open_directory(node) as directory:
         name_key = derive(load_secret(directory.keys / CLUSTER_SECRET), "names")
         async with open_engine(directory) as engine:
