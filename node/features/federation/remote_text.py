@@ -96,6 +96,10 @@ def declared_links(header: str, body: bytes) -> list[dict[str, str]]:
 
 
 class _Reader(HTMLParser):
+    # With its own lists, the parser would return the tags in an `iframe`, and drop an unclosed `textarea`.
+    CDATA_CONTENT_ELEMENTS = ("script", "style")  # type: ignore[misc]
+    RCDATA_CONTENT_ELEMENTS = ()  # type: ignore[misc]
+
     def __init__(self, own_host: str, *, has_markup: bool) -> None:
         super().__init__()
         self.parts: list[str] = []

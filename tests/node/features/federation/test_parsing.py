@@ -23,6 +23,7 @@ def note(**fields):
         ("<b>If</b> a<b, ask R&D", "If a<b, ask R&D"),
         ('One<a b=">" <a b=">" ', "One"),
         ("<script>alert(1)</script>&lt;b&gt;<img src=x alt=':wave:'>&#1;ada\0", "<b>:wave:ada"),
+        ("<iframe src=x><p>a</p></iframe><textarea>b <b>c</b>", "a\n\nb c"),
         ("<ul><li>a</li><li>b</li></ul>", "• a\n• b"),
         (
             '<a href="https://b.example/long/path"><span>b.example/lo</span>…</a>',
