@@ -2,7 +2,7 @@
 VENV   := .venv
 # onnxruntime and pillow-jxl-plugin have no wheels for a later Python than that in .python-version, so it comes first.
 TESTED := python$(file < .python-version)
-PYTHON ?= $(shell $(TESTED) -c '' 2> /dev/null && echo $(TESTED) || echo python3)
+PYTHON ?= $(shell for each in $(TESTED) python$(PYTHON_NEWEST) python3; do $$each -c '' 2> /dev/null && break; done; echo $$each)
 BIN    := $(VENV)/bin
 STAMP  := $(VENV)/.installed
 TO_RUN := $(VENV)/.installed-to-run
@@ -15,7 +15,7 @@ LOWEST := .venv-lowest
 NEWEST := .venv-newest
 PYTHON_NEWEST := 3.15
 # Programs for the proofs, from Debian (program:package) and conda-forge, and the folder of the latter. package.json lists those from npm.
-TEST_PACKAGES := kcat:kcat pebble:pebble mkfs.btrfs:btrfs-progs exiftool:libimage-exiftool-perl curl:curl npm:npm \
+TEST_PACKAGES := kcat:kcat pebble:pebble mkfs.btrfs:btrfs-progs exiftool:libimage-exiftool-perl curl:curl \
 	systemd-sysusers:systemd redis-server:redis-server nginx:nginx-light pg_ctlcluster:postgresql nghttp:nghttp2-client
 # Only the release set needs these, for its hosts in network namespaces, its Debian with systemd, the image, and `many-files`.
 RELEASE_PACKAGES := ip:iproute2 nft:nftables dnsmasq:dnsmasq-base haproxy:haproxy debootstrap:debootstrap \
@@ -76,7 +76,7 @@ demo: $(TO_RUN)  ## a throw-away node with twelve people and their pictures; PHO
 
 lint: $(STAMP)  ## style and types; of scripts too, if npm is installed
 	$(BIN)/ruff check .; style=$$?; $(BIN)/mypy storage cluster node cli && exit $$style
-	@if command -v npm > /dev/null; then $(MAKE) --no-print-directory lint-scripts; else echo 'scripts are not checked; install npm'; fi
+	@if command -v npm > /dev/null; then $(MAKE) --no-print-directory lint-scripts; else echo 'scripts are not checked; install Node.js 26'; fi
 
 lint-scripts: $(NPM_STAMP)  ## ESLint and TypeScript on new scripts
 	$(PYTHON) -m tests.landing.scripts
@@ -135,7 +135,7 @@ $(NPM_STAMP): package.json package-lock.json
 	@touch $@
 
 npm-programs:
-	@$(MAKE) --silent $(NPM_STAMP) || echo 'some tests are left out; install npm'
+	@$(MAKE) --silent $(NPM_STAMP) || echo 'some tests are left out; install Node.js 26'
 
 # One process per core: starved nodes spend more on heartbeats, elections and retries, so further processes take longer.
 # Each gets one proof at a time, in the order of tests/proof_scale.py.
