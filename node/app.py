@@ -67,7 +67,7 @@ from node.runtime.tokens import Keyring, derive, load_secret
 from node.server.certificate import Certificate
 from node.server.server import Address, Server
 from node.web import asset_pages, device_pages
-from storage import clean_stop
+from storage import clean_stop, presence
 from storage.blob_cache import BlobCache
 from storage.blobs import Blobs
 from storage.directory import DataDirectory, write_durably
@@ -162,7 +162,7 @@ async def _serve(
                 from node.features.certificates.plain_listener import run_plain_listener
 
                 await listeners.start(run_plain_listener, node, stop)
-            host = reachable_host(http_address.host, settings, is_container=IMAGE_MARKER.exists())
+            host = reachable_host(http_address.host, settings, is_container=presence.exists(IMAGE_MARKER))
             url = msgspec.structs.replace(http_address, host=host).url
             node.get(ClusterAdmin).serve(url, node.urls.own)
             node.urls.own = node.urls.own or url

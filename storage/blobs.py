@@ -33,6 +33,7 @@ from typing import NamedTuple
 import msgspec
 from blake3 import blake3
 
+from storage import presence
 from storage.blob_names import DIGEST_BYTES as DIGEST_BYTES
 from storage.blob_names import digest_in, index_in, is_hex, leaf_number, name_of
 from storage.file_system_sync import FileSystemSync, can_sync_file_system
@@ -407,7 +408,7 @@ class Blobs:
             for number, digest in new.items():
                 leaf = self._leaf(digest)
                 leaf.parent.mkdir(mode=0o700, exist_ok=True)
-                if not leaf.is_dir():
+                if not presence.is_dir(leaf):
                     self._counted_leaves[number] = 1  # it is empty, and every later change is counted
                     leaf.mkdir(mode=0o700, exist_ok=True)
         parents = {digest[0]: self._leaf(digest).parent for digest in new.values()}

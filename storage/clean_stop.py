@@ -10,6 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from storage import presence
 from storage.directory import DataDirectory
 
 STOPPED: Final = "stopped"
@@ -34,7 +35,7 @@ def is_marked(data: Path) -> bool:
 
 def has_stopped(data: Path) -> bool:
     """Return whether the last run ended cleanly, even if its files have changed since."""
-    return (data / STOPPED).exists()
+    return presence.exists(data / STOPPED)
 
 
 def describes_other_files(data: Path) -> bool:

@@ -35,6 +35,7 @@ from types import TracebackType
 
 import msgspec
 
+from storage import presence
 from storage.file_system_type import NETWORK_TYPES, file_system_type
 from storage.ownership import give_back
 from storage.space import is_no_space, kept_for_starts, release_reserve
@@ -185,7 +186,7 @@ class DataDirectory:
 def require_data_directory(path: Path) -> None:
     """Raise DirectoryForeign unless the folder is a data directory, or can become one. Takes no lock."""
     foreign = sorted({entry.name for entry in contents(path)} - _OURS)
-    if foreign and not (path / _IDENTITY).exists():
+    if foreign and not presence.exists(path / _IDENTITY):
         if UNFINISHED_RESTORE in foreign:
             raise DirectoryForeign(f"the restore into {path} has not finished: repeat its command")
         raise DirectoryForeign(f"{path} is not a data directory: it contains {', '.join(foreign[:5])}")
@@ -203,7 +204,7 @@ def check_file_system(path: Path) -> None:
 
 def has_identity(path: Path) -> bool:
     """Return whether there is a data directory at `path`. Takes no lock and changes nothing."""
-    return (path / _IDENTITY).exists()
+    return presence.exists(path / _IDENTITY)
 
 
 def is_own(name: str) -> bool:
@@ -286,7 +287,7 @@ def _read_identity(path: Path) -> Identity | None:
     try:
         raw = (path / _IDENTITY).read_bytes()
     except FileNotFoundError:
-        filled = [folder for folder in FOLDERS if (path / folder).is_dir() and contents(path / folder)]
+        filled = [folder for folder in FOLDERS if presence.is_dir(path / folder) and contents(path / folder)]
         if filled:
             raise DirectoryDamaged(f"{path} has data in {filled[0]}/ but no {_IDENTITY}") from None
         return None
@@ -325,7 +326,7 @@ def _write_boots(path: Path, boots: int) -> None:
     try:
         write_durably(path / _BOOTS, text)
     except OSError as error:
-        if not is_no_space(error) or not (path / _BOOTS).exists():
+        if not is_no_space(error) or not presence.exists(path / _BOOTS):
             raise
         fd = os.open(path / _BOOTS, os.O_WRONLY | os.O_CLOEXEC)
         try:

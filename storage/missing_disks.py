@@ -5,6 +5,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
+from storage import presence
 from storage.file_system_type import mounted, unescaped
 
 FSTAB: Final = Path("/etc/fstab")
@@ -31,8 +32,8 @@ def probably_unmounted(folder: Path, fstab: Path | None = None) -> Path | None:
     if point := listed_but_unmounted(folder, fstab):
         return point
     with suppress(OSError):  # Whoever uses the folder reports it.
-        if not folder.exists():
-            above = next(parent for parent in folder.resolve().parents if parent.exists())
+        if not presence.exists(folder):
+            above = next(parent for parent in folder.resolve().parents if presence.exists(parent))
             if not any(above.iterdir()) and above not in dict(mounted()):
                 return above
     return None

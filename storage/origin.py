@@ -16,7 +16,7 @@ from typing import Final, Literal
 import msgspec
 from msgspec.structs import replace
 
-from storage import clean_stop
+from storage import clean_stop, presence
 from storage.directory import ORIGIN, write_durably
 from storage.file_system_type import file_system_type
 from storage.space import is_no_space
@@ -106,7 +106,7 @@ def _place_of(data: Path) -> Place:
     cards = (
         _digest(card / "address")
         for card in sorted(INTERFACES.glob("*"))
-        if (card / "device").exists() and _text(card / "addr_assign_type") == b"0"
+        if presence.exists(card / "device") and _text(card / "addr_assign_type") == b"0"
     )
     return Place(
         tuple((data / name).stat().st_ino for name in ("node.json", "shards") if has_inodes),

@@ -22,6 +22,7 @@ from typing import Any, Final
 import lmdb
 import msgspec
 
+from storage import presence
 from storage.keys import KeyDamaged
 from storage.read_check import ShardDamaged as ShardDamaged  # imported by users of the shard
 from storage.read_check import check_absent, scan_checked
@@ -79,9 +80,9 @@ DAMAGE: Final = (RecordDamaged, KeyDamaged, *UNREADABLE)  # exceptions of reads 
 def check_shards_exist(paths: Iterable[Path], journal: Path) -> None:
     """Raise ShardDamaged if a shard is missing although there is a journal, which is always made after the
     shards. Otherwise a start would continue with an empty shard."""
-    if any(journal.glob("*.log")):
+    if presence.has_match(journal, "*.log"):
         for path in paths:
-            if not (path / _DATA).exists():
+            if not presence.exists(path / _DATA):
                 raise ShardDamaged(f"{path / _DATA} is missing")
 
 
@@ -201,7 +202,7 @@ class Shard:
         it proves that the row does not exist (`storage.read_check`). This requires that all values are
         records. Raises ShardDamaged."""
         path.mkdir(mode=0o700, parents=True, exist_ok=True)
-        if not (path / _DATA).exists():
+        if not presence.exists(path / _DATA):
             _create(path)
         elif not (path / _DATA).stat().st_size:  # LMDB would start an empty environment in it
             raise ShardDamaged(f"{path / _DATA} is empty")

@@ -30,6 +30,7 @@ import lmdb
 import msgspec
 from lmdb.verify import VerifyError, verify
 
+from storage import presence
 from storage.records import is_intact
 from storage.rows import Reader
 from storage.shard import LMDB_ENGINE, UNREADABLE, Shard, read_through, size_with_growth
@@ -129,7 +130,7 @@ def read_shard(
     """Read everything as of the last commit, in one read transaction. `report` gets the findings about the
     pages before LMDB reads them, because that may kill the process. Raises lmdb.Error."""
     data = path / "data.mdb"
-    if not data.is_file() or not data.stat().st_size:  # LMDB would report an empty shard
+    if not presence.is_file(data) or not data.stat().st_size:  # LMDB would report an empty shard
         return CheckResult(structure=f"{data} is missing or empty", is_usable=False)
     with _open(path) as (environment, transaction):  # while it is open, LMDB does not reuse the pages
         pages = check_pages(path)

@@ -21,6 +21,8 @@ from typing import Final, NamedTuple
 
 import msgspec
 
+from storage import presence
+
 # After a limit was reached, writes are accepted again when this share of it is free.
 RESUME_SHARE: Final = 0.02
 WARN_SHARE: Final = 0.1  # a warning starts when less than this share of a limit is left
@@ -195,17 +197,17 @@ def _flags(fd: int) -> int:
 def release_reserve(path: Path, wanted_bytes: int) -> None:
     """Make space for a start. If less than `wanted_bytes` are free, remove the reserve file. If there is none
     and the disk is full, remove one of the files that are kept for starts."""
-    if not any(file.exists() for file in (path, *kept_for_starts(path))):
+    if not any(presence.exists(file) for file in (path, *kept_for_starts(path))):
         return
     is_full = is_out_of_space(path.parent, START_BYTES_MIN - PROBE_BYTES)
     free = 0 if is_full else measure(path.parent).free_bytes  # which ignores quotas
     if free >= wanted_bytes:
         return
-    if path.exists():
+    if presence.exists(path):
         path.unlink()
     elif free < START_BYTES_MIN:
         for kept in kept_for_starts(path):
-            if kept.exists():
+            if presence.exists(kept):
                 kept.unlink()
                 break
 
@@ -261,7 +263,7 @@ class ReserveFile:
         size = self._size // START_SHARE
         if free_bytes >= size + 2 * CRITICAL_BYTES:
             for kept in kept_for_starts(self._path):
-                if not kept.exists():
+                if not presence.exists(kept):
                     _allocate(kept, size, 0)
                     break
 

@@ -509,3 +509,16 @@ def test_no_caller_ignores_that_the_node_may_lag():
         if call.func.attr in ("catch_up", "confirm_everywhere") or ast.unparse(call).count("router.confirm(")
     ]
     assert not wrong, named(wrong)
+
+
+def test_no_error_passes_for_a_missing_file():
+    """`storage/presence.py` says why. Entries of a listing or a ZIP file hide no errors."""
+    wrong = [
+        f"{path}:{node.lineno}: use presence.{node.attr}"
+        for path in SOURCES
+        if path != "storage/presence.py" and not path.startswith("bench/")
+        for node in nodes(path)
+        if isinstance(node, ast.Attribute) and node.attr in ("exists", "is_file", "is_dir", "is_symlink")
+        if ast.unparse(node.value) not in ("presence", "entry", "os.path", "blob_references")
+    ]
+    assert not wrong, named(wrong)

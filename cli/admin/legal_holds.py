@@ -11,6 +11,7 @@ from cli.client.api_client import comment_id, post_id
 from cli.client.confirmation import confirm, number
 from cli.client.output import Failure, json_option, print_fields, print_json, print_result, print_table
 from cli.client.output import size as size_of
+from storage import presence
 
 HOLDS: Final = "/v1/admin/holds"
 BLOCK_BYTES: Final = 1 << 20
@@ -94,7 +95,7 @@ def evidence(target: Target, hold_id: str, output: Path | None, as_json: bool) -
     """
     place = f"{HOLDS}/{number(hold_id)}/evidence"
     path = output or Path()
-    if path.is_dir():
+    if presence.is_dir(path):
         path /= f"evidence-{hold_id}.zip"
     part = path.with_name(path.name + ".part")
     digest, size = sha256(), 0

@@ -23,6 +23,7 @@ import msgspec
 from cli.client.output import Failure, note, print_toml
 from cli.client.secret_input import ask
 from node.features.mail.oauth import Credentials, OAuthError, check_url, read_object, request_tokens
+from storage import presence
 from storage.directory import write_durably
 
 WAIT_S: Final = 900  # for the sign-in in the browser
@@ -230,7 +231,7 @@ class RedirectHandler(BaseHTTPRequestHandler):
 def _write(file: Path, credentials: Credentials) -> None:
     """A file that is replaced keeps its owner and group, so that the node can still read it."""
     try:
-        before = file.stat() if file.exists() else None
+        before = file.stat() if presence.exists(file) else None
         mode = stat.S_IMODE(before.st_mode) & 0o660 if before else 0o600
         write_durably(file, msgspec.json.format(msgspec.json.encode(credentials)) + b"\n", mode=mode)
         if before:

@@ -11,6 +11,7 @@ from cli.client.confirmation import confirm
 from cli.client.output import fail, json_option, note, print_fields, print_json, printable
 from cli.operator.config import loaded, settings_options
 from node.runtime.settings import Settings
+from storage import presence
 
 ISSUER: Final = "/v1/admin/oidc/issuer"
 
@@ -111,7 +112,7 @@ def _check_here(settings: Settings) -> Any:
     from node.operations.maintenance.deployment import IMAGE_MARKER
     from node.runtime.listeners import expected_url
 
-    site_url = expected_url(settings, is_container=IMAGE_MARKER.exists())
+    site_url = expected_url(settings, is_container=presence.exists(IMAGE_MARKER))
     return msgspec.to_builtins(trio.run(check_settings, settings, site_url.rstrip("/")))
 
 

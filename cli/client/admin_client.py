@@ -13,6 +13,7 @@ from cli.client.installed_service import configured_data, installation_root, ser
 from cli.client.output import DENIED, FAILED, NOT_FOUND, UNREACHABLE, USAGE, Failure
 from cli.client.trust import verification
 from node.runtime.text_input import decode
+from storage import presence
 
 DATA: Final = "heliograph-data"  # the default data directory
 RESPONSE_TIMEOUT_S: Final = 60.0  # seconds to wait for a response: hashing a password may have to queue
@@ -183,7 +184,7 @@ def admin(target: Target) -> Iterator[AdminClient]:
             where, public_url = addresses["admin"], addresses.get("http", "")
         token = decode(token_file.read_bytes()).strip()
     except FileNotFoundError as missing:
-        if (target.data / "node.json").exists():
+        if presence.exists(target.data / "node.json"):
             raise Failure(f"the node in {target.data} has not started yet", UNREACHABLE) from None
         raise Failure(
             f"{missing.filename} does not exist: no node has used {target.data}. "

@@ -20,6 +20,7 @@ import httpx
 
 from cli.client.admin_client import Target, admin
 from cli.client.output import Failure, called, note, print_table
+from storage import presence
 
 START_TIMEOUT_S: Final = 60.0  # until a node serves
 HEALTHY_TIMEOUT_S: Final = 120.0  # until all replicas are up to date
@@ -104,7 +105,9 @@ class DemoCluster:
         addresses = node.data / "keys" / "addresses.json"  # written a moment after the listeners have opened
         for _ in range(round(START_TIMEOUT_S / POLL_INTERVAL_S)):
             try:
-                if httpx.get(f"{node.url}/healthz", trust_env=False).is_success and addresses.exists():
+                if httpx.get(f"{node.url}/healthz", trust_env=False).is_success and presence.exists(
+                    addresses
+                ):
                     return
             except httpx.TransportError:
                 pass  # not listening yet, or ended: the next line finds out

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from cli.client.output import note, printable
 from node.runtime.settings import Settings, SettingsError
+from storage import presence
 
 ACCEPTED: Final = "keys/acme.accepted"  # in the data directory: the CA whose terms were accepted
 
@@ -19,7 +20,7 @@ def with_accepted_terms(settings: Settings, data: Path, *, is_member: bool) -> S
     acme, marker = settings.acme, data / ACCEPTED
     if not acme.domain or acme.agree_terms:
         return settings
-    if not (marker.is_file() and marker.read_text(errors="replace") == acme.directory_url):
+    if not (presence.is_file(marker) and marker.read_text(errors="replace") == acme.directory_url):
         if is_member:
             return settings
         from node.features.certificates.authority import OrderFailed, terms_url

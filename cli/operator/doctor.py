@@ -32,6 +32,7 @@ from node.operations.maintenance.diagnosis import (
     problem,
 )
 from node.runtime.own_authorities import allow_own_authorities
+from storage import presence
 from storage.file_system_type import file_system_type
 
 TIMEOUT_S: Final = 5.0  # for each request to the public URL
@@ -101,7 +102,7 @@ def _stopped(data: Path, reason: str) -> list[Finding]:
     service = service_data(installation_root())
     is_service = service == data.absolute()
     other = "" if service is None or is_service else f"; for the service, add --data {service}"
-    if not (data / "node.json").exists():
+    if not presence.exists(data / "node.json"):
         return [problem("node", f"{data} has no data of a node", f"name its directory with --data{other}")]
     advice = f"start the node of {data}, and look at the last lines of its log{other}"
     if is_service:

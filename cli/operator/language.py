@@ -16,6 +16,7 @@ from node.web import translations
 from node.web.i18n import translated_texts
 from node.web.locales import BadLanguage, language_tag, plural_counts, traits_of
 from node.web.translations import BadText, Text, forms_of
+from storage import presence
 from storage.directory import write_durably
 
 MISSING_NAMED_MAX: Final = 30  # a new language lacks thousands; --json has all
@@ -53,7 +54,7 @@ def export_language(
     """
     tag = _tag(code)
     po_file, folder = po_file or Path(f"{tag}.po"), folder or _configured_folder(file, flags)
-    if po_file.exists():
+    if presence.exists(po_file):
         fail(f"{po_file} exists and may contain somebody's work; move it away, or name another file")
     entries = _own_file(folder, tag)[1] if folder else {}
     faults = translations.check_entries(tag, entries).faults
@@ -106,7 +107,7 @@ def import_language(
             entries[key] = text
     content = json.dumps(entries, ensure_ascii=False, indent=2) + "\n"
     with _naming(path):
-        if not folder.exists():
+        if not presence.exists(folder):
             folder.mkdir(parents=True)
             folder.chmod(0o755)  # The node may run as another user.
         write_durably(path, content.encode(errors="backslashreplace"), mode=0o644)
@@ -146,7 +147,7 @@ def _configured_folder(file: Path | None, flags: tuple[str, ...]) -> Path | None
 def _own_file(folder: Path, tag: str) -> tuple[Path, dict[str, object]]:
     """Return the operator's file for a language, however its name is spelled, and the unchecked texts."""
     with _naming(folder):
-        paths = translations.language_files(folder) if folder.exists() else []
+        paths = translations.language_files(folder) if presence.exists(folder) else []
     for path in reversed(paths):  # Of two spellings, the later one wins in a node.
         with suppress(BadLanguage):
             if language_tag(path.stem) == tag:

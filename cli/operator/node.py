@@ -27,6 +27,7 @@ from cli.client.output import (
 )
 from cli.client.secret_input import ask
 from cli.operator.stopped_node import stopped_node
+from storage import presence
 
 
 @click.group()
@@ -198,7 +199,7 @@ def adopt(target: Target, ignored: str | None, as_json: bool) -> None:
             query = f"?ignore={ignored}" if ignored else ""
             keeps_objects = client.post(f"/v1/admin/adopt{query}", dict)["keeps_objects"]
     except Failure as failure:
-        if failure.exit_code != UNREACHABLE or target.admin or not (target.data / "node.json").exists():
+        if failure.exit_code != UNREACHABLE or target.admin or not presence.exists(target.data / "node.json"):
             raise
         _adopt_at_next_start(target.data, ignored)
     if as_json:

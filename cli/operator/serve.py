@@ -40,7 +40,7 @@ from node.runtime.logs import get_logger, set_up
 from node.runtime.settings import Settings, SettingsError
 from node.runtime.settings_sources import load
 from node.server.certificate import reload_requests
-from storage import clean_stop
+from storage import clean_stop, presence
 from storage.blobs import BlobsFailed, BlobsFull
 from storage.directory import DirectoryDamaged, DirectoryForeign, DirectoryInUse, DirectoryTooNew
 from storage.journal import JournalDamaged, JournalFailed, JournalFull
@@ -68,7 +68,7 @@ def run_until_signal(
     try:
         settings = load(flags=flags, config=config)
         data = data or Path(settings.storage.data or DATA).expanduser()
-        is_member = token is not None or (data / "cluster.json").exists()
+        is_member = token is not None or presence.exists(data / "cluster.json")
         settings = with_accepted_terms(settings, data, is_member=is_member)
     except SettingsError as error:
         click.echo(f"Error: {message(str(error))}", err=True)

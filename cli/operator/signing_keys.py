@@ -13,6 +13,7 @@ from cli.client.output import fail, json_option, note, print_fields, print_json
 from cli.operator.backup import ask_passphrase, bucket_options, located
 from cli.operator.stopped_node import stopped_node
 from cli.user.api_keys import create, delete, list_keys
+from storage import presence
 
 
 @click.group()
@@ -120,7 +121,7 @@ def secret_from(source: str, passphrase_file: Any, bucket: dict[str, Any]) -> by
 
     if source == "-":
         return from_text(sys.stdin.readline())
-    if (path := Path(source)).is_file() or (path / "keys").is_dir():
+    if presence.is_file(path := Path(source)) or presence.is_dir(path / "keys"):
         return from_file(path)
     with located(source, **bucket) as location:
         passphrase = ask_passphrase(passphrase_file, confirm=False)

@@ -18,6 +18,7 @@ from typing import BinaryIO, Final, NamedTuple, cast
 from isal import isal_zlib
 
 from cli.client.output import Failure
+from storage import presence
 
 MEMBERS_MAX: Final = 1_000_000  # files in an archive
 RATIO_MAX: Final = 1000  # no document is compressed better
@@ -48,7 +49,7 @@ class Archive:
     def __init__(self, path: Path) -> None:
         self.path = path
         try:
-            if path.is_dir():
+            if presence.is_dir(path):
                 self._members = self._of_folder
             elif zipfile.is_zipfile(path):
                 self._members = self._of_zip
@@ -79,7 +80,7 @@ class Archive:
             below.sort()
             for name in sorted(names):
                 file = Path(folder, name)
-                if file.is_file() and not file.is_symlink():
+                if presence.is_file(file) and not presence.is_symlink(file):
                     within = file.relative_to(self.path).as_posix()
                     yield Member(within, file.stat().st_size, partial(_opened, file))
 

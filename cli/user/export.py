@@ -17,6 +17,7 @@ from cli.client.output import UNREACHABLE, Failure, ProgressBar, json_option, pr
 from cli.client.output import size as size_of
 from cli.client.plain_download import PlainResponse
 from cli.client.resumable import Patience
+from storage import presence
 
 POLL_INTERVAL_S: Final = 0.2  # at first; later a twentieth of the time so far
 POLL_INTERVAL_S_MAX: Final = 2.0
@@ -114,7 +115,7 @@ def _continue(
 ) -> None:
     """One request, from the byte `done` on. The archive may be another one than before; then the response is
     the whole file."""
-    etag = mark.read_text() if done and mark.exists() else ""
+    etag = mark.read_text() if done and presence.exists(mark) else ""
     headers = {"Range": f"bytes={done}-", "If-Range": etag} if etag else {}
     with stream(url, headers) as answer:
         if answer.status_code >= 300:

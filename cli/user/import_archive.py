@@ -41,6 +41,7 @@ from cli.user.import_plan import (
     read_plan,
 )
 from node.images.probe import SNIFF_BYTES, name_of, sniff, sniff_video
+from storage import presence
 
 WORKERS: Final = 4  # requests at once
 WAITING_MAX: Final = 6  # batches opened ahead
@@ -170,7 +171,9 @@ def _some(names: list[str]) -> str:
 
 
 def _hint(files: Iterable[Path]) -> str:
-    packed = next((archive for file in files if file.is_dir() for archive in file.glob("*.zip")), None)
+    packed = next(
+        (archive for file in files if presence.is_dir(file) for archive in file.glob("*.zip")), None
+    )
     return f"Name the ZIP files themselves: {packed}" if packed else KNOWN
 
 

@@ -37,6 +37,7 @@ from node.images.probe import (
     sniff,
     sniff_video,
 )
+from storage import presence
 
 FILES_MAX: Final = 20  # media per post in the API
 BLOCK_BYTES: Final = 64 << 10  # read and counted by the progress bar at once
@@ -110,7 +111,7 @@ class PostCommand(click.Command):
     def make_context(
         self, info_name: str | None, args: list[str], parent: click.Context | None = None, **extra: Any
     ) -> click.Context:
-        if args[:1] == ["trace"] and not Path("trace").exists():
+        if args[:1] == ["trace"] and not presence.exists(Path("trace")):
             from cli.user.post_trace import trace
 
             return trace.make_context(f"{info_name} trace", args[1:], parent, **extra)

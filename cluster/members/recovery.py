@@ -28,6 +28,7 @@ from cluster.raft.ready import Start
 from cluster.replication.log_recovery import LogGap, LogRecovery
 from cluster.snapshots.installing import unfinished_installs
 from cluster.snapshots.spool import FOLDER, finish_installs
+from storage import presence
 from storage.directory import DataDirectory, DirectoryDamaged
 from storage.entries import Entry, Record
 from storage.journal import Journal
@@ -195,7 +196,7 @@ def make_sole_member_of_all(
 @contextmanager
 def open_stores(data: Path) -> Iterator[tuple[DataDirectory, list[Shard], Journal]]:
     """Open the stores of a stopped node."""
-    if not (data / "node.json").is_file():
+    if not presence.is_file(data / "node.json"):
         raise DirectoryDamaged(f"{data} is not a data directory: it has no node.json")
     with DataDirectory.open(data, now=0, boot=False) as directory, ExitStack() as opened:
         paths = [directory.shards / f"{number:02}" for number in range(directory.identity.shard_count)]

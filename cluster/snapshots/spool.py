@@ -19,6 +19,7 @@ from cluster.snapshots.installing import (
     unfinished_installs,
 )
 from cluster.snapshots.state_stream import STATE_BYTES_MAX, Begin, Piece, StateCheck, StateDamaged, read_state
+from storage import presence
 from storage.directory import sync_directory
 from storage.keys import partition_range
 from storage.shard import Shard, ShardDamaged
@@ -141,7 +142,7 @@ def finish_installs(shards: Iterable[Shard], folder: Path) -> list[int]:
                 continue
             finished.append(partition)
         _finish_drops(shard)
-    if folder.is_dir():
+    if presence.is_dir(folder):
         for path in contents(folder):
             path.unlink()
     return finished

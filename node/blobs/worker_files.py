@@ -28,6 +28,7 @@ from node.runtime.database import Database
 from node.runtime.problems import Problem
 from node.social import blob_references
 from node.social.records import VariantPair
+from storage import presence
 from storage.blobs import BlobDamaged, BlobMissing, Blobs
 from storage.part_list import PartList
 from storage.shared_files import SharedFile
@@ -122,7 +123,7 @@ def _copy(file: SharedFile, target: Path) -> None:
 def join_parts(folder: Path) -> None:
     """Copy the parts of an original, if it has any, into the file that a worker reads. Raises StorageFull."""
     parts = folder / PARTS
-    if not parts.exists():
+    if not presence.exists(parts):
         return
     try:
         with open(folder / ORIGINAL, "wb") as whole:
@@ -137,7 +138,7 @@ def join_parts(folder: Path) -> None:
 
 def remove_folder(folder: Path) -> None:
     """Remove the folder of a job."""
-    if folder.exists():
+    if presence.exists(folder):
         shutil.rmtree(folder)
 
 

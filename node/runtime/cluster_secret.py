@@ -23,6 +23,7 @@ from cluster.peers.certificates import BadCertificate
 from node.runtime.text_input import NotText, first_line
 from node.runtime.tokens import EDGE_SECRET_BYTES, SECRET_BYTES, derive
 from node.social.records import NAMES
+from storage import presence
 from storage.directory import DataDirectory, DirectoryDamaged, has_identity, write_durably
 from storage.rows import Reader
 from storage.shard import Shard, Snapshot, check_shards_exist
@@ -94,7 +95,7 @@ def from_text(line: str) -> bytes:
 def from_file(path: Path) -> bytes:
     """Read the secret from a member's data directory, from its file `cluster.secret`, or from a file with the
     output of `export_text`. Raises SecretLost, OSError."""
-    content = (path / "keys" / SECRET if path.is_dir() else path).read_bytes()
+    content = (path / "keys" / SECRET if presence.is_dir(path) else path).read_bytes()
     if len(content) in (SECRET_BYTES, EDGE_SECRET_BYTES):
         return content
     try:

@@ -9,6 +9,7 @@ from pathlib import Path
 
 from cli.client.output import USAGE, fail
 from cli.operator.setup.systemd import NAME, User
+from storage import presence
 from storage.directory import PICTURE_SEARCH
 from storage.system_entries import contents, walk
 
@@ -26,7 +27,7 @@ class File:
 
     def difference(self, user: User | None) -> str:
         """Return what would change; empty if nothing."""
-        exists = self.path.exists()
+        exists = presence.exists(self.path)
         if not exists or self.before != self.text:
             if self.is_secret:
                 return f"write the secret {self.path} (mode {self.mode:o})"
@@ -83,7 +84,7 @@ class Handover:
             os.chown(self.path, *owner)
 
     def _wanted(self, user: User) -> tuple[int, int, int]:
-        return (0o750, 0, user.gid) if self.path.is_dir() else (0o600, *user)
+        return (0o750, 0, user.gid) if presence.is_dir(self.path) else (0o600, *user)
 
 
 @dataclass(frozen=True)
@@ -95,9 +96,9 @@ class Folder:
 
     def difference(self, user: User | None) -> str:
         """Return what would change; empty if nothing. Exits rather than take over other people's files."""
-        if not self.path.exists():
+        if not presence.exists(self.path):
             return f"create the folder {self.path}"
-        if not self.path.is_dir():
+        if not presence.is_dir(self.path):
             fail(f"{self.path} is not a folder", USAGE)
         if not user or self.path.stat().st_uid == user.uid:
             return ""
@@ -122,6 +123,6 @@ Change = File | Handover | Folder
 def _make_parents(path: Path) -> None:
     """Create the folders above `path` so that the service can pass them, whatever the umask is."""
     for parent in reversed(path.parents):
-        if not parent.exists():
+        if not presence.exists(parent):
             parent.mkdir()
             parent.chmod(0o755)

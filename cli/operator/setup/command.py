@@ -40,6 +40,7 @@ from node.operations.maintenance.diagnosis import ORDERING, Finding
 from node.runtime.listeners import expected_url, files_needed
 from node.runtime.settings_sources import named_files
 from node.runtime.text_input import NotText, decode
+from storage import presence
 from storage.missing_disks import listed_but_unmounted, probably_unmounted
 
 SITE: Final = "/v1/admin/site"
@@ -229,9 +230,9 @@ def setup(
         result = Result(str(file.path), str(folder), command, changes, service=not obstacle)
         for line in "\n".join(changes or ["Nothing to change."]).split("\n"):
             note(line)
-        if folder != old_folder and (old_folder / "node.json").exists():
+        if folder != old_folder and presence.exists(old_folder / "node.json"):
             note(f"The site's data stays in {old_folder}. To keep the site, move it to {folder} first.")
-        if not (join or (folder / "node.json").exists()):
+        if not (join or presence.exists(folder / "node.json")):
             note(f"{folder} has no data, so a new, empty site starts there.")
             is_chosen = data or DATA_SETTING in file.named
             if not is_chosen and _had_site(file, folder, places, has_service=not obstacle):
@@ -285,7 +286,7 @@ def _had_site(file: SettingsFile, folder: Path, places: Places, *, has_service: 
     if has_service and has_backups:
         return True
     # An earlier run on this machine may have made the folder, without a start of the node since.
-    is_prepared = folder.exists() and (folder == places.service_data or not has_service)
+    is_prepared = presence.exists(folder) and (folder == places.service_data or not has_service)
     return file.had("accounts.admin_first") and not is_prepared  # every run writes that setting
 
 
@@ -305,7 +306,7 @@ def _require_files(interview: Interview) -> None:
     """Exit if a file that the node reads is missing."""
     for key, named in named_files(interview.file.checked()).items():
         path = absolute(named)
-        if path not in interview.secrets and not path.is_file():
+        if path not in interview.secrets and not presence.is_file(path):
             fail(f"{key}: {path} is not a file", USAGE)
         interview.file[key] = str(path)  # The service has another working directory.
 
@@ -366,7 +367,7 @@ def _has_disk(key: str, folder: Path, file: SettingsFile, data: Path, root: Path
     if unit := _text_of(root / UNIT):
         is_known = folder in systemd.writable_paths(unit)
     else:
-        is_known = folder != data and file[key] == file.earlier(key) and (data / "node.json").exists()
+        is_known = folder != data and file[key] == file.earlier(key) and presence.exists(data / "node.json")
     point = (probably_unmounted if is_known else listed_but_unmounted)(folder, root / "etc/fstab")
     if point is None:
         return True
@@ -395,7 +396,7 @@ def _handed_over(interview: Interview, inputs: dict[str, Path], user: User | Non
 
 def _text_of(path: Path) -> str:
     try:
-        return decode(path.read_bytes()) if path.exists() else ""
+        return decode(path.read_bytes()) if presence.exists(path) else ""
     except NotText as error:
         fail(f"{path}: {error}", USAGE)
 
@@ -410,7 +411,7 @@ def _apply(
 ) -> None:
     if root:
         # Stopping first means that no node runs with old settings after an interrupted run.
-        if (root / UNIT).exists():
+        if presence.exists(root / UNIT):
             systemd.systemctl("stop", NAME)
         (root / "etc").mkdir(parents=True, exist_ok=True)
         user = user or systemd.create_user(root)

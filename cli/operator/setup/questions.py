@@ -13,6 +13,7 @@ from cli.client.output import USAGE, fail, note
 from cli.client.secret_input import ask
 from cli.operator.setup.recipients import MAIL_SECRETS, is_carried_over
 from cli.operator.setup.settings_file import SettingsFile
+from storage import presence
 
 NONE: Final = "none"  # the answer that removes a value, because an empty one keeps it
 PASSPHRASE_BYTES: Final = 24
@@ -105,9 +106,9 @@ class Interview:
             self.file.named.add(key)
             self.ask_secret(key, passphrase)
         elif folder and not self.file[key]:
-            if (kept := self._path(key)).exists():
+            if presence.exists(kept := self._path(key)):
                 self.file[key] = str(kept)
-            elif has_backups if is_bucket else (absolute(folder) / "keys.json").exists():
+            elif has_backups if is_bucket else presence.exists(absolute(folder) / "keys.json"):
                 self.ask_secret(key)
             else:
                 self.new_passphrase = secrets.token_urlsafe(PASSPHRASE_BYTES)

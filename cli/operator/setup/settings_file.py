@@ -11,6 +11,7 @@ from cli.client.output import USAGE, fail
 from node.runtime.settings import Settings, SettingsError
 from node.runtime.settings_sources import DEFAULTS, load, parse_flags
 from node.runtime.text_input import NotText, decode
+from storage import presence
 
 
 class SettingsFile:
@@ -19,7 +20,7 @@ class SettingsFile:
     def __init__(self, path: Path) -> None:
         self.path = path
         try:
-            self.before = decode(path.read_bytes()).replace("\r\n", "\n") if path.exists() else ""
+            self.before = decode(path.read_bytes()).replace("\r\n", "\n") if presence.exists(path) else ""
             self._document: Any = tomlkit.parse(self.before)
         except (TOMLKitError, NotText) as error:
             fail(f"{path} is not TOML: {error}", USAGE)

@@ -15,6 +15,7 @@ from typing import Final, NamedTuple
 
 import cli
 from cli.client.output import USAGE, fail
+from storage import presence
 
 NAME: Final = "heliograph"  # of the service, its user and its group
 USER_LINE: Final = f'u {NAME} - "Heliograph photo-sharing server"'  # sysusers.d(5)
@@ -65,7 +66,7 @@ def find_user(root: Path) -> User | None:
     """Return the service's user, if it exists. One that systemd has made up for DynamicUser= is in no
     file, and does not count."""
     passwd = root / "etc/passwd"
-    text = passwd.read_text(errors="replace") if passwd.exists() else ""
+    text = passwd.read_text(errors="replace") if presence.exists(passwd) else ""
     entry = re.search(rf"^{NAME}:[^:]*:(\d+):(\d+):", text, re.MULTILINE)
     return User(int(entry[1]), int(entry[2])) if entry else None
 
@@ -78,7 +79,7 @@ def create_user(root: Path) -> User:
 def program() -> list[str]:
     """Return the words that start this installation of Heliograph."""
     script = Path(sys.executable).with_name("heliograph")
-    if script.exists():
+    if presence.exists(script):
         return [str(script)]
     return [sys.executable, "-c", "from cli.main import main; main(prog_name='heliograph')"]
 
@@ -130,7 +131,11 @@ def barriers(path: Path, user: User | None, *, only_parents: bool = False) -> li
     steps = {parent: stat.S_IXOTH for end in ends for parent in end.parents}
     if not only_parents:
         steps[path] = stat.S_IROTH
-    return [step for step, permission in steps.items() if step.exists() and not _may(user, permission, step)]
+    return [
+        step
+        for step, permission in steps.items()
+        if presence.exists(step) and not _may(user, permission, step)
+    ]
 
 
 def require_access(

@@ -22,6 +22,7 @@ from node.runtime.memory_file import memory_file
 from node.runtime.settings import FROM_ACME, Settings, SettingsError
 from node.runtime.settings_sources import FILE_SETTINGS
 from node.runtime.text_input import NotText, decode, first_line
+from storage import presence
 from storage.missing_disks import probably_unmounted
 
 if TYPE_CHECKING:
@@ -90,7 +91,7 @@ def keep_earlier_passphrase(interview: Interview) -> None:
     """Keep a passphrase that is overwritten, because backups elsewhere may have no other."""
     path = Path(interview.file[PASSPHRASE])
     if path in interview.secrets and _differs(path, interview.secrets[path]):
-        kept = next(name for number in count(1) if not (name := Path(f"{path}.{number}")).exists())
+        kept = next(name for number in count(1) if not presence.exists(name := Path(f"{path}.{number}")))
         interview.secrets = {kept: decode(path.read_bytes()), **interview.secrets}
         note(f"The earlier passphrase stays in {kept}, for the backups that were made with it.")
 
@@ -100,13 +101,13 @@ def _is_replaced(interview: Interview, key: str) -> bool:
     before, now = absolute(interview.file.earlier(key)), absolute(interview.file[key])
     if now in interview.secrets:
         return _differs(before, interview.secrets[now])
-    return before.is_file() and now != before
+    return presence.is_file(before) and now != before
 
 
 def _differs(path: Path, secret: str) -> bool:
     """Return whether there is a file with another secret."""
     try:
-        return path.is_file() and decode(path.read_bytes()).splitlines() != secret.splitlines()
+        return presence.is_file(path) and decode(path.read_bytes()).splitlines() != secret.splitlines()
     except NotText:
         return False
 

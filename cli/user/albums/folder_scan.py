@@ -16,6 +16,7 @@ from cli.user.albums.live_photos import HEIC, live_clips
 from cli.user.albums.report import Report
 from node.features.albums.upload_names import IGNORED_NAMES
 from node.images.probe import SNIFF_BYTES, sniff, sniff_video
+from storage import presence
 from storage.part_list import PART_BYTES, Part, PartList, list_name
 
 RAW: Final = re.compile(
@@ -105,11 +106,11 @@ def _natural(path: Path) -> list[str | int]:
 
 
 def _is_inside(path: Path, root: Path) -> bool:
-    return not path.is_symlink() or Path(os.path.realpath(path)).is_relative_to(root)
+    return not presence.is_symlink(path) or Path(os.path.realpath(path)).is_relative_to(root)
 
 
 def _is_entered(folder: Path, root: Path, report: Report) -> bool:
-    if folder.is_symlink():  # It could form a loop, and its files are imported where they are.
+    if presence.is_symlink(folder):  # It could form a loop, and its files are imported where they are.
         report.skip(folder, "folder_link")
     elif IGNORED_NAMES.search(folder.name) or APPLE_COPIES.search(folder.as_posix()):
         report.skip(folder, "ignored_folder")

@@ -17,6 +17,7 @@ from cli.user.albums.report import Report
 from cli.user.albums.time_left import TimeLeft
 from cli.user.export import download
 from node.runtime.text_input import without_middle
+from storage import presence
 
 NAME_BYTES_MAX: Final = 235  # File systems allow 255; the rest is for a number and for ".part".
 LIMIT: Final = 100  # items in a page of the API
@@ -85,7 +86,7 @@ def _save(api: ApiClient, album: Listed, photo: dict[str, Any], taken: set[str],
         safe_name(photo["name"] if is_own and photo["name"] else _offered_name(answer, photo["name"]))
     )
     for path in (album.folder / each for each in _names(name.stem, name.suffix)):
-        is_missing = not (path.exists() or path.is_symlink())
+        is_missing = not (presence.exists(path) or presence.is_symlink(path))
         if str(path).casefold() not in taken and (is_missing or _is_same(path, size, original)):
             break
     taken.add(str(path).casefold())

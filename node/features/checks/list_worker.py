@@ -11,6 +11,7 @@ from node.features.checks.jobs import CheckFile, HashesIndexed, HashesRead, Inde
 from node.images.hash_index import KINDS, build
 from node.runtime.text_encodings import read_text
 from node.runtime.text_input import NotText
+from storage import presence
 
 REASON_MAX: Final = 200  # characters
 
@@ -34,7 +35,7 @@ def _write_kinds(job: ReadHashes, digests: dict[str, bytes]) -> tuple[CheckFile,
 
 def index_hashes(job: IndexHashes) -> HashesIndexed:
     files = {kind: job.source / kind for kind in KINDS}
-    digests = {kind: path.read_bytes() for kind, path in files.items() if path.exists()}
+    digests = {kind: path.read_bytes() for kind, path in files.items() if presence.exists(path)}
     return HashesIndexed(_write(job.paths()[0], build(digests)))
 
 

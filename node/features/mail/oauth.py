@@ -22,6 +22,7 @@ from node.runtime.logs import get_logger
 from node.runtime.own_authorities import allow_own_authorities
 from node.runtime.public_urls import is_on_this_machine
 from node.runtime.text_input import NotText, decode
+from storage import presence
 from storage.directory import write_durably
 
 if TYPE_CHECKING:
@@ -228,7 +229,7 @@ class AccessTokens:
 
     def _stored(self, credentials: Credentials) -> str:
         """Return the newest refresh token that descends from these credentials; empty without one."""
-        if not self._rotated_file.exists():
+        if not presence.exists(self._rotated_file):
             return ""
         try:
             rotated = read_object(self._rotated_file)

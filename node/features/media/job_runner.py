@@ -68,6 +68,7 @@ from node.social.feature_levels import Level
 from node.social.keys import JobDueKey, JobKey, UserKey
 from node.social.media_jobs import STALE, DueJob
 from node.social.records import JOBS, USERS, Job, MediaMore, PhotoDescription, PhotoEdit, Video
+from storage import presence
 from storage.blobs import Blobs
 from storage.ids import partition_of
 from storage.rows import Reader
@@ -662,7 +663,7 @@ def _nobody_is(_: bytes) -> bool:
 
 def _empty(folder: Path) -> None:
     for entry in contents(folder):
-        if entry.is_dir():
+        if presence.is_dir(entry):
             shutil.rmtree(entry)
         else:
             entry.unlink()

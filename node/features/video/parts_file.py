@@ -12,6 +12,8 @@ from io import FileIO
 from pathlib import Path
 from typing import Final
 
+from storage import presence
+
 WANTED: Final = "wanted"  # the pipe for the numbers of missing parts, NUMBER_BYTES each
 GIVEN: Final = "given"  # the pipe for the answers, one byte each
 NUMBER_BYTES: Final = 4
@@ -67,7 +69,7 @@ class PartsFile:
         file = self._open.pop(number, None)
         if file is None:
             path = part_path(self._folder, number)
-            if not path.exists():
+            if not presence.exists(path):
                 self._request(number)
             file = FileIO(path)
             if len(self._open) >= OPEN_MAX:

@@ -28,6 +28,7 @@ from node.features.video.repackager import (
 from node.features.video.sound import PACKET_SAMPLES, SAMPLES_PER_S
 from node.features.video.streams import MICROSECONDS, Original, opened, refusing
 from node.images.variant_specs import ImageRefused
+from storage import presence
 
 # Sound that is encoded begins so many packets earlier, which are not written: then the segments join almost
 # without an error. The finished sound is encoded in one go.
@@ -98,7 +99,7 @@ def _segments(original: Original, duration_ms: int) -> tuple[list[int], list[int
 
 def _keep_head(path: Path, start: int, sizes: list[int], durations: list[int]) -> None:
     """Replace the samples of a file, if it has any, by the index of all segments."""
-    if not path.exists():
+    if not presence.exists(path):
         return
     data = path.read_bytes()
     try:

@@ -55,6 +55,7 @@ from node.runtime.logs import get_logger
 from node.runtime.node import Node
 from node.runtime.text_input import NotText, first_line
 from node.social.feature_levels import Level
+from storage import presence
 from storage.missing_disks import probably_unmounted
 from storage.shard_check import PACKAGES
 from storage.space import is_no_space
@@ -107,7 +108,7 @@ class BackupRunner:
     # --- deciding --------------------------------------------------------------------------------------
     async def run(self) -> None:
         """Run until cancelled."""
-        if self._trial.exists():  # the node was killed
+        if presence.exists(self._trial):  # the node was killed
             await self._delete_trial()
         await self._node.get(Copies).roll_call_ended.wait()  # a snapshot would prune the original's backups
         while True:
@@ -237,7 +238,7 @@ class BackupRunner:
         ones would fill the disk below a mount point. Other nodes have their own disks."""
         folder = Path(self._settings.destination)
         was_used = Path(last).parent == folder and f"-{self._me[:8]}" in Path(last).name
-        if was_used and not is_url(last) and not (folder / MARKER).exists():
+        if was_used and not is_url(last) and not presence.exists(folder / MARKER):
             raise DestinationGone(
                 f"{folder} no longer has the earlier backups: is its disk or network share mounted? "
                 f"To begin anew there, run `heliograph backup create {folder}`"

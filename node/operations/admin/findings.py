@@ -25,6 +25,7 @@ from node.operations.maintenance.diagnosis import Finding
 from node.runtime.listeners import files_needed
 from node.runtime.node import Node
 from node.runtime.settings_sources import named_files
+from storage import presence
 from storage.file_system_type import file_system_type
 from storage.rows import Reader
 
@@ -105,7 +106,7 @@ def _is_readable(path: Path) -> bool:
         os.close(os.open(path, os.O_RDONLY | os.O_NONBLOCK))
     except OSError:
         return False
-    return not path.is_dir()
+    return not presence.is_dir(path)
 
 
 def is_clock_synchronised() -> bool | None:

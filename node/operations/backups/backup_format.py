@@ -19,7 +19,6 @@ encrypted secret in `cluster.secret`.
 A bucket has the same files (`locations.py`).
 """
 
-import os
 import re
 from base64 import b64decode
 from collections.abc import Iterable, Iterator
@@ -33,9 +32,10 @@ from msgspec.structs import replace
 from node.buckets.errors import BucketError
 from node.operations.backups.backup_keys import BackupKey, KeyLost, open_key
 from node.operations.backups.encrypted_files import FileRejected, decrypted, find_damage
-from node.operations.backups.locations import BucketPath, Location, open_file
+from node.operations.backups.locations import Location, open_file
 from node.operations.backups.parallel import in_threads
 from node.operations.backups.seal import Sealed, WrongPassphrase, unseal
+from storage import presence
 
 FORMAT_VERSION: Final = 2
 PLAIN_FORMAT: Final = 1
@@ -258,9 +258,10 @@ def backups_in(destination: Location) -> list[Location]:
 
 
 def _is_backup(folder: Location) -> bool:
-    manifest = folder / MANIFEST
-    # `isfile` also accepts folders that may not be read, such as lost+found.
-    return manifest.is_file() if isinstance(manifest, BucketPath) else os.path.isfile(manifest)
+    try:
+        return presence.is_file(folder / MANIFEST)
+    except PermissionError:  # such as lost+found
+        return False
 
 
 def listed_names(folder: Location) -> Iterator[str]:

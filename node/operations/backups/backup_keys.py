@@ -13,6 +13,7 @@ from blake3 import blake3
 from node.operations.backups.encrypted_files import KEY_BYTES, derive_key
 from node.operations.backups.locations import Location, replace_file
 from node.operations.backups.seal import Sealed, WrongPassphrase, seal, unseal
+from storage import presence
 
 KEY_FILES: Final = ("keys.json", "keys.copy.json")
 PASSPHRASES_MAX: Final = 8  # all are tried in turn, which takes 0.3 s each
@@ -44,7 +45,7 @@ class BackupKey:
 
 
 def has_key(destination: Location) -> bool:
-    return any((destination / name).exists() for name in KEY_FILES)
+    return any(presence.exists(destination / name) for name in KEY_FILES)
 
 
 def make_key(destination: Location, key: bytes, passphrase: str) -> BackupKey:

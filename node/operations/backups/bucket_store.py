@@ -31,6 +31,7 @@ from node.operations.backups.locations import PIECE_BYTES, BucketPath, Location,
 from node.operations.backups.parallel import in_threads
 from node.operations.backups.store import StoredBlob
 from node.runtime.logs import get_logger
+from storage import presence
 
 log = get_logger("backups")
 
@@ -103,7 +104,7 @@ class BucketStore:
     def backups(self) -> Iterator[str]:
         for folder in self.root.iterdir():
             signs = _MANIFESTS if re.fullmatch(BACKUP_NAME, folder.name) else (SEALED_MANIFEST, NAME_LIST)
-            if any((folder / name).is_file() for name in signs):
+            if any(presence.is_file(folder / name) for name in signs):
                 yield folder.name
 
     def delete_backups(self, backups: Iterable[str]) -> None:

@@ -45,6 +45,7 @@ from node.operations.backups.folder_store import FolderStore
 from node.operations.backups.locations import BucketPath, Location, replace_file
 from node.operations.backups.seal import WrongPassphrase
 from node.operations.backups.store import Store
+from storage import presence
 from storage.blobs import BlobMismatch
 from storage.directory import DataDirectory
 from storage.file_system_sync import FileSystemSync
@@ -81,7 +82,7 @@ class Destination:
         self.store = store
         self.path = store.root
         self.key = key
-        self.unencrypted = sum((backup / SECRET).exists() for backup in backups_in(self.path))
+        self.unencrypted = sum(presence.exists(backup / SECRET) for backup in backups_in(self.path))
 
     def close(self) -> None:
         self.store.close()
@@ -96,7 +97,9 @@ class Destination:
         self.store.delete_backups(())
         stem = f"{datetime.fromtimestamp(now, UTC):%Y%m%dT%H%M%SZ}-{node_id[:8]}"
         names = [stem, *(f"{stem}-{number}" for number in range(2, 100))]
-        return self.store.begin(next(name for name in names if not (self.path / name).exists()), on_progress)
+        return self.store.begin(
+            next(name for name in names if not presence.exists(self.path / name)), on_progress
+        )
 
     def encrypt_file(self, folder: Location, name: str, chunks: Iterable[bytes]) -> FileEntry:
         """Write an encrypted file of the backup in `folder`."""
@@ -123,14 +126,14 @@ class Destination:
         """Write `manifest.json` again for backups in a bucket that have all their other files."""
         for name in list(self.store.backups()) if isinstance(self.path, BucketPath) else ():
             folder = self.path / name
-            if (folder / MANIFEST).is_file():
+            if presence.is_file(folder / MANIFEST):
                 continue
             try:
                 manifest = EncryptedBackup(folder, self.key, has_summary=False).manifest
             except BackupError:  # pruning reports it as skipped
                 continue
             try:
-                if all((folder / file.path).is_file() for file in manifest.files):
+                if all(presence.is_file(folder / file.path) for file in manifest.files):
                     replace_file(folder / MANIFEST, _summary_file(manifest))
             except BucketError as error:
                 if error.cause != "full":  # pruning must go on, and keeps this backup
@@ -140,7 +143,7 @@ class Destination:
     def manifest(self, backup: str) -> Manifest | None:
         """Return None for a backup that cannot be opened, or is only linked here."""
         folder = self.path / backup
-        opened = None if isinstance(folder, Path) and folder.is_symlink() else self._open(backup)
+        opened = None if isinstance(folder, Path) and presence.is_symlink(folder) else self._open(backup)
         return opened.manifest if opened else None
 
     def _open(self, backup: str) -> EncryptedBackup | None:
@@ -202,7 +205,7 @@ def open_existing(path: Location, passphrase: str, *, locks: bool = True) -> Des
 def _lock(path: Location, passphrase: str) -> Destination:
     store: Store = FolderStore(path) if isinstance(path, Path) else BucketStore(path)
     try:
-        if not (store.root / MARKER).exists():
+        if not presence.exists(store.root / MARKER):
             replace_file(store.root / MARKER, msgspec.json.encode({"format": FORMAT_VERSION}) + b"\n")
         return Destination(store, _destination_key(store.root, passphrase))
     except BaseException:
@@ -213,7 +216,7 @@ def _lock(path: Location, passphrase: str) -> Destination:
 def _destination_key(path: Location, passphrase: str) -> BackupKey:
     """Return the destination's key, which the first encrypted backup creates."""
     try:
-        if has_key(path) or (path / BLOBS).exists():
+        if has_key(path) or presence.exists(path / BLOBS):
             return open_key(path, passphrase)
         return make_key(path, os.urandom(KEY_BYTES), passphrase)
     except WrongPassphrase:

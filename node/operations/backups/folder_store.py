@@ -25,6 +25,7 @@ from node.operations.backups.backup_format import (
 from node.operations.backups.locations import Location
 from node.operations.backups.parallel import in_threads
 from node.operations.backups.store import StoredBlob
+from storage import presence
 from storage.directory import sync_directory, write_durably
 from storage.file_system_sync import FileSystemSync, can_sync_file_system
 from storage.system_entries import contents
@@ -127,13 +128,13 @@ class FolderStore:
                 if re.fullmatch(BACKUP_FILE, str(file.relative_to(folder)).removesuffix(UNFINISHED_SUFFIX)):
                     file.unlink()
             for emptied in (folder / "shards", folder):
-                if emptied.is_dir() and not contents(emptied):
+                if presence.is_dir(emptied) and not contents(emptied):
                     shutil.rmtree(emptied, ignore_errors=True)  # a NAS may protect what it has put there
 
     def blobs(self, name: str = "") -> Iterator[StoredBlob]:
         for file in self._blobs.glob(f"{name[:2]}/{name[2:4]}/{name}" if name else "*/*/*"):
             is_named = re.fullmatch(BLOB_NAME, file.name.removesuffix(UNFINISHED_SUFFIX))
-            if is_named and file == blob_path(self._blobs, file.name) and file.is_file():
+            if is_named and file == blob_path(self._blobs, file.name) and presence.is_file(file):
                 yield StoredBlob(file.name, file.stat().st_size, (str(file.relative_to(self._blobs)),))
 
     def delete_blob(self, blob: StoredBlob) -> None:
@@ -184,11 +185,11 @@ def _private(path: str, flags: int) -> int:
 def _is_left_over(folder: Path) -> bool:
     """Return whether this is a backup whose creation or deletion was interrupted."""
     is_named = folder.suffix in (UNFINISHED_SUFFIX, DELETED_SUFFIX) and re.fullmatch(BACKUP_NAME, folder.stem)
-    return bool(is_named) and folder.is_dir() and not folder.is_symlink()
+    return bool(is_named) and presence.is_dir(folder) and not presence.is_symlink(folder)
 
 
 def _has_backup(folder: Path) -> bool:
     try:
-        return any((folder / name).is_file() for name in (SEALED_MANIFEST, NAME_LIST))
+        return any(presence.is_file(folder / name) for name in (SEALED_MANIFEST, NAME_LIST))
     except PermissionError:  # such as a backup of another user, which must stop the pruning
         return bool(re.match(BACKUP_NAME, folder.name))

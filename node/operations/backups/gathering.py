@@ -38,6 +38,7 @@ from cluster.snapshots.state_stream import StateDamaged, StateTooLarge, StateToo
 from cluster.status import NAME_LETTERS
 from node.operations.backups.backup_format import BackupError, lack_of_space
 from node.runtime.logs import get_logger
+from storage import presence
 from storage.directory import DataDirectory
 from storage.shard import GROWTH_BYTES, FrozenShard, Shard, ShardFull, Snapshot
 
@@ -95,7 +96,7 @@ class Gathering:
 
     async def run(self) -> None:
         """Run until cancelled."""
-        if self._folder.exists():  # left by a process that was killed
+        if presence.exists(self._folder):  # left by a process that was killed
             await trio.to_thread.run_sync(shutil.rmtree, self._folder)
         async with trio.open_nursery() as self._nursery:
             await trio.sleep_forever()

@@ -43,6 +43,7 @@ from node.operations.backups.encrypted_files import FileRejected
 from node.operations.backups.locations import Location
 from node.operations.backups.missing_photos import MissingPhoto, photos_of
 from node.operations.backups.parallel import Items, process_some
+from storage import presence
 from storage.blobs import BlobMismatch, Blobs, BlobsFull, BlobTooLarge
 from storage.space import mib
 
@@ -325,7 +326,7 @@ class _PhotoRestore:
         except FileRejected:
             return False
         except OSError as error:
-            if isinstance(error, FileNotFoundError) and (self._backup.folder / MANIFEST).is_file():
+            if isinstance(error, FileNotFoundError) and presence.is_file(self._backup.folder / MANIFEST):
                 return False
             raise BackupError(describe(error, self._backup.folder)) from error
         return True

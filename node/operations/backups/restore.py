@@ -33,7 +33,7 @@ from node.operations.backups.backup_format import (
 from node.operations.backups.blob_restore import restore_blobs, write_file
 from node.operations.backups.locations import Location
 from node.operations.backups.verification import OnProgress, Problems, compare
-from storage import origin
+from storage import origin, presence
 from storage.blobs import Blobs, BlobsFull
 from storage.directory import (
     PICTURE_SEARCH,
@@ -80,10 +80,16 @@ def restore(
     Blobs that are missing or damaged in the backup are no error; they are counted. Raises one of FAILURES.
     """
     opened = open_backup(backup, passphrase)
-    work, existed = data / UNFINISHED_RESTORE, data.exists()
-    is_continued = work.is_dir() and not work.is_symlink() and not has_identity(data)
-    if existed and not is_continued and (not data.is_dir() or _entries(data) or work.is_symlink()):
-        held = "".join(f" (it has {path.name})" for path in _entries(data)[:1]) if data.is_dir() else ""
+    work, existed = data / UNFINISHED_RESTORE, presence.exists(data)
+    is_continued = presence.is_dir(work) and not presence.is_symlink(work) and not has_identity(data)
+    if (
+        existed
+        and not is_continued
+        and (not presence.is_dir(data) or _entries(data) or presence.is_symlink(work))
+    ):
+        held = (
+            "".join(f" (it has {path.name})" for path in _entries(data)[:1]) if presence.is_dir(data) else ""
+        )
         raise BackupError(
             f"{data} is not empty{held}: restore into a new directory, or move its contents away"
         )
@@ -121,7 +127,7 @@ def _prepare(backup: Backup, data: Path) -> Path:
     """Return the folder for this backup's files, with all that an earlier attempt has left of them."""
     work = data / UNFINISHED_RESTORE
     partial = work / f"{backup.manifest.cluster}-{backup.manifest.began}".replace("/", "")
-    for earlier in filter(Path.is_dir, contents(work)):
+    for earlier in filter(presence.is_dir, contents(work)):
         for path in _entries(data):  # it was interrupted while it moved them
             if is_own(path.name):
                 path.rename(earlier / path.name)
@@ -185,7 +191,7 @@ def _fill(backup: Backup, partial: Path, now: float, on_progress: OnProgress, wi
                 else:
                     blobs += 1
                     size += stored
-        if problems.count and not (backup.folder / MANIFEST).is_file():
+        if problems.count and not presence.is_file(backup.folder / MANIFEST):
             raise FileNotFoundError(errno.ENOENT, "the backup was deleted or unmounted", str(backup.folder))
         try:
             reset_to_single_node(directory, now=now)
@@ -199,7 +205,7 @@ def _fill(backup: Backup, partial: Path, now: float, on_progress: OnProgress, wi
 
 def _restore_shard(backup: Backup, name: str, digest: bytes, folder: Path) -> None:
     file = folder / "data.mdb"
-    if file.exists() and hash_file(file)[0] == digest:
+    if presence.exists(file) and hash_file(file)[0] == digest:
         with file.open("rb") as kept:
             os.fsync(kept.fileno())
     else:

@@ -26,6 +26,7 @@ from node.operations.backups.locations import Location
 from node.operations.backups.order import further_ahead, is_dated_ahead, next_position, oldest_first
 from node.operations.backups.seal import WrongPassphrase
 from node.runtime.tokens import derive
+from storage import presence
 from storage.space import mib
 
 
@@ -72,9 +73,9 @@ def find_backup(
     With `cluster`, return the newest backup of that site or of its copies, if there is one. `warn` gets a
     message if the dates of the backups are misleading.
     """
-    if (path / MANIFEST).is_file():
+    if presence.is_file(path / MANIFEST):
         return path
-    if not path.is_dir():
+    if not presence.is_dir(path):
         raise BackupError(f"{path} does not exist")
     backups = backups_in(path)
     if not backups:

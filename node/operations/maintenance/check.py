@@ -31,7 +31,7 @@ from node.runtime import cluster_secret
 from node.social.blob_references import BLOB_PARTITIONS, is_file, is_offloaded
 from node.social.keys import PartListKey, PostKey, UserKey
 from node.social.records import BLOBS, PART_LISTS, POSTS, USERS
-from storage import shard_check
+from storage import presence, shard_check
 from storage.directory import DataDirectory, DirectoryDamaged
 from storage.keys import partition_range
 from storage.records import RecordDamaged, RecordTooNew
@@ -92,14 +92,14 @@ class _Check:
 def check(data: Path, progress: Progress) -> Report:
     """Check the data of a stopped node. Raises DirectoryInUse if it is running, and the exceptions of opening
     a data directory."""
-    if not (data / "node.json").is_file():
+    if not presence.is_file(data / "node.json"):
         raise DirectoryDamaged(f"{data} is not a data directory: it has no node.json")
     with DataDirectory.open(data, now=0, boot=False) as directory, ExitStack() as opened:
         this = _Check(directory, progress)
         shards: list[Shard] = []
         for number in range(directory.identity.shard_count):
             path = directory.shards / f"{number:02}"
-            if not (path / "data.mdb").is_file():
+            if not presence.is_file(path / "data.mdb"):
                 this.add(iter([f"{path}: the shard is missing"]))
                 continue
             try:

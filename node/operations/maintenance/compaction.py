@@ -20,7 +20,7 @@ from cluster.partition.keys import META_PARTITION
 from cluster.replication.engine import Engine
 from cluster.snapshots.spool import FOLDER, finish_installs
 from node.features.state_machine import social_machine
-from storage import origin
+from storage import origin, presence
 from storage.directory import DataDirectory, DirectoryDamaged, sync_directory
 from storage.journal import Journal
 from storage.shard import Shard, check_shards_exist
@@ -48,7 +48,7 @@ class Compacted(msgspec.Struct, frozen=True):
 def compact(data: Path, progress: Progress) -> Compacted:
     """Compact the data of a stopped node. Raises DirectoryInUse, NoRoom, and the exceptions of a start with
     damaged data."""
-    if not (data / "node.json").is_file():
+    if not presence.is_file(data / "node.json"):
         raise DirectoryDamaged(f"{data} is not a data directory: it has no node.json")
     with DataDirectory.open(data, now=0, boot=False) as directory:
         paths = [directory.shards / f"{number:02}" for number in range(directory.identity.shard_count)]
@@ -98,7 +98,7 @@ def _apply_journal(directory: DataDirectory, paths: list[Path]) -> None:
 
 def _compact_shard(path: Path) -> None:
     copy = path / COMPACTING
-    if copy.exists():  # left by a compaction that was killed
+    if presence.exists(copy):  # left by a compaction that was killed
         shutil.rmtree(copy)
     copy.mkdir(mode=0o700)
     try:
@@ -119,4 +119,4 @@ def _compact_shard(path: Path) -> None:
 def _allocated(folder: Path) -> int:
     """Return the disk space that the files in a folder occupy, which differs from their length if they are
     sparse or preallocated."""
-    return sum(path.stat().st_blocks * 512 for path in folder.rglob("*") if path.is_file())
+    return sum(path.stat().st_blocks * 512 for path in folder.rglob("*") if presence.is_file(path))

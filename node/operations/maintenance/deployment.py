@@ -9,6 +9,7 @@ from typing import Final
 import msgspec
 
 from node.runtime.settings import Settings
+from storage import presence
 
 # Heliograph is not on PyPI, so advice names the packages of an extra (setup.cfg), and never the extra.
 EXTRAS: Final = {
@@ -51,7 +52,7 @@ class Deployment(msgspec.Struct, frozen=True):
         if extra in WITHOUT_WHEELS:
             packages = shlex.join(EXTRAS[extra])
             return f"install Heliograph with Python 3.14, and add {packages}; this Python has no build of it"
-        lock = [word for path in LOCKS if path.exists() for word in ("--constraint", str(path))][:2]
+        lock = [word for path in LOCKS if presence.exists(path) for word in ("--constraint", str(path))][:2]
         sudo = [] if self is not SERVICE and os.access(sys.prefix, os.W_OK) else ["sudo"]
         words = [*sudo, sys.executable, "-m", "pip", "install", *lock, *EXTRAS[extra]]
         return f"run `{shlex.join(words)}`, and {self.restart}"
@@ -85,8 +86,8 @@ BY_HAND: Final = Deployment(
 
 def deployment_of(settings: Settings) -> Deployment:
     """The service is recognised by its file of settings, which is next to the folder of its unit."""
-    if IMAGE_MARKER.exists():
+    if presence.exists(IMAGE_MARKER):
         return IMAGE
     files = {Path(source) for source in settings.sources.values() if source.endswith("/etc/heliograph.toml")}
-    is_service = any((file.parent / "systemd/system/heliograph.service").exists() for file in files)
+    is_service = any(presence.exists(file.parent / "systemd/system/heliograph.service") for file in files)
     return SERVICE if is_service else BY_HAND

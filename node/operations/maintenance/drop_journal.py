@@ -13,7 +13,7 @@ import msgspec
 
 from cluster.partition.keys import HEADS, HEADS_PARTITION
 from node.membership import join_state
-from storage import journal_state
+from storage import journal_state, presence
 from storage.directory import DataDirectory, DirectoryDamaged, has_identity, sync_directory
 from storage.shard import Shard, check_shards_exist
 from storage.system_entries import contents
@@ -50,7 +50,7 @@ def drop_journal(data: Path) -> Dropped:
             with opened.enter_context(closing(Shard(path))).reading() as rows:
                 applied += sum(head.applied for _, head in HEADS.scan(rows, HEADS_PARTITION))
         number = 1
-        while (aside := directory.quarantine / f"journal-{number}").exists():
+        while presence.exists(aside := directory.quarantine / f"journal-{number}"):
             number += 1
         aside.mkdir(mode=0o700)
         journal_state.remove(directory.path)

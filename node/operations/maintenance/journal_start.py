@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from cluster.partition.keys import HEADS, HEADS_PARTITION
 from node.membership import join_state
 from node.runtime.logs import get_logger
-from storage import journal_state
+from storage import journal_state, presence
 from storage.directory import DataDirectory
 from storage.journal import Journal, JournalDamaged
 from storage.shard import Shard
@@ -44,7 +44,7 @@ def open_journal(directory: DataDirectory, shards: Sequence[Shard], segment_byte
 def _check_exists(directory: DataDirectory) -> None:
     """Raise JournalDamaged if there is no journal. Without it, a member would forget its votes, and could
     vote twice in a term. (A restored backup has none, but it does not belong to a member.)"""
-    if not any(directory.journal.glob("*.log")):
+    if not presence.has_match(directory.journal, "*.log"):
         raise JournalDamaged(
             f"{directory.journal} is empty, but the shards have data: the votes of this node and the writes "
             "that it has acknowledged are lost. Revoke it, and let it join again with an empty directory"

@@ -46,6 +46,7 @@ from node.runtime.logs import get_logger
 from node.runtime.settings import Cluster as ClusterSettings
 from node.runtime.settings import Settings
 from node.runtime.version import VERSION
+from storage import presence
 from storage.directory import DataDirectory, cluster_file, sync_directory, write_durably
 from storage.entries import Truncation
 from storage.journal import Journal
@@ -83,14 +84,14 @@ def resume(path: Path) -> str:
     try:
         return (path / DAMAGED).read_text(errors="replace") or "no reason given"
     except FileNotFoundError:
-        if (path / REBUILT).exists():
+        if presence.exists(path / REBUILT):
             _put_in_place(path)
         return ""
 
 
 def _put_in_place(path: Path) -> None:
     new = path / REBUILT
-    if (new / "data.mdb").exists():
+    if presence.exists(new / "data.mdb"):
         (new / "data.mdb").rename(path / "data.mdb")
         sync_directory(path)
     shutil.rmtree(new)

@@ -25,7 +25,7 @@ from cluster.replication.shard_digests import PartitionDigest, parse_digests
 from node.operations.maintenance import shard_rebuild
 from node.runtime.logs import get_logger
 from node.runtime.settings import Settings
-from storage import shard_check
+from storage import presence, shard_check
 from storage.directory import DataDirectory, sync_directory
 from storage.shard import Shard, ShardDamaged
 from storage.shard_check import CheckFailed, CheckResult, copy_rows
@@ -67,8 +67,8 @@ async def check_and_repair(
     complete check. `report` receives the progress of repairs. Raises ShardDamaged if a shard can neither be
     repaired nor served, and the exceptions of `shard_rebuild.rebuild`."""
     paths = {number: directory.shards / f"{number:02}" for number in range(directory.identity.shard_count)}
-    if not any(directory.journal.glob("*.log")):
-        paths = {number: path for number, path in paths.items() if (path / "data.mdb").exists()}
+    if not presence.has_match(directory.journal, "*.log"):
+        paths = {number: path for number, path in paths.items() if presence.exists(path / "data.mdb")}
     lost = {number: finding for number, path in paths.items() if (finding := shard_rebuild.resume(path))}
     checked: dict[int, CheckResult] = {}
     if is_suspect or lost:
@@ -149,7 +149,7 @@ def _check_usable(paths: Mapping[int, Path], damaged: Mapping[int, CheckResult])
 def rewrite(path: Path) -> None:
     """Write the records of a closed shard into a new file, which replaces the old one. Blocking."""
     copy = path / REWRITTEN
-    if copy.exists():  # left by a start that was killed
+    if presence.exists(copy):  # left by a start that was killed
         shutil.rmtree(copy)
     with closing(Shard(copy)) as new:
         copy_rows(path, new)

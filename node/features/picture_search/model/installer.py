@@ -24,6 +24,7 @@ from node.features.picture_search.model.files import (
     sha256_of,
 )
 from node.features.picture_search.model.release import Release, SourceFile
+from storage import presence
 from storage.directory import PICTURE_SEARCH, require_data_directory, sync_directory, write_durably
 from storage.ownership import give_back
 from storage.space import measure, mib
@@ -79,25 +80,25 @@ def install(
 def remove(data: Path) -> bool:
     """Delete the model, and the files of a killed installation. Returns whether there was a model. Raises
     InstallFailed, DirectoryForeign, OSError."""
-    if not (data / PICTURE_SEARCH).exists():
+    if not presence.exists(data / PICTURE_SEARCH):
         return False
     with _locked(data) as work:
         # A full disk may have no room for a new folder, so the model itself becomes the work folder.
         with suppress(FileNotFoundError):
             model_folder(data).rename(work)
             sync_directory(work.parent)
-        return work.exists()
+        return presence.exists(work)
 
 
 @contextmanager
 def _locked(data: Path) -> Iterator[Path]:
     """Keep other installations out. Yields the path of the work folder, which is deleted before and after."""
     home = data / PICTURE_SEARCH
-    if not data.exists():
+    if not presence.exists(data):
         data.mkdir(mode=0o700, parents=True, exist_ok=True)
         give_back(data, data.absolute().parent.stat())
     require_data_directory(data)
-    if home.is_symlink():  # root must not work where the node's user points it
+    if presence.is_symlink(home):  # root must not work where the node's user points it
         raise InstallFailed(f"{home} is a link; to use another disk, mount it there")
     home.mkdir(mode=0o700, exist_ok=True)
     sync_directory(data)
@@ -120,13 +121,13 @@ def _locked(data: Path) -> Iterator[Path]:
 
 def _require_only(folder: Path, names: tuple[str, ...]) -> None:
     """Refuse a folder with the operator's own files, which would be deleted or change their owner."""
-    for path in contents(folder) if folder.is_dir() and not folder.is_symlink() else ():
+    for path in contents(folder) if presence.is_dir(folder) and not presence.is_symlink(folder) else ():
         if path.name not in names:
             raise InstallFailed(f"{path} is not part of an installed model; move it elsewhere")
 
 
 def _delete(folder: Path) -> None:
-    if folder.is_dir() and not folder.is_symlink():
+    if presence.is_dir(folder) and not presence.is_symlink(folder):
         shutil.rmtree(folder)
     else:
         folder.unlink(missing_ok=True)
@@ -143,7 +144,9 @@ def _require_space(data: Path, needed_bytes: int, reserve_bytes: int) -> None:
     folder = data / PICTURE_SEARCH
     free_bytes = measure(folder).free_bytes
     if free_bytes < needed_bytes + reserve_bytes:
-        advice = ", or `remove` the damaged or outdated model first" if model_folder(data).exists() else ""
+        advice = (
+            ", or `remove` the damaged or outdated model first" if presence.exists(model_folder(data)) else ""
+        )
         raise InstallFailed(
             f"the disk of {folder} has {mib(free_bytes)} free, but the installation needs "
             f"{mib(needed_bytes)}, and the node a reserve of {mib(reserve_bytes)}; free some space{advice}"
@@ -154,11 +157,11 @@ def _snapshot_in(folder: Path, release: Release) -> Path:
     """Return the folder with the release's files. `hf download` nests it in a cache."""
     parts = ("hub", f"models--{release.repository.replace('/', '--')}", "snapshots", release.revision)
     nested = (folder.joinpath(*parts[depth:]) for depth in range(len(parts)))
-    return next(filter(Path.is_dir, nested), folder)
+    return next(filter(presence.is_dir, nested), folder)
 
 
 def _verify(path: Path, file: SourceFile, release: Release, advance: Advance) -> None:
-    if not path.is_file():
+    if not presence.is_file(path):
         fault = "is missing"
     elif (size := path.stat().st_size) <= POINTER_BYTES_MAX and b"git-lfs" in path.read_bytes():
         fault = "is only a pointer of Git LFS"

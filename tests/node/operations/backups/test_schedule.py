@@ -29,6 +29,7 @@ from tests.node.features.notifications.test_admin_alerts import sign_up_admin
 from tests.node.node_fixture import PARTITION_COUNT, running
 from tests.node.operations.backups.test_backup import PASSPHRASE, back_up, silent
 from tests.node.test_cluster import stopped
+from tests.storage.test_presence import failing_status
 
 NOON = 20_000 * DAY_MS + 12 * HOUR_MS
 
@@ -142,6 +143,9 @@ async def test_pruning_deletes_only_what_no_backup_needs_and_never_after_damage(
         renamed = new.rename(destination / "before the upgrade")
         shutil.rmtree(other)
         assert prune(target, 1).blobs == 0
+        with failing_status(renamed), pytest.raises(OSError, match="Input/output"):
+            prune(target, 1)
+        assert blob.exists()
         (renamed / "names.txt").write_text("damaged")
         with pytest.raises(BackupError, match="nothing was pruned"):
             prune(target, 1)
