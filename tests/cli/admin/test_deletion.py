@@ -1,10 +1,9 @@
 """`heliograph account delete` first says what goes and what stays."""
 
 import pytest
-import trio
-from click.testing import CliRunner
 
 from cli.admin.accounts import account
+from tests.cli.beside_node import invoke
 from tests.node.features.albums.test_uploads import ids, new_album, send
 from tests.node.features.guests.test_albums import decide, link_to, offer, waiting
 from tests.node.features.member_groups.groups import code_of, new_event, new_group
@@ -15,7 +14,7 @@ from tests.node.node_fixture import running
 async def test_a_deletion_says_what_goes_and_what_stays_and_needs_only_yes(tmp_path):
     async def delete(*words, code=0):
         arguments = ["delete", *words, "--data", str(node.data)]
-        result = await trio.to_thread.run_sync(CliRunner().invoke, account, arguments)
+        result = await invoke(account, arguments)
         assert result.exit_code == code and not result.stdout, result.output
         return result.stderr.splitlines()
 

@@ -2,17 +2,15 @@
 
 import json
 
-import trio
-from click.testing import CliRunner
-
 from cli.admin.member_groups import group
 from cli.client.output import NOT_FOUND
+from tests.cli.beside_node import invoke
 from tests.node.node_fixture import running
 
 
 async def test_a_class_is_filled_renamed_and_archived(tmp_path):
     async def run(*words, code=0):
-        result = await trio.to_thread.run_sync(CliRunner().invoke, group, [*words, "--data", str(node.data)])
+        result = await invoke(group, [*words, "--data", str(node.data)])
         assert result.exit_code == code, result.output
         return json.loads(result.stdout) if "--json" in words else result.output
 

@@ -3,18 +3,17 @@
 import json
 
 import pytest
-import trio
-from click.testing import CliRunner
 
 from cli.admin.oidc import oidc
 from cli.client.output import NOT_FOUND
+from tests.cli.beside_node import invoke
 from tests.node.features.oidc.sites import provider_site, returning
 
 
 @pytest.mark.slow
 async def test_an_operator_checks_links_and_unlinks(tmp_path):
     async def run(*words, code=0):
-        result = await trio.to_thread.run_sync(CliRunner().invoke, oidc, [*words, "--data", str(site.data)])
+        result = await invoke(oidc, [*words, "--data", str(site.data)])
         assert result.exit_code == code, result.output
         return result.stdout.strip()
 

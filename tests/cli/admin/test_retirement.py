@@ -4,11 +4,10 @@ import json
 import re
 
 import pytest
-import trio
-from click.testing import CliRunner
 
 from cli.admin.account_import import account
 from cli.client.output import NOT_FOUND
+from tests.cli.beside_node import invoke
 from tests.node.features.sign_up.test_missing_people import NEW, old_year
 from tests.node.node_fixture import running
 
@@ -17,7 +16,7 @@ from tests.node.node_fixture import running
 async def test_people_leave_by_name_and_by_list(tmp_path):
     async def run(*words, code=0):
         arguments = [*words, "--data", str(node.data)]
-        result = await trio.to_thread.run_sync(CliRunner().invoke, account, arguments)
+        result = await invoke(account, arguments)
         assert result.exit_code == code, result.output
         return json.loads(result.stdout) if "--json" in words else result.output
 

@@ -4,7 +4,6 @@ import json
 
 import pytest
 import trio
-from click.testing import CliRunner
 from werkzeug.wrappers import Response
 
 from cli.operator.storage import storage
@@ -14,6 +13,7 @@ from node.features.offload.tiers import Tiers, transitions
 from node.operations.admin.bucket_status import check_bucket
 from storage.part_list import PART_BYTES
 from tests.buckets import error, running_moto
+from tests.cli.beside_node import invoke
 from tests.node.features.offload.test_offload import AT_ONCE, files, names, path_of, until
 from tests.node.node_fixture import large_picture, running
 from tests.node.operations.backups.test_backup import back_up
@@ -112,8 +112,8 @@ async def test_lifecycle_keeps_other_rules_and_status_and_plan_count_the_files(t
             assert 'heliograph_bucket_requests_total{method="PUT"}' in (await node.admin.get("/metrics")).text
             target = ("--data", str(node.data), "--json")
             for words in (("status",), ("lifecycle",), ("plan", "--bucket-price", "1e9")):
-                result = await trio.to_thread.run_sync(CliRunner().invoke, storage, (*words, *target))
-                text = await trio.to_thread.run_sync(CliRunner().invoke, storage, (*words, *target[:2]))
+                result = await invoke(storage, (*words, *target))
+                text = await invoke(storage, (*words, *target[:2]))
                 assert (result.exit_code, text.exit_code) == (0, 0), result.output + text.output
             cost = json.loads(result.stdout)["cost"]
             assert cost["monthly"] == pytest.approx(plan["tiers"]["bucket"]["bytes"] / 1000)
