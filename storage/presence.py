@@ -7,9 +7,10 @@ Their callers would then create a file over an existing one, or delete what seem
 import errno
 import os
 import stat
-from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Final, Protocol
+
+from storage.system_entries import contents
 
 _ABSENT: Final = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP)
 
@@ -40,7 +41,7 @@ def is_symlink(path: Path) -> bool:
 
 def has_match(folder: Path, pattern: str) -> bool:
     """Like `any(folder.glob(pattern))`, which also hides errors."""
-    return is_dir(folder) and any(fnmatchcase(name, pattern) for name in os.listdir(folder))
+    return is_dir(folder) and bool(contents(folder, pattern))
 
 
 def _mode(path: Path, *, follows_links: bool = True) -> int:

@@ -51,6 +51,7 @@ from storage.directory import DataDirectory, cluster_file, sync_directory, write
 from storage.entries import Truncation
 from storage.journal import Journal
 from storage.shard import Shard
+from storage.system_entries import contents
 
 log = get_logger("cluster")
 
@@ -75,7 +76,8 @@ def request_rebuild(path: Path, finding: str) -> None:
 
 def is_pending(directory: DataDirectory) -> bool:
     """Return whether the rebuild of a shard was requested or interrupted."""
-    return any(any(directory.shards.glob(f"*/{name}")) for name in (DAMAGED, REBUILT))
+    shards = contents(directory.shards)
+    return any(presence.exists(shard / name) for shard in shards for name in (DAMAGED, REBUILT))
 
 
 def resume(path: Path) -> str:
