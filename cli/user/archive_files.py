@@ -19,6 +19,7 @@ from isal import isal_zlib
 
 from cli.client.output import Failure
 from storage import presence
+from storage.system_entries import is_system_entry
 
 MEMBERS_MAX: Final = 1_000_000  # files in an archive
 RATIO_MAX: Final = 1000  # no document is compressed better
@@ -76,7 +77,7 @@ class Archive:
         yield Member(self.path.name, self.path.stat().st_size, partial(_opened, self.path))
 
     def _of_folder(self) -> Iterator[Member]:
-        for folder, below, names in os.walk(self.path):
+        for folder, below, names in os.walk(self.path, onerror=_refuse_unreadable):
             below.sort()
             for name in sorted(names):
                 file = Path(folder, name)
@@ -103,6 +104,12 @@ class Archive:
                 if entry.isfile():
                     yield Member(entry.name, entry.size, partial(_copy, archive, entry), is_copied=True)
                 archive.members = []  # type: ignore[attr-defined]  # otherwise it remembers all of them
+
+
+def _refuse_unreadable(error: OSError) -> None:
+    """Without this, the posts in a folder that cannot be listed would be left out in silence."""
+    if not is_system_entry(Path(error.filename).name):
+        raise Failure(f"{error.filename} cannot be read: {error.strerror}")
 
 
 class _Stored:

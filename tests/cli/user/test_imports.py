@@ -2,9 +2,11 @@
 
 import io
 import json
+import os
 import tarfile
 import threading
 import zipfile
+from contextlib import chdir
 from functools import partial
 from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
@@ -236,6 +238,20 @@ def test_files_that_are_no_archives(node, tmp_path):
     assert "Name the ZIP files" in eli.type("import", tmp_path, code=1).stderr
     (tmp_path / "begun.zip").write_bytes(broken[:80])
     assert "only the beginning" in eli.type("import", tmp_path / "begun.zip", code=1).stderr
+
+
+@pytest.mark.slow
+def test_a_folder_that_cannot_be_listed_is_named(node, tmp_path):
+    """Its path is too long, because a permission would not stop root."""
+    person = Person(node, tmp_path / "home").sign_up("unlisted")
+    deepest = tmp_path / "archive"
+    while len(str(deepest)) < os.pathconf("/", "PC_PATH_MAX") - 200:
+        deepest /= "a" * 100
+    deepest.mkdir(parents=True)
+    with chdir(deepest):
+        os.mkdir("b" * 200)
+    refused = person.type("import", tmp_path / "archive", code=1)
+    assert "bbb cannot be read: File name too long" in refused.stderr
 
 
 @pytest.mark.slow
