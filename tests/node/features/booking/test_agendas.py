@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from node.features.accounts.commands import UpdateProfile
 from node.features.blocks.commands import BlockUser
 from node.features.booking import agenda_reads, export, reads
 from node.features.booking.agenda_commands import FillAgendas, are_agendas_complete, next_fill_ms
@@ -16,13 +17,14 @@ from node.features.booking.event_commands import (
     EndEvent,
     Seats,
 )
-from node.features.booking.rows import EventKey
+from node.features.booking.rows import EventKey, may_book
 from node.features.group_pages.reads import group_events, next_events
 from node.features.member_groups.sharing_commands import SendRoll
 from node.runtime.derived_values import Recorder
 from storage.ids import partition_of
-from tests.node.features.booking.booking_fixture import HOUR_MS, terms
+from tests.node.features.booking.booking_fixture import HOUR_MS, Box, terms
 from tests.node.features.booking.test_ends import EVENTS, WALK
+from tests.node.features.hand_over.test_commands import School
 from tests.node.features.member_groups.groups import change_privacy_and_delete, page_of
 from tests.node.features.member_groups.test_commands import make
 from tests.node.social.social_fixture import PARTITIONS, refused
@@ -138,3 +140,35 @@ async def test_past_events_can_be_found_by_year(node):
         assert re.findall(r"Walk \d+", (await page_of(ben, f"/events{query}")).text) == titles
     async with Visitor(node) as visitor:
         assert re.findall(r"Walk (\d+)", (await visitor.get("/events?list=past")).text) == ["2021", "2019"]
+
+
+def test_lists_have_the_events_that_the_viewer_may_book(network):
+    """Lists repeat `may_book` in parts, to check each organiser and audience only once."""
+    school, rows = School(network), network.rows
+    teacher, heir = school.teacher, school.heir
+    audiences = ("", "followers", school.audience)
+    kept, handed = ([Box(network, teacher, audience=it).id for it in audiences] for _ in range(2))
+    answers = set()
+
+    def check():
+        events = {id: reads.find_event(rows, id)[0] for id in (*kept, *handed)}
+        for viewer in (teacher, heir, school.pupil, school.stranger):
+            allowed = {id for id, event in events.items() if may_book(rows, event, viewer)}
+            assert set(paged(reads.upcoming, rows, viewer, network.now)) == allowed
+            for organiser in (teacher, heir):
+                organised = {id for id in allowed if events[id].organiser == organiser}
+                assert {id for id, *_ in reads.offered(rows, organiser, viewer, None, 9)[0]} == organised
+                assert {int(it.id) for it in coming_of(rows, organiser, viewer, network.now)} <= organised
+            answers.add(frozenset(allowed))
+
+    network.settle()
+    check()
+    school.run(teacher, BlockUser(teacher, school.pupil))
+    check()
+    for event_id in handed:
+        school.hand_over(heir, "event", event_id)
+        check()
+    for command in (UpdateProfile(heir, private=True), BlockUser(heir, school.stranger)):
+        school.run(heir, command)
+        check()
+    assert len(answers) > 5
