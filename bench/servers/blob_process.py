@@ -14,6 +14,7 @@ import structlog
 import trio
 from blake3 import blake3
 
+from bench.servers.process_tuning import tune_like_a_node
 from bench.servers.replica_process import identity
 from bench.servers.worker_process import respond, serve_calls
 from cluster.blob_replication.batches import Batches
@@ -25,7 +26,6 @@ from cluster.clock import now_ms
 from cluster.partition.commands import FEATURE_LEVEL
 from cluster.peers.certificates import Credentials
 from cluster.peers.links import Links, introduction
-from node.app import SWITCH_INTERVAL_S
 from storage.blob_cache import BlobCache
 from storage.blobs import Blobs
 
@@ -143,5 +143,5 @@ async def _run(config: NodeConfig) -> None:
 
 if __name__ == "__main__":
     structlog.configure(logger_factory=structlog.PrintLoggerFactory(sys.stderr))
-    sys.setswitchinterval(SWITCH_INTERVAL_S)
+    tune_like_a_node()
     trio.run(_run, msgspec.json.decode(sys.argv[1], type=NodeConfig))

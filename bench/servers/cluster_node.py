@@ -17,6 +17,7 @@ import msgspec
 import trio
 
 from bench.content.bench_data import Manifest, Member, blob_content, blob_hashes
+from bench.servers.process_tuning import tune_like_a_node
 from bench.servers.single_node import UNLIMITED
 from bench.servers.topic_commands import TopicCommands
 from bench.servers.worker_process import measure_loop_delays, respond, serve_calls
@@ -25,7 +26,7 @@ from cluster.partition.commands import FEATURE_LEVEL, Accepted, Execute
 from cluster.raft.ready import Lost, NotLeader
 from cluster.replication.engine import Overloaded
 from cluster.routing.forwarding import Unavailable
-from node.app import SWITCH_INTERVAL_S, open_node
+from node.app import open_node
 from node.blobs.receiver import UploadReceiver
 from node.features.discovery.index import DiscoveryIndex
 from node.features.feeds.reader import Feeds
@@ -289,7 +290,7 @@ async def run_node(config: NodeConfig, commands: type[NodeCommands] = NodeComman
         flags=[*UNLIMITED, "http.port=0", "cluster.port=0", "media.workers=1", *config.flags], environment={}
     )
     set_up(form=settings.logs.format, level="error")
-    sys.setswitchinterval(SWITCH_INTERVAL_S)
+    tune_like_a_node()
     manifest = msgspec.msgpack.decode(Path(config.manifest).read_bytes(), type=Manifest)
     stop = trio.Event()
     with await _open_directory(config, settings) as directory:

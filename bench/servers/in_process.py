@@ -1,8 +1,6 @@
 """Runs a node without its listeners in this process, for benchmarks that do not use HTTP."""
 
-import gc
 import shutil
-import sys
 import time
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
@@ -12,8 +10,8 @@ import trio
 
 from bench.content.bench_data import node_folder
 from bench.registry import Run
-from node.app import SWITCH_INTERVAL_S, open_node
-from node.runtime.cycle_collector import GC_THRESHOLDS
+from bench.servers.process_tuning import tune_like_a_node
+from node.app import open_node
 from node.runtime.logs import set_up
 from node.runtime.node import Node
 from node.runtime.settings_sources import load
@@ -25,8 +23,7 @@ async def services_of(data: Path, flags: Sequence[str] = ()) -> AsyncIterator[No
     """Run all services of a node with the data directory `data`."""
     settings = load(flags=flags, environment={})
     set_up(form=settings.logs.format, level="warning")
-    sys.setswitchinterval(SWITCH_INTERVAL_S)
-    gc.set_threshold(*GC_THRESHOLDS)
+    tune_like_a_node()
     with DataDirectory.open(data, now=time.time(), shard_count=settings.storage.shards) as directory:
         async with open_node(directory, settings, trio.Event()) as services:
             yield services

@@ -4,7 +4,6 @@ It measures the cost of replication alone: its commands write a few small rows. 
 the benchmark (`bench.servers.worker_process`).
 """
 
-import gc
 import os
 import sys
 import time
@@ -16,6 +15,7 @@ import msgspec
 import structlog
 import trio
 
+from bench.servers.process_tuning import tune_like_a_node
 from bench.servers.worker_process import measure_loop_delays, respond, serve_calls
 from cluster.clock import now_ms
 from cluster.partition.apply import Apply, StateMachine
@@ -26,8 +26,6 @@ from cluster.raft.ready import AddLearner, ChangeRefused, Lost, NotLeader, Promo
 from cluster.replication.engine import Engine, Overloaded
 from cluster.replication.multiraft import TICK_MS
 from cluster.routing.router import Router
-from node.app import SWITCH_INTERVAL_S
-from node.runtime.cycle_collector import GC_THRESHOLDS
 from storage.journal import Journal
 from storage.keys import U16, U64, Key
 from storage.records import Codec
@@ -202,6 +200,5 @@ async def _run(config: NodeConfig) -> None:
 
 if __name__ == "__main__":
     structlog.configure(logger_factory=structlog.PrintLoggerFactory(sys.stderr))
-    sys.setswitchinterval(SWITCH_INTERVAL_S)
-    gc.set_threshold(*GC_THRESHOLDS)
+    tune_like_a_node()
     trio.run(_run, msgspec.json.decode(sys.argv[1], type=NodeConfig))

@@ -16,8 +16,9 @@ import msgspec
 import trio
 
 from bench.content.bench_data import Member, node_id_of
+from bench.servers.process_tuning import tune_like_a_node
 from bench.servers.server_process import ServerProcess, report_port, run_server, wait_for_end_of_input
-from node.app import SWITCH_INTERVAL_S, open_node
+from node.app import open_node
 from node.features.imports import imported_media
 from node.http.request import JSON, Response
 from node.http.routes import Routes
@@ -90,7 +91,7 @@ def _constant(body: bytes) -> Routes:
 async def _serve(config: NodeConfig) -> None:
     settings = load(flags=config.flags, environment={})
     set_up(form=settings.logs.format, level=settings.logs.level)
-    sys.setswitchinterval(SWITCH_INTERVAL_S)
+    tune_like_a_node()
     if config.leaves_imported:
         imported_media.IDLE_INTERVAL_S = inf  # type: ignore[misc]
     stop = trio.Event()
