@@ -188,7 +188,7 @@ def _import(report: Report) -> str:
     return (
         f"[Importing folders](../users/folders.md) with 100,000 photos of 12 megapixels takes about "
         f"{row.value:.0f} hours on a virtual machine: {machine}.\n"
-        "[Raise the daily limit first](capacity.md#100000-photos)."
+        "That is extrapolated from a short import. [Raise the daily limit first](capacity.md#100000-photos)."
     )
 
 

@@ -37,12 +37,16 @@ OF_BENCHMARKS: Final = {
     ),
 }
 _POSTED_AGAIN: Final = "Each photo is in ten or more posts. Checking them takes over half of the time."
+_HEAPS: Final = "This is measured with a heap for each thread; a node of this version has only one."
 _STARTS: Final = "The times of starts vary twofold between runs."
 # Each stands in those rows of a benchmark whose name has the text.
 OF_ROWS: Final = {
     ("create-posts", "create a post"): _POSTED_AGAIN,
     ("against", "create a post"): _POSTED_AGAIN,
-    ("overload", "new connections"): "On the main machine, the client cannot cause this overload.",
+    ("overload", "new connections"): (
+        "This is from version 1.2 on a slower machine, at 2.4 times the sustained rate. On the faster one, "
+        "the client cannot open connections fast enough to overload the node."
+    ),
     ("video", "feed page p99"): "This varies tenfold between runs.",
     ("archives", "feed page p99"): "The p99 before the load varies threefold between runs.",
     ("folder-import", "photos of 12 megapixels"): "This is extrapolated.",
@@ -53,7 +57,8 @@ OF_ROWS: Final = {
     ("overload", "comments"): "This varies threefold between runs.",
     ("federation-inbox", "signed activities"): "This includes making the keys of 40 accounts.",
     ("write-scaling", "garbage collection"): "This includes waits for a core.",
-    ("steady-state", "growth of memory"): "This is measured with several heaps; a node has only one.",
+    ("steady-state", "growth of memory"): _HEAPS,
+    ("mixed-load", "resident memory"): _HEAPS,
     ("steady-state", "garbage collection"): "This includes waits for a core.",
 }
 
