@@ -11,7 +11,8 @@ from bench.measure import CpuMeter
 from bench.servers.cli_node import CliNode
 
 PROGRAM: Final = "h2load"
-ROUND_S_MAX: Final = 20.0  # to which a round without any response is extended
+ROUND_S_MAX: Final = 20.0  # to which a round that is too short for a busy machine is extended
+OVERRUN_S_MAX: Final = 5.0  # h2load never stops a connection whose handshake outlasts the round
 _COUNTS: Final = re.compile(r"(\d+) succeeded, 0 failed, 0 errored")
 
 
@@ -26,7 +27,12 @@ def run(
     command = [PROGRAM, url, f"--clients={connections}", f"--duration={seconds * 1000:.0f}ms"]
     command += [f"--header={header}" for header in headers] + ([] if protocol == "h2" else ["--h1"])
     meter, began = CpuMeter([node.pid]), time.perf_counter()
-    output = subprocess.run(command, stdout=subprocess.PIPE, text=True, check=True).stdout
+    try:
+        output = subprocess.check_output(command, text=True, timeout=seconds + OVERRUN_S_MAX)
+    except subprocess.TimeoutExpired:
+        if seconds > ROUND_S_MAX:
+            raise
+        return run(node, protocol, path, headers, connections, 2 * seconds)
     elapsed_s, cpu_s = time.perf_counter() - began, meter.lap()
     if not (counts := _COUNTS.search(output)) or seconds > ROUND_S_MAX:
         raise RuntimeError(f"requests of {PROGRAM} failed: {output[-800:]}")

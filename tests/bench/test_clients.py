@@ -2,6 +2,7 @@
 
 import mmap
 import os
+import shutil
 from contextlib import suppress
 from functools import partial
 from io import BytesIO
@@ -11,12 +12,14 @@ import pytest
 import trio
 from PIL import Image
 
-from bench.clients import impatient
+from bench.clients import h2load, impatient
 from bench.clients.impatient import ImpatientLoad
 from bench.clients.load import Load, request, run
 from bench.clients.open_load import CYCLE, path_of
 from bench.content.pictures import multipart, photograph_of, unlike
 from bench.measure import percentile, resident_bytes, written_bytes
+from bench.servers import cli_node
+from bench.servers.certificate import tls_flags, write_certificate
 
 
 async def run_load(port_of, status, bodies, headers=b"", client=run):
@@ -150,3 +153,14 @@ def test_resident_memory_excludes_files_mapped_from_the_given_folder(tmp_path):
         everything = resident_bytes(os.getpid(), tmp_path / "elsewhere")
         apart = resident_bytes(os.getpid(), tmp_path)
     assert everything - apart > size / 2
+
+
+@pytest.mark.proof
+@pytest.mark.release
+@pytest.mark.skipif(not shutil.which(h2load.PROGRAM), reason="h2load is not installed")
+def test_a_round_of_h2load_ends_even_if_it_is_shorter_than_the_handshakes(tmp_path, monkeypatch):
+    monkeypatch.setattr(h2load, "OVERRUN_S_MAX", 1.0)
+    flags = tls_flags(write_certificate(tmp_path))
+    with cli_node.running(cli_node.ROOT, tmp_path / "node", flags=flags) as node:
+        rate, _ = h2load.run(node, "h2", "/healthz", [], connections=64, seconds=0.02)
+    assert rate > 0
