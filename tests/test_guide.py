@@ -22,6 +22,7 @@ from tests.chaos.processes import free_port
 from tests.cli.live import environment
 from tests.cli.operator import systemctl
 from tests.cli.operator.test_setup import needs_root, server  # noqa: F401
+from tests.crash.node_process import EARLIER_PYTHON
 from tests.pebble import needs_pebble, running_pebble
 from tests.proof_scale import IS_SMALL
 from tests.test_docs import FENCE
@@ -111,7 +112,11 @@ def test_the_guide_leads_to_a_public_site(kind, server, tmp_path, tell):  # noqa
     script = script.replace("/usr/local/bin", '"$HELIOGRAPH_ROOT/bin"').replace(
         "photos.example.org", "localhost"
     )
-    script = script.replace("python3 -m venv", f"{sys.executable} -m venv")
+    first_python = EARLIER_PYTHON if kind == "release" else sys.executable
+    script = script.replace("python3 -m venv", f"{first_python} -m venv")
+    if first_python != sys.executable:  # docs/operators/running.md has this step
+        renew = f'{sys.executable} -m venv --clear "$HELIOGRAPH_ROOT/opt/heliograph"'
+        script = script.replace("systemctl stop heliograph", f"systemctl stop heliograph\n{renew}")
     script = script.replace("smtp.example.org:587", f"127.0.0.1:{mail_port}")
     # The doctor exits with 1 for faults of the testing machine, such as its clock.
     script = script.replace("heliograph doctor", "heliograph doctor || [ $? = 1 ]")

@@ -6,17 +6,16 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 import time
 
 import httpx
 import trio
 
 from tests.chaos.proxy import LinkProxy
-from tests.crash.node_process import ROOT, NodeProcess
+from tests.crash.node_process import ROOT, NodeProcess, program_of
 from tests.proof_scale import IS_SMALL
 
-HELIOGRAPH = [sys.executable, "-m", "tests.crash.heliograph"]
+HELIOGRAPH = program_of(ROOT)
 REQUEST_TIMEOUT_S = 120.0  # timeout of the admin listener, which also computes digests of all data
 COMMAND_TIMEOUT_S = 60.0  # timeout of a command, so that a hang fails the test
 QUICK = (
@@ -36,9 +35,8 @@ class CommandFailed(Exception):
 def heliograph(*words, root=ROOT):
     """Run `heliograph WORDS` from the source tree `root` and return its output. Blocking. Raises
     CommandFailed."""
-    done = subprocess.run(
-        [*HELIOGRAPH, *map(str, words)], capture_output=True, text=True, cwd=root, timeout=COMMAND_TIMEOUT_S
-    )
+    command = [*program_of(root), *map(str, words)]
+    done = subprocess.run(command, capture_output=True, text=True, cwd=root, timeout=COMMAND_TIMEOUT_S)
     if done.returncode:
         raise CommandFailed(f"heliograph {' '.join(map(str, words))}: {done.returncode}: {done.stderr}")
     return done.stdout

@@ -14,6 +14,8 @@ import httpx
 from tests.node.node_fixture import NO_LIMITS_FOR_NEW_ACCOUNTS
 
 ROOT = Path(__file__).parents[2]
+# It runs the source trees of other versions, so it can have an earlier release's own version and libraries.
+EARLIER_PYTHON = os.environ.get("EARLIER_PYTHON", sys.executable)
 START_TIMEOUT_S = 60.0  # for a start that usually takes a second, so that a hang fails the test
 EASY = (  # high rate limits and cheap password hashes
     "storage.reserve_bytes=0",
@@ -24,6 +26,11 @@ EASY = (  # high rate limits and cheap password hashes
     "accounts.argon2_lanes=1",
     *(f"limits.{name}_count=1000000" for name in ("sign_up", "sign_in", "writes", "uploads", "reads")),
 )
+
+
+def program_of(root):
+    """Return the words that run `heliograph` in the source tree `root`."""
+    return [sys.executable if root == ROOT else EARLIER_PYTHON, "-m", "tests.crash.heliograph"]
 
 
 class NodeEnded(Exception):
@@ -41,7 +48,7 @@ class NodeProcess:
         # Readers outlive a killed node by a moment, in which its disk cannot be unmounted.
         own = ("http.processes=1", *NO_LIMITS_FOR_NEW_ACCOUNTS) if root == ROOT else ()
         sets = [word for flag in (*EASY, *own, *flags) for word in ("--set", flag)]
-        argv = argv or [sys.executable, "-m", "tests.crash.heliograph"]
+        argv = argv or program_of(root)
         # Reader processes ignore the working directory, and would import the installed version.
         tree = {} if root == ROOT else {"PYTHONPATH": os.fspath(root)}
         address = ["--http", "127.0.0.1:0", "--admin", "127.0.0.1:0"]
