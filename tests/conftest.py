@@ -103,7 +103,7 @@ def pytest_runtest_protocol(item):
         is_simulation = item.nodeid.startswith(stages.SIMULATIONS)
         small_s = hangs.SIMULATION_TIMEOUT_S if is_simulation else hangs.LONG_TEST_TIMEOUT_S
         timeout_s = small_s if proof_scale.IS_SMALL else 0
-    elif "browser" in item.path.parts:
+    elif "browser" in item.path.parts or almost_nothing.IS_ON:
         timeout_s = hangs.LONG_TEST_TIMEOUT_S
     elif item.config.getoption("hypothesis_profile") or item.config.getoption("usepdb"):
         timeout_s = 0

@@ -22,4 +22,4 @@ def test_every_route_works_on_a_node_that_holds_almost_nothing(tmp_path):
         [sys.executable, "-m", "pytest", *chosen, "--tb=short", f"--basetemp={tmp_path / 'inner'}"],
         cwd=ROOT, env={**environment, "ALMOST_NOTHING": "1"}, capture_output=True, text=True,
     )  # fmt: skip
-    assert done.returncode == 0, done.stdout[-6000:]
+    assert done.returncode == 0, done.stdout[-6000:] + done.stderr[-6000:]
