@@ -30,6 +30,7 @@ FOREIGN_CERTIFICATE: Final = "foreign_certificate"
 EXPIRED_CERTIFICATE: Final = "expired_certificate"
 HANDSHAKE_SLOW: Final = "handshake_slow"
 BROKEN: Final = "broken"  # the connection ended
+ENDED: Final = "the connection ended"  # a detail
 
 
 class LinkBroken(Exception):
@@ -200,6 +201,7 @@ def _check_acceptor(
 
 async def _start_tls(transport: trio.abc.Stream, context: ssl.SSLContext, *, server_side: bool) -> Wire:
     stream = TlsStream(transport, context, server_side=server_side)
+    began = trio.current_time()
     try:
         with trio.fail_after(HANDSHAKE_TIMEOUT_S):
             await stream.do_handshake()
@@ -212,7 +214,11 @@ async def _start_tls(transport: trio.abc.Stream, context: ssl.SSLContext, *, ser
         raise LinkBroken(HANDSHAKE_SLOW, f"no TLS within {HANDSHAKE_TIMEOUT_S:g} s") from None
     except trio.BrokenResourceError as error:
         await trio.aclose_forcefully(stream)
-        raise _broken(error, BAD_TLS) from None
+        broken, waited_s = _broken(error, BAD_TLS), trio.current_time() - began
+        if broken.detail == ENDED and waited_s > HANDSHAKE_TIMEOUT_S / 2:
+            # The peer has the same timeout, and may give up first.
+            broken = LinkBroken(HANDSHAKE_SLOW, f"no TLS within {waited_s:.0f} s")
+        raise broken from None
     except BaseException:
         await trio.aclose_forcefully(stream)
         raise
@@ -246,7 +252,7 @@ def _broken(error: BaseException, code: str = BROKEN) -> LinkBroken:
         expired = error.verify_code in EXPIRED
         return LinkBroken(EXPIRED_CERTIFICATE if expired else FOREIGN_CERTIFICATE, error.verify_message)
     if isinstance(error, ssl.SSLEOFError):
-        return LinkBroken(code, "the connection ended")
+        return LinkBroken(code, ENDED)
     if isinstance(error, ssl.SSLError):
         return LinkBroken(BAD_TLS, error.reason or str(error))
-    return LinkBroken(code, str(error) or "the connection ended")
+    return LinkBroken(code, str(error) or ENDED)

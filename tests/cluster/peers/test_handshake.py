@@ -59,6 +59,23 @@ async def first_of(wire):
     return received[0]
 
 
+@pytest.mark.parametrize(
+    ("share", "code"), [(0, "bad_tls"), (0.99, "handshake_slow"), (1.01, "handshake_slow")]
+)
+async def test_a_stalled_handshake_is_slow_whichever_side_gives_up(tmp_path, autojump_clock, share, code):
+    near, far = trio.testing.memory_stream_pair()
+
+    async def give_up():
+        await far.receive_some()
+        await trio.sleep(share * handshake.HANDSHAKE_TIMEOUT_S)
+        await far.aclose()
+
+    async with trio.open_nursery() as nursery:
+        nursery.start_soon(give_up)
+        with pytest.raises(LinkBroken, match=code):
+            await open_wire(near, certificates.client_context(credentials(tmp_path, A)), ME, B, None)
+
+
 async def test_a_member_is_accepted_on_both_lanes(tmp_path):
     b = make_node(tmp_path, B)
     async with running(b):
