@@ -175,12 +175,11 @@ def describe(rounds: Rounds) -> str:
     """Return the counts for each success, and the sums of all that went wrong."""
     grown: Counter[str] = sum((outcome.grown for outcome in rounds), Counter())
     successes = max(1, sum(outcome.successes for outcome in rounds))
-    counts = ", ".join(
-        f"{grown[metric] / successes:.3g} {name}" for name, metric in COUNTS.items() if grown[metric]
-    )
+    shares = {name: round(grown[metric] / successes, 2) for name, metric in COUNTS.items()}
+    counts = ", ".join(f"{share:g} {name}" for name, share in shares.items() if share)
     troubles = Counter({name: grown[metric] for name, metric in TROUBLES.items()})
     troubles = sum((outcome.answers.failures for outcome in rounds), troubles)
-    counts = f"{counts} for each of {successes:,}" if counts else f"{successes:,} successes"
+    counts = f"{successes:,} requests" + (f", each with {counts}" if counts else "")
     return counts + "".join(f"; {name}: {n:,.0f}" for name, n in troubles.items())
 
 
