@@ -1,10 +1,10 @@
 """What clients, scripts, operators and dashboards may rely on, read from a running program from outside.
 
-    python -m tests.upgrade.interfaces > tests/fixtures/interfaces-1.txt
+    python -m tests.upgrade.interfaces
 
-writes that of all releases together, a line each: routes with their fields, schemas and problem codes,
-commands with their options, settings, and metrics with their labels. `test_interfaces.py` looks for each line
-in the current program.
+adds that of the latest release to `tests/fixtures/interfaces-1.txt`, a line each: routes with their fields,
+schemas and problem codes, commands with their options, settings, and metrics with their labels.
+`test_interfaces.py` looks for each line in the current program.
 """
 
 import json
@@ -16,12 +16,11 @@ from pathlib import Path
 
 import httpx
 
-from tests.crash.node_process import NodeProcess
+from tests.crash.node_process import ROOT, NodeProcess
 from tests.upgrade.releases import LEVELS, unpacked
 
 REFERENCE = "#/components/schemas/"
-# Two releases described this list of texts and numbers with the schema of errors, whose fields it never had.
-MISDESCRIBED = re.compile(r"route POST /v1/admin/hash-lists answers 200 problems\[\]\.")
+RECORDED = ROOT / "tests" / "fixtures" / "interfaces-1.txt"
 
 
 def interfaces(root, folder):
@@ -119,14 +118,14 @@ def metrics(page):
             yield f"metric {declared[1]} is a {declared[2]}"
 
 
-def released():
-    """The lines of all releases."""
-    lines = set()
-    for release in LEVELS:
-        with tempfile.TemporaryDirectory() as folder:
-            lines |= interfaces(unpacked(release, Path(folder, "release")), Path(folder))
-    return {line for line in lines if not MISDESCRIBED.match(line)}
+def record_latest_release():
+    """Earlier releases are not run again, because they need the libraries of their time."""
+    *_, release = LEVELS
+    with tempfile.TemporaryDirectory() as folder:
+        lines = interfaces(unpacked(release, Path(folder, "release")), Path(folder))
+    lines.update(RECORDED.read_text().splitlines())
+    RECORDED.write_text("".join(f"{line}\n" for line in sorted(lines)))
 
 
 if __name__ == "__main__":
-    print(*sorted(released()), sep="\n")
+    record_latest_release()

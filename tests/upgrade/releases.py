@@ -17,6 +17,7 @@ THIRD_RELEASE = "31237fda"  # version 1.0: distributed rows, buckets, federation
 FOURTH_RELEASE = "56f4824c"  # consent in albums, bound mentions, marks of a bucket's owner
 FIFTH_RELEASE = "37b35c35"  # version 1.1
 SIXTH_RELEASE = "4092cb2d"  # version 1.2
+SEVENTH_RELEASE = "5bf24ae1"  # version 1.3
 # The feature level of each release, oldest first.
 LEVELS = {
     FIRST_RELEASE: 1,
@@ -25,6 +26,7 @@ LEVELS = {
     FOURTH_RELEASE: 10,
     FIFTH_RELEASE: 11,
     SIXTH_RELEASE: 12,
+    SEVENTH_RELEASE: 13,
 }
 # The latest release from which an upgrade raises the level.
 *_, PREVIOUS_RELEASE = (release for release, level in LEVELS.items() if level < FEATURE_LEVEL)
