@@ -30,7 +30,9 @@ EASY = (  # high rate limits and cheap password hashes
 
 def program_of(root):
     """Return the words that run `heliograph` in the source tree `root`."""
-    return [sys.executable if root == ROOT else EARLIER_PYTHON, "-m", "tests.crash.heliograph"]
+    own = Path(root, ".venv/bin/python")
+    python = sys.executable if root == ROOT else os.fspath(own) if own.exists() else EARLIER_PYTHON
+    return [python, "-m", "tests.crash.heliograph"]
 
 
 class NodeEnded(Exception):

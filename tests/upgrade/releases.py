@@ -30,6 +30,9 @@ LEVELS = {
 }
 # The latest release from which an upgrade raises the level.
 *_, PREVIOUS_RELEASE = (release for release, level in LEVELS.items() if level < FEATURE_LEVEL)
+# These use private names of Quart, or functions that some builds of Python lack.
+NEED_INSTALLATION = (FIRST_RELEASE, SECOND_RELEASE)
+OLD_PYTHON = Path("/usr/bin/python3.11")
 
 
 def unpacked(release, folder):
@@ -43,6 +46,13 @@ def unpacked(release, folder):
     for path in folder.glob("node/server/*.py"):
         path.write_text(path.read_text().replace("socket.TCP_NOTSENT_LOWAT", str(TCP_NOTSENT_LOWAT)))
     return folder.resolve()
+
+
+def install(root):
+    """Give a release's tree the Python and the libraries of its time. Skips without that Python."""
+    if not OLD_PYTHON.exists():
+        pytest.skip(f"this release needs {OLD_PYTHON}")
+    subprocess.run(["make", "install", f"PYTHON={OLD_PYTHON}"], cwd=root, check=True)
 
 
 def require_tree(node, root):

@@ -19,7 +19,15 @@ from tests.chaos.load_clients import LoadClients
 from tests.chaos.processes import ROOT
 from tests.node.node_fixture import NO_LIMITS_FOR_NEW_ACCOUNTS
 from tests.proof_scale import IS_SMALL, share
-from tests.upgrade.releases import FIRST_RELEASE, LEVELS, PREVIOUS_RELEASE, require_tree, unpacked
+from tests.upgrade.releases import (
+    FIRST_RELEASE,
+    LEVELS,
+    NEED_INSTALLATION,
+    PREVIOUS_RELEASE,
+    install,
+    require_tree,
+    unpacked,
+)
 
 pytestmark = pytest.mark.proof
 
@@ -74,6 +82,8 @@ async def used_cluster(release, folder, monkeypatch, *, nodes=3, rows="everywher
         (folder / "few_in_any_release.py").write_text(FEW_PARTITIONS)
         monkeypatch.setenv("CRASH_PLANTED", str(folder / "few_in_any_release.py"))
         cluster.root = unpacked(release, folder / "release")
+        if release in NEED_INSTALLATION:
+            install(cluster.root)
         clients = LoadClients(cluster, writers=2, readers=1, seed=LEVELS[release])
         first = await cluster.found()
         for _ in range(nodes - 1):
