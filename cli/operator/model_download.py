@@ -5,9 +5,14 @@ import re
 from pathlib import Path
 from typing import Any
 
+# ruff: noqa: E402
 # The library reads these at its import. Xet, its other transport, keeps files in the home directory.
 os.environ["HF_HUB_DISABLE_TELEMETRY"] = "1"
 os.environ["HF_HUB_DISABLE_XET"] = "1"
+# Users of slow mirrors set these to years, but its HTTP client fails above 24 days.
+for _name in ("HF_HUB_ETAG_TIMEOUT", "HF_HUB_DOWNLOAD_TIMEOUT"):
+    if os.environ.get(_name, "").isdecimal():
+        os.environ[_name] = str(min(int(os.environ[_name]), 86_400))
 
 from huggingface_hub import hf_hub_download
 from tqdm import tqdm

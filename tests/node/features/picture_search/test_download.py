@@ -128,6 +128,11 @@ def test_an_interrupted_installation_can_be_repeated(hub, start, data, number):
     assert os.listdir(data / PICTURE_SEARCH) == ["model"]
 
 
+def test_timeouts_of_years_are_accepted(start, data):
+    finish(start(HF_HUB_ETAG_TIMEOUT="1500000000", HF_HUB_DOWNLOAD_TIMEOUT="1500000000"), 0)
+    assert installed_model(data)
+
+
 def test_the_password_of_a_mirror_is_not_printed(hub, start):
     hub.files.clear()
     printed = finish(start(HF_ENDPOINT=f"http://ann:sesame@127.0.0.1:{hub.server_port}"), UNREACHABLE)
