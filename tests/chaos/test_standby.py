@@ -5,6 +5,7 @@ The clock only orders events here. `bench/cases/standby.py` measures the loss an
 
 import json
 import time
+from contextlib import suppress
 
 import httpx
 import pytest
@@ -12,6 +13,7 @@ import trio
 
 from tests.chaos.load_clients import PASSWORD
 from tests.chaos.small_site import files_of, small_site
+from tests.crash.node_process import NodeEnded
 
 pytestmark = [pytest.mark.proof, pytest.mark.usefixtures("fewer_partitions")]
 
@@ -113,9 +115,11 @@ async def test_a_distant_standby_loses_little_and_takes_over(tmp_path, size):
             assert (await http.get(standby.url + httpx.URL(post["photo_url"]).path)).status_code == 200
 
         cluster.proxy.heal()
-        await cluster.start(core)
-        while core.pid is not None:  # the new site refuses it
+        with suppress(NodeEnded):  # the new site refuses it, perhaps before it serves
+            await cluster.start(core)
+        while core.pid is not None:
             await trio.sleep(0.1)
+        assert "was revoked" in core.data.with_suffix(".log").read_text()
         new = await cluster.join(standby)
         await cluster.healthy()
         await site.post(new, await site.sign_in(new, "ada"))
