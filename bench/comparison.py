@@ -67,7 +67,7 @@ def compare_cpu(
     ratio = statistics.median(a.cpu_us / b.cpu_us for a, b in zip(theirs.rounds, ours.rounds, strict=True))
     details = (
         f"{ours.describe()}; {other_name}: {theirs.describe()}; "
-        f"with rare work in the background: {theirs.total_cpu_us / ours.total_cpu_us:.2f}×"
+        f"including rare background work: {theirs.total_cpu_us / ours.total_cpu_us:.2f}×"
     )
     return Row(
         run.benchmark, f"{what}: requests per CPU second relative to {other_name}", "×", ratio, goal, details

@@ -175,11 +175,14 @@ def describe(rounds: Rounds) -> str:
     """Return the counts for each success, and the sums of all that went wrong."""
     grown: Counter[str] = sum((outcome.grown for outcome in rounds), Counter())
     successes = max(1, sum(outcome.successes for outcome in rounds))
-    shares = {name: round(grown[metric] / successes, 2) for name, metric in COUNTS.items()}
-    counts = ", ".join(f"{share:g} {name}" for name, share in shares.items() if share)
+    shares = {name: grown[metric] / successes for name, metric in COUNTS.items() if grown[metric]}
+    counts = ", ".join(
+        f"{round(share, 2):g} {name}" if share >= 0.01 else f"under 0.01 {name}"
+        for name, share in shares.items()
+    )
     troubles = Counter({name: grown[metric] for name, metric in TROUBLES.items()})
     troubles = sum((outcome.answers.failures for outcome in rounds), troubles)
-    counts = f"{successes:,} requests" + (f", each with {counts}" if counts else "")
+    counts = f"{successes:,} successful requests" + (f", each with {counts}" if counts else "")
     return counts + "".join(f"; {name}: {n:,.0f}" for name, n in troubles.items())
 
 
