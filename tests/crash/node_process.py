@@ -31,8 +31,8 @@ EASY = (  # high rate limits and cheap password hashes
 def program_of(root):
     """Return the words that run `heliograph` in the source tree `root`."""
     own = Path(root, ".venv/bin/python")
-    python = sys.executable if root == ROOT else os.fspath(own) if own.exists() else EARLIER_PYTHON
-    return [python, "-m", "tests.crash.heliograph"]
+    earlier = os.fspath(own) if own.exists() else EARLIER_PYTHON
+    return [sys.executable if root == ROOT else earlier, "-m", "tests.crash.heliograph"]
 
 
 class NodeEnded(Exception):

@@ -46,7 +46,7 @@ from tests.node.node_fixture import NO_LIMITS_FOR_NEW_ACCOUNTS
 from tests.node.web.visitors import HTML, csrf_of
 from tests.upgrade import level_12, level_13
 from tests.upgrade.other_servers import SITE_URL, eventually, other_servers
-from tests.upgrade.releases import LEVELS, require_tree, unpacked
+from tests.upgrade.releases import LEVELS, NEED_INSTALLATION, install, require_tree, unpacked
 from tests.upgrade.surroundings import environment
 
 PASSWORDS = {
@@ -463,6 +463,8 @@ def main(release, out):
     with tempfile.TemporaryDirectory() as name:
         folder = Path(name)
         root = unpacked(release, folder / "release")
+        if release in NEED_INSTALLATION:
+            install(root)
         level = LEVELS.get(release, FEATURE_LEVEL)  # also of a commit that is not released yet
         if level < 9:
             make_early_site(root, level, folder, out)
