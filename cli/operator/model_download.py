@@ -3,16 +3,17 @@
 import os
 import re
 from pathlib import Path
-from typing import Any
+from typing import Any, Final
 
 # ruff: noqa: E402
 # The library reads these at its import. Xet, its other transport, keeps files in the home directory.
 os.environ["HF_HUB_DISABLE_TELEMETRY"] = "1"
 os.environ["HF_HUB_DISABLE_XET"] = "1"
-# Users of slow mirrors set these to years, but its HTTP client fails above 24 days.
+# Users of slow mirrors set timeouts of years, but the library's HTTP client fails above 24 days.
+TIMEOUT_MAX_S: Final = 86_400
 for _name in ("HF_HUB_ETAG_TIMEOUT", "HF_HUB_DOWNLOAD_TIMEOUT"):
     if os.environ.get(_name, "").isdecimal():
-        os.environ[_name] = str(min(int(os.environ[_name]), 86_400))
+        os.environ[_name] = str(min(int(os.environ[_name]), TIMEOUT_MAX_S))
 
 from huggingface_hub import hf_hub_download
 from tqdm import tqdm
