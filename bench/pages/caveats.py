@@ -37,28 +37,31 @@ OF_BENCHMARKS: Final = {
     ),
 }
 _POSTED_AGAIN: Final = "Each photo is in ten or more posts. Checking them takes over half of the time."
-_HEAPS: Final = "This is measured with a heap for each thread; a node of this version has only one."
 _STARTS: Final = "The times of starts vary twofold between runs."
 # Each stands in those rows of a benchmark whose name has the text.
 OF_ROWS: Final = {
     ("create-posts", "create a post"): _POSTED_AGAIN,
     ("against", "create a post"): _POSTED_AGAIN,
     ("overload", "new connections"): (
-        "This is from version 1.2 on a slower machine, at 2.4 times the sustained rate. On the faster one, "
+        "This is from version 1.2 on the Xeon, at 2.4 times the sustained rate. On a fast machine, "
         "the client cannot open connections fast enough to overload the node."
     ),
     ("video", "feed page p99"): "This varies tenfold between runs.",
     ("archives", "feed page p99"): "The p99 before the load varies threefold between runs.",
-    ("folder-import", "photos of 12 megapixels"): "This is extrapolated.",
-    ("folder-import", "feed page"): "This varies by half between runs.",
+    ("folder-import", "photos of 12 megapixels"): "This is extrapolated, and varies by a third between runs.",
+    ("folder-import", "feed page"): (
+        "This varies by half between runs. A fast machine misses the goal, because its p99 is much lower "
+        "before the import."
+    ),
     ("folder-import", "memory"): "The machine has more than 1 GiB.",
     ("small-site", "start until"): _STARTS,
     ("small-box", "start after"): _STARTS,
     ("overload", "comments"): "This varies threefold between runs.",
     ("federation-inbox", "signed activities"): "This includes making the keys of 40 accounts.",
     ("write-scaling", "garbage collection"): "This includes waits for a core.",
-    ("steady-state", "growth of memory"): _HEAPS,
-    ("mixed-load", "resident memory"): _HEAPS,
+    ("steady-state", "growth of memory"): (
+        "This is measured with a heap for each thread; a node of this version has only one."
+    ),
     ("steady-state", "garbage collection"): "This includes waits for a core.",
 }
 
