@@ -56,7 +56,7 @@ OF_ROWS: Final = {
     ("folder-import", "memory"): "The machine has more than 1 GiB.",
     ("small-site", "start until"): _STARTS,
     ("small-box", "start after"): _STARTS,
-    ("replication", "idle cluster"): "The pause before is fixed, so work after a start can still count.",
+    ("replication", "idle cluster"): "This can include background work that follows a start.",
     ("overload", "comments"): "This varies threefold between runs.",
     ("federation-inbox", "signed activities"): "This includes making the keys of 40 accounts.",
     ("write-scaling", "garbage collection"): "This includes waits for a core.",
