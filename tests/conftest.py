@@ -103,10 +103,10 @@ def pytest_runtest_protocol(item):
         is_simulation = item.nodeid.startswith(stages.SIMULATIONS)
         small_s = hangs.SIMULATION_TIMEOUT_S if is_simulation else hangs.LONG_TEST_TIMEOUT_S
         timeout_s = small_s if proof_scale.IS_SMALL else 0
-    elif "browser" in item.path.parts or almost_nothing.IS_ON:
-        timeout_s = hangs.LONG_TEST_TIMEOUT_S
     elif item.config.getoption("hypothesis_profile") or item.config.getoption("usepdb"):
         timeout_s = 0
+    elif item.get_closest_marker("slow") or "browser" in item.path.parts or almost_nothing.IS_ON:
+        timeout_s = hangs.LONG_TEST_TIMEOUT_S
     turn = proof_scale.turn_of(item) if item.get_closest_marker("proof") else nullcontext()
     with turn, hangs.limited(item.nodeid, timeout_s, item.config.stash[TERMINAL]):
         return (yield)

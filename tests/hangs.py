@@ -16,8 +16,8 @@ import trio
 
 from bench.measure import with_children
 
-TEST_TIMEOUT_S = 150  # the slowest test takes a fifth of this on a busy machine
-LONG_TEST_TIMEOUT_S = 600  # a proof in its small form, or a test in a browser or with ALMOST_NOTHING=1
+TEST_TIMEOUT_S = 150  # a quick test
+LONG_TEST_TIMEOUT_S = 600  # a slow test, a small proof, or a test in a browser or with ALMOST_NOTHING=1
 SIMULATION_TIMEOUT_S = 3600  # `.ci/run` gives a simulation only idle cores, and no second try
 HANDLER_TIMEOUT_S = 10
 OUTPUT_TIMEOUT_S = 60  # until a program has printed what a test waits for
