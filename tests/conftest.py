@@ -114,6 +114,9 @@ def pytest_runtest_protocol(item):
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item):
+    # Searching the middle generation can take seconds. During a test, its nodes would miss their timeouts.
+    if gc.get_count()[1] >= gc.get_threshold()[1] // 4:
+        gc.collect(1)
     is_quick = not item.get_closest_marker("proof") and "browser" not in item.path.parts
     late.switch(is_quick)
     syncs.switch(bool(item.get_closest_marker("proof")))

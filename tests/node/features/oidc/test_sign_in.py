@@ -238,7 +238,8 @@ async def test_each_step_can_be_at_another_node(provider, tmp_path):
             assert (await browser.me())["username"] == name
             assert (await (await returning(first, name)).me())["username"] == name
             logout = {"logout_token": provider.logout_token(sid=name)}
-            assert (await second.http.post(f"{START}/logout", data=logout)).status_code == 200
+            response = await second.http.post(f"{START}/logout", data=logout)
+            assert response.status_code == 200, response.text
             assert (await first.http.post(f"{START}/logout", data=logout)).status_code == 400
             with trio.fail_after(20):
                 while await browser.me():
