@@ -71,7 +71,7 @@ def pytest_configure(config):
     outcome.pytest_configure(config)
     config.stash[PROOFS_LEFT_OUT] = 0
     config.stash[TERMINAL] = os.dup(sys.__stderr__.fileno())
-    gc.set_threshold(10_000, 100, 100)  # seldom, but unlike a node's process, this one leaves old garbage
+    gc.set_threshold(10_000, 100, 400)  # seldom, but unlike a node's process, this one leaves old garbage
     # With Rich, structlog would print all local variables of a traceback, which can take minutes.
     renderer = structlog.dev.ConsoleRenderer(colors=False, exception_formatter=structlog.dev.plain_traceback)
     structlog.configure(processors=[*structlog.get_config()["processors"][:-1], renderer])
