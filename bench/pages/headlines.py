@@ -45,7 +45,7 @@ OF_README: Final = (
     Headline("**first visit** of the feed as JSON: CPU time", ("first-visits", "1 node, feed")),
     Headline("**repeated request** of the home page: CPU time",
              ("first-visits", "1 node, home page", "repeated")),
-    Headline("… by 256 readers in turn, on a site ten times as large",
+    Headline("… by 256 readers in turn, on a site ten times as large; depends most on the processor",
              ("feed-page", "compressed HTML", "CPU time")),
     Headline("**repeated request** of the feed as JSON: CPU time",
              ("first-visits", "1 node, feed", "repeated")),
