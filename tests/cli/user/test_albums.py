@@ -8,6 +8,7 @@ import httpx
 import pytest
 import trio
 from PIL import Image
+from structlog.testing import capture_logs
 
 from cli.user.albums import command
 from cli.user.albums.file_texts import sidecar_fields
@@ -233,7 +234,8 @@ async def test_large_and_deep_folders_are_split(tmp_path, monkeypatch):
         return {path: album["photo_count"] for path, album in tree_of(ada).items() if album["photo_count"]}
 
     async with node_fixture.running(tmp_path / "data") as node:
-        counts = await trio.to_thread.run_sync(use, node.url)
+        with capture_logs():  # the node's log would get into the commands' output
+            counts = await trio.to_thread.run_sync(use, node.url)
     assert counts == {
         "Club": 2, "Club/Club (2)": 2, "Club/Club (3)": 1, "Club/2/3/4/5/6/7/8 / 9": 1, "Club/Köln": 2,
     }  # fmt: skip

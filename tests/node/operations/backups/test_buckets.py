@@ -14,6 +14,7 @@ from functools import partial
 import pytest
 import trio
 from click.testing import CliRunner
+from structlog.testing import capture_logs
 from werkzeug.wrappers import Response
 
 from cli.main import main
@@ -64,7 +65,8 @@ async def backup(store, command, *words, status=0):
     secret = () if command == "list" else ("--passphrase-file", "-")
     access = ("--key-file", store.key_file, "--region", store.region)
     call = partial(run, "backup", command, store.url, *access, *secret, *words, status=status)
-    return await trio.to_thread.run_sync(call)
+    with capture_logs():  # a node's log would get into the command's output
+        return await trio.to_thread.run_sync(call)
 
 
 @pytest.mark.slow
