@@ -14,7 +14,7 @@ import msgspec
 # every member supports it. Apply functions and proposers compare that level with the one that introduced a
 # feature, so that different versions of the program reach the same state from the same log. Raise it with
 # every such change.
-FEATURE_LEVEL: Final = 13
+FEATURE_LEVEL: Final = 14
 LEVEL_MIN: Final = 8  # members of a lower level are refused; their data and logs still open
 # Before level 8 commands have at most 1 MiB, because older nodes accept no more.
 COMMAND_BYTES_MAX: Final = 5 << 18

@@ -28,11 +28,14 @@ class Level:
     VERSION_1_1: Final = 11
     VERSION_1_2: Final = 12
     VERSION_1_3: Final = 13
+    VERSION_1_4: Final = 14
 
 
 # (first tag, level): the tags of a new level begin above all tags in use, so the level of a type follows
 # from its tag.
-_BEGIN: Final = ((300, 6), (700, 7), (900, 8), (1000, 9), (2100, 10), (2200, 11), (2600, 12), (3000, 13))
+_BEGIN: Final = (
+    (300, 6), (700, 7), (900, 8), (1000, 9), (2100, 10), (2200, 11), (2600, 12), (3000, 13), (3200, 14),
+)  # fmt: skip
 # Below the first of them, tags were assigned by topic, and all others are of level 1.
 _EARLIER: Final[dict[Kind, dict[int, tuple[int, ...]]]] = {
     "command": {

@@ -6,7 +6,7 @@
     python -m tests.upgrade.make_data 56f4824c tests/fixtures/format-1-level-10
     python -m tests.upgrade.make_data 37b35c35 tests/fixtures/format-1-level-11
     python -m tests.upgrade.make_data 4092cb2d tests/fixtures/format-1-level-12
-    python -m tests.upgrade.make_data 19e3555d tests/fixtures/format-1-level-13
+    python -m tests.upgrade.make_data 2152089d tests/fixtures/format-1-level-13
 
 Runs that commit, lets a few people use it, and kills it. Videos need the PyAV of that commit's lock file.
 

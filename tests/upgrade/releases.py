@@ -17,7 +17,7 @@ THIRD_RELEASE = "31237fda"  # version 1.0: distributed rows, buckets, federation
 FOURTH_RELEASE = "56f4824c"  # consent in albums, bound mentions, marks of a bucket's owner
 FIFTH_RELEASE = "37b35c35"  # version 1.1
 SIXTH_RELEASE = "4092cb2d"  # version 1.2
-SEVENTH_RELEASE = "19e3555d"  # version 1.3
+SEVENTH_RELEASE = "2152089d"  # version 1.3
 # The feature level of each release, oldest first.
 LEVELS = {
     FIRST_RELEASE: 1,
