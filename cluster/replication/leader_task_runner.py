@@ -68,12 +68,12 @@ class LeaderTaskRunner:
 
     async def run(self) -> None:
         """Run until cancelled."""
-        try:
-            async with trio.open_nursery() as self._nursery:
+        async with trio.open_nursery() as self._nursery:
+            try:
                 self._nursery.start_soon(self._delete_expired_regularly)
                 await self._start_at_deadlines()
-        finally:
-            self._nursery = None
+            finally:  # A report may arrive after the nursery has closed, and before this task continues.
+                self._nursery = None
 
     async def _start_at_deadlines(self) -> None:
         while True:
