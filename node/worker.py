@@ -44,7 +44,7 @@ from node.features.video.jobs import (
     VideoJob,
     VideoResult,
 )
-from node.images.jobs import Job, MakeDerived, MakeLogo, MakeLoop, MakeVariants, Result
+from node.images.jobs import Job, MakeDerived, MakeLogo, MakeLoop, MakeOutline, MakeVariants, Result
 from node.images.variant_specs import ImageRefused
 from node.images.worker_frames import (
     EXIT_HINDERED,
@@ -118,6 +118,10 @@ def function_of(job: AnyJob) -> Callable[[], Result | VideoResult | CheckResult 
             from node.images.logos import make_logo
 
             return partial(make_logo, source, into)
+        case MakeOutline(source):
+            from node.images.outlines import make_outline
+
+            return partial(make_outline, source)
         case MakeLoop():
             from node.features.video.loops import make_loop
 

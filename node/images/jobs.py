@@ -10,7 +10,7 @@ To add a job, declare it and its result here, add both to the unions, and name i
 
 from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, ClassVar, Protocol, TypeVar
+from typing import Annotated, Any, ClassVar, Final, Protocol, TypeVar
 
 import msgspec
 
@@ -127,5 +127,26 @@ class MakeLoop(WorkerJob[Loop], frozen=True, tag="loop"):
         return (self.into / "loop.mp4",)
 
 
-Job = MakeVariants | MakeDerived | MakeLogo | MakeLoop
-Result = Processed | Derived | Loop
+OUTLINE_EDGE: Final = 64  # pixels
+
+
+class Outline(msgspec.Struct, frozen=True, tag_field="of", tag="outline"):
+    ratio: float  # of the upright width to the height
+    # The luminances of a square copy, row by row.
+    pixels: Annotated[bytes, msgspec.Meta(min_length=OUTLINE_EDGE**2, max_length=OUTLINE_EDGE**2)]
+
+    def files(self) -> Sequence[WrittenFile]:
+        return ()
+
+
+class MakeOutline(WorkerJob[Outline], frozen=True, tag="outline"):
+    """Makes a small grey copy of the whole photo."""
+
+    RESULT = Outline
+
+    def paths(self) -> tuple[Path, ...]:
+        return ()
+
+
+Job = MakeVariants | MakeDerived | MakeLogo | MakeLoop | MakeOutline
+Result = Processed | Derived | Loop | Outline

@@ -64,6 +64,7 @@ CODES: Final[dict[str, Kind]] = {
     "conflict": Kind(409, "Conflict"),
     "in_review": Kind(409, "Waits for a moderator"),
     "edit_locked": Kind(409, "Cannot be edited now"),
+    "crop_needed": Kind(409, "The new file must be cropped"),
     "sold_out": Kind(409, "Sold out"),
     "not_open": Kind(409, "Not open yet"),
     "group_name_taken": Kind(409, "Group name already taken"),

@@ -2,20 +2,14 @@
 
 from node.features.media import actions
 from node.features.media.detail_views import FactsView, facts_view
-from node.features.media.own_views import Crop, Edit, OwnMedium, own_medium_view
+from node.features.media.own_views import Edit, OwnMedium, own_medium_view
 from node.http.media_files import FILE_POLICY, PRIVATE
 from node.http.request import Response, render
 from node.http.routes import Routes
 from node.runtime.caller import Caller
-from node.social.records import UNCROPPED, WHOLE, PhotoEdit
 from storage.rows import Reader
 
 routes = Routes("media")
-
-
-def _stored_crop(crop: Crop) -> tuple[int, int, int, int]:
-    x, y = round(crop.x * WHOLE), round(crop.y * WHOLE)
-    return x, y, round((crop.x + crop.width) * WHOLE) - x, round((crop.y + crop.height) * WHOLE) - y
 
 
 @routes.add(
@@ -32,9 +26,7 @@ def medium(rows: Reader, viewer: int, media_id: int) -> Response:
     problems=("not_found", "conflict", "edit_locked", "invalid_field", "invalid_media", "unavailable"),
 )  # fmt: skip
 async def edit_photo(caller: Caller, body: Edit, media_id: int) -> Response:
-    crop = _stored_crop(body.crop) if body.crop else UNCROPPED
-    edit = PhotoEdit(body.rotate // 90, round(body.straighten * 10), crop)
-    await actions.edit_photo(caller, media_id, edit, body.keep_credits)
+    await actions.edit_photo(caller, media_id, body.stored(), body.keep_credits)
     with caller.node.database.read() as rows:
         return medium(rows, caller.user, media_id)
 

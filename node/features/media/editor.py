@@ -13,7 +13,7 @@ from node.blobs.receiver import UploadReceiver
 from node.blobs.worker_files import HINDERED, ORIGINAL, PhotoFiles, join_parts, remove_folder, store_variants
 from node.features.checks.picture_lists import PictureLists
 from node.features.media.edit_commands import EditPhoto
-from node.images.jobs import MakeDerived, MakeVariants
+from node.images.jobs import MakeDerived, MakeOutline, MakeVariants, Outline
 from node.images.variant_specs import CENTRE, UNEDITED, ImageRefused, Processed
 from node.images.worker_pool import FAILED_TRIES, Pool
 from node.runtime.logs import get_logger
@@ -61,6 +61,10 @@ class PhotoEditor:
         async with self._original(medium, owner) as folder:
             result = await self._pool.run(MakeDerived(folder / ORIGINAL, folder / "made", (UNEDITED,)))
             return await trio.to_thread.run_sync(result.made[0].path.read_bytes)
+
+    async def outline(self, owner: int, medium: Media) -> Outline:
+        async with self._original(medium, owner) as folder:
+            return await self._pool.run(MakeOutline(folder / ORIGINAL, folder / "made"))
 
     async def read_again(self, owner: int, medium: Media) -> Processed:
         """Return what a worker finds in the original. The files of the result do not exist any more."""

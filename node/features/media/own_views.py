@@ -24,6 +24,10 @@ class Crop(Body, frozen=True):
     width: Share
     height: Share
 
+    def stored(self) -> tuple[int, int, int, int]:
+        x, y = round(self.x * WHOLE), round(self.y * WHOLE)
+        return x, y, round((self.x + self.width) * WHOLE) - x, round((self.y + self.height) * WHOLE) - y
+
 
 class Edit(Body, frozen=True):
     """Applied to the original in this order; both angles are clockwise, in degrees. A straightened photo is
@@ -34,6 +38,11 @@ class Edit(Body, frozen=True):
     straighten: Annotated[float, msgspec.Meta(ge=-45, le=45)] = 0.0
     crop: Crop | None = None
     keep_credits: bool | None = None
+
+    def stored(self) -> PhotoEdit:
+        """Return the edit without its choice about credits."""
+        crop = self.crop.stored() if self.crop else UNCROPPED
+        return PhotoEdit(self.rotate // 90, round(self.straighten * 10), crop)
 
 
 class Description(msgspec.Struct, frozen=True):

@@ -7,7 +7,6 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.features.albums.commands import MARK_BYTES, upload_mark
 from node.features.media.derived_commands import write_variants
 from node.features.media.edit_commands import own_medium
 from node.features.media.text_commands import described_medium, publishing_posts
@@ -22,6 +21,7 @@ from node.social.legal_rows import CHANGED
 from node.social.media import NO_MORE, READY, caption_in_file, keywords_of, replace, with_more
 from node.social.post_states import is_draft, why_hidden
 from node.social.records import IMPORTS, POSTS, UPLOAD_EXPIRIES, Media, PhotoFacts, Post, PostMore, PostOf
+from node.social.upload_marks import MARK_BYTES, upload_mark
 from node.social.visibility import require_active_user, story_of
 from storage.rows import Reader
 

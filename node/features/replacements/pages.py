@@ -13,6 +13,7 @@ from node.features.media.edit_commands import own_medium
 from node.features.posts.views import Renderer
 from node.features.replacements import actions
 from node.features.replacements.commands import replaceable
+from node.features.replacements.forms import EDIT_MAX, edit_in
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
@@ -20,15 +21,16 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.feature_levels import Level
-from node.social.media import NO_MORE
+from node.social.media import NO_MORE, edit_of
 from node.social.post_states import is_gone
-from node.social.records import VARIANTS
+from node.social.records import VARIANTS, PhotoEdit
 from node.web.shell import StaleForm, Web
 
 PATH: Final = "/library/<id:media_id>/replace"
-CSRF_MAX: Final = 200  # characters
+FIELDS_MAX: Final = {"csrf": 200, "edit": EDIT_MAX, "whole": 2}  # characters
 REFUSALS: Final = {
     "conflict": "replace_impossible",
+    "crop_needed": "replace_other_frame",
     "in_review": "replace_impossible",
     "edit_locked": "replace_locked",
     "unavailable": "replace_busy",
@@ -48,14 +50,15 @@ def replace_page(node: Node, web: Web, request: Request, media_id: int) -> Respo
 async def replace_chosen(node: Node, caller: Caller, web: Web, request: Request, media_id: int) -> Response:
     fields, t, path = dict[str, str](), web.words(request), f"/library/{media_id}/replace"
     try:
-        async with staged_form(node, request, {"csrf": CSRF_MAX}, fields, "") as upload:
+        async with staged_form(node, request, FIELDS_MAX, fields, "") as upload:
             try:
                 web.cookies.check(request, f"session:{request.session.session}", fields.get("csrf", ""))
             except Problem:
                 raise StaleForm(path, "replace_file") from None
             if upload is None:
                 raise Problem("invalid_field", "photo: the file is empty")
-            await actions.replace_file(caller, media_id, replace(upload.file, name=upload.name))
+            edit = PhotoEdit() if fields.get("whole") else edit_in(fields.get("edit", ""))
+            await actions.replace_file(caller, media_id, replace(upload.file, name=upload.name), edit)
     except FileTooLarge as error:
         return _page(node, web, request, media_id, t("albums_file_large", megabytes=error.bytes_max // 10**6))
     except (Refused, Problem) as refusal:
@@ -76,6 +79,7 @@ def _page(node: Node, web: Web, request: Request, media_id: int, error: str = ""
         blob = medium.variants[VARIANTS.index("medium")].jpeg if posts is not None else b""
         return web.page(
             request, "replace_file.html", 422 if error else 200, rows=rows, error=error, medium=medium,
+            is_cropped=replace(edit_of(medium) or PhotoEdit(), credits=False, turns=0) != PhotoEdit(),
             media_id=media_id, name=(medium.more or NO_MORE).name, is_done="done" in request.query,
             picture=node.get(Renderer).file_url(blob, "jpeg", viewer, True, now_ms()) if blob else "",
             post_id=next((id for id, post in (posts or {}).items() if not is_gone(post)), 0),
