@@ -3,7 +3,7 @@
 The albums that show a post's photos are noted in the post's partition, so that its deletion reaches them.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Iterable
 from itertools import islice
 from typing import Any, Final
 
@@ -11,8 +11,10 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from node.social.feature_levels import Level
+from node.social.former_places import FORMER_PLACES, FormerPlaceKey
 from node.social.keys import POST_ROWS, PostKey
 from node.social.post_kinds import is_upload
+from node.social.post_states import is_trashed
 from node.social.records import POSTS, Post
 from node.social.state_machine import encode
 from storage.ids import partition_of
@@ -59,7 +61,7 @@ class AlbumPhotosTrashed(msgspec.Struct, array_like=True, frozen=True, tag=3093)
 
 
 class ForgetRemovedPhotos(msgspec.Struct, array_like=True, frozen=True, tag=3130):
-    """Work: take the photos that a post no longer has out of its albums."""
+    """Work: let the albums of a post follow its photos, which have left it or returned."""
 
     post: int
     after: tuple[int, int] = (0, 0)  # the album and medium that were checked last
@@ -92,13 +94,36 @@ def forget_post(apply: Apply, post: int) -> bool:
         apply.send(partition_of(key.album), encode(AlbumPhotoGone(key.album, post, key.media)))
     if guest_of(apply, post) is not None:
         UPLOAD_GUESTS.delete(apply, UploadGuestKey(post))
-    return not uses
+    places = [key for key, _ in islice(FORMER_PLACES.scan(apply, post), FORGOTTEN_AT_ONCE)]
+    for place in places:
+        FORMER_PLACES.delete(apply, place)
+    return not (uses or places)
 
 
-def forget_removed_photos(apply: Apply, post: int) -> None:
-    """Call this when photos have left a post."""
+def follow_photos(apply: Apply, post: int, added: Iterable[int] = ()) -> None:
+    """Call this when photos have left a post, or were `added` to it."""
+    for key in (FormerPlaceKey(post, media) for media in added):
+        if FORMER_PLACES.has(apply, key):
+            FORMER_PLACES.delete(apply, key)
     if apply.level >= Level.VERSION_1_3 and any(ALBUM_USES.scan(apply, post)):
-        apply.add_work(encode(ForgetRemovedPhotos(post)))
+        work = ForgetRemovedPhotos(post)
+        is_at_once = apply.level >= Level.VERSION_1_4 and apply.has_room(6 * FORGOTTEN_AT_ONCE)
+        if rest := continue_forgetting(apply, work) if is_at_once else work:
+            apply.add_work(encode(rest))
+
+
+def give_up_place(apply: Apply, upload_id: int, upload: Post) -> None:
+    """Call this when a post leaves the trash. If it has a photo of another post, that one loses its place."""
+    if upload.more and upload.more.taken_from:
+        key = FormerPlaceKey(upload.more.taken_from, upload.media[0].media)
+        if (place := FORMER_PLACES.get(apply, key)) and place.upload == upload_id:
+            FORMER_PLACES.delete(apply, key)
+            apply.add_work(encode(ForgetRemovedPhotos(key.post)))
+
+
+def is_in_trash(post: Post, media: int) -> bool:
+    """Return whether albums must set aside a photo that they have from this post."""
+    return is_trashed(post) or not has_photo(post, media)
 
 
 def continue_forgetting(apply: Apply, work: ForgetRemovedPhotos) -> ForgetRemovedPhotos | None:
@@ -107,9 +132,15 @@ def continue_forgetting(apply: Apply, work: ForgetRemovedPhotos) -> ForgetRemove
     post, beyond = POSTS.get(apply, PostKey(work.post)), AlbumUseKey(work.post, *work.after)
     uses = [key for key, _ in islice(ALBUM_USES.scan(apply, work.post, beyond=beyond), FORGOTTEN_AT_ONCE)]
     for key in uses:
-        if post is not None and not has_photo(post, key.media):
+        if post is None:
+            break
+        has_place = FORMER_PLACES.has(apply, FormerPlaceKey(key.post, key.media))
+        if not (has_photo(post, key.media) or has_place):
             ALBUM_USES.delete(apply, key)
             apply.send(partition_of(key.album), encode(AlbumPhotoGone(key.album, key.post, key.media)))
+        elif apply.level >= Level.VERSION_1_4:
+            state = AlbumPhotosTrashed(key.album, ((key.post, key.media),), is_in_trash(post, key.media))
+            apply.send(partition_of(key.album), encode(state))
     if len(uses) < FORGOTTEN_AT_ONCE:
         return None
     return ForgetRemovedPhotos(work.post, (uses[-1].album, uses[-1].media))

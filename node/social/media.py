@@ -21,7 +21,6 @@ from node.social.audiences import audience_of
 from node.social.blob_references import send_drop, send_keep
 from node.social.custody import MOVED, MovedKey, send_size
 from node.social.encodings import end_encoding, video_blobs
-from node.social.entry_photos import require_unlocked_medium
 from node.social.feature_levels import Level
 from node.social.keys import (
     CountsKey,
@@ -47,7 +46,6 @@ from node.social.records import (
     UPLOAD_EXPIRIES,
     USERS,
     WAITING_MEDIA,
-    Avatar,
     Media,
     MediaMore,
     PhotoDescription,
@@ -447,20 +445,6 @@ def add_bytes(apply: Apply, owner: int, size: int) -> None:
             send_size(apply, owner, counts.more.holder, counts.uploads + size)
 
 
-def remove_post_from_media(apply: Apply, owner: int, post: int, media_ids: list[int]) -> None:
-    """Remove the post from these media, and delete those that no other post shows."""
-    for media_id in media_ids:
-        media = get(apply, owner, media_id)
-        if media is None:
-            continue
-        after = replace(media, posts=tuple(other for other in media.posts if other != post))
-        if after.posts or after.avatar:
-            shown = after.shown and is_in_public_post(apply, after)
-            put(apply, owner, media_id, media, replace(after, shown=shown))
-        else:
-            delete_medium(apply, owner, media_id, media)
-
-
 def is_in_public_post(apply: Apply, media: Media) -> bool:
     """Return whether a published post for everyone shows the medium. The account may be closed, however."""
     for post_id in media.posts:
@@ -479,41 +463,6 @@ def update_shown(apply: Apply, post: Post) -> None:
             shown = has_public_posts(user) and is_in_public_post(apply, medium)
             if shown or medium.shown:  # also an unchanged one: older versions count that as a change
                 put(apply, post.author, entry.media, medium, replace(medium, shown=shown))
-
-
-# --- avatars -------------------------------------------------------------------------------------------
-def set_avatar(apply: Apply, owner: int, media_id: int) -> Avatar | None:
-    """Make the medium the owner's avatar (0: none) and return the value for the account's row, which the
-    caller writes. The previous avatar's medium is deleted unless a post shows it.
-
-    Raises Refused `invalid_field` if the medium is absent or not the owner's, `conflict` if it is not ready
-    yet, `invalid_media` if it failed.
-    """
-    user = USERS.get(apply, UserKey(owner))
-    before = user.avatar.media if user and user.avatar else 0
-    avatar: Avatar | None = None
-    if media_id:
-        media = get(apply, owner, media_id)
-        if media is None or is_apart(media):
-            raise Refused("invalid_field", f"avatar_media_id: you have no medium {media_id}")
-        require_unlocked_medium(apply, media)
-        if apply.level >= Level.VERSION_1_3 and media_id != before:
-            require_not_withheld(apply, media)
-        if media.state == FAILED:
-            raise Refused("invalid_media", f"medium {media_id} failed: {media.failure}")
-        if media.state != READY:
-            raise Refused("conflict", f"medium {media_id} is {media.state}; an avatar must be ready")
-        if checked_media.listed_category(apply, media_id):
-            raise Refused("in_review", f"medium {media_id}: a moderator must see it first")
-        put(apply, owner, media_id, media, replace(media, avatar=True, avatar_public=has_public_avatar(user)))
-        avatar = Avatar(media_id, media.variants[0].webp, media.variants[0].jpeg)
-    old = get(apply, owner, before) if before and before != media_id else None
-    if old is not None:
-        if old.posts:
-            put(apply, owner, before, old, replace(old, avatar=False, avatar_public=False))
-        else:
-            delete_medium(apply, owner, before, old)
-    return avatar
 
 
 # --- private, public, suspended ------------------------------------------------------------------------

@@ -12,7 +12,7 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from cluster.partition.apply import Apply
-from node.social import album_uses, grids, mentions, story_rows
+from node.social import grids, mentions, story_rows
 from node.social import media as media_rows
 from node.social.audiences import AUDIENCES, CLOSE, EVERYONE, FOLLOWERS, ME, audience_of
 from node.social.changes import (
@@ -182,9 +182,9 @@ def release(apply: Apply, user: User, post_id: int, post: Post) -> None:
     write_media(apply, post.author, album)
 
 
-def change_media(apply: Apply, user: User, post_id: int, post: Post, album: Album) -> Post:
+def change_media(apply: Apply, user: User | None, post_id: int, post: Post, album: Album) -> Post:
     """Write a post with other media, or with the same ones in another order. It may be published by that, if
-    only the ones that it had before were not ready. Media that leave the post leave its albums."""
+    only the ones that it had before were not ready. The caller ends the uses of those that leave."""
     if keywords := published_keywords(post):
         post = with_keywords(
             post, {media_id: keywords[media_id] for media_id in album if media_id in keywords}
@@ -204,10 +204,6 @@ def change_media(apply: Apply, user: User, post_id: int, post: Post, album: Albu
         if post.published:
             UNFINISHED.delete(apply, UnfinishedKey(post.author, post_id))
     write_media(apply, post.author, album)
-    removed = [media_id for media_id in before if media_id not in album]
-    media_rows.remove_post_from_media(apply, post.author, post_id, removed)
-    if removed:
-        album_uses.forget_removed_photos(apply, post_id)
     return post
 
 

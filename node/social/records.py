@@ -332,6 +332,7 @@ class PostMore(_More, frozen=True):
     trashed: int = 0  # its stamp (`trash_rows.py`), whether or not it is hidden. Only from level 13 on
     # The media whose keywords it publishes, each with those that passed the checks. Only from level 13 on.
     keywords: tuple[tuple[int, tuple[str, ...]], ...] = ()
+    taken_from: int = 0  # of an upload in the trash: the post that its photo has left. Only from level 14 on
 
 
 class Post(_Record, frozen=True, kw_only=True):

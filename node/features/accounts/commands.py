@@ -14,7 +14,7 @@ from cluster.partition.commands import Refused
 from node.features.accounts import held_text_rows, mention_rows, opening_rows, provider_rows, session_commands
 from node.features.accounts.held_text_rows import HELD_PROFILES, HeldProfile, HeldProfileKey
 from node.features.follows import commands as follows
-from node.social import changes, legal_copies, media, validation
+from node.social import changes, legal_copies, media, medium_uses, validation
 from node.social.feature_levels import Level
 from node.social.findings import USER, Review, report
 from node.social.keys import (
@@ -173,7 +173,7 @@ def update_profile(apply: Apply, command: UpdateProfile) -> None:
             HELD_PROFILES.put(apply, HeldProfileKey(command.user), held)
             report(apply, USER, command.user, command.user, command.review)
     if command.avatar_media != AVATAR_KEPT:
-        avatar = media.set_avatar(apply, command.user, command.avatar_media)
+        avatar = medium_uses.set_avatar(apply, command.user, command.avatar_media)
         after = msgspec.structs.replace(after, avatar=avatar)
     if command.private is not None:
         after = msgspec.structs.replace(after, private=command.private)

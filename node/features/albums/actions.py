@@ -35,9 +35,8 @@ from node.features.albums.commands import (
     SetContributor,
 )
 from node.features.albums.consent_request_commands import NoteOwnerPrivacy
-from node.features.albums.reads import own_albums, require_room_in_albums, upload_details, uploads_of_others
+from node.features.albums.reads import own_albums, require_room_in_albums, uploads_of_others
 from node.features.albums.upload_commands import AddAlbumUpload, AddAlbumUploadForGuests
-from node.features.albums.upload_types import VIDEO_REFUSALS
 from node.features.checks.publishing import allowed_text, use_allowance
 from node.features.member_groups.actions import before_sharing, chosen_audience
 from node.images.probe import VIDEO
@@ -45,7 +44,6 @@ from node.runtime.caller import Caller
 from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social import media as media_rows
 from node.social import newcomers
 from node.social.album_uses import AlbumKey
 from node.social.audiences import (
@@ -56,12 +54,10 @@ from node.social.audiences import (
     group_of,
 )
 from node.social.custody import CUSTODIANS
-from node.social.entry_photos import require_unlocked
 from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION, UserKey
-from node.social.post_kinds import is_upload
-from node.social.records import USERS, Post
-from node.social.visibility import account_access, is_limited, require_local, require_own_post, user_not_found
+from node.social.records import USERS
+from node.social.visibility import account_access, is_limited, require_local, user_not_found
 from storage.ids import partition_of
 
 
@@ -190,38 +186,6 @@ def takes_type(node: Node, mime: str) -> bool:
     return not mime.startswith(VIDEO) or node.database.level >= Level.VERSION_1_2
 
 
-async def add_posts(
-    caller: Caller, album_id: int, post_ids: Sequence[int], *, for_guests: bool = False
-) -> None:
-    """Add all photos and videos of the caller's posts. Below level 12, videos are left out."""
-    caller.require_accepted_texts()
-    await caller.node.database.require_current(caller.home)
-    with caller.node.database.read() as rows:
-        posts = {post_id: require_own_post(rows, post_id, caller.user) for post_id in post_ids}
-        for post_id, post in posts.items():
-            require_unlocked(rows, post_id)
-            for entry in post.media:
-                if medium := media_rows.get(rows, caller.user, entry.media):
-                    media_rows.require_not_withheld(rows, medium, besides=post_id)
-        photos = [
-            (post_id, entry.media, upload_details(rows, post_id, entry.media) or _video_details(post))
-            for post_id, post in posts.items()
-            for entry in post.media
-            if takes_type(caller.node, entry.type)
-        ]
-    if not photos and any(post.media for post in posts.values()):
-        raise Problem("invalid_field", f"post_ids: {VIDEO_REFUSALS['albums_video_upgrade']}")
-    if not 1 <= len(photos) <= ADDED_MAX:
-        raise Problem("invalid_field", f"post_ids: want posts with 1 to {ADDED_MAX} photos in all")
-    await add_photos(caller, album_id, photos, for_guests=for_guests)
-
-
-def _video_details(post: Post) -> AlbumPhotoMore | None:
-    """Return the consent of an uploaded video that has left its albums. All were uploaded for all sizes."""
-    is_video = is_upload(post) and all(entry.type.startswith(VIDEO) for entry in post.media)
-    return AlbumPhotoMore(is_full_size=True) if is_video else None
-
-
 async def add_photos(
     caller: Caller,
     album_id: int,
@@ -229,8 +193,8 @@ async def add_photos(
     *,
     for_guests: bool = False,
 ) -> None:
-    """Append photos of the caller, each with its post and medium. Below level 11, details are dropped.
-    `for_guests`: the caller acknowledges that the album is shared with guests."""
+    """Append photos of the caller, each with the post that `library/album_actions.py` has chosen. Below level
+    11, details are dropped. `for_guests`: the caller acknowledges that the album is shared with guests."""
     with caller.node.database.read() as rows:
         for post_id in {post for post, _, _ in photos}:
             require_room_in_albums(rows, post_id, album_id)

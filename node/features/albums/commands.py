@@ -8,7 +8,6 @@ from itertools import chain, islice
 from typing import Any, ClassVar, Final
 
 import msgspec
-from blake3 import blake3
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
@@ -122,13 +121,14 @@ from node.social.feature_levels import Level
 from node.social.keys import CountsKey, ImportKey, PostKey
 from node.social.library_rows import mark_media
 from node.social.media import check_text, has_room, with_more
-from node.social.post_kinds import UPLOAD_MARK, is_album_only, kind_of
-from node.social.post_states import is_deleted, is_gone, is_trashed
+from node.social.post_kinds import is_album_only, kind_of
+from node.social.post_states import is_deleted, is_gone, is_trashed, why_hidden
 from node.social.published_texts import PublishedProse
 from node.social.records import COUNTS, IMPORTS, POSTS, PhotoEdit, Post, PostMore, PostOf
 from node.social.space_sums import outdate_sums
 from node.social.state_machine import encode
 from node.social.stored_notifications import Retract, forget, notify, retract, retracted, withdraw
+from node.social.upload_marks import MARK_BYTES, marked_medium, upload_mark
 from node.social.validation import has_control, is_blank, is_day
 from node.social.visibility import is_limited, require_active_user, user_not_found
 from storage.ids import partition_of
@@ -143,7 +143,6 @@ ADDED_MAX: Final = 200  # photos of one command; four changes each
 DELETED_AT_ONCE: Final = 300  # photos of one piece of work; up to five changes each
 TITLE_MAX: Final = 120  # characters
 TEXT_MAX: Final = 2000
-MARK_BYTES: Final = 16
 LIMITED: Final = "your account is limited, so you cannot invite people"
 
 replace = msgspec.structs.replace
@@ -579,7 +578,9 @@ def make_full_album_link(apply: Apply, command: MakeFullAlbumLink) -> int:
 def set_contributor(apply: Apply, command: SetContributor) -> None:
     album_id, user = command.album, command.user
     leaves = command.actor == user and not command.contributes
-    album = (require_album if leaves else require_own_album)(apply, album_id, command.actor)
+    album = stored_album(apply, album_id) if leaves and apply.level >= Level.VERSION_1_4 else None
+    if album is None or user not in album.contributors:
+        album = (require_album if leaves else require_own_album)(apply, album_id, command.actor)
     if user == album.owner or (user in album.contributors) == command.contributes:
         return
     contributors = tuple(other for other in album.contributors if other != user)
@@ -598,7 +599,7 @@ def set_contributor(apply: Apply, command: SetContributor) -> None:
         notify(apply, user, "album_invited", by=album.owner, subject=album_id, text=album.title)
     elif not leaves and not owner_blocks(apply, album.owner, user):
         notify(apply, user, "album_uninvited", by=album.owner, subject=album_id, text=album.title)
-    ALBUMS.put(apply, AlbumKey(album_id), replace(album, contributors=contributors))
+    put_album(apply, album_id, replace(album, contributors=contributors))
     send_label(apply, album_id)
     apply.send(partition_of(user), encode(AlbumJoined(user, album_id, command.contributes)))
 
@@ -615,13 +616,6 @@ def album_joined(apply: Apply, _: int, message: AlbumJoined) -> None:
 
 
 # --- photos --------------------------------------------------------------------------------------------
-def upload_mark(blob: bytes, guests_of: int = 0) -> bytes:
-    """The guests of each album have marks of their own, so that their files never match other uploads."""
-    if guests_of:
-        blob = blake3(guests_of.to_bytes(8, "big") + blob).digest()
-    return (UPLOAD_MARK + blob)[:MARK_BYTES]
-
-
 def create_album_post(
     apply: Apply,
     command: CreateAlbumPost,
@@ -636,8 +630,15 @@ def create_album_post(
     user = require_active_user(apply, author)
     known = IMPORTS.get(apply, ImportKey(author, mark))
     if known is not None and (post := POSTS.get(apply, PostKey(known.post))) is not None:
-        if is_repeatable(apply, known.post, post):
-            return known.post, post.media[0].media
+        earlier = post.media[0].media
+        if apply.level >= Level.VERSION_1_4:
+            # The owner may have given a guest's photo texts for other people, since it has left the album.
+            has_left = guests_of and not (
+                why_hidden(post) or any(ALBUM_USES.scan(apply, known.post, guests_of))
+            )
+            earlier = 0 if has_left else marked_medium(post, guests_of)
+        if earlier and is_repeatable(apply, known.post, post):
+            return known.post, earlier
         _give_up_mark(apply, known.post, post)
     media_id, medium = store(apply, author, command.hash, command.mime, command.size, command.alt)
     if entry and entry.edit:
@@ -763,6 +764,8 @@ def remove_photos(
 ) -> list[int]:
     """Return the authors of the removed photos, and notify those who are not `notified` yet."""
     album, keys = ALBUMS.get(apply, AlbumKey(album_id)), [AlbumPhotoKey(album_id, medium) for medium in media]
+    if apply.level >= Level.VERSION_1_4:  # Authors need not wait until the album is restored.
+        album = stored_album(apply, album_id)
     photos = {
         key: photo for key in keys if (photo := ALBUM_PHOTOS.get(apply, key) or trashed_photo(apply, key))
     }

@@ -2,7 +2,6 @@
 
 from node.features.accounts.actions import BeforeOpening
 from node.features.albums import (
-    adding_pages,
     api,
     order_pages,
     pages,
@@ -23,7 +22,7 @@ from node.features.media.job_runner import JobRunner
 
 def install(app: App) -> None:
     app.serve(api.routes, api.admin_routes, tree_api.routes, viewing_pages.routes)
-    app.serve(photos_api.routes, pages.routes, adding_pages.routes, order_pages.routes, tree_pages.routes)
+    app.serve(photos_api.routes, pages.routes, order_pages.routes, tree_pages.routes)
     app.add(BeforeOpening(before_opening))
     app.add(UploadTurns(app.node.get(JobRunner).album_pool.settings.workers))
     app.fill(SHELVES_FILL.next_ms, FillShelves())

@@ -7,6 +7,7 @@ import trio
 
 from node.features.album_access.rows import (
     ALBUM_PHOTOS,
+    TRASHED_PHOTOS,
     AlbumPhotoKey,
     album_not_found,
     require_album,
@@ -59,6 +60,9 @@ async def remove_photos(caller: Caller, album_id: int, media: Sequence[int]) -> 
     await _require_current(caller, album_id)
     with caller.node.database.read() as rows:
         photos = ALBUM_PHOTOS.get_many(rows, [AlbumPhotoKey(album_id, medium) for medium in media])
+        for key, trashed in TRASHED_PHOTOS.scan(rows, album_id):
+            if key.media in media:
+                photos[AlbumPhotoKey(*key)] = trashed.photo
         if not photos:
             require_album(rows, album_id, caller.user)
         elif any(photo.by != caller.user for photo in photos.values()):

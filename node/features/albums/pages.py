@@ -23,7 +23,7 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.audiences import BY_NAME, ME, group_of
 from node.social.feature_levels import Level
-from node.web.shell import Web
+from node.web.shell import Web, safe_path
 from storage.ids import partition_of
 
 FORM_BYTES_MAX: Final = 64 << 10  # the longest texts, as forms encode them
@@ -173,7 +173,7 @@ async def change_photo(caller: Caller, web: Web, request: Request, album_id: int
     match fields.get("do"):
         case "remove":
             await actions.remove_photo(caller, album_id, media_id)
-            return web.redirect(page)
+            return web.redirect(safe_path(fields.get("next") or page))
         case "cover":
             covered = checked_id("of", fields["of"]) if fields.get("of") else album_id
             await actions.change_album(caller, covered, AlbumChoices(cover=media_id))

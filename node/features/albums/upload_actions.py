@@ -1,10 +1,10 @@
-"""Uploads to albums, in two steps: `store_upload` makes a post of a file, and `add_upload` puts it into an
-album. That of a guest takes only the first, on behalf of the owner. Each action raises Problem or Refused.
+"""Uploads to albums, in two steps: `store_upload` makes a post of a file, and `library/album_actions.py` puts
+it into an album. That of a guest takes only the first, on behalf of the owner. Each action raises Problem or
+Refused.
 """
 
 from collections.abc import Awaitable, Callable, Iterator
 from contextlib import contextmanager, suppress
-from functools import partial
 from itertools import islice
 from typing import Final, NamedTuple
 
@@ -15,8 +15,8 @@ from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
 from node.blobs.receiver import Received, UploadReceiver
 from node.features.album_access.rows import AlbumPhotoMore
-from node.features.albums.actions import add_photos, allowed_details
-from node.features.albums.commands import CreateAlbumPost, ForEntry, is_repeatable, upload_mark
+from node.features.albums.actions import allowed_details
+from node.features.albums.commands import CreateAlbumPost, ForEntry, is_repeatable
 from node.features.albums.upload_commands import (
     AddGuestUpload,
     CreateCaptionedAlbumPost,
@@ -33,11 +33,13 @@ from node.runtime.remote_lookup import resolve_mentions
 from node.social.album_uses import ALBUM_USES, guest_of
 from node.social.feature_levels import Level
 from node.social.hashtags import hashtags
-from node.social.keys import ImportKey, PostKey
-from node.social.media import FAILED
+from node.social.keys import PostKey
+from node.social.media import FAILED, WITHHELD
 from node.social.post_kinds import is_upload
+from node.social.post_states import is_gone
 from node.social.publication import PROCESSING
-from node.social.records import IMPORTS, POSTS, UNFINISHED, Post
+from node.social.records import POSTS, UNFINISHED, Post
+from node.social.upload_marks import find_upload
 from storage.part_list import list_name
 from storage.staged_parts import StagedParts
 
@@ -91,12 +93,6 @@ def admitted(caller: Caller, guest: GuestSender | None = None) -> Iterator[None]
         yield
 
 
-async def upload_photo(caller: Caller, album_id: int, upload: Upload) -> int:
-    """Add a file to an album, after `require_room` and within `admitted`, and return its medium."""
-    unnamed = upload._replace(name="")  # Adding it to the album names the medium.
-    return await store_and_use(caller, unnamed, partial(_add_or_delete, caller, album_id, upload))
-
-
 async def store_and_use(caller: Caller, upload: Upload, use: Callable[[UploadPost], Awaitable[int]]) -> int:
     """Call `store_upload` and then `use`, even if the client leaves while the file is processed."""
     posts: list[UploadPost] = []
@@ -109,18 +105,6 @@ async def store_and_use(caller: Caller, upload: Upload, use: Callable[[UploadPos
                     await use(stored)
         raise
     return await use(stored)
-
-
-async def _add_or_delete(caller: Caller, album_id: int, upload: Upload, stored: UploadPost) -> int:
-    try:
-        await add_upload(caller, album_id, stored, upload)
-    except Refused:  # the album was filled, closed or deleted meanwhile
-        with caller.node.database.read() as rows:
-            is_used = any(ALBUM_USES.scan(rows, stored.post))
-        if stored.is_new and not is_used:
-            await delete_post(caller, stored.post)
-        raise
-    return stored.media
 
 
 async def store_upload(
@@ -146,8 +130,8 @@ async def store_upload(
                 else _create_post(caller, upload, mime)
             )
         on_stored(stored)
-        if file_texts and (stored.is_new or upload.file_texts):  # A default does not change earlier uploads.
-            await publish_with_upload(caller, stored.post, [stored.media], is_new=stored.is_new)
+        if file_texts and stored.is_new:
+            await publish_with_upload(caller, stored.post, [stored.media], is_new=True)
         if guest is None:
             await name_medium(caller, stored.media, upload.name)
         return await outcome_of(caller, stored, guest)
@@ -166,13 +150,7 @@ async def outcome_of(caller: Caller, stored: UploadPost, guest: GuestSender | No
     return stored._replace(is_processing=post.status == PROCESSING)
 
 
-async def add_upload(caller: Caller, album_id: int, stored: UploadPost, upload: Upload) -> None:
-    """Put the post of an upload into an album. Below level 11 it goes to the end, without its name."""
-    photo = stored.post, stored.media, _details(caller, upload)
-    await add_photos(caller, album_id, [photo], for_guests=upload.for_guests)
-
-
-def _details(caller: Caller, upload: Upload) -> AlbumPhotoMore:
+def details_of(caller: Caller, upload: Upload) -> AlbumPhotoMore:
     return AlbumPhotoMore(
         name=clean_name(upload.name),
         is_full_size=True,
@@ -200,13 +178,17 @@ def blob_names(file: Received) -> list[bytes]:
 def _earlier_post(caller: Caller, file: Received, guests_of: int) -> UploadPost | None:
     """Find a file that was sent before, so that it needs no quota, allowance or worker again."""
     with caller.node.database.read() as rows:
-        for blob in blob_names(file):
-            known = IMPORTS.get(rows, ImportKey(caller.user, upload_mark(blob, guests_of)))
-            if known is None or (guests_of and not any(ALBUM_USES.scan(rows, known.post, guests_of))):
-                continue  # a guest's photo that has left the album must wait again
-            if (post := POSTS.get(rows, PostKey(known.post))) and is_repeatable(rows, known.post, post):
-                return UploadPost(known.post, post.media[0].media, is_new=False)
-    return None
+        earlier = find_upload(rows, caller.user, blob_names(file), guests_of)
+        if earlier is None or not is_repeatable(rows, earlier.post_id, earlier.post):
+            return None
+        if not earlier.media:  # Older nodes would answer with another photo of that post.
+            caller.node.database.require_level(Level.VERSION_1_4)
+            return None
+        if guests_of and not any(ALBUM_USES.scan(rows, earlier.post_id, guests_of)):
+            return None  # A guest's photo that has left the album must wait again.
+    if is_gone(earlier.post) and not guests_of:
+        raise Refused("conflict", WITHHELD)
+    return UploadPost(earlier.post_id, earlier.media, is_new=False)
 
 
 async def _wait_for_backlog(caller: Caller, *, of_guests: bool) -> None:
@@ -263,7 +245,7 @@ async def _create_guest_post(owner: Caller, upload: Upload, mime: str, guest: Gu
     if album.custody:  # The custodian's photos use the space of the album's owner.
         await receiver.quota.check_room(album.owner, upload.file.size)
     blob = await receiver.store(upload.file, owner.user)
-    more = replace(_details(owner, upload), guest=upload.guest_name)
+    more = replace(details_of(owner, upload), guest=upload.guest_name)
     command = AddGuestUpload(
         owner.user, blob.hash, mime, blob.size, blob.media, "", guest.link, allowed_details(owner, more)
     )

@@ -2,6 +2,7 @@
 
 from msgspec.structs import replace
 
+from cluster.partition.commands import Refused
 from node.features.accounts import mention_reads
 from node.features.album_access.actions import find_album
 from node.features.album_access.reaction_rows import album_of_comment
@@ -12,10 +13,12 @@ from node.features.comments.commands import (
     Edited,
     LikeComment,
     SetPostSwitches,
+    UnlikeHiddenComment,
     no_comment,
 )
 from node.features.posts.actions import mentioned
 from node.features.posts.comment_commands import COMMENT_MAX
+from node.features.posts.comment_mark_rows import COMMENT_LIKES_GIVEN, CommentLikeGivenKey
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import require_opt_in, resolve_mentions
@@ -28,9 +31,17 @@ from storage.ids import partition_of
 
 
 async def like_comment(caller: Caller, comment_id: int, *, is_liked: bool) -> int:
-    """Give or take back a like, and return the number of likes."""
+    """Give or take back a like, and return the number of likes; 0 if the comment is hidden by now."""
     database, partition = caller.node.database, partition_of(comment_id)
-    _, comment, album = await _find(caller, comment_id)
+    try:
+        _, comment, album = await _find(caller, comment_id)
+    except Refused:
+        with database.read() as rows:
+            if is_liked or not COMMENT_LIKES_GIVEN.has(rows, CommentLikeGivenKey(caller.user, comment_id)):
+                raise
+        unlike = UnlikeHiddenComment(caller.user, comment_id)
+        await caller.do(partition, unlike, grows=False, delivered_to=caller.home)
+        return 0
     if is_liked:
         caller.require_accepted_texts()
         with database.read() as rows:  # the post's partition does not know whom the comment's author blocks

@@ -62,6 +62,13 @@ class LikeComment(msgspec.Struct, array_like=True, frozen=True, tag=1310):
     album: InAlbum | None = None
 
 
+class UnlikeHiddenComment(msgspec.Struct, array_like=True, frozen=True, tag=3203):
+    """Takes back the like of a comment that the user no longer sees."""
+
+    user: int
+    comment: int
+
+
 class EditComment(msgspec.Struct, array_like=True, frozen=True, tag=1311):
     """Returns `Edited`. Refused `not_found`, `forbidden`, `invalid_field`."""
 
@@ -180,6 +187,14 @@ def like_comment(apply: Apply, command: LikeComment) -> int:
     return (COMMENT_MARKS.get(apply, CommentMarksKey(post_id, comment_id)) or NO_MARKS).likes
 
 
+def unlike_hidden_comment(apply: Apply, command: UnlikeHiddenComment) -> None:
+    user, comment_id = command.user, command.comment
+    of = COMMENT_POSTS.get(apply, CommentPostKey(comment_id))
+    if of and _set_like(apply, CommentLikeKey(of.post, comment_id, user), is_liked=False):
+        apply.send(partition_of(user), encode(CommentLiked(user, of.post, comment_id, is_liked=False)))
+        changes.for_servers(apply, "unlike_comment", user, comment_id)
+
+
 def _set_like(apply: Apply, like: CommentLikeKey, is_liked: bool) -> bool:
     """Return whether this changed anything."""
     if COMMENT_LIKES.has(apply, like) == is_liked:
@@ -237,6 +252,7 @@ def delete_comment_likes_piece(apply: Apply, user: int, limit: int) -> bool:
 _Functions = dict[type, Callable[..., Any]]
 COMMANDS: Final[_Functions] = {
     LikeComment: like_comment,
+    UnlikeHiddenComment: unlike_hidden_comment,
     EditComment: edit_comment,
     SetPostSwitches: set_post_switches,
 }

@@ -10,7 +10,12 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.contests.access import ContestAccess, require_contest
 from node.features.contests.award_commands import unlist_award
-from node.features.contests.photo_commands import EntryPhotoKept, EntryPhotoReleased, PhotoEntered
+from node.features.contests.photo_commands import (
+    EntryPhotoKept,
+    EntryPhotoReleased,
+    EntryPhotoReplaced,
+    PhotoEntered,
+)
 from node.features.contests.refusals import check_range, refusal
 from node.features.contests.rows import (
     CONTEST_ENTRIES,
@@ -187,7 +192,10 @@ def put_entry(apply: Apply, command: PutEntry) -> int:
     if entry_id := command.entry:
         entry = require_own_entry(apply, access.id, entry_id, author)
         if photo is not None and photo.post != entry.photo.post:
-            release_photo(apply, entry, deletes=True)
+            if apply.level >= Level.VERSION_1_4:
+                apply.send(partition_of(author), encode(EntryPhotoReplaced(entry.photo.post)))
+            else:
+                release_photo(apply, entry, deletes=True)
             if photo.original != entry.photo.original:
                 entry = replace(entry, status="entered", reason="", award=None)
             entry = replace(entry, photo=photo)

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
 from node.features.posts.commands import CAPTION_MAX, begin_deletion
+from node.features.trash.post_commands import trash_post
 from node.social.changes import Edited, announce
 from node.social.entry_photos import ENTERED_POSTS, EnteredPostKey, EntryPhotoGone, EntryTexts
 from node.social.keys import PostKey
@@ -30,7 +31,7 @@ class EntryPhotoReleased(msgspec.Struct, array_like=True, frozen=True, tag=2952)
     """Sent to the author's partition: no entry has the post any more."""
 
     post: int
-    deletes: bool  # the author replaced or withdrew it; otherwise it stays as a private upload
+    deletes: bool  # the author withdrew it; otherwise it stays as a private upload
 
 
 class EntryPhotoKept(msgspec.Struct, array_like=True, frozen=True, tag=3001):
@@ -38,6 +39,12 @@ class EntryPhotoKept(msgspec.Struct, array_like=True, frozen=True, tag=3001):
 
     post: int
     texts: EntryTexts
+
+
+class EntryPhotoReplaced(msgspec.Struct, array_like=True, frozen=True, tag=3200):
+    """Like `EntryPhotoReleased` for a post that goes into the trash, as a private upload."""
+
+    post: int
 
 
 def photo_entered(apply: Apply, _: int, message: PhotoEntered) -> None:
@@ -61,6 +68,12 @@ def entry_photo_released(apply: Apply, _: int, message: EntryPhotoReleased) -> N
         announce(apply, Edited(post.author, message.post))  # The searches may index its picture and caption.
 
 
+def entry_photo_replaced(apply: Apply, source: int, message: EntryPhotoReplaced) -> None:
+    entry_photo_released(apply, source, EntryPhotoReleased(message.post, deletes=False))
+    if (post := POSTS.get(apply, PostKey(message.post))) and not is_gone(post):
+        trash_post(apply, message.post, post)
+
+
 def entry_photo_kept(apply: Apply, source: int, message: EntryPhotoKept) -> None:
     """The texts passed the checks of captions when they were entered. Their hashtags and mentions take effect
     only if the author edits the caption. A removed post gets them too, because an appeal may restore it."""
@@ -76,5 +89,6 @@ def entry_photo_kept(apply: Apply, source: int, message: EntryPhotoKept) -> None
 MESSAGES: Final[dict[type, Callable[..., Any]]] = {
     PhotoEntered: photo_entered,
     EntryPhotoReleased: entry_photo_released,
+    EntryPhotoReplaced: entry_photo_replaced,
     EntryPhotoKept: entry_photo_kept,
 }

@@ -13,12 +13,13 @@ from node.features.albums.actions import (
     send_to_album,
 )
 from node.features.albums.commands import TITLE_MAX, AlbumChoices
-from node.features.albums.reads import require_room_in_albums
 from node.features.albums.upload_actions import Upload, UploadPost, blob_names, outcome_of, store_upload
 from node.features.folders.commands import AddFolderFile, CreateFolderAlbum, Sidecar, TakeSidecar
 from node.features.folders.reads import MARK_BYTES, Folder, Verdict, album_of, earlier_verdict, upload_of
+from node.features.library.album_actions import choose_for_file, complete_texts
+from node.features.library.plans import Texts
 from node.features.media.actions import clean_name
-from node.features.posts.text_actions import publish_with_upload, wants_file_texts
+from node.features.posts.text_actions import wants_file_texts
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.runtime.text_input import cleaned, without_middle
@@ -128,36 +129,36 @@ async def add_file(caller: Caller, album_id: int, file: FolderFile, *, again: bo
         verdict = earlier_verdict(rows, album_id, caller.user, blobs)
         earlier = upload_of(rows, caller.user, blobs)
     if verdict == "present" and earlier:  # It may be another copy, and only this one may have a sidecar.
-        await _describe(caller, earlier[0], earlier[1].media[0].media, file)
+        texts = await _take_sidecar(caller, earlier.post_id, earlier.media, file)
+        await complete_texts(caller, earlier.media, texts, album_id=album_id)
     if verdict == "present" or (verdict and not again):
         return Imported(verdict, blobs[-1])
     await require_room(caller, album_id)
     stored = await _store(caller, file.content)
     if stored.is_processing:
         return Imported("processing", blobs[-1], stored.media)
-    with database.read() as rows:
-        require_room_in_albums(rows, stored.post, album_id)
-    await _describe(caller, stored.post, stored.media, file)
+    texts = await _take_sidecar(caller, stored.post, stored.media, file)
+    photo = await choose_for_file(caller, album_id, stored._replace(is_new=False), texts)
     more = AlbumPhotoMore(name=clean_name(file.name), is_full_size=True, batch=BATCH, rank=file.rank)
     command = AddFolderFile(
-        caller.user, album_id, stored.post, stored.media, allowed_details(caller, more),
-        blobs[-1][:MARK_BYTES], file.stamp,
+        caller.user, album_id, photo.post if photo else stored.post, stored.media,
+        allowed_details(caller, more), blobs[-1][:MARK_BYTES], file.stamp,
     )  # fmt: skip
     await send_to_album(caller, album_id, command, retry=None, delivered_to=caller.home)
     return Imported("added", blobs[-1], stored.media)
 
 
-async def _describe(caller: Caller, post: int, media: int, file: FolderFile) -> None:
-    """Take the sidecar, unless the photo has further posts. A default does not publish texts of earlier
-    uploads."""
+async def _take_sidecar(caller: Caller, post: int, media: int, file: FolderFile) -> Texts:
+    """Take the sidecar, unless the photo has further posts, and return what the file publishes. A default
+    does not publish texts of earlier uploads."""
     with caller.node.database.read() as rows:
         medium = media_rows.get(rows, caller.user, media)
         is_alone = medium is not None and len(medium.posts) == 1 and medium.state == media_rows.READY
         is_unused = is_alone and not any(ALBUM_USES.scan(rows, post))
     if is_alone and file.sidecar != Sidecar():
         await caller.do(caller.home, TakeSidecar(caller.user, media, file.sidecar), retry=None)
-    if (is_unused or file.file_texts) and wants_file_texts(caller, file.file_texts):
-        await publish_with_upload(caller, post, [media], is_new=is_unused)
+    publishes = bool(is_unused or file.file_texts) and wants_file_texts(caller, file.file_texts)
+    return Texts(publishes_file=publishes)
 
 
 async def _store(caller: Caller, content: Upload | bytes) -> UploadPost:
@@ -165,6 +166,6 @@ async def _store(caller: Caller, content: Upload | bytes) -> UploadPost:
         return await store_upload(caller, content._replace(name="", file_texts=False))
     with caller.node.database.read() as rows:
         upload = upload_of(rows, caller.user, [content])
-    if upload is None or is_gone(upload[1]):
+    if upload is None or is_gone(upload.post):
         raise Problem("invalid_field", "blob: you have no such upload; send the file")
-    return await outcome_of(caller, UploadPost(upload[0], upload[1].media[0].media, is_new=False))
+    return await outcome_of(caller, UploadPost(upload.post_id, upload.media, is_new=False))

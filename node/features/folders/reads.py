@@ -16,13 +16,12 @@ from node.features.album_access.rows import (
     TrashedPhotoKey,
     album_links,
 )
-from node.features.albums.commands import PHOTOS_MAX, upload_mark
+from node.features.albums.commands import PHOTOS_MAX
 from node.features.albums.upload_rows import FOLDER_FILES, FOLDERS, FolderFileKey, FolderKey
 from node.social.album_uses import AlbumKey
 from node.social.audiences import EVERYONE, is_wider
-from node.social.keys import ImportKey, PostKey
-from node.social.post_states import is_deleted, is_gone, is_trashed
-from node.social.records import IMPORTS, POSTS, Post
+from node.social.post_states import is_gone, is_trashed
+from node.social.upload_marks import EarlierUpload, find_upload
 from storage.keys import after
 from storage.rows import Reader
 
@@ -94,21 +93,18 @@ def reaches_beyond(rows: Reader, album_id: int, album: Album, audience: str) -> 
     return is_wider(album.audience, audience) or (has_others and audience != EVERYONE)
 
 
-def upload_of(rows: Reader, user: int, blobs: Iterable[bytes]) -> tuple[int, Post] | None:
+def upload_of(rows: Reader, user: int, blobs: Iterable[bytes]) -> EarlierUpload | None:
     """Return the user's upload of a file with one of these names, also from the trash."""
-    for blob in blobs:
-        known = IMPORTS.get(rows, ImportKey(user, upload_mark(blob)))
-        if known and (post := POSTS.get(rows, PostKey(known.post))) and not is_deleted(post):
-            return known.post, post
-    return None
+    upload = find_upload(rows, user, blobs)
+    return upload if upload and upload.media else None
 
 
 def earlier_verdict(rows: Reader, album_id: int, user: int, blobs: list[bytes]) -> Verdict | None:
     """Return why a file is not added to the album, or None if it is new there."""
     upload = upload_of(rows, user, blobs)
-    if upload and is_gone(upload[1]):
-        return "in_trash" if is_trashed(upload[1]) else "removed"
+    if upload and is_gone(upload.post):
+        return "in_trash" if is_trashed(upload.post) else "removed"
     if not any(FOLDER_FILES.has(rows, FolderFileKey(album_id, blob[:MARK_BYTES])) for blob in blobs):
         return None
-    is_present = upload and ALBUM_PHOTOS.has(rows, AlbumPhotoKey(album_id, upload[1].media[0].media))
+    is_present = upload and ALBUM_PHOTOS.has(rows, AlbumPhotoKey(album_id, upload.media))
     return "present" if is_present else "removed"

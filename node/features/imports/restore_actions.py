@@ -44,6 +44,8 @@ from node.features.imports.formats.planned import (
     SkippedItem,
 )
 from node.features.imports.restore_commands import ExpectForeignText, ImportHighlight, KeepFromServers
+from node.features.library.album_actions import choose_posts, plan_adding
+from node.features.library.plans import Source
 from node.features.media.actions import clean_name, set_rights
 from node.features.media.rights_commands import Downloads
 from node.features.messages.actions import set_read_receipts
@@ -61,14 +63,18 @@ from node.social.audiences import AUDIENCES, BY_NAME
 from node.social.feature_levels import Level
 from node.social.keys import UserKey
 from node.social.people import rfc3339
+from node.social.post_kinds import is_upload
 from node.social.post_states import is_draft
 from node.social.records import USERS, UserMore
 from node.social.trash_rows import TRASH
+from node.social.upload_marks import marked_medium
 from node.social.visibility import find_post, find_posts
-from storage.ids import IdError, parse_id, partition_of
+from storage.ids import IdError, parse_id, partition_of, time_of
 from storage.rows import Reader
 
 DOWNLOADS: Final = get_args(Downloads)  # the widest first
+
+MINTED_WITHIN_MS: Final = 500  # of a post's creation, because the clocks of leaders may differ
 
 
 # --- settings ------------------------------------------------------------------------------------------
@@ -213,11 +219,19 @@ async def _take_album(
             return False  # its owner has trashed it or changed who sees it, and expects no more photos in it
         present = set(stored_order(rows, known[0])) if known else set()
         date = _date_of(rows, caller, planned, [post for post, _, _ in found])
+        local = {post for post, _, _ in found if _has_own_texts(rows, caller.user, post)}
     choices = AlbumChoices(
         planned.title, None, audience, planned.open, planned.newest_first, date=date, parent=parent
     )
     album_id, album = known or (await albums.create_album(caller, choices), Album(caller.user, planned.title))
-    photos = [(post, media, _details(item)) for post, media, item in found if media not in present]
+    new = [(post, media, item) for post, media, item in found if media not in present]
+    sources = {media: Source(post) for post, media, _ in new if post in local}
+    chosen = await choose_posts(caller, await plan_adding(caller, album_id, [*sources], sources))
+    photos = [
+        (chosen[media].post if media in chosen else post, media, _details(item))
+        for post, media, item in new
+        if media in chosen or media not in sources
+    ]
     await albums.add_photos(caller, album_id, photos[:: -1 if planned.newest_first else 1])
     text = None if album.text else planned.text or None
     cover = None if album.cover else next((media for _, media, item in found if item.cover), None)
@@ -263,7 +277,17 @@ def _photo(rows: Reader, caller: Caller, post_id: int, number: int) -> int:
     post = find_post(rows, post_id, caller.user)
     if post is None or post.author != caller.user or number >= len(post.media):
         return 0
+    if post.edited_ms and marked_medium(post) not in (0, post.media[number].media):
+        return 0  # An edit has put another photo in the place of the archive's.
     return post.media[number].media if albums.takes_type(caller.node, post.media[number].type) else 0
+
+
+def _has_own_texts(rows: Reader, user: int, post_id: int) -> bool:
+    """Return whether this is an upload that was sent or edited here, and so may differ from the archive's."""
+    post = find_post(rows, post_id, user)
+    if post is None or not is_upload(post):
+        return False
+    return bool(post.edited_ms) or post.created_ms >= time_of(post_id) - MINTED_WITHIN_MS
 
 
 def _same_album(

@@ -6,9 +6,10 @@ from typing import Final, Literal
 import msgspec
 
 from cluster.partition.commands import Refused
-from node.features.library.actions import Changed, Planned
+from node.features.library.actions import Changed
 from node.features.library.changes import LibraryChange
 from node.features.library.reads import Photo
+from node.features.library.step_actions import Planned
 from node.features.trash.actions import Done, has_trash
 from node.runtime.node import Node
 from node.social.media import NO_MORE

@@ -17,7 +17,6 @@ from msgspec.structs import replace
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.album_access.rows import ALBUM_PHOTOS, AlbumPhoto, AlbumPhotoKey, require_open_album
-from node.features.albums.commands import MARK_BYTES, upload_mark
 from node.features.albums.upload_commands import add_many
 from node.features.library.reads import (
     Photo,
@@ -31,17 +30,19 @@ from node.features.library.reads import (
 from node.features.media.fact_commands import write_facts
 from node.features.posts.choices import Choices, changed_more
 from node.features.posts.commands import CAPTION_MAX, EditPost, edit_post
-from node.social import grids, publication
+from node.social import grids, medium_uses, mentions, newcomers, publication
 from node.social import media as media_rows
 from node.social.album_uses import UPLOAD_GUESTS, UploadGuestKey
 from node.social.audiences import ME
 from node.social.checked_media import listed_category
 from node.social.custody import acting_author
 from node.social.entry_photos import require_unlocked, require_unlocked_medium
+from node.social.former_places import FORMER_PLACES, FormerPlaceKey
 from node.social.keys import ImportKey
-from node.social.media import POSTS_PER_MEDIUM_MAX, READY, check_text
+from node.social.media import ALT_MAX, POSTS_PER_MEDIUM_MAX, READY, check_text
 from node.social.published_texts import PublishedProse
 from node.social.records import FIRST_YEAR, IMPORTS, PostMore, PostOf
+from node.social.upload_marks import MARK_BYTES, upload_mark
 from node.social.visibility import require_active_user, require_own_post
 from storage.ids import partition_of
 
@@ -70,10 +71,17 @@ class EditPosts(msgspec.Struct, array_like=True, frozen=True, tag=3101):
 
 
 class TakeOutPhotos(msgspec.Struct, array_like=True, frozen=True, tag=3102):
-    """Removes media from posts that keep at least one."""
+    """Removes media from posts that keep at least one. Only logs below level 14 have it."""
 
     user: int
     items: tuple[tuple[int, tuple[int, ...]], ...]
+
+
+class TrashPhotos(msgspec.Struct, array_like=True, frozen=True, tag=3201):
+    """Moves media from posts that keep at least one into the trash. Each step has the upload there."""
+
+    user: int
+    items: tuple[tuple[int, int], ...]  # post and medium
 
 
 class SetTimesTaken(msgspec.Struct, array_like=True, frozen=True, tag=3103):
@@ -91,6 +99,19 @@ class MakeUploads(msgspec.Struct, array_like=True, frozen=True, tag=3104):
     user: int
     items: tuple[int, ...]
     is_shared: bool = False  # It is for an album, so it gets no alt text, which fewer people may have seen.
+
+
+class MakeDescribedUpload(msgspec.Struct, array_like=True, frozen=True, tag=3202):
+    """Like `MakeUploads` for one medium whose file was sent again with texts. Returns the upload."""
+
+    user: int
+    media: int
+    alt: PublishedProse
+    caption: PublishedProse
+    hashtags: tuple[str, ...]
+    mentions: tuple[int, ...]
+
+    COUNTS_AS: ClassVar[str] = newcomers.POSTS
 
 
 class AddLibraryPhotos(msgspec.Struct, array_like=True, frozen=True, tag=3105):
@@ -157,15 +178,28 @@ def edit_posts(apply: Apply, command: EditPosts) -> list[Step]:
 
 
 def take_out_photos(apply: Apply, command: TakeOutPhotos) -> list[Step]:
-    def take_out(item: tuple[int, tuple[int, ...]]) -> None:
-        post_id, media_ids = item
-        _require_here(apply, post_id)
-        post = require_own_post(apply, post_id, command.user)
-        if not (rest := tuple(entry.media for entry in post.media if entry.media not in media_ids)):
-            raise Refused("conflict", "its post has changed meanwhile; try again")
-        edit_post(apply, EditPost(command.user, post_id, None, (), None, (), rest))
+    return _pass(apply, command.user, command.items, lambda item: _take_out(apply, command.user, *item))
 
-    return _pass(apply, command.user, command.items, take_out)
+
+def _take_out(
+    apply: Apply, user: int, post_id: int, media_ids: tuple[int, ...], step: medium_uses.Step = "removes"
+) -> None:
+    _require_here(apply, post_id)
+    post = require_own_post(apply, post_id, user)
+    if not (rest := tuple(entry.media for entry in post.media if entry.media not in media_ids)):
+        raise Refused("conflict", "its post has changed meanwhile; try again")
+    edit_post(apply, EditPost(user, post_id, None, (), None, (), rest), step)
+
+
+def trash_photos(apply: Apply, command: TrashPhotos) -> list[Step]:
+    def trash(item: tuple[int, int]) -> int:
+        post_id, media_id = item
+        _require_fit_for_upload(apply, _require_photo(apply, command.user, media_id))
+        _take_out(apply, command.user, post_id, (media_id,), "trashes")
+        place = FORMER_PLACES.get(apply, FormerPlaceKey(post_id, media_id))
+        return place.upload if place else 0
+
+    return _pass(apply, command.user, command.items, trash)
 
 
 def set_times_taken(apply: Apply, command: SetTimesTaken) -> list[Step]:
@@ -189,28 +223,45 @@ def shifted(taken: str, shift_s: int) -> str:
 
 
 def make_uploads(apply: Apply, command: MakeUploads) -> list[Step]:
-    return _pass(apply, command.user, command.items, partial(_make_upload, apply, command))
+    make = partial(_make_upload, apply, command.user, alt="" if command.is_shared else None)
+    return _pass(apply, command.user, command.items, make)
 
 
-def _make_upload(apply: Apply, command: MakeUploads, media_id: int) -> int:
-    photo = _require_photo(apply, user := command.user, media_id)
+def make_described_upload(apply: Apply, command: MakeDescribedUpload) -> int:
+    check_text("caption", command.caption, CAPTION_MAX)
+    check_text("alt", command.alt, ALT_MAX)
+    post_id = _make_upload(apply, command.user, command.media, command.alt, command.caption, command.hashtags)
+    mentions.set_mentions(apply, post_id, command.mentions)
+    return post_id
+
+
+def _require_fit_for_upload(apply: Apply, photo: Photo) -> None:
     check_reusable(apply, photo)
-    if listed_category(apply, media_id):
+    if listed_category(apply, photo.id):
         raise Refused("in_review", "a moderator must see this photo first")
+
+
+def _make_upload(
+    apply: Apply, user: int, media_id: int, alt: str | None, caption: str = "", hashtags: tuple[str, ...] = ()
+) -> int:
+    """Without `alt`, the upload gets the longest one of the other posts."""
+    _require_fit_for_upload(apply, photo := _require_photo(apply, user, media_id))
     if len(photo.medium.posts) >= POSTS_PER_MEDIUM_MAX:
         raise Refused("conflict", f"this photo is in {POSTS_PER_MEDIUM_MAX} posts already")
     posts, mark = photo.posts.values(), upload_mark(apply.random(MARK_BYTES))
     is_covered = any(post.more and post.more.sensitive for post in posts)
     more = PostMore(license=common_license(photo), audience=ME, imported=mark, sensitive=is_covered)
     alts = (entry.alt for post in posts for entry in post.media if entry.media == media_id)
-    described = replace(photo.medium, alt="" if command.is_shared else max(alts, key=len))
+    described = replace(photo.medium, alt=max(alts, key=len) if alt is None else alt)
     media: publication.Album = {media_id: (photo.medium, described)}
     grids.start(apply)
     post_id = apply.mint()
     IMPORTS.put(apply, ImportKey(user, mark), PostOf(post_id))
     if (guest := guest_name(apply, photo)) is not None:
         UPLOAD_GUESTS.put(apply, UploadGuestKey(post_id), guest)
-    new = publication.pending_post(author=user, caption="", created_ms=apply.now, more=more)
+    new = publication.pending_post(
+        author=user, caption=caption, hashtags=hashtags, created_ms=apply.now, more=more
+    )
     publication.add_post(apply, require_active_user(apply, user), post_id, new, media)
     media_rows.put(apply, user, media_id, photo.medium, replace(media[media_id][1], alt=photo.medium.alt))
     return post_id
@@ -233,6 +284,8 @@ def add_library_photos(apply: Apply, command: AddLibraryPhotos) -> None:
 COMMANDS: Final[dict[type, Callable[..., Any]]] = {
     EditPosts: edit_posts,
     TakeOutPhotos: take_out_photos,
+    TrashPhotos: trash_photos,
+    MakeDescribedUpload: make_described_upload,
     SetTimesTaken: set_times_taken,
     MakeUploads: make_uploads,
     AddLibraryPhotos: add_library_photos,

@@ -1,7 +1,7 @@
 """Decides what a change does to one photo: which posts it reaches, and whether more people will see
 something. The preview and the change both follow these plans; pure."""
 
-from collections.abc import Container, Iterable, Iterator
+from collections.abc import Container, Iterable, Iterator, Mapping
 from itertools import chain
 from typing import Final, NamedTuple
 
@@ -22,15 +22,36 @@ from node.features.trash.commands import IS_ENTRY
 from node.social import media as media_rows
 from node.social.audiences import EVERYONE, audience_of, is_wider
 from node.social.entry_photos import is_locked, require_unlocked_medium
+from node.social.hiding import REVIEW
 from node.social.media import NO_MORE
 from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey
 from node.social.post_kinds import is_album_only, is_upload
-from node.social.post_states import is_draft
+from node.social.post_states import is_draft, why_hidden
 from node.social.publication import NO_POST_MORE, published_keywords
 from node.social.records import Post
 from node.social.visibility import story_of
 
 IS_STORY: Final = "this photo is in a story, which can only be deleted where it is shown"
+
+
+class Texts(NamedTuple):
+    """The texts that came with a file."""
+
+    caption: str = ""
+    alt: str = ""
+    publishes_file: bool = False  # its keywords, and its caption in place of a typed one
+    is_default: bool = False  # That is only the author's default, which changes no earlier upload.
+
+    @property
+    def is_typed(self) -> bool:
+        return bool(self.caption or self.alt)
+
+
+class Source(NamedTuple):
+    """The way by which a photo comes to an album. By default, that is the library."""
+
+    post: int = 0  # the upload that a request has named, or that has the file
+    texts: Texts | None = None  # if the file was sent
 
 
 class Plan(NamedTuple):
@@ -39,6 +60,7 @@ class Plan(NamedTuple):
     widens: bool = False
     stays_shared: bool = False  # Albums, stories or contests go on showing it to other people.
     details: AlbumPhotoMore | None = None  # for an album
+    texts: Texts | None = None  # for a new upload
     parts: dict[int, Post] = {}  # posts that lose the photo, and keep others
     meets_guests: bool = False  # somebody else's album is shared with guests
 
@@ -112,24 +134,27 @@ def for_audience(audience: str, uses: Uses, photo: Photo) -> Plan:
     )
 
 
-def for_album(album_id: int, album: Album, uses: Uses, photo: Photo) -> Plan:
+def for_album(album_id: int, album: Album, sources: Mapping[int, Source], uses: Uses, photo: Photo) -> Plan:
     """The album gets the photo through a post that its viewers see already, or that has nothing to hide."""
-    rows, circle = uses.rows, uses.of_album(album_id, album)
+    rows, circle, source = uses.rows, uses.of_album(album_id, album), sources.get(photo.id, Source())
     _require_own(uses, photo)
     if album_id in photo.albums and ALBUM_PHOTOS.has(rows, AlbumPhotoKey(album_id, photo.id)):
         return Plan()
-    check_reusable(rows, photo)
     # An album that nobody else sees yet may be shared with anybody.
     later = circle if _is_shared(uses, [circle]) else Circle(uses.user, EVERYONE)
     posts = [
         (post_id, post)
         for post_id, post in photo.posts.items()
-        if not story_of(post) and (is_upload(post) or (post.published and audience_of(post) == EVERYONE))
+        if is_upload(post) or (not source.post and _is_public(post))
         if _is_covered(post) or not any(map(_is_covered, photo.posts.values()))
+        if source.texts is None or _has_texts(photo, post_id, post, source.texts)
     ]
     seen = (entry for entry in posts if uses.is_seen_by(photo, later, entry[0]))
-    bare = (entry for entry in posts if is_upload(entry[1]) and _has_nothing_to_hide(uses, photo, *entry))
-    post_id, post = next(chain(seen, bare), (0, None))
+    bare = (entry for entry in posts if _has_nothing_to_hide(uses, photo, *entry, source.texts))
+    post_id, post = max(chain(seen, bare), key=lambda entry: entry[0] == source.post, default=(0, None))
+    # A new upload that waits for a moderator appears in its album afterwards.
+    if not (post and photo.medium.posts == (source.post,) and why_hidden(post) == REVIEW):
+        check_reusable(rows, photo)
     if post:
         require_room_in_albums(rows, post_id, album_id)
     name, guest = (photo.medium.more or NO_MORE).name, guest_name(rows, photo)
@@ -139,6 +164,7 @@ def for_album(album_id: int, album: Album, uses: Uses, photo: Photo) -> Plan:
         needs_upload=post is None,
         widens=not uses.is_seen_by(photo, circle),
         details=details if post is None or is_upload(post) else None,
+        texts=source.texts,
         meets_guests=album.is_for_guests and album.owner != uses.user,
     )
 
@@ -147,15 +173,40 @@ def _is_covered(post: Post) -> bool:
     return post.more is not None and post.more.sensitive
 
 
-def _has_nothing_to_hide(uses: Uses, photo: Photo, post_id: int, upload: Post) -> bool:
-    """The texts and facts of a photo that is used nowhere are its own, and come along."""
-    more, people = upload.more or NO_POST_MORE, PEOPLE_TAGS.get(uses.rows, PeopleTagsKey(post_id))
-    if upload.likes or upload.comments or upload.location or (people and people.tags) or is_draft(upload):
+def _is_public(post: Post) -> bool:
+    return bool(post.published) and audience_of(post) == EVERYONE and not story_of(post)
+
+
+def _is_unused(photo: Photo, post_id: int, upload: Post) -> bool:
+    return is_album_only(upload) and len(upload.media) == 1 and post_id not in photo.albums.values()
+
+
+def _has_texts(photo: Photo, post_id: int, upload: Post, sent: Texts) -> bool:
+    """Return whether the upload has the texts that were sent. An unused one can get those of the file."""
+    alt = next(entry.alt for entry in upload.media if entry.media == photo.id)
+    has_keywords = photo.id in published_keywords(upload) or _is_unused(photo, post_id, upload)
+    return (
+        sent.caption in ("", upload.caption) and sent.alt in ("", alt) and has_keywords >= sent.publishes_file
+    )
+
+
+def _has_nothing_to_hide(uses: Uses, photo: Photo, post_id: int, upload: Post, sent: Texts | None) -> bool:
+    """A file brings only the texts that were sent with it. Otherwise, the texts and facts of a photo that is
+    used nowhere are its own, and come along."""
+    if not is_upload(upload) or len(upload.media) > 1 or is_draft(upload):
         return False
-    if is_album_only(upload) and len(photo.posts) == 1 and not photo.albums:
+    more, people = upload.more or NO_POST_MORE, PEOPLE_TAGS.get(uses.rows, PeopleTagsKey(post_id))
+    if upload.likes or upload.comments or upload.location or (people and people.tags):
+        return False
+    is_nowhere = len(photo.posts) == 1 and _is_unused(photo, post_id, upload)
+    if is_nowhere and sent is None:
         return True
-    texts = upload.caption, upload.media[0].alt, more.keywords, more.date, more.shows
-    return not (any(texts) or more.offers_original or more.license != common_license(photo))
+    sent = sent or Texts()
+    caption = sent.caption or (media_rows.caption_in_file(photo.medium.more) if sent.publishes_file else "")
+    if upload.caption not in ("", caption) or upload.media[0].alt not in ("", sent.alt):
+        return False
+    has_details = more.shows or more.offers_original or more.license != common_license(photo)
+    return not (more.date or (more.keywords and not sent.publishes_file) or (has_details and not is_nowhere))
 
 
 def _copy_circles(uses: Uses, photo: Photo) -> Iterator[Circle]:
@@ -179,4 +230,4 @@ def for_trash(selected: Container[int], uses: Uses, photo: Photo) -> Plan:
         check_reusable(uses.rows, photo)
     whole = {post_id: post for post_id, post in photo.posts.items() if post_id not in parts}
     is_shared = _is_shared(uses, _copy_circles(uses, photo))
-    return Plan(whole, needs_upload=not whole, stays_shared=is_shared, parts=parts)
+    return Plan(whole, stays_shared=is_shared, parts=parts)

@@ -46,7 +46,7 @@ from node.features.moderation.notices import (
 from node.features.posts.commands import begin_deletion
 from node.features.posts.held_comment_commands import CommentHeld, DropComment, HoldComment, ShowComment
 from node.features.posts.warning_rows import note_moderators
-from node.social import changes, guest_photos, hiding, media, story_rows
+from node.social import changes, guest_photos, hiding, story_rows
 from node.social.conversation_rows import DELETED as MESSAGE_DELETED
 from node.social.feature_levels import Level
 from node.social.findings import (
@@ -77,6 +77,7 @@ from node.social.hiding import (
 )
 from node.social.keys import SITE_PARTITION, USER_ROWS, PostKey, UserKey
 from node.social.media import RESERVED_ROWS, check_text, has_room
+from node.social.medium_uses import set_avatar
 from node.social.post_states import MODERATION, REMOVED, is_deleted, why_hidden
 from node.social.records import POSTS, USERS, Post, User
 from node.social.state_machine import encode
@@ -385,7 +386,7 @@ def _clear_profile(apply: Apply, user: int) -> str:
     account = USERS.get(apply, UserKey(user))
     if account is None:
         return ""
-    cleared = replace(account, display_name="", bio="", avatar=media.set_avatar(apply, user, 0))
+    cleared = replace(account, display_name="", bio="", avatar=set_avatar(apply, user, 0, "deletes"))
     website = website_of(account)  # Accounts have none below level 13.
     accounts.put(apply, user, account, with_more(cleared, website="") if website else cleared)
     return f"{account.display_name}\n{account.bio}" + (BEFORE_WEBSITE + website if website else "")

@@ -48,11 +48,12 @@ from node.features.posts.comment_commands import (
     DeleteComment,
     DeleteTakenAlbumComment,
 )
-from node.features.posts.like_commands import Like, Likes, Unlike
+from node.features.posts.like_commands import Like, Likes, Unlike, UnlikeHidden
 from node.features.posts.preference_commands import Preferences, SetPreferences
 from node.features.posts.recall_commands import ResendPost
 from node.features.posts.text_actions import publish_with_upload, wants_file_texts
 from node.runtime.caller import Caller
+from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import require_opt_in, resolve_mentions
@@ -63,7 +64,8 @@ from node.social.custody import acting_author
 from node.social.feature_levels import Level
 from node.social.hashtags import hashtags
 from node.social.hiding import REVIEW
-from node.social.keys import PostKey
+from node.social.keys import LikeKey, PostKey
+from node.social.medium_uses import needs_trash
 from node.social.mentions import MENTIONS_MAX
 from node.social.post_states import is_draft, why_hidden
 from node.social.text_links import Mention, find_links
@@ -192,7 +194,20 @@ async def edit_post(
     command = await _prepare(caller, command, edited=post)
     if await _changes_what_moderators_judge(caller, command) or await _hides_typed_facts(caller, command):
         await require_unlocked(caller, (post,))
-    await caller.do(partition_of(post), command, checked=command, step=step)
+    if media is not None and caller.node.database.level < Level.VERSION_1_4:
+        await _refuse_last_uses(caller, post, media)
+    delivered_to = None if media is None else ALL_DESTINATIONS  # the post's albums
+    await caller.do(partition_of(post), command, checked=command, step=step, delivered_to=delivered_to)
+
+
+async def _refuse_last_uses(caller: Caller, post_id: int, kept: Collection[int]) -> None:
+    """Older nodes would delete the original of a photo that leaves its last post."""
+    await caller.node.database.require_current(caller.home)
+    with caller.node.database.read() as rows:
+        for entry in require_own_post(rows, post_id, caller.user).media:
+            medium = None if entry.media in kept else media_rows.get(rows, caller.user, entry.media)
+            if medium and needs_trash(rows, entry.media, medium, post_id):
+                caller.node.database.require_level(Level.VERSION_1_4)
 
 
 async def describe_medium(caller: Caller, media: int, alt: str, *, refuses_published: bool = False) -> None:
@@ -330,12 +345,21 @@ async def like(caller: Caller, post: int, *, early: bool = False) -> Likes:
 
 
 async def unlike(caller: Caller, post: int, *, early: bool = False) -> Likes:
+    """Take a like back, also of a post that is hidden from the caller by now. Its count is then 0."""
     home, command = partition_of(post), Unlike(caller.user, post)
     try:
         return await caller.do(home, command, Likes, grows=False, delivered_to=caller.home, early=early)
     except Refused as refusal:
-        command = Unlike(caller.user, post, await album_after(refusal, caller, post))
-    return await caller.do(home, command, Likes, step=IN_ALBUM, grows=False, delivered_to=caller.home)
+        if refusal.code != "not_found" or home >= caller.node.partitions:
+            raise
+        if album := await find_album(caller, post):
+            command = Unlike(caller.user, post, album)
+            return await caller.do(home, command, Likes, step=IN_ALBUM, grows=False, delivered_to=caller.home)
+        with caller.node.database.read() as rows:
+            if not records.LIKES.has(rows, LikeKey(post, caller.user)):
+                raise
+    await caller.do(home, UnlikeHidden(caller.user, post), grows=False, delivered_to=caller.home)
+    return Likes(0, False)
 
 
 async def add_comment(

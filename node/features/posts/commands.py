@@ -64,10 +64,11 @@ from node.social.media import (
     UNFINISHED_POSTS_PER_MEDIUM_MAX,
     check_text,
     has_room,
-    remove_post_from_media,
     replace,
     with_more,
 )
+from node.social.medium_uses import Step, end_uses
+from node.social.post_kinds import is_upload
 from node.social.post_states import is_draft, is_trashed, trash_stamp
 from node.social.publication import (
     NO_POST_MORE,
@@ -82,6 +83,7 @@ from node.social.publication import (
 from node.social.published_texts import Published, PublishedProse
 from node.social.records import DRAFTS, IMPORTS, POSTS, TIMELINES, UNFINISHED, USERS, Post, Retracted
 from node.social.state_machine import encode
+from node.social.upload_marks import pass_mark_on
 from node.social.visibility import is_known_abroad, require_active_user, require_own_post, story_of
 
 CAPTION_MAX: Final = 2200  # characters
@@ -342,7 +344,8 @@ def _check_widening(apply: Apply, post_id: int, post: Post, choices: Choices | N
 
 
 # --- changing ------------------------------------------------------------------------------------------
-def edit_post(apply: Apply, command: EditPost) -> None:
+def edit_post(apply: Apply, command: EditPost, step: Step = "removes") -> None:
+    """`step` is for the media that leave the post."""
     post = require_own_post(apply, command.post, command.actor)
     entry_photos.require_unlocked(apply, command.post)
     _check_widening(apply, command.post, post, command.choices)
@@ -370,8 +373,12 @@ def edit_post(apply: Apply, command: EditPost) -> None:
     choose_local(apply, command.post, post, command.choices)
     media_ids = tuple(entry.media for entry in post.media)
     new_media = media_ids if command.media is None else command.media
+    removed = [media_id for media_id in media_ids if media_id not in new_media]
+    added = [media_id for media_id in new_media if media_id not in media_ids]
     if edited != post or new_media != media_ids:
         legal_copies.keep_post(apply, command.post, post, CHANGED)
+        if apply.level >= Level.VERSION_1_4:
+            end_uses(apply, post.author, command.post, removed, step)
         edited = replace(edited, edited_ms=0 if is_draft(post) else apply.now)
         if not is_draft(post):
             grids.move(apply, command.post, post, edited)
@@ -389,7 +396,10 @@ def edit_post(apply: Apply, command: EditPost) -> None:
             if media_id not in media_ids:
                 album[media_id] = (album[media_id][0], replace(album[media_id][1], alt=alt))
         edited = change_media(apply, user, command.post, edited, album)
-    added = [media_id for media_id in new_media if media_id not in media_ids]
+        if apply.level < Level.VERSION_1_4:
+            end_uses(apply, post.author, command.post, removed, "deletes")
+        if removed or (added and apply.level >= Level.VERSION_1_4):
+            album_uses.follow_photos(apply, command.post, added)
     if why := checks.reasons(apply, command.review, added):
         checks.hold_post(apply, command.post, why)
         edited = POSTS.get(apply, PostKey(command.post)) or edited
@@ -453,11 +463,14 @@ def begin_deletion(apply: Apply, post_id: int, post: Post, kept: Container[int] 
     withdraw(apply, post_id, post)
     if is_trashed(post):
         trash_rows.remove(apply, post.author, trash_stamp(post))
+        album_uses.give_up_place(apply, post_id, post)
     if is_known_abroad(USERS.get(apply, UserKey(post.author))):
         withdraw_from_servers(apply, post_id, post)
     story_rows.release(apply, post_id, post)
     released = [entry.media for entry in post.media if entry.media not in kept]
-    remove_post_from_media(apply, post.author, post_id, released)
+    end_uses(apply, post.author, post_id, released, "deletes")
+    if apply.level >= Level.VERSION_1_4 and is_upload(post):
+        pass_mark_on(apply, post)
     guest_links.forget_post(apply, post.author, post_id)
     entry_photos.forget_post(apply, post.author, post_id)
     mentions.tell_tagged_later(apply, post_id)

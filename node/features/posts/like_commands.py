@@ -17,6 +17,7 @@ from node.features.posts.switch_rows import switches_for
 from node.social import changes
 from node.social.audiences import InAlbum
 from node.social.keys import CountsKey, LikeGivenKey, LikeKey, LikeListKey, PostKey, UserKey
+from node.social.post_states import is_deleted
 from node.social.records import COUNTS, LIKE_LIST, LIKES, LIKES_GIVEN, POSTS, USERS, EdgeEnd, Post
 from node.social.records import Like as LikeRow
 from node.social.state_machine import encode
@@ -39,6 +40,13 @@ class Unlike(msgspec.Struct, array_like=True, frozen=True, omit_defaults=True, t
     viewer: int
     post: int
     album: InAlbum | None = None
+
+
+class UnlikeHidden(msgspec.Struct, array_like=True, frozen=True, tag=3200):
+    """Like `Unlike`, for a post that the viewer no longer sees. Returns nothing."""
+
+    viewer: int
+    post: int
 
 
 class Likes(msgspec.Struct, array_like=True, frozen=True):
@@ -94,6 +102,15 @@ def unlike(apply: Apply, command: Unlike) -> Likes:
         post = require_upload(apply, post_id, viewer, command.album)
     else:
         post = require_visible_post(apply, post_id, viewer)
+    return _take_back(apply, post_id, post, viewer)
+
+
+def unlike_hidden(apply: Apply, command: UnlikeHidden) -> None:
+    if (post := POSTS.get(apply, PostKey(command.post))) and not is_deleted(post):
+        _take_back(apply, command.post, post, command.viewer)
+
+
+def _take_back(apply: Apply, post_id: int, post: Post, viewer: int) -> Likes:
     row = LIKES.get(apply, LikeKey(post_id, viewer))
     if row is None:
         return Likes(post.likes, False)
@@ -165,5 +182,5 @@ def delete_likes_piece(apply: Apply, viewer: int, limit: int) -> bool:
 
 
 _Functions = dict[type, Callable[..., Any]]
-COMMANDS: Final[_Functions] = {Like: like, Unlike: unlike}
+COMMANDS: Final[_Functions] = {Like: like, Unlike: unlike, UnlikeHidden: unlike_hidden}
 MESSAGES: Final[_Functions] = {Liked: liked, Unliked: unliked, TakeBackLike: take_back_like}

@@ -24,6 +24,7 @@ from node.features.album_access.rows import (
 from node.features.albums.tree_commands import ALBUM_CHANGES
 from node.features.member_groups.custody_reads import require_in_charge
 from node.features.posts.commands import begin_deletion
+from node.features.trash.photo_commands import restore_photo
 from node.features.trash.post_commands import (
     USES_AT_ONCE,
     TellAlbums,
@@ -203,6 +204,8 @@ def _restore(apply: Apply, user: int, item: Item, *, with_links: bool) -> None:
     row = _require_trashed(apply, user, item)
     if isinstance(row, Album):
         restore_tree(apply, item.id, row, with_links=with_links)
+    elif row.more and row.more.taken_from:
+        restore_photo(apply, item.id, row)
     else:
         restore_post(apply, item.id, row, with_links=with_links)
 

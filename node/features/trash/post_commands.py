@@ -10,7 +10,8 @@ from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
 from node.social import grids, guest_links, guest_photos, media, publication, trash_rows
-from node.social.album_uses import ALBUM_USES, AlbumPhotosTrashed, AlbumUseKey
+from node.social.album_uses import ALBUM_USES, AlbumPhotosTrashed, AlbumUseKey, is_in_trash
+from node.social.feature_levels import Level
 from node.social.keys import DraftKey, PostKey, UnfinishedKey, UserKey
 from node.social.library_rows import mark_post
 from node.social.post_states import is_deleted, is_draft, is_trashed, trash_stamp, why_hidden
@@ -86,13 +87,14 @@ def tell_albums(apply: Apply, work: TellAlbums) -> TellAlbums | None:
         beyond = AlbumUseKey(post_id, *(work.after if number == 0 else (0, 0)))
         uses = [use for use, _ in islice(ALBUM_USES.scan(apply, post_id, beyond=beyond), room)]
         for use in uses:
-            photos[use.album, is_trashed(post)].append((post_id, use.media))
+            is_aside = is_in_trash(post, use.media) if apply.level >= Level.VERSION_1_4 else is_trashed(post)
+            photos[use.album, is_aside].append((post_id, use.media))
         if not (room := room - len(uses)):
             rest = TellAlbums(work.posts[number:], (uses[-1].album, uses[-1].media))
             break
-    for (album_id, is_in_trash), changed in photos.items():
+    for (album_id, is_aside), changed in photos.items():
         for at in range(0, len(changed), PHOTOS_PER_MESSAGE):
-            message = AlbumPhotosTrashed(album_id, tuple(changed[at : at + PHOTOS_PER_MESSAGE]), is_in_trash)
+            message = AlbumPhotosTrashed(album_id, tuple(changed[at : at + PHOTOS_PER_MESSAGE]), is_aside)
             apply.send(partition_of(album_id), encode(message))
     return rest
 

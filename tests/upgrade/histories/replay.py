@@ -38,6 +38,7 @@ RENAMED: dict[str, str] = {
 } | {
     "node.features.posts.guest_consent_rows.NOBODY": "node.social.visibility.NOBODY",
     "node.social.album_uses.UPLOAD_MARK": "node.social.post_kinds.UPLOAD_MARK",
+    "node.features.albums.commands.MARK_BYTES": "node.social.upload_marks.MARK_BYTES",
     "node.social.visibility.REMOVED": "node.social.post_states.REMOVED",
 }
 

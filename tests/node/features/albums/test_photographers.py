@@ -6,6 +6,8 @@ from html import unescape
 import pytest
 
 from node.features.albums import album_html, reads
+from node.features.albums.commands import AddAlbumPhotos
+from storage.ids import partition_of
 from tests.node.features.albums.test_uploads import new_album, send
 from tests.node.features.guests.test_albums import decide, link_to, offer, waiting
 from tests.node.web.visitors import Visitor
@@ -19,7 +21,7 @@ def short_pages(monkeypatch):
     monkeypatch.setattr(album_html, "FIRST_PHOTOS", 1)
 
 
-async def test_the_last_photo_decides_about_the_download_and_its_warning(node):
+async def test_the_last_photo_decides_about_the_download_and_its_warning(started_nodes, node):
     ada, ben, cem = [await node.sign_up(name) for name in ("ada", "ben", "cem")]
     album = await new_album(ada, open=True)
     for number, user in enumerate((*[ada] * 5, ben)):
@@ -37,10 +39,12 @@ async def test_the_last_photo_decides_about_the_download_and_its_warning(node):
         assert await offered("posts", "posts") == (True, False)
         assert await offered("posts", "offered") == await offered("offered", "posts") == (True, True)
         assert await offered("offered", "offered") == (False, False)
-        # An upload that returns from no album has a reduced size.
+        # An upload that version 1.0 has added has a reduced size.
         await ben.call("DELETE", f"{album}/photos/{last['id']}")
         await node.settled()
-        await ben.call("POST", f"{album}/photos", json={"post_ids": [last["post_id"]]})
+        album_id, photos = int(album.rpartition("/")[2]), ((int(last["post_id"]), int(last["id"])),)
+        adding = AddAlbumPhotos(int(ben.id), album_id, photos)
+        await started_nodes[0].database.do(partition_of(album_id), adding)
         assert await offered("posts", "posts") == (True, True)
         await ben.call("POST", f"/v1/users/{cem.id}/block")
         assert await offered("posts", "offered") == (True, False)

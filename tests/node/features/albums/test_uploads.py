@@ -4,7 +4,8 @@ import pytest
 import trio
 
 from cluster.members import meta_rows
-from node.features.albums import photos_api, upload_actions, upload_turns
+from node.features.albums import upload_actions, upload_turns
+from node.features.library import album_actions, album_api
 from node.features.media.job_runner import JobRunner
 from node.features.media.origin_commands import NAME_MAX
 from tests.node.node_fixture import large_picture, picture, running
@@ -112,11 +113,11 @@ async def test_a_file_is_added_although_its_request_is_cancelled(node, monkeypat
 
     async def upload(*arguments):
         with scope:
-            await upload_actions.upload_photo(*arguments)
+            await album_actions.upload_photo(*arguments)
         raise upload_actions.Problem("too_slow")
 
     monkeypatch.setattr(upload_actions, "wait_for_variants", cancel)
-    monkeypatch.setattr(photos_api, "upload_photo", upload)
+    monkeypatch.setattr(album_api, "upload_photo", upload)
     ada = await node.sign_up("ada")
     album = await new_album(ada)
     await send(ada, album, 1, status=408)

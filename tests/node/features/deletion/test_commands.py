@@ -126,12 +126,19 @@ def kinds_written(network):
     return seen
 
 
+def trash_a_photo_of(network, user, post):
+    own = tuple(entry.media for entry in network.row(post).media)
+    for media in ((*own, network.ready_medium(user)), own):
+        network.run(post, EditPost(user, post, None, (), None, (), media))
+
+
 def create_every_kind_of_row(network, user, other):
     """Do everything that two accounts can do. Add new kinds of rows here."""
     network.run(user, RememberAddress(user, b"a" * 8))
     network.run(user, MakeApiKey(user, "bot", "topics"))
     network.run(user, RemovePost(0, network.post(user), "a reason"))
     network.fail_all_attempts(network.photo(user).media[0])
+    trash_a_photo_of(network, user, network.post(user))
     session = next(key.session for key, _ in SESSIONS.scan(network.rows, user))
     identity = Identity(f"https://id.example/{other}", str(user), user.to_bytes(16), 7)
     confirmation = Confirmation(network.now, "user", b"s" * 16, "", "en", has_auth_time=True)
@@ -490,7 +497,7 @@ def test_a_deleted_post_leaves_no_row_that_names_it():
     network.run(
         post, EditPost(ada, post, "@ben", (), None, (), None, Choices(mentions=(ben,), is_covered=True))
     )
-    reposted = network.post(ada)
+    trash_a_photo_of(network, ada, reposted := network.post(ada))
     network.run(ben, Repost(ben, reposted))
     network.settle()
     tags = (PersonTag(ben, network.row(post).media[0].media, 5, 5),)

@@ -253,7 +253,7 @@ async def test_a_removed_photo_keeps_its_guest_and_can_be_sent_again(node, monke
     await ada.call("POST", f"{other}/photos", json={"post_ids": [photo["post_id"]]})
     assert [moved["guest"] for moved in (await ada.call("GET", f"{other}/photos"))["photos"]] == ["Eve"]
     await offer(node, link, 1, guest_name="Eve")
-    assert [again["id"] for again in await waiting(ada, album)] == [photo["id"]]
+    assert [again["guest"] for again in await waiting(ada, album)] == ["Eve"]
 
 
 async def test_the_forms_work_without_scripts(node, monkeypatch):

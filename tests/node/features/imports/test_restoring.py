@@ -56,6 +56,7 @@ FIELDS = {
         "media": MADE_AGAIN, "shows": "show_facts", "offers_original": "original_download",
         "publish_at_ms": "publish_at", "released_ms": "published_at", "imported": "key",
         "unpublished": "published_at", "place": "published_at", "trashed": "an import leaves the trash out",
+        "taken_from": "an import leaves the trash out",
         "keywords": "published_keywords",
     },
     Switches: {

@@ -200,7 +200,7 @@ async def test_texts_audiences_and_times_change_after_a_preview(node):
 
 
 @pytest.mark.slow
-async def test_a_photo_that_is_trashed_out_of_a_post_returns_to_the_library_only(node):
+async def test_a_photo_that_is_trashed_out_of_a_post_returns_to_its_places(node):
     ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
     post, (first, *rest) = await posted(ada, 1, 2, 3, caption="Three")
     album = await new_album(ada)
@@ -209,16 +209,16 @@ async def test_a_photo_that_is_trashed_out_of_a_post_returns_to_the_library_only
     for _ in range(2):
         answer = await ada.call("POST", "/v1/library/change", json={"media_ids": [first], "action": "trash"})
         assert (answer["done"], answer["failed"], len(answer["post_ids"])) == ("trashed", 0, 1)
-    await ada.call("POST", "/v1/trash/restore", json={"post_ids": answer["post_ids"]})
-    await node.settled()
-    assert (await ada.call("GET", f"/v1/library/{first}"))["uses"] == []
     assert [each["id"] for each in (await ben.call("GET", post))["media"]] == rest == await ids(ben, album)
     assert (await ben.call("GET", album))["photo_count"] == 2
-
-    answer = await ada.call("POST", "/v1/library/change", json={"media_ids": rest, "action": "trash"})
-    assert await found(ada) == [first] and (await ben.ask("GET", post)).status_code == 404
     await ada.call("POST", "/v1/trash/restore", json={"post_ids": answer["post_ids"]})
-    assert len((await ben.call("GET", post))["media"]) == 2
+    media = [each["id"] for each in (await ben.call("GET", post))["media"]]
+    assert media == [first, *rest] == await ids(ben, album)
+
+    answer = await ada.call("POST", "/v1/library/change", json={"media_ids": media, "action": "trash"})
+    assert await found(ada) == [] and (await ben.ask("GET", post)).status_code == 404
+    await ada.call("POST", "/v1/trash/restore", json={"post_ids": answer["post_ids"]})
+    assert len((await ben.call("GET", post))["media"]) == 3
 
 
 @pytest.mark.slow

@@ -3,7 +3,7 @@
 import pytest
 
 from node.features.album_access.rows import AlbumPhoto, AlbumPhotoMore, stored_order
-from node.features.albums.commands import AlbumChoices, CreateAlbum
+from node.features.albums.commands import AddAlbumPhotos, AlbumChoices, CreateAlbum
 from node.features.deletion.commands import DeleteAccount
 from node.features.library.commands import (
     ITEMS_MAX,
@@ -12,11 +12,14 @@ from node.features.library.commands import (
     MakeUploads,
     SetTimesTaken,
     TakeOutPhotos,
+    TrashPhotos,
 )
 from node.features.media.derived_commands import DERIVED_MAX, AddDerived
 from node.features.posts.choices import Choices
-from node.features.posts.commands import ALBUM_MAX, Created, CreatePost
+from node.features.posts.commands import ALBUM_MAX, Created, CreatePost, EditPost
+from node.features.trash.commands import Passed, RestoreItems, Span
 from node.social import library_rows
+from node.social.album_uses import FORGOTTEN_AT_ONCE
 from node.social.audiences import EVERYONE, ME
 from node.social.hashtags import hashtags
 from node.social.media import MEDIA_PER_PIECE, POSTS_PER_MEDIUM_MAX
@@ -77,9 +80,22 @@ def test_the_largest_posts_are_changed(network, ann, kind):
     for audience in (ME, EVERYONE):
         pass_all(network, lambda items, audience=audience: EditPosts(ann, items, audience=audience), posts)
     pass_all(network, lambda items: MakeUploads(ann, items), [id for own in media[:2] for id in own])
-    leaving = [(post, own[1:]) for post, own in zip(posts, media, strict=True)]
-    pass_all(network, lambda items: TakeOutPhotos(ann, items), leaving)
-    assert len(listed(network, ann, q="dawn")) == len(posts)
+    for _ in range(FORGOTTEN_AT_ONCE // ALBUM_MAX + 1):
+        album = network.run(ann, CreateAlbum(ann, AlbumChoices(title="Walk")))
+        network.run(ann, AddAlbumPhotos(ann, album, tuple((posts[2], id) for id in media[2])))
+    pass_all(network, lambda items: TrashPhotos(ann, items), [(posts[0], id) for id in media[0][1:]])
+    network.run(ann, EditPost(ann, posts[2], None, (), None, (), media[1], Choices(audience=ME)))
+    network.run(ann, EditPost(ann, posts[2], None, (), None, (), media[1][:1]))
+    network.settle()
+    span = Span(ann)
+    while span:
+        span = network.run(ann, RestoreItems(ann, span, with_links=True), Passed).rest
+    network.settle()
+    network.check()
+    assert tuple(entry.media for entry in network.row(posts[0]).media) == media[0]
+    assert len(stored_order(network.rows, album)) == ALBUM_MAX - 1  # The post has no room for the last.
+    pass_all(network, lambda items: TakeOutPhotos(ann, items), [(posts[1], media[1][1:])])
+    assert len(listed(network, ann, q="dawn")) == 2 * ALBUM_MAX
     delete_account(network, ann)
 
 

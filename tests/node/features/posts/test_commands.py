@@ -16,6 +16,7 @@ from node.social import records as tables
 from node.social.changes import Published, Withdrawn
 from node.social.hashtags import hashtags
 from node.social.media import POSTS_PER_MEDIUM_MAX, UNFINISHED_POSTS_PER_MEDIUM_MAX
+from node.social.post_states import is_trashed
 from storage.ids import partition_of
 from storage.rows import Overlay
 from tests.node.social.media_fixture import MediaNetwork
@@ -314,7 +315,8 @@ def test_a_medium_that_another_post_shows_is_kept(network, ann):
     network.run(ann, UpdateProfile(ann, avatar_media=0))
     network.settle()
     network.check()
-    assert network.medium(ann, medium) is None
+    [upload] = network.medium(ann, medium).posts
+    assert is_trashed(network.row(upload)) and not network.medium(ann, medium).avatar_public
 
 
 @pytest.mark.parametrize("state", ["pending", "processing", "failed", "claimed"])

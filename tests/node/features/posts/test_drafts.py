@@ -212,7 +212,7 @@ def test_pictures_of_a_post_are_sorted_added_and_removed(network, ann, bob):
     published = network.row(post).published
     edit(network, ann, post, media=(three, one))
     assert shown(network, post) == [three, one]
-    assert network.medium(ann, two) is None
+    assert not network.medium(ann, two).shown
     assert network.medium(ann, three).shown
     assert network.row(post).published == published
     network.settle()

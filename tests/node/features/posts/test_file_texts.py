@@ -10,8 +10,8 @@ import trio
 from PIL import Image
 
 from node.features.album_access.rows import AlbumPhotoMore
-from node.features.albums import upload_actions
 from node.features.discovery.index import DiscoveryIndex
+from node.features.library import album_actions
 from node.features.posts.text_actions import publish_file_texts, set_keywords
 from node.runtime.caller import Caller
 from tests.node.features.albums.test_uploads import new_album
@@ -190,7 +190,7 @@ async def test_downloads_get_the_present_texts(node, credits):
 
 async def test_readers_of_a_reduced_photo_neither_see_nor_find_its_keywords(node, monkeypatch):
     ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
-    monkeypatch.setattr(upload_actions, "_details", lambda *_: AlbumPhotoMore(is_listed=True))  # as of 1.0
+    monkeypatch.setattr(album_actions, "details_of", lambda *_: AlbumPhotoMore(is_listed=True))  # as of 1.0
     form = {"files": {"photo": ("a.jpg", described())}, "data": {"file_texts": "true"}}
     photo = await ada.call("POST", f"{await new_album(ada)}/uploads", **form)
     assert await shown(node, ben, f"/v1/posts/{photo['post_id']}") == (CAPTION, None)

@@ -118,7 +118,7 @@ async def test_photos_of_a_post_are_changed(node):
     post = await ada.call("POST", "/v1/posts", json={"media_ids": [one, two]})
     changed = await ada.call("PATCH", f"/v1/posts/{post['id']}", json={"media_ids": [three, one]})
     assert [medium["id"] for medium in changed["media"]] == [three, one]
-    assert (await ada.ask("GET", f"/v1/media/{two}")).status_code == 404
+    assert (await ada.ask("GET", f"/v1/library/{two}")).status_code == 404
 
 
 @pytest.mark.slow

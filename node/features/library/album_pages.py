@@ -5,11 +5,9 @@ from functools import partial
 from node.features.album_access.rows import require_open_album
 from node.features.albums import actions
 from node.features.albums.page_parts import ALBUM, ALBUMS
-from node.features.albums.upload_actions import (
-    upload_photo,
-)
 from node.features.albums.upload_files import add_files, checked_events, form_values
 from node.features.albums.views import view_album
+from node.features.library.album_actions import upload_photo
 from node.features.posts.choices import usual_choices
 from node.http.request import Request, Response
 from node.http.request_checks import WEB

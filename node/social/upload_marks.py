@@ -1,0 +1,71 @@
+"""Recognises a file that is sent again.
+
+Every upload has a *mark* (`PostMore.imported`). That of a file's first upload is made of its hash, and all
+others are random. A mark leads to a post, whose photos may have changed since; only the medium counts.
+"""
+
+from collections.abc import Iterable
+from typing import Final, NamedTuple
+
+from blake3 import blake3
+from msgspec.structs import replace
+
+from cluster.partition.apply import Apply
+from node.social.keys import ImportKey, MediaKey, PostKey
+from node.social.post_kinds import UPLOAD_MARK, is_upload
+from node.social.post_states import is_deleted, is_gone, is_trashed
+from node.social.records import IMPORTS, MEDIA, POSTS, Post, PostOf
+from storage.rows import Reader
+
+MARK_BYTES: Final = 16
+
+
+class EarlierUpload(NamedTuple):
+    post_id: int
+    post: Post
+    media: int  # 0: the post no longer has the file
+
+
+def upload_mark(blob: bytes, guests_of: int = 0) -> bytes:
+    """The guests of each album have marks of their own, so that their files never match other uploads."""
+    if guests_of:
+        blob = blake3(guests_of.to_bytes(8, "big") + blob).digest()
+    return (UPLOAD_MARK + blob)[:MARK_BYTES]
+
+
+def marked_medium(post: Post, guests_of: int = 0) -> int:
+    """Return the medium with the file of which the upload's mark is made, or 0."""
+    mark = post.more.imported if post.more else b""
+    return next((entry.media for entry in post.media if upload_mark(entry.original, guests_of) == mark), 0)
+
+
+def find_upload(rows: Reader, user: int, blobs: Iterable[bytes], guests_of: int = 0) -> EarlierUpload | None:
+    """Return the user's upload of a file with one of these names. It is one in the trash only if the photo
+    has no other."""
+    for blob in blobs:
+        known = IMPORTS.get(rows, ImportKey(user, upload_mark(blob, guests_of)))
+        if known and (post := POSTS.get(rows, PostKey(known.post))) and not is_deleted(post):
+            first = EarlierUpload(known.post, post, marked_medium(post, guests_of))
+            others = _uploads_of(rows, user, first.media) if is_trashed(post) and not guests_of else []
+            return next((other for other in others if not is_gone(other.post)), first)
+    return None
+
+
+def _uploads_of(rows: Reader, user: int, media_id: int) -> list[EarlierUpload]:
+    medium = MEDIA.get(rows, MediaKey(user, media_id)) if media_id else None
+    posts = POSTS.get_many(rows, [PostKey(post_id) for post_id in (medium.posts if medium else ())])
+    return [
+        EarlierUpload(key.post, post, media_id)
+        for key, post in posts.items()
+        if is_upload(post) and len(post.media) == 1 and not is_deleted(post)
+    ]
+
+
+def pass_mark_on(apply: Apply, deleted: Post) -> None:
+    """Give the mark of a deleted upload's file to another upload of that photo."""
+    for heir_id, heir, _ in _uploads_of(apply, deleted.author, marked_medium(deleted))[:1]:
+        assert heir.more is not None and deleted.more is not None
+        IMPORTS.delete(apply, ImportKey(heir.author, heir.more.imported))
+        IMPORTS.put(apply, ImportKey(heir.author, deleted.more.imported), PostOf(heir_id))
+        more = replace(heir.more, imported=deleted.more.imported)
+        POSTS.put(apply, PostKey(heir_id), replace(heir, more=more))
