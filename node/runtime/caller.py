@@ -11,7 +11,10 @@ from node.runtime.database import Retry, join_tokens
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.runtime.rate_limits import Verdict
+from node.runtime.site_settings import MEMBERS
 from node.social.audit import SUBJECT_MAX, AuditEntry
+from node.social.closed_site import FIRST_WRITES, FirstWriteKey, NoteFirstWrite
+from node.social.feature_levels import Level
 from node.social.people import NOBODY, Signed
 from node.social.published_texts import marked_fields
 from storage.ids import partition_of
@@ -142,11 +145,23 @@ class Caller:
         """
         if command is not checked and marked_fields(type(command)):
             command = await self.check(command, checked)
+        if self.user != NOBODY and self.node.site.view().readers == MEMBERS:
+            await self._note_first_write()
         options.setdefault("retry", self.retry)
         options.setdefault("by", self.user)
         executed = await self.node.database.do(partition, command, result, **options)
         self.wrote(executed.token)
         return executed.result
+
+    async def _note_first_write(self) -> None:
+        """Make sure that what the user writes for "All members" keeps that audience if the site opens."""
+        database = self.node.database
+        if database.level < Level.VERSION_1_4:
+            return
+        with database.read() as rows:
+            if FIRST_WRITES.has(rows, FirstWriteKey(self.user)):
+                return
+        await database.do(self.home, NoteFirstWrite(self.user), grows=False)
 
     async def check[Command: msgspec.Struct](
         self, command: Command, checked: msgspec.Struct | None = None, *, counts: bool = True

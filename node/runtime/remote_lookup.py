@@ -15,7 +15,7 @@ from node.social.keys import UserKey
 from node.social.photo_sizes import RemoteName
 from node.social.records import USERS
 from node.social.text_links import Mention, find_links
-from node.social.visibility import find_post, has_chosen_federation, is_members_only, is_remote
+from node.social.visibility import find_post, has_chosen_federation, is_remote, stays_here
 from storage.ids import partition_of
 from storage.rows import Reader
 
@@ -110,9 +110,9 @@ def require_opt_in(caller: Caller, *, user: int = 0, post: int = 0) -> None:
         own = USERS.get(rows, UserKey(caller.user))
         if own is None or is_remote(own):
             return
-        if has_chosen_federation(own, site.federation_since_ms) and not is_members_only(own):
+        if has_chosen_federation(own, site.federation_since_ms) and not stays_here(own):
             return
         shown = find_post(rows, post, caller.user) if post else None
         other = USERS.get(rows, UserKey(shown.author if shown else user))
     if other is not None and other.state == "active" and is_remote(other):
-        raise Problem("conflict", STAYS_HERE if is_members_only(own) else OPT_IN)
+        raise Problem("conflict", STAYS_HERE if stays_here(own) else OPT_IN)

@@ -11,6 +11,7 @@ from typing import Final, Literal
 
 import msgspec
 
+from cluster.clock import now_ms
 from cluster.members import meta
 from cluster.members.meta_rows import SETTINGS, SettingKey, usable_level
 from cluster.partition.commands import Refused
@@ -18,6 +19,7 @@ from cluster.partition.keys import META_PARTITION
 from node.runtime.database import Database, Reads
 from node.social import audit, site_texts, validation
 from node.social.audit import Periods
+from node.social.closed_site import KeepForMembers
 from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION
 from node.social.records import NAMES
@@ -79,6 +81,7 @@ _NAME: Final = "site.name"
 _RULES: Final = "site.rules"  # from versions that had no other texts
 _SIGN_UP: Final = "site.sign_up"
 _READERS: Final = "site.readers"
+_CLOSED: Final = "site.closed_ms"  # when `readers` last became MEMBERS. Only from level 14 on
 _SEARCH_ENGINES: Final = "site.search_engines"
 _EMBEDDING: Final = "site.embedding"
 _NEW_ACCOUNTS: Final = "site.new_accounts"
@@ -297,9 +300,27 @@ class Site(SiteReader):
             self._database.require_level(Level.VERSION_1_3)
         settings = self._changed(checked_settings(changes))
         rules = None if changes.rules is None else check_site_rules(changes.rules)
+        opens = _READERS in settings and changes.readers == EVERYONE
+        if opens:
+            self._database.require_level(Level.VERSION_1_4)
+            await self._keep_for_members()
+        elif _READERS in settings and self._database.level >= Level.VERSION_1_4:
+            settings = {_CLOSED: str(now_ms())} | settings
         if rules is not None and rules != self.view().rules:
             await self.publish_text(by, site_texts.RULES, rules, important=False)
         await self._store(settings)
+        if opens:
+            await self._keep_for_members()  # for those who first wrote during the first pass
+
+    async def _keep_for_members(self) -> None:
+        """Hide the accounts that have written for "All members" from visitors."""
+        with self._database.read() as rows:
+            closed_ms = int(_setting(rows, _CLOSED) or 0)
+        for partition in range(self._partitions):
+            command = KeepForMembers(closed_ms)
+            while last := (await self._database.do(partition, command, int, grows=False)).result:
+                command = KeepForMembers(closed_ms, after=last)
+        await self._database.require_visible(*range(self._partitions))
 
     def _changed(self, settings: dict[str, str]) -> dict[str, str]:
         """Return the settings without those that already have their value: forms send all of them."""

@@ -52,7 +52,7 @@ class UserMore(_More, frozen=True):
     # level 12 on; until its actor is stored again, it counts as "listed".
     on_web: str = ""
     # Visitors and other servers do not see the account: "" | "chosen" | "locked" (by an admin). Only from
-    # level 12 on.
+    # level 12 on. "kept" (`closed_site.py`, from level 14 on) leaves the account its followers abroad.
     members_only: str = ""
     # Ids that were minted when that began (0: with the account) and ended, in turn.
     members_only_switches: tuple[int, ...] = ()

@@ -58,6 +58,7 @@ StoredKind = Literal[
     "story_reply",
     "seats_offered",
     "event_cancelled",
+    "site_opened",  # only from Level.VERSION_1_4 on
     "site_is_copy",  # only from Level.VERSION_1_1 on
     "private_reply",  # from the same level on: a message of another server in place of a comment
     "album_guest_photos",  # from the same level on
@@ -77,6 +78,7 @@ IMPERSONAL: Final = (
     *("decision_undone", "application_approved", "quota_changed", "album_uninvited", "album_photo_removed"),
     *("group_added", "group_removed", "backup_failed", "certificate_failed", "bucket_failed", "cdn_failed"),
     *("original_ready", "site_is_copy", "album_guest_photos", "seats_booked", "seats_returned", "draw_lost"),
+    "site_opened",
     *get_args(NewsKind),
     *get_args(Version12Kind),
     *("cluster_failed", "album_taken_over", "event_taken_over"),

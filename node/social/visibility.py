@@ -75,6 +75,7 @@ SERVERS: Final = GUESTS - 1
 ANY_MEMBER: Final = GUESTS - 2
 STRANGERS: Final = (NOBODY, ANY_MEMBER)  # they follow and block nobody
 OUTSIDERS: Final = (NOBODY, SERVERS)  # for them, accounts for members only do not exist
+KEPT: Final = "kept"  # of `UserMore.members_only`
 
 
 class Access(NamedTuple):
@@ -131,8 +132,23 @@ def is_custodian(account: User | None) -> bool:
 
 
 def is_members_only(user: User) -> bool:
-    """Return whether the account does not exist for visitors and other servers."""
+    """Return whether the account does not exist for visitors."""
     return user.more is not None and bool(user.more.members_only)
+
+
+def is_kept_for_members(user: User | None) -> bool:
+    """Return whether the account is for members only just because the site was (`closed_site.py`). It
+    federates as it did then, like a private account."""
+    return user is not None and user.more is not None and user.more.members_only == KEPT
+
+
+def stays_here(user: User | None) -> bool:
+    """Return whether the account is for members only, and does not exist for other servers either."""
+    return user is not None and is_members_only(user) and not is_kept_for_members(user)
+
+
+def _is_hidden_from(user: User, outsider: int) -> bool:
+    return stays_here(user) if outsider == SERVERS else is_members_only(user)
 
 
 def members_only_switches(user: User | None) -> tuple[int, ...]:
@@ -204,7 +220,7 @@ def existing(accounts: Mapping[int, User], viewer: int) -> set[int]:
     return {
         user
         for user, account in accounts.items()
-        if account.state == "active" and not (is_outsider and account.more and is_members_only(account))
+        if account.state == "active" and not (is_outsider and _is_hidden_from(account, viewer))
     }
 
 
@@ -229,7 +245,7 @@ def account_access(rows: Reader, owner: int, viewer: int) -> Access:
         return _HIDDEN
     if owner == viewer:
         return Access(account=True, posts=True)
-    if (viewer in OUTSIDERS and user.more and is_members_only(user)) or hidden_between(rows, owner, viewer):
+    if (viewer in OUTSIDERS and _is_hidden_from(user, viewer)) or hidden_between(rows, owner, viewer):
         return _HIDDEN
     if viewer in (GUESTS, SERVERS):
         return Access(account=True, posts=viewer == SERVERS or not is_limited(user))

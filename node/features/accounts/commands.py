@@ -249,11 +249,11 @@ def require_account(apply: Apply, user: int) -> User:
     return account
 
 
-def put(apply: Apply, user: int, before: User, after: User) -> None:
+def put(apply: Apply, user: int, before: User, after: User, *, members_only_since: int | None = None) -> None:
     """Write a changed account, and update the rows that depend on it."""
     if after == before:
         return
-    after = opening_rows.note_members_only(apply, user, before, after)
+    after = opening_rows.note_members_only(apply, user, before, after, members_only_since)
     USERS.put(apply, UserKey(user), after)
     mention_rows.bind_mentions(apply, user, before.bio, after.bio)
     if after.state == "deleted":

@@ -11,6 +11,7 @@ from node.features.accounts.opening_rows import OPENINGS
 from node.features.accounts.push_subscription_commands import PUSH_KEYS
 from node.features.accounts.username_commands import USERNAMES, UsernamesKey
 from node.social import records
+from node.social.closed_site import FIRST_WRITES
 from node.social.keys import CountsKey, CredentialKey, UserKey
 from node.social.people import rfc3339
 from node.social.picture_vectors import PICTURE_OPT_OUTS, allows_picture_search
@@ -83,5 +84,6 @@ def usernames(rows: Reader, user: int) -> Iterator[Any]:
 exclude("an index of usernames", NAMES, HANDLES, RESTING_NAMES, DIRECTORY, NAME_TIMES)
 exclude("an index of texts, which are in the archive", MENTION_TIMES)
 exclude("who sees the photos of others in albums", OPENINGS)
+exclude("whether the account stays for members when the site opens", FIRST_WRITES)
 exclude("belongs to the site or a partition, not to a person", PUSH_KEYS)
 exclude("an index of accounts", WAITING_UNTIL)

@@ -7,6 +7,7 @@ import msgspec
 from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
+from node.social.closed_site import FIRST_WRITES, FirstWriteKey
 from node.social.feature_levels import Level
 from node.social.records import User
 from node.social.state_machine import encode
@@ -43,8 +44,9 @@ def note_opening(apply: Apply, user: int) -> None:
         apply.add_work(encode(AccountOpened(user)))
 
 
-def note_members_only(apply: Apply, user: int, before: User, after: User) -> User:
-    """Return the account with its `members_only_switches`."""
+def note_members_only(apply: Apply, user: int, before: User, after: User, since: int | None) -> User:
+    """Return the account with its `members_only_switches`. With `since`, an id or 0, the period that begins
+    is backdated."""
     if after.more is None or after.state == "deleted" or is_members_only(before) == is_members_only(after):
         return after
     switches = after.more.members_only_switches
@@ -53,9 +55,12 @@ def note_members_only(apply: Apply, user: int, before: User, after: User) -> Use
     if not is_members_only(after):
         switches = switches or (0,)
         apply.add_work(encode(AccountOpened(user)))
-    return replace(after, more=replace(after.more, members_only_switches=(*switches, apply.mint())))
+    switch = apply.mint() if since is None else max((since, *switches))
+    return replace(after, more=replace(after.more, members_only_switches=(*switches, switch)))
 
 
 def clear(apply: Apply, user: int) -> None:
     if OPENINGS.has(apply, OpeningKey(user)):
         OPENINGS.delete(apply, OpeningKey(user))
+    if FIRST_WRITES.has(apply, FirstWriteKey(user)):
+        FIRST_WRITES.delete(apply, FirstWriteKey(user))

@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 
-from node.features.accounts.members_only_commands import members_only_of
 from node.features.federation import policy
 from node.features.federation.account_commands import ChooseFederation, MoveAccount
 from node.features.federation.actor_actions import Actors
@@ -17,6 +16,9 @@ from node.runtime.caller import Caller, is_recent
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import OPT_IN, STAYS_HERE
+from node.social.keys import UserKey
+from node.social.records import USERS
+from node.social.visibility import stays_here
 from storage.ids import partition_of
 
 
@@ -51,7 +53,8 @@ class Accounts:
         site = node.site.view()
         with node.database.read() as rows:
             if policy.federating(rows, site, caller.user) is None:
-                raise Problem("conflict", STAYS_HERE if members_only_of(rows, caller.user) else OPT_IN)
+                account = USERS.get(rows, UserKey(caller.user))
+                raise Problem("conflict", STAYS_HERE if stays_here(account) else OPT_IN)
         addresses, (successor, url) = policy.addresses_of(site), await self._find(caller, "target", target)
         aliases, moved_to = await self._current(successor, url)
         if addresses.actor(caller.user) not in aliases:

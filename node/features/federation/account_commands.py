@@ -37,9 +37,9 @@ from node.social.state_machine import encode
 from node.social.visibility import (
     has_chosen_federation,
     is_known_abroad,
-    is_members_only,
     is_remote,
     require_active_user,
+    stays_here,
 )
 from storage.ids import partition_of
 
@@ -138,7 +138,7 @@ def choose_federation(apply: Apply, command: ChooseFederation) -> None:
 
 
 def _refuse_members_only(account: User) -> None:
-    if is_members_only(account):
+    if stays_here(account):
         raise Refused("conflict", "this account is for members only, so it cannot federate or move")
 
 
@@ -251,7 +251,7 @@ def author_moved(apply: Apply, _: int, message: AuthorMoved) -> None:
     account, move = USERS.get(apply, UserKey(message.viewer)), message.move
     if account is None or account.state != "active" or is_remote(account):
         return
-    if not move.since_ms or (has_chosen_federation(account, move.since_ms) and not is_members_only(account)):
+    if not move.since_ms or (has_chosen_federation(account, move.since_ms) and not stays_here(account)):
         apply.send(partition_of(move.successor), encode(FollowSuccessor(message.viewer, move)))
 
 

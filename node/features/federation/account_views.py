@@ -7,7 +7,7 @@ from node.features.federation.rows import local_actor
 from node.runtime.node import Node
 from node.social.keys import UserKey
 from node.social.records import USERS
-from node.social.visibility import is_members_only
+from node.social.visibility import stays_here
 
 
 class OwnFederation(msgspec.Struct, frozen=True):
@@ -39,5 +39,5 @@ def own_federation(node: Node, user: int) -> OwnFederation:
         actor.aliases,
         actor.moved_to or None,
         name != name.strip("."),
-        account is not None and is_members_only(account),
+        stays_here(account),
     )

@@ -45,7 +45,7 @@ from node.social.media import replace
 from node.social.published_texts import Published
 from node.social.records import COUNTS, HANDLES, USERS, Counts, EdgeEnd, User, UserMore
 from node.social.state_machine import encode
-from node.social.visibility import require_active_user
+from node.social.visibility import require_active_user, stays_here
 from storage.ids import partition_of
 
 MOVE_INTERVAL_MS: Final = 7 * validation.DAY_MS
@@ -243,7 +243,7 @@ def _note_choice(apply: Apply, user: int) -> None:
         account is not None
         and account.state == "active"
         and (more := account.more or UserMore()).federates is None
-        and not more.members_only
+        and not stays_here(account)
     ):
         accounts.put(apply, user, account, replace(account, more=replace(more, federates=True)))
 

@@ -42,6 +42,7 @@ from node.social.visibility import (
     comment_audience,
     comments_for_members,
     find_post,
+    is_kept_for_members,
     is_limited,
     shows_comment,
 )
@@ -177,7 +178,8 @@ class Documents:
         kept = comment_audience(rows, of.post, comment_id)
         if reach is None or kept not in (EVERYONE, FOLLOWERS):
             return None
-        if comments_for_members(rows, of.post, [comment_id]):
+        is_for_visitors = remote is None and not is_kept_for_members(USERS.get(rows, UserKey(post.author)))
+        if is_for_visitors and comments_for_members(rows, of.post, [comment_id]):
             return None
         reach = narrowest(reach, kept)
         links = COMMENT_LINKS.get(rows, CommentLinksKey(of.post, comment_id))

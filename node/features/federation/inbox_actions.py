@@ -13,7 +13,6 @@ import trio
 
 from cluster.clock import now_s
 from cluster.partition.commands import Refused
-from node.features.accounts.members_only_commands import members_only_of
 from node.features.blocks.commands import BlockUser
 from node.features.checks.publishing import use_allowance
 from node.features.comments.actions import like_comment
@@ -50,10 +49,10 @@ from node.runtime.remote_lookup import Resolved
 from node.social import findings
 from node.social.audiences import EVERYONE, audience_of
 from node.social.feature_levels import Level
-from node.social.keys import PostKey
+from node.social.keys import PostKey, UserKey
 from node.social.newcomers import FOLLOWS
-from node.social.records import FOLLOW_REQUESTS, FOLLOWERS, POSTS
-from node.social.visibility import NOBODY, account_access, comment_audience
+from node.social.records import FOLLOW_REQUESTS, FOLLOWERS, POSTS, USERS
+from node.social.visibility import NOBODY, account_access, comment_audience, stays_here
 from storage.ids import partition_of
 
 BURST_S: Final = 10  # for which a server may send all its activities at once
@@ -321,7 +320,7 @@ class Inbox:
         only."""
         database, follow = self._node.database, parsing.id_of(incoming.json)
         with database.read() as rows:
-            if members_only_of(rows, author):
+            if stays_here(USERS.get(rows, UserKey(author))):
                 return
             is_known = local_actor(rows, author).sealed_key or policy.federating(
                 rows, self._node.site.view(), author

@@ -23,7 +23,6 @@ from msgspec.structs import replace
 
 from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
-from node.features.accounts.members_only_commands import members_only_of
 from node.features.checks.publishing import use_allowance
 from node.features.federation import parsing, policy
 from node.features.federation.actor_actions import Actors, Remote
@@ -97,7 +96,14 @@ from node.social.published_texts import PublishedProse, marked_texts
 from node.social.records import COMMENT_POSTS, FOLLOW_REQUESTS, POSTS, USERS
 from node.social.records import COMMENTS as COMMENT_ROWS
 from node.social.validation import DAY_MS, is_blank
-from node.social.visibility import addressed_comment, audiences, find_post, is_limited, withheld_comments
+from node.social.visibility import (
+    addressed_comment,
+    audiences,
+    find_post,
+    is_limited,
+    stays_here,
+    withheld_comments,
+)
 from storage.ids import partition_of
 
 # Older posts are only shown in the grid. A delivery may be days late; a fetched post was not meant for feeds.
@@ -172,7 +178,7 @@ class Notes:
             ):
                 return Resolved()
             comment = COMMENT_ROWS.get(rows, CommentKey(post_id, own.id)) if of else None
-            if comment is not None and members_only_of(rows, comment.author):
+            if comment is not None and stays_here(USERS.get(rows, UserKey(comment.author))):
                 return Resolved()
         return Resolved(post=post_id, comment=own.id if of else 0)
 

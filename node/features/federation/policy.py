@@ -13,7 +13,14 @@ from node.social.audiences import EVERYONE, FOLLOWERS, audience_of
 from node.social.keys import SITE_PARTITION, UserKey
 from node.social.post_states import is_for_readers
 from node.social.records import USERS, Post, User
-from node.social.visibility import has_chosen_federation, is_closed, is_members_only, is_remote, story_of
+from node.social.visibility import (
+    has_chosen_federation,
+    is_closed,
+    is_kept_for_members,
+    is_remote,
+    stays_here,
+    story_of,
+)
 from storage.rows import Reader
 
 ALLOW: Final = "allow"
@@ -71,7 +78,7 @@ def standing_of(rule: ServerRule) -> str:
 
 
 def has_opted_in(site: SiteView, account: User) -> bool:
-    return not is_members_only(account) and has_chosen_federation(account, site.federation_since_ms)
+    return not stays_here(account) and has_chosen_federation(account, site.federation_since_ms)
 
 
 def federating(rows: Reader, site: SiteView, user: int) -> User | None:
@@ -91,8 +98,9 @@ def suspended(rows: Reader, site: SiteView, user: int) -> User | None:
 
 
 def approves_followers(site: SiteView, account: User) -> bool:
-    """If only members may read the site, every account is closed to other servers."""
-    return is_closed(account) or site.readers == MEMBERS
+    """If only members may read the site, every account is closed to other servers. It stays so when the
+    site opens, until its owner shows it to visitors."""
+    return is_closed(account) or is_kept_for_members(account) or site.readers == MEMBERS
 
 
 def reach_of(rows: Reader, site: SiteView, post_id: int, post: Post) -> str | None:

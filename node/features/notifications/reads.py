@@ -101,6 +101,7 @@ PAGES: Final = {
     **dict.fromkeys(("role_moderator", "urgent_report", "new_reports"), "/admin/queue"),
     "new_applications": "/admin/applications",
     "site_is_copy": "/admin",
+    "site_opened": "/settings/privacy#members-only",
     "cluster_failed": "/admin",
     **dict.fromkeys(
         ("role_admin", "backup_failed", "certificate_failed", "bucket_failed", "cdn_failed"), "/admin"

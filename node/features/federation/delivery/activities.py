@@ -60,7 +60,7 @@ from node.social.post_states import is_deleted
 from node.social.publication import is_imported
 from node.social.records import BLOCKS, COMMENTS, FOLLOW_REQUESTS, LIKES, POSTS, USERS, Post
 from node.social.records import FOLLOWERS as FOLLOWER_EDGES
-from node.social.visibility import hidden_between, is_remote
+from node.social.visibility import hidden_between, is_kept_for_members, is_remote
 from storage.ids import partition_of, time_of
 from storage.rows import Reader
 
@@ -235,6 +235,9 @@ class Translation:
             account is not None and not is_remote(account) and policy.approves_followers(self._site, account)
         )
 
+    def _is_among_members(self, user: int) -> bool:
+        return self._site.readers == MEMBERS or is_kept_for_members(USERS.get(self._rows, UserKey(user)))
+
     def _can_sign(self, user: int) -> bool:
         """Accounts that have left, or are suspended or deleted, can still take back what they have sent."""
         return bool(local_actor(self._rows, user).sealed_key)
@@ -328,13 +331,13 @@ class Translation:
         self, author: int, post: int, spreaders: Sequence[int], *, is_public: bool
     ) -> Activity | None:
         deletion = self._deletion(author, post, self._circles_with(author, post, is_public=is_public))
-        is_spread = is_public and self._site.readers != MEMBERS
+        is_spread = is_public and not self._is_among_members(author)
         return _also_to(deletion, spreaders) if deletion and is_spread else deletion
 
     def _repeated_deletion(self, author: int, post: int, spreaders: Sequence[int]) -> Activity | None:
         """Return the latest deletion of a public post for the servers that only further spreaders lead to."""
         earlier = [offset for offset in self._deletions(post).offsets if offset < self._offset]
-        if not earlier or self._site.readers == MEMBERS:
+        if not earlier or self._is_among_members(author):
             return None
         deletion = self._deletion(author, post, (), offset=earlier[-1])
         served = self._circles_with(author, post, is_public=True)
@@ -484,7 +487,9 @@ class Translation:
         """Return whether other servers could read a local post when it was reposted. They keep it if its
         author becomes private, limited or suspended."""
         author = USERS.get(self._rows, UserKey(post.author))
-        if author is None or self._site.readers == MEMBERS or switches_of(self._rows, post_id).stays_local:
+        if author is None or self._is_among_members(post.author):
+            return False
+        if switches_of(self._rows, post_id).stays_local:
             return False
         return policy.has_opted_in(self._site, author)
 
