@@ -462,7 +462,7 @@ class Backup(Struct, frozen=True, forbid_unknown_fields=True):
             pattern="^(([01]?[0-9]|2[0-3]):[0-5][0-9])?$",
         ),
     ] = ""
-    keep: Annotated[Count, _note("complete backups to keep; older ones are deleted")] = 7
+    keep: Annotated[Count, _note("complete automatic backups to keep; older automatic ones are deleted")] = 7
     verify_parts: Annotated[
         int,
         _note(

@@ -251,7 +251,7 @@ class BackupRunner:
         location = await trio.to_thread.run_sync(locate, destination, access, abandonment(self._node))
         if shares_bucket(destination, self._node.settings):
             log.warning("backup_is_no_separate_copy", reason=SHARED_BUCKET)
-        steps = create(backup_source(self._node), location, passphrase)
+        steps = create(backup_source(self._node), location, passphrase, is_scheduled=True)
         async with aclosing(steps):
             async for step in steps:
                 last = step

@@ -128,7 +128,7 @@ class BackupSource:
 
 
 async def create(
-    source: BackupSource, destination: Location, passphrase: str
+    source: BackupSource, destination: Location, passphrase: str, *, is_scheduled: bool = False
 ) -> AsyncGenerator[BackupProgress | BackupMade]:
     """Make a backup in `destination`. Iterate to the end, or close the generator to cancel the backup.
 
@@ -201,6 +201,7 @@ async def create(
             site=site_name(source.secret, source.copy),
             former_site=site_name(source.secret, source.adopted_copy) if source.adopted_copy else "",
             position=position,
+            is_scheduled=is_scheduled,
         )
         final = await trio.to_thread.run_sync(target.finish, folder, manifest, source.secret)
         with source.database.read() as rows:

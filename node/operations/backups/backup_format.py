@@ -101,6 +101,7 @@ class Manifest(msgspec.Struct, frozen=True):
     site: str = ""  # `cluster`, and for a copy of the site the copy's name; empty in older backups
     former_site: str = ""  # what `site` was before an admin adopted the copy
     position: Position | None = None  # None in older backups
+    is_scheduled: bool = False  # False if it was made by hand, or by a version that did not record this
 
 
 class Summary(msgspec.Struct, frozen=True):

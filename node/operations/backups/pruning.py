@@ -26,7 +26,8 @@ class Pruned(msgspec.Struct, frozen=True):
 def prune(target: Destination, keep: int, *, made: str = "", dry_run: bool = False) -> Pruned:
     """Keep the newest `keep` complete backups of each site, and all that are newer than the oldest of them.
 
-    `made` names a backup that was just made. It stays whatever its position is, and only its site is pruned.
+    `made` names a backup that the schedule has just made. It stays whatever its position is, and only the
+    scheduled backups of its site are counted and pruned.
     Raises BackupError before anything is deleted, and other FAILURES.
     """
     if not dry_run:
@@ -40,6 +41,9 @@ def prune(target: Destination, keep: int, *, made: str = "", dry_run: bool = Fal
             continue
         complete, fuller = 0, further_ahead({name: opened[name] for name in backups}, backups[-1])
         for name in reversed(backups):
+            if made and name != made and not opened[name].is_scheduled:
+                kept.append(name)
+                continue
             (kept if complete < keep or name in (made, fuller) else deleted).append(name)
             complete += not opened[name].missing_count
     skipped = sorted(manifests.keys() - {*kept, *deleted})

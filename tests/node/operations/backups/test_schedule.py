@@ -88,6 +88,7 @@ async def test_a_failure_is_told_once_and_a_restart_repeats_no_backup(tmp_path, 
     async with full_node(tmp_path / "node") as node:
         await (await sign_up_admin(node, "ada")).post_photo()
         await back_up(node, tmp_path / "backups")
+    [by_hand] = backups_in(tmp_path / "backups")
     settings = flags(tmp_path, "backup.keep=1")
     (tmp_path / "passphrase").write_text("not the right one")
     async with full_node(tmp_path / "node", *settings, "backup.every_hours=0.0001") as node:
@@ -106,9 +107,23 @@ async def test_a_failure_is_told_once_and_a_restart_repeats_no_backup(tmp_path, 
     async with full_node(tmp_path / "node", *settings) as node:
         await node.sign_in("ada")
         assert await status_when(node, bool) == good
-    assert backups_in(tmp_path / "backups") == [Path(good["last_backup"])]
+    assert backups_in(tmp_path / "backups") == [by_hand, Path(good["last_backup"])]
     async with full_node(tmp_path / "node") as node:
         await status_when(node, lambda it: it["state"] == "off")
+
+
+@pytest.mark.slow
+async def test_the_schedule_counts_and_prunes_only_its_own_backups(tmp_path, full_node):
+    destination = tmp_path / "backups"
+    async with full_node(tmp_path / "node") as node:
+        await (await node.sign_up("ada")).post_photo()
+        await back_up(node, destination)
+    [by_hand] = backups_in(destination)
+    settings = flags(tmp_path, "backup.keep=1", "backup.every_hours=0.0001", "backup.trial_restore_days=0")
+    async with full_node(tmp_path / "node", *settings) as node:
+        first = (await status_when(node, lambda it: it["last_backup"]))["last_backup"]
+        await status_when(node, lambda it: it["last_backup"] != first and not Path(first).exists())
+    assert by_hand in backups_in(destination)
 
 
 @pytest.mark.slow
