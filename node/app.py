@@ -54,7 +54,7 @@ from node.runtime.disk_space import DiskSpaceMonitor, Usage
 from node.runtime.guarded_client import GuardedClient
 from node.runtime.hot_rows import HotRows
 from node.runtime.key_service import KeyService
-from node.runtime.listeners import allow_files, check_free, files_needed, reachable_host
+from node.runtime.listeners import allow_files, check_free, files_needed, fitted_to_files, reachable_host
 from node.runtime.logs import get_logger
 from node.runtime.metrics import Metrics
 from node.runtime.node import Node
@@ -130,7 +130,14 @@ async def _serve(
     task_status: trio.TaskStatus[Addresses],
 ) -> bool:
     """Serve until `stop` is set. Returns whether no damage of the shards is known."""
-    if (allowed := allow_files(wanted := files_needed(settings))) < wanted:
+    if (allowed := allow_files(files_needed(settings))) < files_needed(settings):
+        settings = fitted_to_files(settings, allowed)
+        http = settings.http
+        log.info(
+            "connection_limits", open_files=allowed, connections_max=http.connections_max,
+            event_streams_max=http.event_streams_max,
+        )  # fmt: skip
+    if allowed < (wanted := files_needed(settings)):
         message = "the limit on open files is too low for connections_max and event_streams_max"
         log.warning(message, allowed=allowed, wanted=wanted)
     async with open_node(directory, settings, stop, start_check) as node:

@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import Final
 
 import trio
+from msgspec.structs import replace
 
 from cluster.peers import addresses
 from node.runtime.settings import Settings
@@ -15,6 +16,8 @@ from node.runtime.settings import Settings
 BACKLOG: Final = 1024  # connections that the kernel queues until they are accepted
 SPARE_FILES: Final = 512  # for files, LMDB and peers, in addition to one per connection
 PLAIN_CONNECTIONS_MAX: Final = 256  # next to HTTPS; each lasts for one short request
+FITTED_LIMITS: Final = ("http.connections_max", "http.event_streams_max", "kafka.connections_max")
+FITTED_PERCENT_MIN: Final = 1  # of a default; with fewer connections, a node is of no use
 WILDCARD_HOSTS: Final = frozenset({"0.0.0.0", "::", ""})  # to listen on; nobody can connect to them
 SIOCGIFADDR: Final = 0x8915  # of netdevice(7)
 
@@ -84,6 +87,22 @@ def files_needed(settings: Settings) -> int:
     if settings.acme.domain:
         needed += PLAIN_CONNECTIONS_MAX
     return needed + (kafka.connections_max if kafka.enabled else 0)
+
+
+def fitted_to_files(settings: Settings, allowed: int) -> Settings:
+    """Return the settings with the default limits on connections lowered evenly, as far as is needed for this
+    many open files. Limits that the operator has set stay. If lowering does not suffice, nothing changes."""
+    for percent in range(100, FITTED_PERCENT_MIN - 1, -1):
+        fitted = settings
+        for key in FITTED_LIMITS:
+            section_name, name = key.split(".")
+            section = getattr(fitted, section_name)
+            limit = getattr(section, name)
+            if key not in settings.sources and limit == getattr(type(section)(), name):
+                fitted = replace(fitted, **{section_name: replace(section, **{name: limit * percent // 100})})
+        if files_needed(fitted) <= allowed:
+            return fitted
+    return settings
 
 
 def allow_files(needed: int) -> int:
