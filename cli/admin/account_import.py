@@ -290,18 +290,25 @@ def _decide(
         }
         names = list(waiting) if everybody else [name.lower().removeprefix("@") for name in usernames]
         if unknown := [name for name in names if name not in waiting]:
-            raise Failure(f"not waiting for approval: {', '.join(unknown)}")
+            raise Failure(f"not waiting for approval: {', '.join(unknown)} (already approved or rejected?)")
         decided: list[str] = []
+        skipped: list[str] = []
         for start in range(0, len(names), PAGE_MAX):
             ids = [waiting[name] for name in names[start : start + PAGE_MAX]]
             body = {"user_ids": ids, **fields}
-            decided += client.post(f"{APPLICATIONS}/{what}", dict, body)["user_ids"]
+            answer = client.post(f"{APPLICATIONS}/{what}", dict, body)
+            decided += answer["user_ids"]
+            for why in ("already_approved", "already_rejected", "not_found"):
+                late = (name for name in names if waiting[name] in answer.get(why, ()))
+                skipped += [f"{name}: {why.replace('_', ' ')}" for name in late]
     if as_json:
         print_json({"user_ids": decided})
     else:
         note(
             f"{len(decided)} accounts: {what}d" if what == "approve" else f"{len(decided)} accounts: rejected"
         )
+    if skipped:
+        raise Failure("; ".join(skipped))
 
 
 def _applications(client: AdminClient) -> list[dict[str, Any]]:

@@ -1,20 +1,31 @@
 """Approves and rejects sign-ups."""
 
+import msgspec
+
 from cluster.partition.commands import Refused
 from node.features.accounts import waiting_account_commands
 from node.features.accounts.waiting_account_commands import DecideApplication
 from node.features.mail.mailer import Mailer
 from node.runtime.caller import Caller
+from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.keys import UserKey
 from node.social.records import USERS
 from storage.ids import IdError, parse_id, partition_of
 
 
+class Decided(msgspec.Struct, frozen=True):
+    user_ids: tuple[str, ...]  # without those that did not wait for a decision any more
+    # Those others, by the reason:
+    already_approved: tuple[str, ...] = ()
+    already_rejected: tuple[str, ...] = ()
+    not_found: tuple[str, ...] = ()  # deleted, or never an applicant
+
+
 async def decide_applicants(
     caller: Caller, user_ids: tuple[str, ...], *, approve: bool, reason: str = ""
-) -> tuple[str, ...]:
-    """Approve or reject applicants. Returns those for whom nobody else has decided."""
+) -> Decided:
+    """Approve or reject those of the applicants for whom nobody else has decided."""
     caller.require_admin(moderators=True)
     node = caller.node
     try:
@@ -40,6 +51,26 @@ async def decide_applicants(
                 user, application.email, application.language, name, reason=reason
             )
     await node.database.visible(*{partition_of(user) for user in decided})
-    names = [accounts[UserKey(user)].username for user in decided if UserKey(user) in accounts]
-    await caller.audit("approve_applications" if approve else "reject_applications", ", ".join(names), reason)
-    return tuple(map(str, decided))
+    caller.note.is_change = False  # only decisions are logged
+    if decided:
+        names = [accounts[UserKey(user)].username for user in decided if UserKey(user) in accounts]
+        event = "approve_applications" if approve else "reject_applications"
+        await caller.audit(event, ", ".join(names), reason)
+    skipped = await _why_skipped(node, [user for user in users if user not in decided])
+    return Decided(tuple(map(str, decided)), **skipped)
+
+
+async def _why_skipped(node: Node, users: list[int]) -> dict[str, tuple[str, ...]]:
+    """Return the ids by the fields of `Decided`."""
+    skipped: dict[str, tuple[str, ...]] = {}
+    if partitions := {partition_of(user) for user in users if partition_of(user) < node.partitions}:
+        await node.database.require_current(*partitions)
+    with node.database.read() as rows:
+        for user in users:
+            account, waiting = USERS.get(rows, UserKey(user)), waiting_account_commands.find(rows, user)
+            if waiting is not None:
+                why = "already_rejected" if waiting.rejected_ms else "not_found"
+            else:
+                why = "not_found" if account is None or account.state == "deleted" else "already_approved"
+            skipped[why] = (*skipped.get(why, ()), str(user))
+    return skipped

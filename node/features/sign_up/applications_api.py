@@ -2,11 +2,10 @@
 
 from typing import Annotated, Final
 
-import msgspec
 from msgspec import Meta
 
 from node.features.accounts.waiting_account_commands import REASON_MAX
-from node.features.sign_up.application_actions import decide_applicants
+from node.features.sign_up.application_actions import Decided, decide_applicants
 from node.features.sign_up.views import APPLICATIONS_PAGE, Applications, read_applications
 from node.http.admin_routes import AdminRoutes
 from node.http.pagination import Limit
@@ -34,10 +33,6 @@ class RejectedUsers(ApprovedUsers, frozen=True):
     reason: Annotated[str, Meta(max_length=REASON_MAX)] = ""  # the applicants read it
 
 
-class Decided(msgspec.Struct, frozen=True):
-    user_ids: tuple[str, ...]  # without those that did not wait for a decision any more
-
-
 @routes.add(
     "GET", "/v1/admin/applications", "Sign-ups that wait for approval", query=ApplicationsQuery,
     answers={200: Applications},
@@ -51,7 +46,7 @@ def list_applications(node: Node, rows: Reader, query: ApplicationsQuery) -> Res
     answers={200: Decided},
 )  # fmt: skip
 async def approve_applications(caller: Caller, body: ApprovedUsers) -> Response:
-    return render(Decided(await decide_applicants(caller, body.user_ids, approve=True)))
+    return render(await decide_applicants(caller, body.user_ids, approve=True))
 
 
 @routes.add(
@@ -59,5 +54,4 @@ async def approve_applications(caller: Caller, body: ApprovedUsers) -> Response:
     body=RejectedUsers, answers={200: Decided},
 )  # fmt: skip
 async def reject_applications(caller: Caller, body: RejectedUsers) -> Response:
-    decided = await decide_applicants(caller, body.user_ids, approve=False, reason=body.reason)
-    return render(Decided(decided))
+    return render(await decide_applicants(caller, body.user_ids, approve=False, reason=body.reason))

@@ -4,7 +4,7 @@ from typing import Final
 
 from cluster.partition.commands import Refused
 from node.features.accounts.waiting_account_commands import REASON_MAX
-from node.features.sign_up.application_actions import decide_applicants
+from node.features.sign_up.application_actions import Decided, decide_applicants
 from node.features.sign_up.views import read_applications, read_origin
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
@@ -12,7 +12,9 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.social.people import usernames
 from node.web.admin_shell import DONE, admin_page, error_text
+from node.web.i18n import Words
 from node.web.shell import Web
 from storage.rows import Reader
 
@@ -46,10 +48,28 @@ async def decide_applications(node: Node, web: Web, request: Request, caller: Ca
     if not users:
         return applications_page(node, web, request, web.words(request)("applications_choose"))
     try:
-        await decide_applicants(caller, users, approve=approve, reason=reason)
+        decided = await decide_applicants(caller, users, approve=approve, reason=reason)
     except Refused as refusal:
         return applications_page(node, web, request, error_text(web, request, refusal))
+    if sentences := _about_skipped(node, web.words(request), decided):
+        return applications_page(node, web, request, " ".join(sentences))
     return web.redirect(f"{APPLICATIONS}?{DONE}")
+
+
+def _about_skipped(node: Node, t: Words, decided: Decided) -> list[str]:
+    sentences = []
+    for key, user_ids in (
+        ("applications_already_approved", decided.already_approved),
+        ("applications_already_rejected", decided.already_rejected),
+    ):
+        with node.database.read() as rows:
+            names = sorted(usernames(rows, set(map(int, user_ids))).values())
+        sentences += [t(key, username=name) for name in names]
+    if decided.not_found:
+        sentences.append(t("applications_ended"))
+    if sentences and decided.user_ids:
+        sentences.append(t("applications_others_saved"))
+    return sentences
 
 
 @routes.add(
