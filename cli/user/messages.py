@@ -86,6 +86,7 @@ def _list(api: ApiClient, as_json: bool) -> None:
         return
     for conversation in msgspec.convert(page["conversations"], list[Conversation]):
         names = conversation.name or ", ".join(member.user.username for member in conversation.members)
+        names = names or "(nobody else)"
         unread = f" ({conversation.unread} unread)" if conversation.unread else ""
         last = conversation.last_message.text.replace("\n", " ") if conversation.last_message else ""
         click.echo(f"{printable(names)}{unread}: {printable(last)}")

@@ -280,6 +280,11 @@ def require_member(rows: Reader, conversation_id: int, user: int) -> tuple[Conve
     return conversation, member
 
 
+def has_lost_partner(conversation: Conversation) -> bool:
+    """Return whether one of two people was deleted. Below level 14, that ended the conversation."""
+    return not conversation.is_group and len(conversation.members) == 1
+
+
 def with_member(conversation: Conversation, after: Member) -> Conversation:
     """Return the conversation with this member changed."""
     members = tuple([after if member.user == after.user else member for member in conversation.members])

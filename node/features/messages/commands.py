@@ -65,6 +65,7 @@ from node.social.conversation_rows import (
     ReportedMessageKey,
     find_member,
     find_reported,
+    has_lost_partner,
     is_covered,
     messaging_of,
     not_found,
@@ -74,13 +75,13 @@ from node.social.conversation_rows import (
     with_member,
 )
 from node.social.feature_levels import Level
-from node.social.keys import BlockKey, CountsKey, FollowerKey
+from node.social.keys import BlockKey, CountsKey, FollowerKey, UserKey
 from node.social.media import check_text
 from node.social.published_texts import UnreviewedProse
-from node.social.records import BLOCKS, COUNTS, FOLLOWERS, User
+from node.social.records import BLOCKS, COUNTS, FOLLOWERS, USERS, User
 from node.social.state_machine import encode
 from node.social.stored_notifications import forget, notify
-from node.social.visibility import hidden_between, is_limited, require_active_user, user_not_found
+from node.social.visibility import hidden_between, is_limited, is_remote, require_active_user, user_not_found
 from storage.ids import partition_of
 from storage.rows import PRESENT
 
@@ -198,6 +199,13 @@ class Parted(msgspec.Struct, array_like=True, frozen=True, tag=803):
     user: int
     conversation: int
     is_over: bool  # no message of theirs is left
+
+
+class PartnerGone(msgspec.Struct, array_like=True, frozen=True, tag=3222):
+    """Sent to the partition of the remaining one of two people."""
+
+    user: int
+    conversation: int
 
 
 class PairBlocked(msgspec.Struct, array_like=True, frozen=True, tag=806):
@@ -318,6 +326,8 @@ def send_message(apply: Apply, command: SendMessage, *, is_comment: bool = False
     conversation, me = require_member(apply, conversation_id, sender)
     if conversation.blocked_by:
         raise not_found(conversation_id)
+    if has_lost_partner(conversation):
+        raise Refused("not_found", "the other person has deleted their account, and gets no messages")
     if not (command.text.strip() or command.photos or command.attachment):
         raise Refused("invalid_field", f"text: empty, want 1 to {TEXT_MAX} characters")
     check_text("text", command.text, TEXT_MAX)
@@ -395,6 +405,7 @@ def delete_message(apply: Apply, command: DeleteMessage) -> None:
         HIDDEN_MESSAGES.put(apply, HiddenMessageKey(conversation_id, user, message_id), PRESENT)
         if apply.level >= Level.STRICT:
             _forget_if_unseen(apply, conversation, MessageKey(conversation_id, message_id), message)
+            _end_if_empty(apply, conversation_id)
     elif message.sender != user or message.event:
         raise Refused("forbidden", f"message {message_id} is not yours")
     elif message.gone != DELETED:
@@ -456,12 +467,16 @@ def forget_unseen(apply: Apply, work: ForgetUnseen) -> ForgetUnseen | None:
     messages = list(islice(scan, SCANNED_PER_PIECE))
     for key, message in messages:
         if message.number <= work.above:
-            return None
+            break
         if not apply.has_room(ROWS_PER_MESSAGE + MEMBERS_MAX):
             return work
         _forget_if_unseen(apply, conversation, key, message)
         work = replace(work, beyond=key.message)
-    return work if len(messages) == SCANNED_PER_PIECE else None
+    else:
+        if len(messages) == SCANNED_PER_PIECE:
+            return work
+    _end_if_empty(apply, work.conversation)
+    return None
 
 
 def _release(apply: Apply, conversation_id: int, message_id: int, message: Message) -> None:
@@ -534,7 +549,7 @@ def tell_block(apply: Apply, user: int, other: int, *, blocks: bool) -> None:
 def pair_blocked(apply: Apply, _: int, message: PairBlocked) -> None:
     key = ConversationKey(message.conversation)
     conversation = CONVERSATIONS.get(apply, key)
-    if conversation is not None:
+    if conversation is not None and not has_lost_partner(conversation):
         others = tuple(blocker for blocker in conversation.blocked_by if blocker != message.user)
         blocked_by = (*others, message.user) if message.blocks else others
         put_conversation(apply, message.conversation, replace(conversation, blocked_by=blocked_by))
@@ -543,16 +558,18 @@ def pair_blocked(apply: Apply, _: int, message: PairBlocked) -> None:
 
 # --- the end -------------------------------------------------------------------------------------------
 def member_gone(apply: Apply, _: int, message: MemberGone) -> None:
-    """A conversation between two people ends with one of them. A group loses the member, with their
-    messages."""
+    """The conversation loses the member, with their messages. The others keep what they wrote."""
     conversation_id, user = message.conversation, message.user
     conversation = CONVERSATIONS.get(apply, ConversationKey(conversation_id))
     if conversation is None:
         return
     rest = tuple(member for member in conversation.members if member.user != user)
-    if not conversation.is_group or not rest:
+    if not rest or (not conversation.is_group and apply.level < Level.VERSION_1_4):
         end_conversation(apply, conversation_id, conversation, rest)
         return
+    if not conversation.is_group:
+        conversation = replace(conversation, blocked_by=())
+        apply.send(partition_of(rest[0].user), encode(PartnerGone(rest[0].user, conversation_id)))
     if len(rest) < len(conversation.members):
         put_conversation(apply, conversation_id, replace(conversation, members=rest))
         changes.announce(apply, changes.ConversationChanged(conversation_id))
@@ -562,6 +579,23 @@ def member_gone(apply: Apply, _: int, message: MemberGone) -> None:
         _forget_member(apply, conversation_id, group, user)
         if member := find_member(conversation, user):
             forget_unseen_later(apply, conversation_id, group, member)
+
+
+def partner_gone(apply: Apply, _: int, message: PartnerGone) -> None:
+    """Nobody here reads the side of a remote account, so that ends too."""
+    account = USERS.get(apply, UserKey(message.user))
+    if account is not None and is_remote(account):
+        parted(apply, 0, Parted(message.user, message.conversation, True))
+        apply.send(partition_of(message.conversation), encode(MemberGone(message.conversation, message.user)))
+
+
+def _end_if_empty(apply: Apply, conversation_id: int) -> None:
+    """Delete a conversation with a deleted partner once it has no messages."""
+    conversation = CONVERSATIONS.get(apply, ConversationKey(conversation_id))
+    if conversation is None or not has_lost_partner(conversation):
+        return
+    if not any(MESSAGES_SENT.scan(apply, conversation_id)):
+        end_conversation(apply, conversation_id, conversation, conversation.members)
 
 
 def _forget_member(apply: Apply, conversation_id: int, group: Conversation, user: int) -> None:
@@ -619,6 +653,10 @@ def forget_messages(apply: Apply, work: ForgetMessages) -> ForgetMessages | None
         HIDDEN_MESSAGES.delete(apply, hidden_key)
     if len(hidden) == SCANNED_PER_PIECE:
         return work
+    if user and apply.level >= Level.VERSION_1_4:
+        if not apply.has_room(ROWS_PER_MESSAGE):
+            return work
+        _end_if_empty(apply, conversation)
     if user or apply.level < Level.STRICT or CONVERSATIONS.has(apply, ConversationKey(conversation)):
         return None
     for former, _ in list(islice(FORMER_MEMBERS.scan(apply, conversation), SCANNED_PER_PIECE)):
@@ -659,6 +697,7 @@ MESSAGES: Final[_Functions] = {
     Joined: joined,
     MemberGone: member_gone,
     Parted: parted,
+    PartnerGone: partner_gone,
     PairBlocked: pair_blocked,
 }
 WORK: Final[_Functions] = {ForgetMessages: forget_messages, ForgetUnseen: forget_unseen}

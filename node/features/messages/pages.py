@@ -247,7 +247,7 @@ def choose_talk(
     talks = read_list(node, rows, viewer).conversations
     known = {talk.members[0].user.id: talk.id for talk in talks if talk.members and not talk.is_group}
     ended = {known[str(user)] for user in retired_among(rows, map(int, known))}
-    talks = tuple(talk for talk in talks if talk.id not in ended)
+    talks = tuple(talk for talk in talks if talk.id not in ended and (talk.is_group or talk.members))
     followed = find_followed(node, rows, viewer, "", PAGE_LIMIT)
     return web.page(
         request, "send_post.html", rows=rows, talks=talks, post_id=post_id, to="", error="",

@@ -3,11 +3,12 @@
 A short list is computed from the rows of all its conversations. The order of a long one is stored, and
 follows a moment later; the rows of the conversations still decide what is shown.
 
-A conversation between two people is hidden while the other one is hidden from the reader: blocked, suspended
-or deleted. In groups, only what they wrote is hidden, and makes no conversation unread.
+A conversation between two people is hidden while the other one is blocked or suspended. In groups, only
+what they wrote is hidden, and makes no conversation unread. A deleted account takes only its own messages.
 """
 
 from collections.abc import Iterable, Iterator
+from functools import cache, partial
 from heapq import merge
 from itertools import islice
 from operator import itemgetter
@@ -348,7 +349,7 @@ def _ends_unread(rows: Reader, listed: Listed, avoided: set[int] | None) -> bool
         return False
     newest = listed.conversation.newest
     message = MESSAGES_SENT.get(rows, MessageKey(listed.id, newest))
-    if message is None or message.gone or message.sender in avoided:
+    if message is None or message.gone or message.event or message.sender in avoided:
         return False
     sender = USERS.get(rows, UserKey(message.sender))
     return sender is not None and sender.state == "active" and _is_shown(rows, listed, newest, message)
@@ -374,12 +375,12 @@ def message_page(rows: Reader, listed: Listed, after: int | None, limit: int) ->
     """Return the messages that the member sees, also those whose content is gone."""
     limit = max(1, min(limit, LIMIT_MAX))
     page: list[tuple[int, Message]] = []
-    last = 0
+    last, is_from_hidden = 0, cache(partial(_is_from_hidden, rows, listed))
     for key, message in islice(_older(rows, listed, after), SCANNED_MAX):
         if len(page) == limit:
             return MessagePage(page, last)
         last = key.message
-        if _is_shown(rows, listed, last, message):
+        if _is_shown(rows, listed, last, message) and not is_from_hidden(message.sender):
             page.append((last, message))
     return MessagePage(page, last if last and _has_older(rows, listed, last) else None)
 
@@ -430,6 +431,10 @@ def _is_shown(rows: Reader, listed: Listed, message_id: int, message: Message) -
     return listed.shows(message) and not HIDDEN_MESSAGES.has(rows, deleted)
 
 
+def _is_from_hidden(rows: Reader, listed: Listed, sender: int) -> bool:
+    return sender != listed.me.user and is_hidden(rows, listed.me.user, sender)
+
+
 def _has_older(rows: Reader, listed: Listed, message: int) -> bool:
     older = next(MESSAGES_SENT.scan(rows, listed.id, beyond=MessageKey(listed.id, message)), None)
     return older is not None and older[1].number > listed.me.hidden
@@ -438,7 +443,11 @@ def _has_older(rows: Reader, listed: Listed, message: int) -> bool:
 def find_message(rows: Reader, listed: Listed, message_id: int) -> Message:
     """Raises Refused `not_found`."""
     message = MESSAGES_SENT.get(rows, MessageKey(listed.id, message_id))
-    if message is None or not _is_shown(rows, listed, message_id, message):
+    if (
+        message is None
+        or not _is_shown(rows, listed, message_id, message)
+        or _is_from_hidden(rows, listed, message.sender)
+    ):
         raise Refused("not_found", f"there is no message {message_id}")
     return message
 
@@ -560,21 +569,32 @@ def kept_messages(rows: Reader, user: int, message_ids: Iterable[int]) -> set[in
 
 
 def last_message(rows: Reader, listed: Listed) -> tuple[int, Message] | None:
-    """Return the newest message that the member sees, for lists; without those of hidden people, if
-    possible."""
-    newest = None
-    for entry in _newest(rows, listed):
-        if not listed.conversation.is_group or not is_hidden(rows, listed.me.user, entry[1].sender):
-            return entry
-        newest = newest or entry
-    return newest
+    """Return the newest message that the member sees, for lists."""
+    shown = (entry for entry in _newest(rows, listed) if not _is_from_hidden(rows, listed, entry[1].sender))
+    return next(shown, None)
+
+
+def unread_count(rows: Reader, listed: Listed, allowance: Allowance) -> int:
+    """Return the number of `unread_messages`, with those of muted people. Once the allowance is spent, all
+    older ones count."""
+    count, is_from_hidden = 0, cache(partial(_is_from_hidden, rows, listed))
+    read = max(listed.me.read, listed.me.hidden)
+    for position, (key, message) in enumerate(_older(rows, listed)):
+        if message.number <= read:
+            break
+        if position >= NEWEST_READ and not allowance.spend():
+            return count + message.number - read
+        if not (message.gone or message.event or is_from_hidden(message.sender)):
+            count += _is_shown(rows, listed, key.message, message)
+    return count
 
 
 def unread_messages(
     rows: Reader, user: int, listed: Listed, allowance: Allowance | None = None, *, of_muted: bool = False
 ) -> Iterator[tuple[int, Message]]:
-    """Yield the messages that the user has to read, newest first: without deleted ones, those of hidden
-    people, and unless `of_muted`, those of muted ones. Beyond the last NEWEST_READ, it needs an allowance."""
+    """Yield the messages that the user has to read, newest first: without deleted ones, lines about the
+    group, those of hidden people, and unless `of_muted`, those of muted ones. Beyond the last NEWEST_READ, it
+    needs an allowance."""
     silent: dict[int, bool] = {user: True}
     for count, (key, message) in enumerate(_older(rows, listed)):
         if message.number <= listed.me.read or not (count < NEWEST_READ or (allowance and allowance.spend())):
@@ -585,7 +605,9 @@ def unread_messages(
             silent[sender] = is_muted or is_hidden(rows, user, sender)
             if silent[sender] and not listed.conversation.is_group:
                 return
-        if not (message.gone or silent[sender]) and _is_shown(rows, listed, key.message, message):
+        if message.gone or message.event or silent[sender]:
+            continue
+        if _is_shown(rows, listed, key.message, message):
             yield key.message, message
 
 

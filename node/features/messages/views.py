@@ -23,6 +23,7 @@ from node.features.messages.reads import (
     name_of,
     photos_of,
     unread_conversations,
+    unread_count,
     unread_messages,
 )
 from node.features.posts.reply_photos import MessagePhoto as MessagePhoto
@@ -107,12 +108,13 @@ def view_conversations(
     named = {user for _, message in filter(None, lasts) for user in (message.sender, *message.about)}
     shown = _shown(node, rows, viewer, users | named)
     hide_receipts = _receipts_hidden(rows, viewer, users)
-    now, allowance = now_ms(), Allowance()
+    now, finding, counting = now_ms(), Allowance(), Allowance()
     views = []
     for entry, last in zip(conversations, lasts, strict=True):
         conversation, me = entry.conversation, entry.me
-        new = unread(conversation, me)
-        is_unread = new and any(unread_messages(rows, viewer, entry, allowance, of_muted=True))
+        is_unread = unread(conversation, me) and any(
+            unread_messages(rows, viewer, entry, finding, of_muted=True)
+        )
         members = tuple(
             ConversationMember(
                 shown[member.user],
@@ -127,7 +129,7 @@ def view_conversations(
                 is_group=conversation.is_group,
                 name=name_of(rows, entry),
                 members=members,
-                unread=new if is_unread else 0,
+                unread=unread_count(rows, entry, counting) if is_unread else 0,
                 request=me.request_state == REQUESTED,
                 muted=me.muted_until_ms > now,
                 may_remove=conversation.is_group and conversation.members[0].user == viewer,

@@ -11,8 +11,8 @@ import { t } from "./words.js";
 export const nameOf = (user) => (user.username.includes("@") ? user.username : user.display_name || user.username);
 export const namesOf = (users) => users.map(nameOf).join(", ");
 
-export function titleOf({ name, members }) {
-  return name || (members.length ? namesOf(members.map(({ user }) => user)) : t("messages_group"));
+export function titleOf({ name, members, is_group }) {
+  return name || (members.length ? namesOf(members.map(({ user }) => user)) : t(is_group ? "messages_group" : "messages_former_member"));
 }
 
 function told({ event, user, about, text }) {
@@ -74,7 +74,7 @@ export function messageView(message, talk, isGroup) {
       named && user
         ? h("a", { class: "by", href: href(`/@${user.username}`), dir: "auto" }, nameOf(user))
         : h("span", { class: "unseen" }, `${user ? nameOf(user) : t("messages_somebody")}:`),
-      deleted || !user ? h("p", { class: "hint" }, t(deleted ? "messages_deleted" : "messages_hidden")) : null,
+      deleted ? h("p", { class: "hint" }, t("messages_deleted")) : null,
       message.attachment ? attachedView(message.attachment) : null,
       message.photos.map(sentPhoto),
       text ? h("p", { class: "text", dir: "auto" }, linked(text, [], message.unlinked_mentions)) : null,

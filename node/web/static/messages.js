@@ -200,7 +200,7 @@ class MessageThread extends HTMLElement {
     const path = `/v1/conversations/${this.talk}/messages`;
     let page = await call("GET", path);
     const found = page.messages;
-    while (known && page.next_cursor && found.at(-1).number > known + 1) {
+    while (known && page.next_cursor && (found.at(-1)?.number ?? Infinity) > known + 1) {
       if (found.length > MISSED_MAX) {
         location.reload();
         break;

@@ -385,6 +385,8 @@ class Translation:
         if conversation is None or message is None or not message.gone or not self._can_sign(message.sender):
             return None
         others = tuple(member.user for member in conversation.members if member.user != message.sender)
+        if not others:  # the recipient was deleted
+            return None
         tombstone = {"id": self._addresses.message(conversation_id, message_id), "type": "Tombstone"}
         json = self._documents.activity("Delete", message.sender, tombstone, message_id)
         return Activity(message.sender, {**json, "to": list(map(self._documents.actor_id, others))}, others)
