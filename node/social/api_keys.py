@@ -2,7 +2,7 @@
 (`node/runtime/api_key_format.py`).
 
 They end with all sessions of an account: when it is suspended or deleted, or when its password is reset. They
-stay when the owner changes the password.
+also end when the owner changes the password, unless the owner chooses to keep them.
 
 The token of an app (`node/features/oauth/`) is a key whose scope begins with APP, followed by OAuth's scopes.
 """

@@ -4,6 +4,7 @@ from collections.abc import Iterator
 from typing import Any
 
 from node.features.accounts import held_text_rows
+from node.features.accounts.card_rows import CARD_NUMBERS
 from node.features.accounts.last_sign_in_rows import LAST_SIGN_INS, last_sign_in_ms
 from node.features.accounts.members_only_commands import LOCKED
 from node.features.accounts.mention_rows import MENTION_TIMES, NAME_TIMES
@@ -86,4 +87,5 @@ exclude("an index of texts, which are in the archive", MENTION_TIMES)
 exclude("who sees the photos of others in albums", OPENINGS)
 exclude("whether the account stays for members when the site opens", FIRST_WRITES)
 exclude("belongs to the site or a partition, not to a person", PUSH_KEYS)
+exclude("which printed card opens the account", CARD_NUMBERS)
 exclude("an index of accounts", WAITING_UNTIL)

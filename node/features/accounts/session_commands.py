@@ -16,9 +16,15 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.features.accounts import last_sign_in_rows, push_subscription_commands, second_factor_commands
+from node.features.accounts import (
+    card_rows,
+    last_sign_in_rows,
+    push_subscription_commands,
+    second_factor_commands,
+)
 from node.features.mail import address_commands
 from node.social import api_keys, session_details
+from node.social.feature_levels import Level
 from node.social.keys import CredentialKey, KnownAddressesKey, SessionKey, UserKey
 from node.social.records import (
     CREDENTIALS,
@@ -78,13 +84,14 @@ class EndSession(_Command, frozen=True, tag=12):
 
 
 class ChangePassword(_Command, frozen=True, tag=13):
-    """Ends all sessions except `session`. Returns None. Refused: unauthenticated (also if the checked
-    password, that of `changed_ms`, has been changed since)."""
+    """Ends all sessions except `session`, and API keys and apps. Returns None. Refused: unauthenticated (also
+    if the checked password, that of `changed_ms`, has been changed since)."""
 
     user: int
     session: int
     changed_ms: int
     password_hash: str
+    keeps_keys: bool = False  # below `Level.VERSION_1_4`, they always stay
 
 
 class ResetPassword(_Command, frozen=True, tag=14):
@@ -249,9 +256,10 @@ def end_all(apply: Apply, user: int, *, but: int = 0) -> None:
 
 
 def clear(apply: Apply, user: int) -> None:
-    """Delete the sessions and keys of a deleted account, and the time of its last sign-in."""
+    """Delete the sessions and keys of a deleted account, the time of its last sign-in, and its cards."""
     end_all(apply, user)
     last_sign_in_rows.clear(apply, user)
+    card_rows.clear(apply, user)
 
 
 def change_password(apply: Apply, command: ChangePassword) -> None:
@@ -261,6 +269,8 @@ def change_password(apply: Apply, command: ChangePassword) -> None:
         raise Refused("unauthenticated", "the current password is wrong")
     _set_password(apply, command.user, command.password_hash, credential)
     end_all(apply, command.user, but=command.session)
+    if apply.level >= Level.VERSION_1_4 and not command.keeps_keys:
+        api_keys.clear(apply, command.user)
 
 
 def reset_password(apply: Apply, command: ResetPassword) -> None:
@@ -308,6 +318,7 @@ def _set_password(apply: Apply, user: int, password_hash: str, before: Credentia
     changed_ms = max(apply.now, before.changed_ms + 1)
     CREDENTIALS.put(apply, CredentialKey(user), Credential(password_hash, changed_ms))
     address_commands.cancel_replacement(apply, user)
+    card_rows.end_card(apply, user)
 
 
 COMMANDS = {

@@ -16,6 +16,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.features.accounts import card_rows
 from node.features.accounts import commands as accounts
 from node.social.keys import WaitingKey, WaitingUntilKey
 from node.social.media import check_text
@@ -24,7 +25,7 @@ from node.social.stored_notifications import notify
 from storage.rows import PRESENT, Reader
 
 APPLIED: Final = "applied"
-IMPORTED: Final = "imported"
+IMPORTED: Final = card_rows.IMPORTED
 ANSWER_MAX: Final = 1000  # characters
 EMAIL_MAX: Final = 254  # RFC 5321 allows no longer address
 REASON_MAX: Final = 1000

@@ -63,6 +63,7 @@ class Refresh(Body, frozen=True):
 class NewPassword(Body, frozen=True):
     new: str
     current: str = ""  # an account without a password needs a recent sign-in instead
+    keep_keys: bool = False  # API keys and apps go on working
 
 
 @routes.add(
@@ -178,14 +179,16 @@ async def end_session(caller: Caller, sessions: Sessions) -> Response:
 
 
 @routes.add(
-    "POST", "/v1/users/me/password", "Change the password and end all other sessions", body=NewPassword,
-    answers={204: None}, limit="sign_in", idempotent_by_key=True, needs_session=True,
+    "POST", "/v1/users/me/password", "Change the password; end all other sessions, API keys and apps",
+    body=NewPassword, answers={204: None}, limit="sign_in", idempotent_by_key=True, needs_session=True,
     problems=("wrong_credentials", "invalid_password", "session_too_old", "provider_needed"),
 )  # fmt: skip
 async def change_password(
     request: Request, caller: Caller, sessions: Sessions, cookies: Cookies, body: NewPassword
 ) -> Response:
-    token = await sessions.change_password(caller, body.current, body.new, replaces_session=request.by_cookie)
+    token = await sessions.change_password(
+        caller, body.current, body.new, replaces_session=request.by_cookie, keeps_keys=body.keep_keys
+    )
     if token is not None:
         cookies.replace(request, token)
     return empty()

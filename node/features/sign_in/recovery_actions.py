@@ -88,7 +88,7 @@ class AccountRecovery:
         with self._node.database.read() as rows:
             account = USERS.get(rows, UserKey(user))
         names = (account.username, account.display_name) if account else ()
-        await check_password(password, *names, self._node.site.view().name)
+        await check_password(self._node, user, password, *names, self._node.site.view().name)
 
     async def _change(
         self,

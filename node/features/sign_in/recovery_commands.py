@@ -12,7 +12,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.features.accounts import second_factor_commands, session_commands
+from node.features.accounts import card_rows, second_factor_commands, session_commands
 from node.features.mail import address_commands, queue_commands, throttle
 from node.features.mail.address_commands import RECOVER
 from node.features.mail.queue_commands import Letter
@@ -110,6 +110,7 @@ def make_recovery_link(apply: Apply, command: MakeRecoveryLink) -> Made:
     _require_credential(apply, user, "not_found", f"there is no user {user}")
     link = _new_link(apply, user, ADMIN_LINK_MS, removes_factors=command.removes_factors)
     RECOVERIES.put(apply, RecoveryKey(user), msgspec.structs.replace(_read(apply, user), by_admin=link))
+    card_rows.end_card(apply, user)
     return Made(link.number, link.until_ms)
 
 

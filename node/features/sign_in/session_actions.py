@@ -267,17 +267,18 @@ class Sessions:
         await self._node.database.do(partition_of(user), command, grows=False)
 
     async def change_password(
-        self, caller: Caller, current: str, new: str, *, replaces_session: bool
+        self, caller: Caller, current: str, new: str, *, replaces_session: bool, keeps_keys: bool
     ) -> RefreshToken | None:
-        """Change the password and end all other sessions. With `replaces_session`, return a new session in
-        place of the caller's: a stolen cookie could follow the old one. Raises Problem invalid_password,
-        wrong_credentials, rate_limited, provider_needed, and session_too_old for a first password."""
+        """Change the password and end all other sessions, and unless `keeps_keys`, API keys and apps. With
+        `replaces_session`, return a new session in place of the caller's: a stolen cookie could follow the
+        old one. Raises Problem invalid_password, wrong_credentials, rate_limited, provider_needed, and
+        session_too_old for a first password."""
         caller.require_session()
         node = self._node
         check_may_set_password(node, caller.user)
         with node.database.read() as rows:
             user = people.user_view(rows, caller.user, caller.user, node.avatar_url)
-        await check_password(new, user.username, user.display_name, node.site.view().name)
+        await check_password(node, caller.user, new, user.username, user.display_name, node.site.view().name)
         try:
             changed_ms = await self._confirm_change(caller, current)
         except Problem as problem:
@@ -292,7 +293,9 @@ class Sessions:
             # can decide, the new one stays behind, but its token was never sent.
             token = await self._reopen(caller, changed_ms) if replaces_session else None
             kept = token.session if token else caller.session.session
-            command = session_commands.ChangePassword(caller.user, kept, changed_ms, password_hash)
+            command = session_commands.ChangePassword(
+                caller.user, kept, changed_ms, password_hash, keeps_keys
+            )
             await caller.do(caller.home, command, grows=False)
         except Refused as refusal:
             if refusal.code == "unauthenticated":  # the password was changed during the check

@@ -126,7 +126,8 @@ class SignUps:
             return Checked("", accepted, invitation, is_application)
         # An attempt with a weak password does not count as a sign-up, but checking the password takes time.
         node.limits.take("writes", [caller.address_key], now_s())
-        await check_password(new_user.password, new_user.username, new_user.display_name, site.name)
+        names = (new_user.username, new_user.display_name, site.name)
+        await check_password(node, invitation.account if invitation else 0, new_user.password, *names)
         if invitation is not None and not invitation.ended:
             key = f"invitation:{invitation.id or invitation.account}"
             node.limits.take("sign_in_wide", [key], now_s())

@@ -2,7 +2,7 @@
 imported list, who must choose a password.
 
 The personal links and the one-time passwords of such accounts are computed from the cluster's secret, so
-nothing is stored for them. They work until the account has a password.
+nothing is stored for them. They work until the account has a password, or an admin makes a password link.
 """
 
 from typing import Final
@@ -12,7 +12,7 @@ import msgspec
 from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.features.member_groups.commands import inviting_actor, open_to_invitees
-from node.features.sign_in.waiting_accounts import ID_CHARACTERS, LINK, created, why_claimed
+from node.features.sign_in.waiting_accounts import ID_CHARACTERS, LINK, card_name, why_claimed
 from node.features.sign_up import invitation_commands
 from node.features.sign_up.invitation_commands import SignUpInvitation
 from node.features.sign_up.invitations import SiteInvitations
@@ -86,7 +86,7 @@ def _account_of(node: ReadNode, rows: Reader, token: str) -> int:
     id, signature = token[:ID_CHARACTERS], token[ID_CHARACTERS:]
     try:
         account = int(id, 16)
-        node.signer.verify(LINK, (id, created(rows, account)), 0, signature, -1, time_of(account))
+        node.signer.verify(LINK, (id, card_name(rows, account)), 0, signature, -1, time_of(account))
     except (TokenError, ValueError):
         return 0
     return account

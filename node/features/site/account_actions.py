@@ -41,7 +41,7 @@ async def create_account(
         raise Problem("invalid_username", refusal.detail) from None
     site, password_hash = await node.site.current_view(), ""
     if password is not None:
-        await check_password(password, username, display_name, site.name)
+        await check_password(node, 0, password, username, display_name, site.name)
         password_hash = await node.get(Passwords).hash(password)
     elif not node.settings.oidc.issuer:
         raise Problem("invalid_field", "password: required, because this site has no identity provider")
@@ -70,7 +70,7 @@ async def reset_password(caller: Caller, user: int, password: str) -> None:
     """Set a new password and end all sessions. Raises Problem invalid_password."""
     caller.require_admin()
     node, account = caller.node, await _require_account(caller, user)
-    await check_password(password, account.username, account.display_name, node.site.view().name)
+    await check_password(node, user, password, account.username, account.display_name, node.site.view().name)
     await _change(caller, user, ResetPassword(user, await node.get(Passwords).hash(password)))
     await node.get(Mailer).notify(user, "password_changed")
     await caller.audit("give_password", _subject(caller, user))

@@ -132,7 +132,9 @@ class PasswordForm extends HTMLElement {
   connectedCallback() {
     const form = this.querySelector("form");
     submits(form, async () => {
-      await call("POST", "/v1/users/me/password", { body: { current: form.elements.current?.value, new: form.elements.new.value }, key: attempt() });
+      const body = { current: form.elements.current?.value, new: form.elements.new.value };
+      if (form.elements.keep_keys.checked) body.keep_keys = true;
+      await call("POST", "/v1/users/me/password", { body, key: attempt() });
       form.reset();
       announce(t("password_changed"));
       if (!form.elements.current) this.replaceWith(h("p", {}, t("saved"))); // another change needs the field that this form lacks
