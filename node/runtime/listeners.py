@@ -17,7 +17,7 @@ BACKLOG: Final = 1024  # connections that the kernel queues until they are accep
 SPARE_FILES: Final = 512  # for files, LMDB and peers, in addition to one per connection
 PLAIN_CONNECTIONS_MAX: Final = 256  # next to HTTPS; each lasts for one short request
 FITTED_LIMITS: Final = ("http.connections_max", "http.event_streams_max", "kafka.connections_max")
-FITTED_PERCENT_MIN: Final = 1  # of a default; with fewer connections, a node is of no use
+FITTED_PERMILLE_MIN: Final = 5  # of a default; with fewer than 50 connections, a node is of no use
 WILDCARD_HOSTS: Final = frozenset({"0.0.0.0", "::", ""})  # to listen on; nobody can connect to them
 SIOCGIFADDR: Final = 0x8915  # of netdevice(7)
 
@@ -92,14 +92,15 @@ def files_needed(settings: Settings) -> int:
 def fitted_to_files(settings: Settings, allowed: int) -> Settings:
     """Return the settings with the default limits on connections lowered evenly, as far as is needed for this
     many open files. Limits that the operator has set stay. If lowering does not suffice, nothing changes."""
-    for percent in range(100, FITTED_PERCENT_MIN - 1, -1):
+    for permille in range(1000, FITTED_PERMILLE_MIN - 1, -1):
         fitted = settings
         for key in FITTED_LIMITS:
             section_name, name = key.split(".")
             section = getattr(fitted, section_name)
             limit = getattr(section, name)
             if key not in settings.sources and limit == getattr(type(section)(), name):
-                fitted = replace(fitted, **{section_name: replace(section, **{name: limit * percent // 100})})
+                section = replace(section, **{name: limit * permille // 1000})
+                fitted = replace(fitted, **{section_name: section})
         if files_needed(fitted) <= allowed:
             return fitted
     return settings

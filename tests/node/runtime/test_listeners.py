@@ -26,11 +26,11 @@ def test_links_use_the_advertised_host_unless_only_containers_know_it(advertised
 @pytest.mark.parametrize("flags", [[], ["acme.domain=photos.example.org"], ["kafka.enabled=true"]])
 def test_default_limits_fit_the_open_files(flags, allowed):
     fitted = fitted_to_files(load(flags=flags, environment={}), allowed)
-    assert allowed - 320 < files_needed(fitted) <= allowed
+    assert allowed - 32 < files_needed(fitted) <= allowed
 
 
 def test_limits_that_the_operator_has_set_stay():
     settings = load(flags=["http.connections_max=10000"], environment={})
     assert fitted_to_files(settings, 65_536) == fitted_to_files(settings, 4096) == settings
     fitted = fitted_to_files(settings, 20_000).http
-    assert (fitted.connections_max, fitted.event_streams_max) == (10_000, 9400)
+    assert (fitted.connections_max, fitted.event_streams_max) == (10_000, 9480)

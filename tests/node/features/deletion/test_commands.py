@@ -7,7 +7,7 @@ from cluster.partition.apply import ROWS_PER_APPLY_MAX
 from node.features.accounts.commands import SignedUp, SignUp, UpdateProfile
 from node.features.accounts.provider_rows import Identity
 from node.features.accounts.push_subscription_commands import Subscribe
-from node.features.accounts.session_commands import RememberAddress
+from node.features.accounts.session_commands import RememberAddress, ResetPassword
 from node.features.accounts.username_commands import TakeUsername
 from node.features.album_access.rows import AlbumPhotoMore
 from node.features.albums.commands import (
@@ -90,6 +90,7 @@ from node.social import space_sums
 from node.social.api_keys import MakeApiKey, Registration
 from node.social.audiences import group_audience
 from node.social.blob_references import PROVISIONAL
+from node.social.closed_site import NoteFirstWrite
 from node.social.custody import HandOver
 from node.social.feature_levels import Level
 from node.social.findings import PictureChecks, Review
@@ -313,7 +314,9 @@ def moderate_everything(network, user, other):
     network.run(user, InviteAsMember(user, network.now + 10**9, "", 9))
     expected = ImportAccount(f"pupil{other % 1000}", "", bytes(16), "7a", user, network.now + 10**9)
     pupil = network.run(user, expected, ImportedAccount).user
+    network.run(pupil, ResetPassword(pupil, "hash"))  # ends the card
     network.run(pupil, DeleteAccount(pupil))
+    network.run(user, NoteFirstWrite(user))
 
 
 def write_messages(network, user, other):

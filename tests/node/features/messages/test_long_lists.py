@@ -36,6 +36,8 @@ def test_a_list_is_complete_in_each_step_of_its_upgrade(network, ann, bob, cat, 
     monkeypatch.setattr(social_fixture, "Deliver", lambda now, _, *rest: Deliver(now, network.level, *rest))
     network.level = 12
     groups = [group_of(network, bob, ann) for _ in range(5)]
+    for group in groups:
+        send(network, bob, group)
     assert not LONG_LISTS.has(network.rows, LongListKey(ann))
     network.level = 13
     network.run(ann, OpenConversation(ann, cat, 0))

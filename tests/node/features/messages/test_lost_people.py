@@ -2,12 +2,15 @@
 
 import pytest
 
+from node.features.deletion.commands import DeleteAccount
+from node.features.messages.commands import ArrangeConversation, OpenConversation
+from node.social.conversation_rows import CONVERSATIONS, MEMBERSHIPS, ConversationKey
 from tests.node.features.answers import problem
 from tests.node.features.messages.test_api import befriend
+from tests.node.features.messages.test_commands import send, talk, texts
 from tests.node.node_fixture import PASSWORD, picture
 from tests.node.web.visitors import Visitor
-
-pytestmark = pytest.mark.slow
+from tests.upgrade.histories.test_rare_federation import store_actor
 
 
 async def write(user, other, text, **fields):
@@ -20,6 +23,31 @@ async def conversations(user):
     return (await user.call("GET", "/v1/conversations"))["conversations"]
 
 
+def test_a_conversation_outlives_one_of_two_accounts_while_it_has_messages(network, ann, bob, cat):
+    answered, unanswered = talk(network, ann, bob), talk(network, ann, cat)
+    for sender, conversation in ((ann, answered), (bob, answered), (ann, unanswered)):
+        send(network, sender, conversation, f"From {sender}")
+    network.run(ann, DeleteAccount(ann))
+    network.settle()
+    assert texts(network, bob, answered) == [f"From {bob}"]
+    assert not CONVERSATIONS.has(network.rows, ConversationKey(unanswered))
+    network.run(answered, ArrangeConversation(bob, answered, clears=True))
+    network.settle()
+    assert not CONVERSATIONS.has(network.rows, ConversationKey(answered))
+
+
+def test_nothing_stays_for_a_partner_on_another_server(network, ann):
+    sam = store_actor(network)
+    conversation = network.run(sam, OpenConversation(sam, ann, 0), int)
+    network.settle()
+    send(network, sam, conversation)
+    network.run(ann, DeleteAccount(ann))
+    network.settle()
+    assert not CONVERSATIONS.has(network.rows, ConversationKey(conversation))
+    assert not any(MEMBERSHIPS.scan(network.rows, sam))
+
+
+@pytest.mark.slow
 @pytest.mark.parametrize("is_blocked", [False, True])
 async def test_the_partner_of_a_deleted_account_keeps_what_they_wrote(node, is_blocked):
     ada, bob, cem = [await node.sign_up(name) for name in ("ada", "bob", "cem")]
@@ -46,6 +74,7 @@ async def test_the_partner_of_a_deleted_account_keeps_what_they_wrote(node, is_b
     assert await conversations(bob) == []
 
 
+@pytest.mark.slow
 async def test_a_group_chat_has_nothing_of_a_blocked_person_and_counts_only_what_is_to_read(node):
     ada, bob, cem = [await node.sign_up(name) for name in ("ada", "bob", "cem")]
     await befriend(ada, cem)

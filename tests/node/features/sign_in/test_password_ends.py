@@ -3,6 +3,7 @@
 import pytest
 
 from tests.node.features.answers import problem
+from tests.node.features.oauth.apps import token_of
 from tests.node.features.sign_in.test_api_keys import PATH, ask
 from tests.node.node_fixture import PASSWORD
 
@@ -45,10 +46,15 @@ async def claim(node, link, password):
 
 
 @pytest.mark.parametrize("way", ["change", "keep", "link", "admin"])
-async def test_keys_end_unless_the_member_keeps_them(node, way):
+async def test_keys_and_apps_end_unless_the_member_keeps_them(node, way):
     ada = await node.sign_up("ada")
     key = (await ada.call("POST", PATH, json={"name": "bot", "scope": "all"}))["key"]
-    assert (await ask(node, key, "GET", "/v1/users/me")).status_code == 200
+    token = await token_of(node, "ada")
+
+    async def statuses():
+        return {(await ask(node, secret, "GET", "/v1/users/me")).status_code for secret in (key, token)}
+
+    assert await statuses() == {200}
     if way == "link":
         answer = await use_link(node, await password_link(node, ada.id), NEW)
     elif way == "admin":
@@ -58,7 +64,7 @@ async def test_keys_end_unless_the_member_keeps_them(node, way):
         answer = await ada.ask("POST", CHANGE, json={"current": PASSWORD, "new": NEW, **choice})
     assert answer.is_success, answer.text
     await node.settled()
-    assert (await ask(node, key, "GET", "/v1/users/me")).status_code == (200 if way == "keep" else 401)
+    assert await statuses() == {200 if way == "keep" else 401}
 
 
 async def test_the_password_of_a_card_never_becomes_that_of_the_account(node):

@@ -361,9 +361,8 @@ async def test_a_site_is_restored_from_nothing_but_a_bucket_and_a_passphrase(tmp
             assert [check.returncode for check in checks] == [-signal.SIGHUP, 0]
             checked = await trio.to_thread.run_sync(run, "storage", "check", "--data", node.data, "--json")
             assert '"off"' in checked.stdout
-        assert [it["path"] for it in json.loads((await backup(store, "list", "--json")).stdout)] == [
-            status["last_backup"]
-        ]
+        paths = [it["path"] for it in json.loads((await backup(store, "list", "--json")).stdout)]
+        assert len(paths) == 2 and status["last_backup"] in paths  # the other one was made by hand
         assert max(listed.size for listed in store.bucket().list()) == PIECE_BYTES
         access = ("--key-file", store.key_file, "--region", "garage")
         (tmp_path / "node/keys/cluster.secret").unlink()

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.clock import now_ms
 from node.features.backup_schedule.commands import Schedule
-from node.operations.admin import backup_check, backup_runner, backup_status
+from node.operations.admin import backup_check, backup_runner, backup_status, backups_api
 from node.operations.admin.backup_check import CheckRequest, check_backup
 from node.operations.backups import schedule as rules
 from node.operations.backups.backup_format import BackupError, DestinationBusy, backups_in
@@ -78,6 +78,12 @@ async def status_when(node, condition):
 
 
 @pytest.fixture
+def as_scheduled(monkeypatch):
+    """Mark the backups that a test requests as those of the schedule, which only prunes its own."""
+    monkeypatch.setattr(backups_api, "create", partial(backups_api.create, is_scheduled=True))
+
+
+@pytest.fixture
 def full_node():
     """Nodes with all partitions, as the process that checks a trial restore expects."""
     return partial(running, partitions=PARTITION_COUNT)
@@ -127,6 +133,7 @@ async def test_the_schedule_counts_and_prunes_only_its_own_backups(tmp_path, ful
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("as_scheduled")
 async def test_pruning_deletes_only_what_no_backup_needs_and_never_after_damage(tmp_path, monkeypatch):
     destination = tmp_path / "backups"
     async with running(tmp_path / "other") as node:

@@ -17,7 +17,9 @@ from tests.node.features.copies.test_copies import adopt, evidence
 from tests.node.node_fixture import picture, running
 from tests.node.operations.backups.test_backup import NOW, PASSPHRASE, back_up, silent
 from tests.node.operations.backups.test_buckets import run
-from tests.node.operations.backups.test_schedule import flags, status_when
+from tests.node.operations.backups.test_schedule import as_scheduled, flags, status_when
+
+__all__ = ["as_scheduled"]
 
 
 async def backup_of(node, destination):
@@ -33,6 +35,7 @@ async def pruned_after(node, destination):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("as_scheduled")
 async def test_a_site_prunes_only_its_own_backups_and_a_restore_chooses_among_none(tmp_path):
     destination = tmp_path / "backups"
     command = partial(trio.to_thread.run_sync, run, "backup")
