@@ -14,7 +14,7 @@ from node.social.records import USERS
 from storage.ids import IdError, parse_id, partition_of
 
 
-class Decided(msgspec.Struct, frozen=True):
+class Decided(msgspec.Struct, frozen=True, omit_defaults=True):
     user_ids: tuple[str, ...]  # without those that did not wait for a decision any more
     # Those others, by the reason:
     already_approved: tuple[str, ...] = ()

@@ -146,9 +146,9 @@ async def test_a_stranger_gets_ten_messages_of_a_group_that_goes_on(node):
         view, page = await dan.call("GET", path), await dan.call("GET", f"{path}/messages")
         return view["last_message"]["text"], page["messages"][0]["text"], view["unread"]
 
-    assert await seen() == ("10", "10", 11)
+    assert await seen() == ("10", "10", 10)
     await dan.call("PATCH", path, json={"accepted": True})
-    assert await seen() == ("12", "12", 13)
+    assert await seen() == ("12", "12", 12)
 
 
 async def test_a_guest_link_ends_with_the_key_that_made_it(node):

@@ -314,9 +314,7 @@ def moderate_everything(network, user, other):
     network.run(user, InviteAsMember(user, network.now + 10**9, "", 9))
     expected = ImportAccount(f"pupil{other % 1000}", "", bytes(16), "7a", user, network.now + 10**9)
     pupil = network.run(user, expected, ImportedAccount).user
-    network.run(pupil, ResetPassword(pupil, "hash"))  # ends the card
     network.run(pupil, DeleteAccount(pupil))
-    network.run(user, NoteFirstWrite(user))
 
 
 def write_messages(network, user, other):
@@ -453,6 +451,12 @@ def test_deleted_accounts_leave_no_rows(settled, monkeypatch):
     album = network.run(anna, CreateFolderAlbum(anna, AlbumChoices("Club"), anna, bytes(16), 0), int)
     network.run(anna, CreateFolderAlbum(anna, AlbumChoices("May", parent=album), album, bytes(16), 0))
     network.run(anna, AddFolderFile(anna, album, 1, 1, AlbumPhotoMore(), bytes(16), ""))
+    network.level = Level.VERSION_1_4
+    network.run(anna, NoteFirstWrite(anna))
+    listed = ImportAccount("listed", "", bytes(16), "7a", 0, network.now + 10**9)
+    pupil = network.run(anna, listed, ImportedAccount).user
+    network.run(pupil, ResetPassword(pupil, "hash"))  # ends the card
+    network.run(pupil, DeleteAccount(pupil))
     network.run(dora, Follow(dora, anna))
     network.run(anna, BlockUser(anna, emil))
     network.run(emil, BlockUser(emil, anna))

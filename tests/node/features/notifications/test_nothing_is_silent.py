@@ -27,7 +27,8 @@ async def test_first_messages_groups_roles_and_decisions_are_told(node):
     async with Visitor(node) as visitor:
         await visitor.sign_in("ben")
         html = (await visitor.get("/notifications")).text
-        assert re.search(r'data-place="messages">.*?<b class="asking">2<', html)
+        # The group has no message yet.
+        assert re.search(r'data-place="messages">.*?<b class="asking">1<', html)
         assert 'class="link" href="/settings/decisions"' in html and "wants to send you a message" in html
         found = (await visitor.get("/messages/to?name=ce")).text
         assert "/messages/to/cem" in found and "/messages/to/ada" not in found

@@ -26,7 +26,6 @@ async def test_a_late_decision_names_the_earlier_one_and_is_not_logged(node):
         late = await node.admin.post(f"{API}/reject", json={"user_ids": [ids["ada"], ids["ben"]]})
         assert late.json() == {
             "user_ids": [], "already_approved": [ids["ada"]], "already_rejected": [ids["ben"]],
-            "not_found": [],
         }  # fmt: skip
         assert "reject_applications" in str(log)
         assert (await node.admin.get("/v1/admin/log?stream=admin")).json() == log

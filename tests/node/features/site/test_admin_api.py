@@ -263,7 +263,7 @@ async def test_invalid_input_about_joining_is_refused_with_a_reason(tmp_path):
             answer = await node.admin.post(f"/v1/admin/{path}", json=body)
             assert answer.json()["code"] == code, (path, body, answer.text)
         unknown = await node.admin.post("/v1/admin/applications/approve", json={"user_ids": ["1", "2"]})
-        assert unknown.json() == {"user_ids": []}
+        assert unknown.json() == {"user_ids": [], "not_found": ["1", "2"]}
         for data in (b"", b"GIF89a", b"<svg/>", b"\x89PNG\r\n\x1a\n" + bytes(99)):
             answer = await node.admin.put("/v1/admin/site/logo", content=data)
             assert answer.json()["code"] in ("invalid_media", "unsupported_media"), answer.text
