@@ -379,6 +379,15 @@ async def site_for_members_only(site):
 
 
 @way(visitor=ALL)
+async def site_opened_after_a_write(site):
+    await site.admin("POST", "/v1/admin/site", readers="members")
+    await change_account(site, private=False)
+    await site.admin("POST", "/v1/admin/site", readers="everyone")
+    yield
+    await change_account(site, members_only=False)
+
+
+@way(visitor=ALL)
 async def account_for_members_only(site):
     await change_account(site, members_only=True)
     yield
