@@ -7,7 +7,7 @@ from cluster.partition.apply import ROWS_PER_APPLY_MAX
 from node.features.accounts.commands import SignedUp, SignUp, UpdateProfile
 from node.features.accounts.provider_rows import Identity
 from node.features.accounts.push_subscription_commands import Subscribe
-from node.features.accounts.session_commands import RememberAddress
+from node.features.accounts.session_commands import RememberAddress, ResetPassword
 from node.features.accounts.username_commands import TakeUsername
 from node.features.album_access.rows import AlbumPhotoMore
 from node.features.albums.commands import (
@@ -90,6 +90,7 @@ from node.social import space_sums
 from node.social.api_keys import MakeApiKey, Registration
 from node.social.audiences import group_audience
 from node.social.blob_references import PROVISIONAL
+from node.social.closed_site import NoteFirstWrite
 from node.social.custody import HandOver
 from node.social.feature_levels import Level
 from node.social.findings import PictureChecks, Review
@@ -457,6 +458,12 @@ def test_deleted_accounts_leave_no_rows(settled, monkeypatch):
     album = network.run(anna, CreateFolderAlbum(anna, AlbumChoices("Club"), anna, bytes(16), 0), int)
     network.run(anna, CreateFolderAlbum(anna, AlbumChoices("May", parent=album), album, bytes(16), 0))
     network.run(anna, AddFolderFile(anna, album, 1, 1, AlbumPhotoMore(), bytes(16), ""))
+    network.level = Level.VERSION_1_4
+    network.run(anna, NoteFirstWrite(anna))
+    listed = ImportAccount("listed", "", bytes(16), "7a", 0, network.now + 10**9)
+    pupil = network.run(anna, listed, ImportedAccount).user
+    network.run(pupil, ResetPassword(pupil, "hash"))  # ends the card
+    network.run(pupil, DeleteAccount(pupil))
     network.run(dora, Follow(dora, anna))
     network.run(anna, BlockUser(anna, emil))
     network.run(emil, BlockUser(emil, anna))

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from cluster.clock import now_ms
 from node.features.backup_schedule.commands import Schedule
-from node.operations.admin import backup_check, backup_runner, backup_status
+from node.operations.admin import backup_check, backup_runner, backup_status, backups_api
 from node.operations.admin.backup_check import CheckRequest, check_backup
 from node.operations.backups import schedule as rules
 from node.operations.backups.backup_format import BackupError, DestinationBusy, backups_in
@@ -78,6 +78,12 @@ async def status_when(node, condition):
 
 
 @pytest.fixture
+def as_scheduled(monkeypatch):
+    """Mark the backups that a test requests as those of the schedule, which only prunes its own."""
+    monkeypatch.setattr(backups_api, "create", partial(backups_api.create, is_scheduled=True))
+
+
+@pytest.fixture
 def full_node():
     """Nodes with all partitions, as the process that checks a trial restore expects."""
     return partial(running, partitions=PARTITION_COUNT)
@@ -88,6 +94,7 @@ async def test_a_failure_is_told_once_and_a_restart_repeats_no_backup(tmp_path, 
     async with full_node(tmp_path / "node") as node:
         await (await sign_up_admin(node, "ada")).post_photo()
         await back_up(node, tmp_path / "backups")
+    [by_hand] = backups_in(tmp_path / "backups")
     settings = flags(tmp_path, "backup.keep=1")
     (tmp_path / "passphrase").write_text("not the right one")
     async with full_node(tmp_path / "node", *settings, "backup.every_hours=0.0001") as node:
@@ -106,12 +113,27 @@ async def test_a_failure_is_told_once_and_a_restart_repeats_no_backup(tmp_path, 
     async with full_node(tmp_path / "node", *settings) as node:
         await node.sign_in("ada")
         assert await status_when(node, bool) == good
-    assert backups_in(tmp_path / "backups") == [Path(good["last_backup"])]
+    assert backups_in(tmp_path / "backups") == [by_hand, Path(good["last_backup"])]
     async with full_node(tmp_path / "node") as node:
         await status_when(node, lambda it: it["state"] == "off")
 
 
 @pytest.mark.slow
+async def test_the_schedule_counts_and_prunes_only_its_own_backups(tmp_path, full_node):
+    destination = tmp_path / "backups"
+    async with full_node(tmp_path / "node") as node:
+        await (await node.sign_up("ada")).post_photo()
+        await back_up(node, destination)
+    [by_hand] = backups_in(destination)
+    settings = flags(tmp_path, "backup.keep=1", "backup.every_hours=0.0001", "backup.trial_restore_days=0")
+    async with full_node(tmp_path / "node", *settings) as node:
+        first = (await status_when(node, lambda it: it["last_backup"]))["last_backup"]
+        await status_when(node, lambda it: it["last_backup"] != first and not Path(first).exists())
+    assert by_hand in backups_in(destination)
+
+
+@pytest.mark.slow
+@pytest.mark.usefixtures("as_scheduled")
 async def test_pruning_deletes_only_what_no_backup_needs_and_never_after_damage(tmp_path, monkeypatch):
     destination = tmp_path / "backups"
     async with running(tmp_path / "other") as node:
