@@ -139,7 +139,6 @@ def create_every_kind_of_row(network, user, other):
     network.run(user, MakeApiKey(user, "bot", "topics"))
     network.run(user, RemovePost(0, network.post(user), "a reason"))
     network.fail_all_attempts(network.photo(user).media[0])
-    trash_a_photo_of(network, user, network.post(user))
     session = next(key.session for key, _ in SESSIONS.scan(network.rows, user))
     identity = Identity(f"https://id.example/{other}", str(user), user.to_bytes(16), 7)
     confirmation = Confirmation(network.now, "user", b"s" * 16, "", "en", has_auth_time=True)
@@ -460,6 +459,7 @@ def test_deleted_accounts_leave_no_rows(settled, monkeypatch):
     network.run(anna, AddFolderFile(anna, album, 1, 1, AlbumPhotoMore(), bytes(16), ""))
     network.level = Level.VERSION_1_4
     network.run(anna, NoteFirstWrite(anna))
+    trash_a_photo_of(network, anna, network.post(anna))
     listed = ImportAccount("listed", "", bytes(16), "7a", 0, network.now + 10**9)
     pupil = network.run(anna, listed, ImportedAccount).user
     network.run(pupil, ResetPassword(pupil, "hash"))  # ends the card
