@@ -18,6 +18,7 @@ from msgspec.structs import replace
 from cluster.partition.apply import Apply
 from node.social import stored_notifications
 from node.social.audiences import EVERYONE, ME, group_of
+from node.social.feature_levels import Level
 from node.social.keys import USER_ROWS, BlockKey, CountsKey, PostKey, UserKey
 from node.social.records import BLOCKS, COUNTS, NO_COUNTS_MORE, POSTS, USERS, Counts, User, UserMore
 from node.social.state_machine import encode
@@ -25,7 +26,7 @@ from node.social.stored_notifications import StoredKind
 from node.social.visibility import hidden_between
 from storage.ids import partition_of, time_of
 from storage.keys import U64, Descending, Id, Key
-from storage.records import Codec
+from storage.records import Codec, GrownCodec
 from storage.rows import Present, Reader, Table
 
 FORMER_MAX: Final = 12  # owners that a row remembers; older ones count like deleted ones
@@ -62,6 +63,7 @@ class MovedKey(Key, kind=0x83):
 class Offer(msgspec.Struct, array_like=True, frozen=True):
     to: int
     made_ms: int
+    albums: tuple[int, ...] | None = None  # below the offered one; None: it is from below level 14
 
 
 class FormerOwner(msgspec.Struct, array_like=True, frozen=True):
@@ -95,7 +97,7 @@ class HandOver(msgspec.Struct, array_like=True, frozen=True):
 
 
 OWN_EVENTS: Final = Table(OwnEventKey, Codec(Present))
-OFFERS: Final = Table(OfferKey, Codec(Offer))
+OFFERS: Final = Table(OfferKey, GrownCodec(Offer))
 CUSTODIANS: Final = Table(CustodianKey, Codec(int))  # its bytes, which are part of the user's count
 MOVED: Final = Table(MovedKey, Codec(int))  # its custodian
 
@@ -127,10 +129,14 @@ def owner_blocks(rows: Reader, owner: int, user: int) -> bool:
 
 
 def has_inherited_block(rows: Reader, custody: Custody | None, user: int) -> bool:
-    """Return whether the user and an `inherited` owner have a block from before that one's hand-over."""
+    """Return whether the user and an `inherited` owner have a block from before that one's hand-over. It
+    does not count against somebody who has become an owner since."""
     if custody is None:
         return False
-    for former in custody.former:
+    spares_owners = not isinstance(rows, Apply) or rows.level >= Level.VERSION_1_4
+    for former in reversed(custody.former):
+        if spares_owners and former.successor == user:
+            return False
         if former.user in custody.inherited and not is_elsewhere(rows, former.user):
             block = BLOCKS.get(rows, BlockKey(former.user, user))
             if block is not None and block.since_ms <= time_of(former.until):

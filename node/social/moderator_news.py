@@ -18,9 +18,11 @@ from storage.keys import U16, U64, Key
 from storage.records import Codec
 from storage.rows import Reader, Table
 
-NewsKind = Literal["urgent_report", "new_reports", "new_applications"]  # kinds of notifications
+# Kinds of notifications. The last one exists from level 14 on, and is only for admins.
+NewsKind = Literal["urgent_report", "new_reports", "new_applications", "group_without_leader"]
 KINDS: Final[tuple[NewsKind, ...]] = get_args(NewsKind)  # their order is on disk
 URGENT: Final = "urgent_report"
+LEADERLESS: Final = "group_without_leader"
 PAUSE_MS: Final = 3600 * 1000  # between two alerts of a kind that is not urgent
 BATCH_MAX: Final = 1000  # rows that one alert covers; further ones wait for the next
 
@@ -28,7 +30,7 @@ BATCH_MAX: Final = 1000  # rows that one alert covers; further ones wait for the
 class ModeratorNewsKey(Key, kind=0x5F):
     partition: U16
     kind: U16  # index in KINDS
-    subject: U64  # the case, or the applicant
+    subject: U64  # the case, the applicant, or a group or user whose leadership may have ended
 
 
 class LastAlertKey(Key, kind=0x5D):
@@ -42,6 +44,12 @@ LAST_ALERTS: Final = Table(LastAlertKey, Codec(int))  # Unix ms
 
 class ApplicationMade(msgspec.Struct, array_like=True, frozen=True, tag=2800):
     """Sent to SITE_PARTITION."""
+
+    user: int
+
+
+class MemberAbsent(msgspec.Struct, array_like=True, frozen=True, tag=3240):
+    """Sent to SITE_PARTITION: the account was suspended, retired or paused. `member_groups/` receives it."""
 
     user: int
 

@@ -54,3 +54,8 @@ def why_hidden(post: Post) -> str:
 
 def is_draft(post: Post) -> bool:
     return post.more is not None and post.more.draft
+
+
+def hides_from(why: str, owner: int, viewer: int) -> bool:
+    """Return whether moderators keep an album or event from the viewer, as they would keep a post."""
+    return why == REMOVED or (why != "" and viewer != owner)

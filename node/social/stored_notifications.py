@@ -65,6 +65,7 @@ StoredKind = Literal[
     LaterKind,
     NewsKind,  # only from Level.VERSION_1_2 on
     Version12Kind,
+    "album_declined", "event_declined", "event_hidden", "event_restored",  # only from Level.VERSION_1_4 on
     "cluster_failed",  # only from Level.VERSION_1_3 on, like the next
     "album_offered", "event_offered", "album_accepted", "event_accepted", "album_taken_over",
     "event_taken_over",
@@ -79,7 +80,7 @@ IMPERSONAL: Final = (
     *("original_ready", "site_is_copy", "album_guest_photos", "seats_booked", "seats_returned", "draw_lost"),
     *get_args(NewsKind),
     *get_args(Version12Kind),
-    *("cluster_failed", "album_taken_over", "event_taken_over"),
+    *("cluster_failed", "album_taken_over", "event_taken_over", "event_hidden", "event_restored"),
     *get_args(OpeningKind),
 )
 # A new one replaces that of the same kind, person and subject.

@@ -14,7 +14,7 @@ from cluster.partition.commands import Refused
 from node.features.accounts import held_text_rows, mention_rows, opening_rows, provider_rows, session_commands
 from node.features.accounts.held_text_rows import HELD_PROFILES, HeldProfile, HeldProfileKey
 from node.features.follows import commands as follows
-from node.social import changes, legal_copies, media, validation
+from node.social import absences, changes, legal_copies, media, validation
 from node.social.feature_levels import Level
 from node.social.findings import USER, Review, report
 from node.social.keys import (
@@ -255,6 +255,7 @@ def put(apply: Apply, user: int, before: User, after: User) -> None:
         return
     after = opening_rows.note_members_only(apply, user, before, after)
     USERS.put(apply, UserKey(user), after)
+    absences.follow_account(apply, user, before, after)
     mention_rows.bind_mentions(apply, user, before.bio, after.bio)
     if after.state == "deleted":
         legal_copies.keep_profile(apply, user, before, DELETED)

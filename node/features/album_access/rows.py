@@ -18,6 +18,7 @@ from node.social.feature_levels import Level
 from node.social.guest_links import GuestLink, find_link, links_to
 from node.social.keys import UserKey
 from node.social.people import rfc3339
+from node.social.post_states import hides_from
 from node.social.published_texts import Published
 from node.social.records import USERS
 from node.social.visibility import NOBODY, account_access, has_left, is_limited
@@ -106,6 +107,7 @@ class Album(msgspec.Struct, frozen=True, omit_defaults=True):
     inner_cover: tuple[int, int] | None = None  # an album below it, and its medium; in place of `cover`
     # The newest guest link that acknowledgements cover (`consent_rows.py`). Only from level 13 on.
     guests_until: int = 0
+    hidden: str = ""  # by moderators, as in `post_states.py`. Only from level 14 on
 
     @property
     def is_for_guests(self) -> bool:
@@ -239,6 +241,8 @@ def count_waiting(rows: Reader, album: int) -> int:
 
 def may_see(rows: Reader, album: Album, viewer: int) -> bool:
     """Return whether the viewer may open the album. Apply functions of its partition may call this."""
+    if album.hidden and hides_from(album.hidden, album.owner, viewer):
+        return False
     if album.custody:
         is_invited = viewer in album.contributors
         verdict = custody_verdict(
@@ -274,7 +278,7 @@ def album_links(rows: Reader, album_id: int, album: Album) -> list[tuple[int, Gu
 def find_album_link(rows: Reader, album_id: int, album: Album, link: int, now_ms: int) -> GuestLink | None:
     """Return a link to the album, if guests can use it now."""
     row = find_link(rows, link_holder(album_id, album), link, now_ms)
-    if row is None or is_outside(rows, album.audience, album.owner):
+    if row is None or album.hidden or is_outside(rows, album.audience, album.owner):
         return None
     if album.custody and not is_elsewhere(rows, album.owner):
         owner = USERS.get(rows, UserKey(album.owner))

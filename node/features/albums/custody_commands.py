@@ -20,6 +20,7 @@ from node.features.album_access.rows import (
     ALBUMS,
     EVENT_ALBUMS,
     SITE_ALBUMS,
+    TRASHED_PHOTOS,
     USER_ALBUMS,
     WAITING_PHOTOS,
     Album,
@@ -49,14 +50,20 @@ from node.features.albums.commands import (
     keep_earlier_consent,
     without_declaration,
 )
-from node.features.albums.custody_uploads import make_custodian, pass_upload
+from node.features.albums.custody_uploads import (
+    find_held,
+    give_upload,
+    held_uploads,
+    make_custodian,
+    pass_upload,
+)
 from node.features.albums.shelf_commands import send_label
-from node.features.albums.tree_commands import release_children, relist
+from node.features.albums.tree_commands import leave_to_work, release_children, relist
 from node.features.member_groups.custody_reads import require_in_charge
 from node.features.member_groups.rows import is_member
 from node.features.member_groups.sharing_commands import LeftGroup
 from node.features.posts.commands import begin_deletion
-from node.social import guest_links, trash_rows
+from node.social import absences, guest_links, trash_rows
 from node.social.album_uses import AlbumKey
 from node.social.audiences import EVERYONE, group_of
 from node.social.custody import (
@@ -103,10 +110,20 @@ class PassGuestPhotos(msgspec.Struct, array_like=True, frozen=True, tag=3081):
 
 
 class EmptyHeldTrash(msgspec.Struct, array_like=True, frozen=True, tag=3094):
-    """Work: delete the photos that a custodian's former holder has trashed."""
+    """Work: delete the photos that a custodian's deleted holder has trashed; below level 14, those of any
+    former holder."""
 
     custodian: int
     before: int  # a stamp
+
+
+class KeepRemovedPhotos(msgspec.Struct, array_like=True, frozen=True, tag=3243):
+    """Work: move the guests' photos that a former owner has removed from the album to that owner's `keeper`,
+    a custodian without an album. If the owner is deleted, so are they."""
+
+    custodian: int
+    keeper: int
+    posts: tuple[int, ...]
 
 
 class TellAuthors(msgspec.Struct, array_like=True, frozen=True, tag=3082):
@@ -148,14 +165,52 @@ def give_album(
         apply.send(partition_of(change.to), encode(AlbumJoined(change.to, album_id, True)))
     end_offer(apply, "album_offered", album_id, former)
     withdraw(apply, former, album_id)
+    removed = _set_removed_apart(apply, album_id, album, change)
+    if absences.clock_of(apply, album_id):
+        absences.resume_clock(apply, album_id)
     make_custodian(apply, album_id, former, change.to)
-    if trash_rows.total_of(apply, album_id).posts:
+    keeps_trash = apply.level >= Level.VERSION_1_4 and not change.is_deletion
+    if not keeps_trash and trash_rows.total_of(apply, album_id).posts:
         apply.add_work(encode(EmptyHeldTrash(album_id, apply.mint())))
     guest_links.stop_links(apply, link_holder(album_id, album), album_id, album_id)
     custody, audience = after_hand_over(apply, album_id, album.custody, former, album.audience, change)
     album = replace(album, owner=change.to, audience=audience, contributors=contributors, custody=custody)
     ALBUMS.put(apply, AlbumKey(album_id), album)
     send_label(apply, album_id)
+    if removed and not change.is_deletion:  # A deletion may be a message, which has less room.
+        removed = keep_removed_photos(apply, removed)
+    leave_to_work(apply, removed)
+
+
+def _set_removed_apart(
+    apply: Apply, album_id: int, album: Album, change: HandOver
+) -> KeepRemovedPhotos | None:
+    """Return the work for the custodian's photos that are not in the album, and so do not pass with it."""
+    if apply.level < Level.VERSION_1_4 or not album.custody or album.owner == album_id:
+        return None
+    passing = {photo.post for _, photo in _all_photos(apply, album_id)}
+    passing |= {trashed.photo.post for _, trashed in TRASHED_PHOTOS.scan(apply, album_id)}
+    posts = tuple(post_id for post_id in held_uploads(apply, album_id) if post_id not in passing)
+    if not posts:
+        return None
+    keeper = apply.mint()
+    if not change.is_deletion:
+        make_custodian(apply, keeper, album_id, album.owner)
+        if (clock := absences.clock_of(apply, album_id)) and not clock.resumed_ms:
+            absences.TRASH_CLOCKS.put(apply, absences.TrashClockKey(keeper), clock)
+    return KeepRemovedPhotos(album_id, keeper, posts)
+
+
+def keep_removed_photos(apply: Apply, work: KeepRemovedPhotos) -> KeepRemovedPhotos | None:
+    for number, post_id in enumerate(work.posts):
+        if not apply.has_room(GIVEN_ROWS):
+            return replace(work, posts=work.posts[number:])
+        held = find_held(apply, post_id, work.custodian)
+        if held and holder_of(apply, work.keeper):
+            give_upload(apply, post_id, *held, work.keeper)
+        elif held:
+            begin_deletion(apply, post_id, held[0])
+    return None
 
 
 def move_event_album(apply: Apply, user: int, event: int) -> None:
@@ -262,8 +317,7 @@ def leave_albums_piece(apply: Apply, user: int) -> bool:
 
 def _end_trashed_album(apply: Apply, user: int) -> bool:
     """Return whether the user had none. One that the user took over ends with its custodian."""
-    entries = trash_rows.TRASH.scan(apply, user) if trash_rows.total_of(apply, user).albums else ()
-    album_id = next((entry.id for _, entry in entries if entry.is_album), 0)
+    album_id = next((entry.id for _, entry in trash_rows.TRASH.scan(apply, user) if entry.is_album), 0)
     if album := album_id and stored_album(apply, album_id):
         lose_owner(apply, album_id, album)
     return not album
@@ -276,7 +330,7 @@ def lose_owner(apply: Apply, album_id: int, album: Album) -> None:
     Each album of a tree stays or goes by itself. One that stays has its custodian as its owner, so it leaves
     the tree."""
     owner, is_known = album.owner, apply.level >= Level.VERSION_1_3 or album.custody is not None
-    if not is_known or album.trashed or not outlasts_owner(apply, album_id, album):
+    if not is_known or album.trashed or album.hidden or not outlasts_owner(apply, album_id, album):
         if is_known and album.photos and not album.trashed:
             apply.add_work(encode(TellAuthors(album_id, replace(album, text=""))))
         end_album(apply, album_id, album)
@@ -322,6 +376,7 @@ MESSAGES: Final[_Functions] = {ContributorGone: contributor_gone}
 WORK: Final[_Functions] = {
     PassGuestPhotos: pass_guest_photos,
     EmptyHeldTrash: empty_held_trash,
+    KeepRemovedPhotos: keep_removed_photos,
     TellAuthors: tell_authors,
     LeftGroup: left_group,
 }

@@ -1,4 +1,4 @@
-"""Gives the uploads of guests to an album's custodian. They keep their ids, likes and comments."""
+"""Gives the uploads of guests to a custodian. They keep their ids, likes and comments."""
 
 from typing import Any
 
@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from cluster.partition.apply import Apply
 from node.features.accounts.mention_rows import forget_mentions
 from node.features.album_access.reaction_rows import forget_reactions
-from node.social import guest_links, legal_copies, media, publication
+from node.social import guest_links, legal_copies, media, publication, trash_rows
 from node.social.album_uses import guest_of
 from node.social.checked_media import TO_CLASSIFY, ToClassifyKey
 from node.social.custody import MOVED, MovedKey, holder_of, is_elsewhere, put_custodian
@@ -32,7 +32,7 @@ from node.social.picture_vectors import (
     delete_vector,
 )
 from node.social.post_kinds import is_album_only, kind_of
-from node.social.post_states import is_draft, is_gone, why_hidden
+from node.social.post_states import is_deleted, is_draft, is_gone, is_trashed, trash_stamp, why_hidden
 from node.social.records import (
     COUNTS,
     ENCODINGS,
@@ -46,6 +46,7 @@ from node.social.records import (
     WAITING_MEDIA,
     Media,
     Post,
+    PostOf,
     UserMore,
 )
 from node.social.space_sums import outdate_sums
@@ -85,14 +86,39 @@ def pass_upload(apply: Apply, post_id: int, former: int, custodian: int) -> bool
     medium = passing_medium(apply, post_id, post)
     if medium is None or post.more is None or IMPORTS.has(apply, ImportKey(custodian, post.more.imported)):
         return False
+    give_upload(apply, post_id, post, medium, custodian)
+    return True
+
+
+def held_uploads(rows: Reader, custodian: int) -> list[int]:
+    """Return a custodian's posts, also hidden and trashed ones."""
+    return [medium.posts[0] for _, medium in MEDIA.scan(rows, custodian) if medium.posts]
+
+
+def find_held(rows: Reader, post_id: int, custodian: int) -> tuple[Post, Media] | None:
+    post = POSTS.get(rows, PostKey(post_id))
+    if post is None or post.author != custodian or is_deleted(post):
+        return None
+    medium = media.get(rows, custodian, post.media[0].media)
+    return (post, medium) if medium else None
+
+
+def give_upload(apply: Apply, post_id: int, post: Post, medium: Media, custodian: int) -> None:
+    former = post.author
     legal_copies.keep_post(apply, post_id, post, CHANGED)
     forget_reactions(apply, post_id, former)
     guest_links.forget_post(apply, former, post_id)
     if not COUNTS.has(apply, CountsKey(former)):  # The account is being deleted.
         post, medium = _without_texts(apply, post_id, post), replace(medium, alt="")
-    publication.change_author(apply, post_id, post, custodian)
+    if is_trashed(post):  # It is in no other list.
+        assert post.more is not None
+        POSTS.put(apply, PostKey(post_id), replace(post, author=custodian))
+        IMPORTS.delete(apply, ImportKey(former, post.more.imported))
+        IMPORTS.put(apply, ImportKey(custodian, post.more.imported), PostOf(post_id))
+        trash_rows.move(apply, trash_stamp(post), former, custodian)
+    else:
+        publication.change_author(apply, post_id, post, custodian)
     _move_medium(apply, post.media[0].media, medium, former, custodian)
-    return True
 
 
 def _without_texts(apply: Apply, post_id: int, post: Post) -> Post:

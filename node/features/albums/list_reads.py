@@ -140,7 +140,8 @@ def albums_titled(rows: Reader, user: int, text: str) -> Iterator[Listed]:
     folded = text.casefold()
     for key, _ in USER_ALBUMS.scan(rows, user):
         album = ALBUMS.get(rows, AlbumKey(key.album))
-        if album and folded in album.title.casefold() and (album.owner == user or may_see(rows, album, user)):
+        is_own = album and album.owner == user and not album.hidden
+        if album and folded in album.title.casefold() and (is_own or may_see(rows, album, user)):
             yield key.album, album
 
 

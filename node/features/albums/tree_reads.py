@@ -46,7 +46,7 @@ def sight_of(rows: Reader, viewer: int) -> Callable[[Album], bool]:
     verdicts: dict[object, bool] = {}
 
     def is_seen(album: Album) -> bool:
-        key = album.owner, album.audience, viewer in album.contributors, album.custody
+        key = album.owner, album.audience, viewer in album.contributors, album.custody, album.hidden
         if key not in verdicts:
             verdicts[key] = may_see(rows, album, viewer)
         return verdicts[key]

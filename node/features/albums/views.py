@@ -152,6 +152,7 @@ class AlbumView(msgspec.Struct, frozen=True):
     cover_album_id: str | None = None  # the album below it that has `cover`, unless it has that itself
     # Its owner declares this. Tell those who add photos, and then send `for_guests`.
     shared_with_guests: bool = False
+    hidden: bool = False  # by moderators, so only its owner sees it
 
 
 class AlbumList(msgspec.Struct, frozen=True):
@@ -300,6 +301,7 @@ def _view(
         date=album_date(album_id, album),
         parent_id=str(album.parent) if any(seen_ancestors(rows, album, viewer)) else None,
         shared_with_guests=album.is_for_guests and viewer != NOBODY,
+        hidden=bool(album.hidden),
         **group_fields(rows, album.audience, viewer),
     )
 

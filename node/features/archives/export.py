@@ -107,7 +107,7 @@ def trash(rows: Reader, user: int) -> Iterator[Any]:
         order = full_order(rows, album_id)[:: -1 if newest_first else 1]
         return {media: position for position, media in enumerate(order, 1)}
 
-    for stamp, item_id, row, _ in trashed_items(rows, user):
+    for stamp, item_id, row, *_ in trashed_items(rows, user):
         item = {"id": str(item_id), "trashed_at": rfc3339(time_of(stamp))}
         if isinstance(row, Album):
             album = album_document(rows, (item_id, row), shown_order(rows, (item_id, row)), user)

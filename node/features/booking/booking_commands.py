@@ -307,6 +307,9 @@ def end_reservations(apply: Apply, command: EndReservations) -> int:
         for number in numbers:
             booking = BOOKINGS.get(apply, BookingKey(event, number))
             assert booking is not None
+            if office.event.hidden:
+                office.prolong(number, booking)
+                continue
             office.release(number, booking)
             if command.notifies and not owner_blocks(apply, office.event.organiser, booking.user):
                 notify(

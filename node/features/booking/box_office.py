@@ -110,7 +110,11 @@ class BoxOffice:
     @property
     def has_offers(self) -> bool:
         """Whether `offer` has left seats for the waiting list to work, after the draw."""
-        return self._apply.now < self.event.terms.closes_ms and any(self._waiting[: self.sale.free])
+        return self._is_offering and any(self._waiting[: self.sale.free])
+
+    @property
+    def _is_offering(self) -> bool:
+        return self._apply.now < self.event.terms.closes_ms and not self.event.hidden
 
     def place_of(self, request: Request) -> int:
         """Return the time by which the request is ordered: that of its token, but not before the opening."""
@@ -233,6 +237,14 @@ class BoxOffice:
         self.sale = replace(self.sale, used=self.sale.used - count, booked=self.sale.booked - booked)
         self._log.append(Outcome(FREED, attendee.entry, booking=number, seats=booking.seats, count=count))
 
+    def prolong(self, number: int, booking: Booking) -> None:
+        """Give a reservation the time of an offer again, because its holder cannot confirm it now."""
+        apply, terms = self._apply, self.event.terms
+        until_ms = apply.now + max(terms.offer_ms, terms.hold_ms)
+        BOOKINGS_DUE.delete(apply, BookingDueKey(apply.partition, booking.until_ms, self._id, number))
+        BOOKINGS_DUE.put(apply, BookingDueKey(apply.partition, until_ms, self._id, number), PRESENT)
+        BOOKINGS.put(apply, BookingKey(self._id, number), replace(booking, until_ms=until_ms))
+
     def _put(self, user: int, attendee: Attendee, known: Attendee | None) -> None:
         ATTENDEES.put(self._apply, AttendeeKey(self._id, user), attendee)
         if known is None:
@@ -272,8 +284,7 @@ class BoxOffice:
     def offer(self) -> None:
         """Give free seats to those who wait, in their order. Somebody who wants more seats than are free
         keeps the place. What does not fit into this apply is left to work."""
-        terms = self.event.terms
-        if self._apply.now >= terms.closes_ms or not self.is_drawn:
+        if not (self._is_offering and self.is_drawn):
             return
         while first_in_line := self._first_waiting():
             for key, waiting in first_in_line:

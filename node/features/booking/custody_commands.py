@@ -103,7 +103,7 @@ def organiser_gone(apply: Apply, _: int, message: OrganiserGone) -> None:
     event_id, event = message.event, BOOKING_EVENTS.get(apply, EventKey(message.event))
     if event is None or event.organiser != message.user:
         return
-    if not outlasts_organiser(apply, event_id, event):
+    if event.hidden or not outlasts_organiser(apply, event_id, event):
         return end(apply, event_id, event)
     forget_mentions(apply, event_id)
     event = revised(apply, replace(event, terms=replace(event.terms, text="", post=0)))

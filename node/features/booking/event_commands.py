@@ -64,6 +64,7 @@ from node.features.booking.rows import (
     UpcomingEventKey,
     event_not_found,
     find_cancelled,
+    is_organised_by,
     outlasts_organiser,
     takes_part,
 )
@@ -109,6 +110,7 @@ DELETED_AT_ONCE: Final = 400  # rows of a table that one piece of work reads
 TOLD_AT_ONCE: Final = 400  # attendees of one piece of work; two changes each
 ENDED_ROWS: Final = 1400  # left for the other events of a deleted account, and for its seats
 DELETED_ROWS: Final = 6  # changes for one of them, with a message and a notification
+TOO_FEW_SEATS: Final = "seats: take bookings back first, or keep as many seats as are reserved or booked:"
 
 replace = msgspec.structs.replace
 
@@ -305,6 +307,9 @@ def _replace_seats(apply: Apply, event_id: int, office: BoxOffice, seats: Seats)
     sale, key = office.sale, SeatPlanKey(event_id)
     before = SEAT_PLANS.get(apply, key)
     if not seats.plan and before is None:
+        # An event that was overbooked below level 14 can still be saved.
+        if apply.level >= Level.VERSION_1_4 and seats.count < min(sale.used, sale.capacity):
+            raise Refused("conflict", f"{TOO_FEW_SEATS} {sale.used}")
         office.resize(seats.count, (), office.taken, sale.plan)
         return
     old = before.rows if before else ()
@@ -326,7 +331,7 @@ def _replace_seats(apply: Apply, event_id: int, office: BoxOffice, seats: Seats)
 
 def end_event(apply: Apply, command: EndEvent) -> None:
     event = BOOKING_EVENTS.get(apply, EventKey(command.event))
-    if event is None or event.organiser != command.organiser:
+    if event is None or not is_organised_by(event, command.organiser):
         raise event_not_found(command.event)
     if outlasts_organiser(apply, command.event, event):
         require_in_charge(apply, event.terms.audience, event.organiser)
@@ -375,7 +380,7 @@ def end(apply: Apply, event_id: int, event: Event, message: str = "") -> None:
 def open_own(apply: Apply, organiser: int, event_id: int) -> BoxOffice:
     """Return the sale of an event that the user organises. Raises Refused `not_found`."""
     office = open_office(apply, event_id)
-    if office is None or office.event.organiser != organiser:
+    if office is None or not is_organised_by(office.event, organiser):
         raise event_not_found(event_id)
     return office
 
@@ -517,7 +522,7 @@ def delete_event(apply: Apply, work: DeleteEvent) -> DeleteEvent | None:
     for key, attendee in _left(apply, ATTENDEES, event_id):
         ATTENDEES.delete(apply, key)
         apply.send(partition_of(key.user), encode(AttendingNoMore(key.user, event_id)))
-        if remains and not takes_part(apply, remains, attendee, key.user):
+        if remains and not takes_part(apply, replace(remains, more=None), attendee, key.user):
             continue
         is_there = bool(attendee.seats or attendee.line or attendee.entered)
         if work.title and is_there and not owner_blocks(apply, work.organiser, key.user):

@@ -75,7 +75,8 @@ def _users_at(rows: Reader, event_id: int) -> frozenset[int]:
 
 def _excluded(rows: Reader, event: Event) -> frozenset[int] | None:
     """Return the only users who may not book; None if that has to be decided for each user."""
-    if event.terms.audience or event.custody or not account_access(rows, event.organiser, ANY_MEMBER).posts:
+    is_restricted = event.terms.audience or event.custody or event.hidden
+    if is_restricted or not account_access(rows, event.organiser, ANY_MEMBER).posts:
         return None
     blocked = [key.other for key, _ in islice(BLOCKS.scan(rows, event.organiser), BLOCKED_MAX + 1)]
     return frozenset(blocked) if len(blocked) <= BLOCKED_MAX else None

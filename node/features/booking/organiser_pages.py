@@ -15,6 +15,7 @@ from node.features.booking.event_commands import (
     MESSAGE_MAX,
     TEXT_MAX,
     TITLE_MAX,
+    TOO_FEW_SEATS,
     VENUE_MAX,
 )
 from node.features.booking.guest_list import FORMS, usual_form, write_guest_list
@@ -200,6 +201,8 @@ def explain(web: Web, request: Request, wrong: Exception) -> str:
     if isinstance(wrong, Problem | Refused) and wrong.code == "conflict":
         if " events; " in wrong.detail:
             return t("booking_event_limit", coming=EVENTS_MAX, kept=KEPT_EVENTS_MAX)
+        if wrong.detail.startswith(TOO_FEW_SEATS):
+            return t("booking_too_few_seats", seats=int(wrong.detail.removeprefix(TOO_FEW_SEATS)))
         return t("booking_conflict")
     detail = wrong.detail if isinstance(wrong, Problem | Refused) else str(wrong)
     if "before closes_at" in detail:

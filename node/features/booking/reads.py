@@ -40,12 +40,14 @@ from node.features.booking.rows import (
     event_not_found,
     is_kept_from,
     is_offered_to,
+    is_organised_by,
     may_book,
     takes_part,
 )
 from node.features.booking.seating import seat_names
 from node.social.custody import OWN_EVENTS, OwnEventKey
 from node.social.keys import UserKey
+from node.social.post_states import REMOVED
 from node.social.records import USERS
 from node.social.visibility import listed, muted
 from storage.rows import Reader
@@ -149,9 +151,9 @@ def _page(
     page: list[Found] = []
     for event_id in events:
         event_and_sale = find_event(rows, event_id)
-        if event_and_sale is None or (
-            attendee and not has_ticket(rows, event_id, event_and_sale[0], attendee)
-        ):
+        if event_and_sale is None or event_and_sale[0].hidden == REMOVED:
+            continue
+        if attendee and not has_ticket(rows, event_id, event_and_sale[0], attendee):
             continue
         if len(page) == limit:
             return page, page[-1][0]
@@ -207,7 +209,7 @@ def find_visible(rows: Reader, event_id: int, viewer: int) -> tuple[Event, Sale]
 def find_own(rows: Reader, event_id: int, organiser: int) -> tuple[Event, Sale]:
     """Raises Refused `not_found` for events of others."""
     event_and_sale = find_event(rows, event_id)
-    if event_and_sale is None or event_and_sale[0].organiser != organiser:
+    if event_and_sale is None or not is_organised_by(event_and_sale[0], organiser):
         raise event_not_found(event_id)
     return event_and_sale
 

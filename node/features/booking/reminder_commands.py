@@ -78,7 +78,7 @@ def reminded_event(rows: Reader, event_id: int, user: int, day: int, now_ms: int
         return None
     bookings = (BOOKINGS.get(rows, BookingKey(event_id, number)) for number in attendee.bookings)
     is_booked = any(booking and booking.state == BOOKED for booking in bookings)
-    return event if is_booked and not owner_blocks(rows, event.organiser, user) else None
+    return event if is_booked and not event.hidden and not owner_blocks(rows, event.organiser, user) else None
 
 
 def start_reminders(apply: Apply, _: StartReminders) -> int:

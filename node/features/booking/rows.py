@@ -19,6 +19,7 @@ from node.features.member_groups.reads import is_shared_with
 from node.social.audiences import group_of
 from node.social.custody import Custody, has_inherited_block, owner_blocks
 from node.social.keys import USER_ROWS
+from node.social.post_states import hides_from
 from node.social.published_texts import Published, PublishedProse, TextMark
 from node.social.visibility import account_access
 from storage.keys import U16, U64, Descending, Id, Key
@@ -226,6 +227,12 @@ class CalendarEntry(msgspec.Struct, array_like=True, frozen=True):
     revised_ms: int = 0  # 0: unknown
 
 
+class EventMore(msgspec.Struct, frozen=True, omit_defaults=True):
+    """Fields that events have from level 14 on."""
+
+    why_hidden: str = ""  # by moderators, as in `post_states.py`
+
+
 class Event(msgspec.Struct, array_like=True, frozen=True):
     organiser: int
     terms: Terms
@@ -234,6 +241,11 @@ class Event(msgspec.Struct, array_like=True, frozen=True):
     secret_hash: bytes  # SHA-256
     calendar: CalendarEntry = CalendarEntry()
     custody: Custody | None = None  # it has had another organiser. Only from level 13 on
+    more: EventMore | None = None
+
+    @property
+    def hidden(self) -> str:
+        return self.more.why_hidden if self.more else ""
 
     @property
     def over_ms(self) -> int:
@@ -363,8 +375,8 @@ class Drawn(msgspec.Struct, array_like=True, frozen=True):
     entries: bytes  # 8 bytes each
 
 
-BOOKING_EVENTS: Final = Table(EventKey, GrownCodec(Event, times=2))
-CANCELLED_EVENTS: Final = Table(CancelledEventKey, GrownCodec(Event))
+BOOKING_EVENTS: Final = Table(EventKey, GrownCodec(Event, times=3))
+CANCELLED_EVENTS: Final = Table(CancelledEventKey, GrownCodec(Event, times=2))
 OWN_CANCELLED_EVENTS: Final = Table(OwnCancelledEventKey, Codec(Present))
 REMINDED_EVENTS: Final = Table(RemindedEventKey, Codec(Reminded))
 LONG_EVENTS: Final = Table(LongEventKey, Codec(Present))
@@ -391,6 +403,8 @@ BOOKED_EVENTS: Final = Table(BookedEventKey, Codec(Present))
 # --- what follows from them ----------------------------------------------------------------------------
 def may_book(rows: Reader, event: Event, user: int) -> bool:
     """Return whether the user may see the event and book seats. Apply functions may call this."""
+    if hides_from(event.hidden, event.organiser, user):
+        return False
     if event.custody:
         verdict = custody_verdict(rows, event.custody, event.organiser, event.terms.audience, user)
         if verdict is not None:
@@ -400,6 +414,8 @@ def may_book(rows: Reader, event: Event, user: int) -> bool:
 
 def is_kept_from(rows: Reader, event: Event, user: int) -> bool:
     """Return whether `may_book` refuses a user whom `is_offered_to` accepts. Lists use that one."""
+    if hides_from(event.hidden, event.organiser, user):
+        return True
     return user != event.organiser and has_inherited_block(rows, event.custody, user)
 
 
@@ -429,6 +445,11 @@ def takes_part(rows: Reader, event: Event, attendee: Attendee, user: int) -> boo
     if is_kept_from(rows, event, user):
         return False
     return bool(attendee.seats) or not group_of(event.terms.audience) or may_book(rows, event, user)
+
+
+def is_organised_by(event: Event, user: int) -> bool:
+    """Return whether the user may manage the event. Nobody may if moderators have removed it."""
+    return event.organiser == user and not hides_from(event.hidden, user, user)
 
 
 def outlasts_organiser(rows: Reader, event_id: int, event: Event) -> bool:

@@ -102,6 +102,7 @@ class EventView(msgspec.Struct, frozen=True):
     unlinked_mentions: tuple[str, ...] = ()  # names in the text that belong to somebody else by now
     group_id: str | None = None  # only its members see the event; `audience` is then "close_friends"
     group_name: str | None = None
+    hidden: bool = False  # by moderators, so only its organiser sees it
 
 
 class EventPage(msgspec.Struct, frozen=True):
@@ -227,6 +228,7 @@ def _view(
         photo_url=photo_url,
         album_id=str(album[0]) if album else None,
         has_plan=bool(sale.rows),
+        hidden=bool(event.hidden),
         plan=_plan(rows, id, sale) if with_plan and sale.rows else None,
         **group_fields(rows, terms.audience, viewer),
     )

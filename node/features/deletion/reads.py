@@ -36,7 +36,7 @@ def albums_step(rows: Reader, user: int, after: int | None) -> tuple[list[Owned]
     scan = USER_ALBUMS.scan(rows, user, beyond=UserAlbumKey(user, after) if after else None)
     keys = [AlbumKey(key.album) for key, _ in islice(scan, SHARED_AT_ONCE)]
     owned = [
-        Owned(Shared(key.album, album), outlasts_owner(rows, key.album, album))
+        Owned(Shared(key.album, album), not album.hidden and outlasts_owner(rows, key.album, album))
         for key, album in ALBUMS.get_many(rows, keys).items()
         if album.owner == user
     ]
@@ -47,7 +47,7 @@ def events_step(rows: Reader, user: int, after: int | None) -> tuple[list[Owned]
     scan = OWN_EVENTS.scan(rows, user, beyond=OwnEventKey(user, after) if after else None)
     keys = [EventKey(key.event) for key, _ in islice(scan, SHARED_AT_ONCE)]
     owned = [
-        Owned(Shared(key.event, event), outlasts_organiser(rows, key.event, event))
+        Owned(Shared(key.event, event), not event.hidden and outlasts_organiser(rows, key.event, event))
         for key, event in BOOKING_EVENTS.get_many(rows, keys).items()
         if event.organiser == user
     ]

@@ -10,6 +10,7 @@ from node.features.member_groups import actions
 from node.features.member_groups.commands import (
     ADDED_MAX,
     DESCRIPTION_MAX,
+    LAST_LEADER,
     LEADERS_MAX,
     MEMBERS_MAX,
     OWN_GROUPS_MAX,
@@ -51,6 +52,7 @@ routes = Routes(WEB)
 
 def _explain(web: Web, request: Request, refusal: Refused | Problem, conflict: str) -> str:
     """`conflict` is the key of the text for that code. Raises the refusal if no form can explain it."""
+    conflict = "groups_last_leader" if refusal.detail == LAST_LEADER else conflict
     key = {**REFUSALS, "conflict": conflict}.get(refusal.code)
     if key is None:
         raise refusal

@@ -1,7 +1,8 @@
 """Offers, accepts and takes over albums and events. Each action raises Problem or Refused.
 
 They check what the partition of the album or event may be unable to: the rows of both accounts, and the
-leaders of the group.
+leaders of the group. An event's album may be in another partition, so it gets a command of its own. That
+comes first wherever a repeated request would otherwise miss it.
 """
 
 import msgspec
@@ -19,8 +20,10 @@ from node.features.hand_over.commands import (
 from node.features.hand_over.reads import (
     Shared,
     SharedKind,
+    album_of,
     find_shared,
     hand_over_to,
+    is_offered,
     leads,
     may_take_over,
     not_found,
@@ -31,6 +34,7 @@ from node.runtime.database import ALL_DESTINATIONS
 from node.social import newcomers
 from node.social.audiences import group_of
 from node.social.audit import AuditEntry
+from node.social.custody import OFFERS, OfferKey
 from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION, UserKey
 from node.social.people import usernames
@@ -41,7 +45,8 @@ from storage.rows import Reader
 
 
 async def offer(caller: Caller, kind: SharedKind, shared_id: int, user: int) -> None:
-    """For a new account, an offer counts like a follow."""
+    """Offer an event with its album, if the user sees that. For a new account, an offer counts like a
+    follow."""
     caller.require_session()
     await _catch_up(caller, kind, shared_id, user)
     with caller.node.database.read() as rows:
@@ -56,7 +61,14 @@ async def offer(caller: Caller, kind: SharedKind, shared_id: int, user: int) -> 
             is_there and account_access(rows, user, caller.user).account and shared.is_seen_by(rows, user)
         ):
             raise Refused("invalid_field", DOES_NOT_SEE)
+        album = album_of(rows, shared)
+        is_album_seen = album is not None and album.is_seen_by(rows, user)
+        was_album_offered = album is not None and _is_offered_with(rows, album, shared)
     await use_allowance(caller, newcomers.FOLLOWS)
+    if album and is_album_seen:
+        await _send(caller, album.id, OfferShared(caller.user, "album", album.id, user))
+    elif album and was_album_offered:
+        await _send(caller, album.id, EndOffer(caller.user, "album", album.id), grows=False)
     await _send(caller, shared_id, OfferShared(caller.user, kind, shared_id, user))
 
 
@@ -64,8 +76,17 @@ async def end_offer(caller: Caller, kind: SharedKind, shared_id: int) -> None:
     """Withdraw or decline an offer."""
     await _catch_up(caller, kind, shared_id)
     with caller.node.database.read() as rows:
-        require_seen(rows, kind, shared_id, caller.user)
+        shared = require_seen(rows, kind, shared_id, caller.user)
+        album = album_of(rows, shared)
+        ends_album = album and _is_offered_with(rows, album, shared) and album.is_seen_by(rows, caller.user)
+    if album and ends_album:
+        await _send(caller, album.id, EndOffer(caller.user, "album", album.id), grows=False)
     await _send(caller, shared_id, EndOffer(caller.user, kind, shared_id), grows=False)
+
+
+def _is_offered_with(rows: Reader, album: Shared, event: Shared) -> bool:
+    of_event = OFFERS.get(rows, OfferKey(event.id))
+    return of_event is not None and is_offered(rows, album, of_event.to)
 
 
 async def accept(caller: Caller, kind: SharedKind, shared_id: int) -> None:
@@ -80,6 +101,10 @@ async def accept(caller: Caller, kind: SharedKind, shared_id: int) -> None:
             hand_over_to(rows, shared, caller.user),
             _log_entry(caller, rows, "hand_over", shared),
         )
+        album = album_of(rows, shared) if is_offered(rows, shared, caller.user) else None
+        takes_album = album and is_offered(rows, album, caller.user) and album.is_seen_by(rows, caller.user)
+    if album and takes_album:
+        await accept(caller, "album", album.id)
     await _send(caller, shared_id, AcceptOffer(kind, shared_id, shared.owner, change, logged))
 
 
@@ -102,6 +127,10 @@ async def take_over(caller: Caller, kind: SharedKind, shared_id: int) -> None:
             hand_over_to(rows, shared, caller.user),
             _log_entry(caller, rows, "take_over", shared),
         )
+        album = album_of(rows, shared)
+        takes_album = album and may_take_over(rows, album, caller.user)
+    if album and takes_album:
+        await take_over(caller, "album", album.id)
     await _send(
         caller, shared_id, TakeOver(kind, shared_id, shared.owner, change, logged, group_of(shared.audience))
     )
@@ -119,11 +148,16 @@ async def _catch_up(caller: Caller, kind: SharedKind, shared_id: int, *users: in
         shared = find_shared(rows, kind, shared_id)
     if shared is not None:
         await database.require_current(partition_of(shared.owner))
+        with database.read() as rows:
+            album = album_of(rows, shared)
+        if album is not None:
+            await database.require_current(partition_of(album.id))
 
 
 async def _send(caller: Caller, shared_id: int, command: msgspec.Struct, *, grows: bool = True) -> None:
-    await caller.do(partition_of(shared_id), command, grows=grows, delivered_to=ALL_DESTINATIONS)
-    await caller.node.database.require_visible(partition_of(shared_id))
+    home = partition_of(shared_id)
+    await caller.do(home, command, grows=grows, delivered_to=ALL_DESTINATIONS, step=str(shared_id))
+    await caller.node.database.require_visible(home)
 
 
 def _log_entry(caller: Caller, rows: Reader, event: str, shared: Shared) -> AuditEntry:

@@ -18,6 +18,7 @@ from node.features.hand_over.reads import (
     find_shared,
     lacks_owner,
     not_found,
+    passing_below,
     require_seen,
 )
 from node.features.hand_over.tree_commands import give_tree
@@ -25,17 +26,20 @@ from node.features.member_groups.rows import is_member
 from node.social.audiences import group_of
 from node.social.audit import AuditEntry, log_action
 from node.social.custody import OFFERS, HandOver, Offer, OfferKey, end_offer, is_elsewhere
+from node.social.feature_levels import Level
 from node.social.stored_notifications import StoredKind, notify
 
 OFFERED: Final[dict[SharedKind, StoredKind]] = {"album": "album_offered", "event": "event_offered"}
 ACCEPTED: Final[dict[SharedKind, StoredKind]] = {"album": "album_accepted", "event": "event_accepted"}
+DECLINED: Final[dict[SharedKind, StoredKind]] = {"album": "album_declined", "event": "event_declined"}
 TAKEN_OVER: Final[dict[SharedKind, StoredKind]] = {"album": "album_taken_over", "event": "event_taken_over"}
 DOES_NOT_SEE: Final = "user_id: want another member who sees this"
 HAS_OWNER: Final = "its owner is still there, and can hand it over"
 
 
 class OfferShared(msgspec.Struct, array_like=True, frozen=True, tag=3084):
-    """Replaces an earlier offer. Refused `not_found`, `forbidden`, `invalid_field`."""
+    """Replaces an earlier offer, and names the albums that are below it now. Refused `not_found`,
+    `forbidden`, `invalid_field`."""
 
     owner: int
     kind: SharedKind
@@ -73,10 +77,14 @@ def offer_shared(apply: Apply, command: OfferShared) -> None:
         raise Refused("forbidden", f"{shared.kind} {shared.id} is not yours")
     if command.to == shared.owner or not shared.is_seen_by(apply, command.to):
         raise Refused("invalid_field", DOES_NOT_SEE)
-    if (earlier := OFFERS.get(apply, OfferKey(shared.id))) and earlier.to == command.to:
+    named = None
+    if apply.level >= Level.VERSION_1_4:
+        named = tuple(album_id for album_id, _ in passing_below(apply, shared, command.to))
+    earlier = OFFERS.get(apply, OfferKey(shared.id))
+    if earlier and earlier.to == command.to and named in (None, earlier.albums):
         return
     end_offer(apply, OFFERED[shared.kind], shared.id, shared.owner)
-    OFFERS.put(apply, OfferKey(shared.id), Offer(command.to, apply.now))
+    OFFERS.put(apply, OfferKey(shared.id), Offer(command.to, apply.now, named))
     notify(apply, command.to, OFFERED[shared.kind], by=shared.owner, subject=shared.id, text=shared.title)
 
 
@@ -84,6 +92,9 @@ def withdraw_offer(apply: Apply, command: EndOffer) -> None:
     shared = require_seen(apply, command.kind, command.id, command.user)
     if (offer := OFFERS.get(apply, OfferKey(shared.id))) and command.user in (shared.owner, offer.to):
         end_offer(apply, OFFERED[shared.kind], shared.id, shared.owner)
+        if command.user == offer.to and apply.level >= Level.VERSION_1_4:
+            kind = DECLINED[shared.kind]
+            notify(apply, shared.owner, kind, by=offer.to, subject=shared.id, text=shared.title)
 
 
 def accept_offer(apply: Apply, command: AcceptOffer) -> None:

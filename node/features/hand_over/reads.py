@@ -1,18 +1,20 @@
 """Reads albums and events alike, and decides who can become their owner; pure."""
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from itertools import islice
 from typing import Final, Literal, NamedTuple
 
 from cluster.partition.commands import Refused
 from node.features.accounts.opening_rows import last_opening
-from node.features.album_access.rows import ALBUMS, Album, may_see
+from node.features.album_access.reads import Listed
+from node.features.album_access.rows import ALBUMS, EVENT_ALBUMS, Album, EventAlbumKey, may_see
+from node.features.album_access.tree_rows import child_albums
 from node.features.booking.rows import BOOKING_EVENTS, Event, EventKey, may_book
 from node.features.member_groups.custody_reads import is_outside
 from node.features.member_groups.rows import GROUP_ALBUMS, GROUP_EVENTS, find_group, is_member
 from node.social.album_uses import AlbumKey
 from node.social.audiences import group_of
-from node.social.custody import HandOver, has_inherited_block
+from node.social.custody import OFFERS, HandOver, OfferKey, has_inherited_block
 from node.social.keys import FollowerKey, UserKey
 from node.social.records import FOLLOWERS, USERS, UserMore
 from node.social.visibility import audiences, has_left, is_closed, is_members_only, user_not_found
@@ -76,7 +78,7 @@ def lacks_owner(rows: Reader, shared: Shared) -> bool:
     """Return whether it is a group's, and its owner has left the group or the site. While an account is being
     deleted, it is not decided yet whether its albums and events stay."""
     account = USERS.get(rows, UserKey(shared.owner))
-    if not group_of(shared.audience) or account is None or account.state == "deleted":
+    if shared.row.hidden or not group_of(shared.audience) or account is None or account.state == "deleted":
         return False
     return has_left(account) or is_outside(rows, shared.audience, shared.owner)
 
@@ -93,13 +95,59 @@ def may_take_over(rows: Reader, shared: Shared, user: int) -> bool:
 
 def passes_with_parent(rows: Reader, album: Album, user: int, group: int) -> bool:
     """Return whether the user gets an album with its parent. A leader who takes over for a `group` gets only
-    that group's, and nobody gets those of a group to which they do not belong."""
+    that group's, and nobody gets those of a group to which they do not belong. One that
+    moderators hide stays with the account that their decision is about."""
     own_group = group_of(album.audience)
+    if album.hidden:
+        return False
     if group:
         return own_group == group
     return not has_inherited_block(rows, album.custody, user) and (
         not own_group or is_member(rows, own_group, user)
     )
+
+
+def is_known_to(rows: Reader, album: Album, user: int) -> bool:
+    """Return whether the user needs no invitation to an album that passes with its parent. The album's
+    partition may be unable to tell for one that was handed over before."""
+    is_invited = bool(group_of(album.audience)) or user in album.contributors
+    return is_invited or (not album.custody and may_see(rows, album, user))
+
+
+def passing_below(
+    rows: Reader, shared: Shared, user: int, group: int = 0, named: Container[int] | None = None
+) -> Iterator[Listed]:
+    """Yield the albums that the user would get with this one, each before its children."""
+    for child_id, child in child_albums(rows, shared.id, shared.owner) if shared.kind == "album" else ():
+        if (named is None or child_id in named) and passes_with_parent(rows, child, user, group):
+            yield child_id, child
+            yield from passing_below(rows, Shared(child_id, child), user, group, named)
+
+
+def offered_below(rows: Reader, shared: Shared) -> list[Listed]:
+    """Return the albums that pass if the offer of this one is accepted now. An offer from below level 14
+    names none, so it has only those that its recipient sees."""
+    if (offer := OFFERS.get(rows, OfferKey(shared.id))) is None:
+        return []
+    if (named := offer.albums) is None:
+        below = passing_below(rows, shared, offer.to)
+        named = tuple(album_id for album_id, album in below if is_known_to(rows, album, offer.to))
+    return list(passing_below(rows, shared, offer.to, named=set(named)))
+
+
+def is_offered(rows: Reader, shared: Shared, user: int) -> bool:
+    offer = OFFERS.get(rows, OfferKey(shared.id))
+    return offer is not None and offer.to == user
+
+
+def album_of(rows: Reader, shared: Shared) -> Shared | None:
+    """Return the album of an event, if both have the same owner."""
+    for maker in (shared.owner, shared.id) if shared.kind == "event" else ():
+        of_event = EVENT_ALBUMS.get(rows, EventAlbumKey(maker, shared.id))
+        album = ALBUMS.get(rows, AlbumKey(of_event.album)) if of_event else None
+        if of_event and album and (album.event, album.owner) == (shared.id, shared.owner):
+            return Shared(of_event.album, album)
+    return None
 
 
 def hand_over_to(rows: Reader, shared: Shared, user: int) -> HandOver:

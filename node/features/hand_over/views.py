@@ -1,22 +1,26 @@
 """The state of a hand-over, as the API and the pages show it."""
 
+from collections.abc import Iterable
+
 import msgspec
 
 from node.features.album_access.reads import Listed
 from node.features.album_access.rows import Album, album_links
-from node.features.album_access.tree_rows import descendants
 from node.features.hand_over.reads import (
     Shared,
     SharedKind,
+    album_of,
     find_shared,
     hand_over_to,
+    is_offered,
     may_take_over,
     not_found,
-    passes_with_parent,
+    offered_below,
+    passing_below,
 )
 from node.runtime.node import ReadNode
 from node.social.audiences import EVERYONE, ME, group_of
-from node.social.custody import OFFERS, OfferKey
+from node.social.custody import OFFERS, Offer, OfferKey
 from node.social.people import ShortUser, rfc3339, short_users
 from storage.rows import Reader
 
@@ -27,6 +31,12 @@ class SharedView(msgspec.Struct, frozen=True):
     title: str
 
 
+class IncludedAlbum(msgspec.Struct, frozen=True):
+    id: str
+    title: str
+    private: bool  # it is neither for everyone nor for a group, so the new owner may not have seen it
+
+
 class HandOverView(SharedView, frozen=True):
     is_yours: bool
     offered_to: ShortUser | None  # only for the owner and that member
@@ -35,7 +45,10 @@ class HandOverView(SharedView, frozen=True):
     # The next two only if you can become the owner.
     narrows: bool  # its audience depends on the present owner, so it will be "me" until you choose one
     guest_links: int  # they stop until you renew them
-    albums: int = 0  # below it, which pass with it; also for the owner
+    albums: int = 0  # the number of `included_albums`
+    # They pass with it: an event's album, and the albums below an album. Also for the owner.
+    included_albums: tuple[IncludedAlbum, ...] = ()
+    staying_album: SharedView | None = None  # only for the owner: the event's album, which the offer lacks
 
 
 class SharedList(msgspec.Struct, frozen=True):
@@ -58,29 +71,43 @@ def view_hand_over(
     offer = OFFERS.get(rows, OfferKey(shared_id))
     if offer and viewer not in (shared.owner, offer.to):
         offer = None
-    narrows, links, below = False, 0, list[Listed]()
-    if is_open or (offer and offer.to == viewer):
-        below = _passing(
-            rows, shared, viewer, 0 if offer and offer.to == viewer else group_of(shared.audience)
-        )
+    takes = is_open or (offer is not None and offer.to == viewer)
+    passing = _passing(rows, shared, viewer, offer) if takes or viewer == shared.owner else []
+    narrows, links = False, 0
+    if takes:
         kept = {ME, EVERYONE} if hand_over_to(rows, shared, viewer).keeps_everyone else {ME}
-        audiences = {shared.audience, *(album.audience for _, album in below)}
+        audiences = {shared.audience, *(album.audience for _, album in passing)}
         narrows = any(not group_of(audience) for audience in audiences - kept)
-        if isinstance(shared.row, Album):
-            links = sum(len(album_links(rows, *listed)) for listed in ((shared_id, shared.row), *below))
-    elif viewer == shared.owner:
-        below = _passing(rows, shared, offer.to if offer else viewer, 0)
+        own = [(shared_id, shared.row)] if isinstance(shared.row, Album) else []
+        links = sum(len(album_links(rows, *listed)) for listed in (*own, *passing))
+    album = album_of(rows, shared) if viewer == shared.owner else None
+    stays = album and not passing and album.is_seen_by(rows, viewer)
     offered_to = short_users(rows, [offer.to], node.avatar_url).get(offer.to) if offer else None
     return HandOverView(
         kind, str(shared_id), shared.title, is_yours=shared.owner == viewer, offered_to=offered_to,
         offered_at=rfc3339(offer.made_ms) if offer and offered_to else None, may_take_over=is_open,
-        narrows=narrows, guest_links=links, albums=len(below),
+        narrows=narrows, guest_links=links, albums=len(passing),
+        included_albums=tuple(
+            IncludedAlbum(str(album_id), row.title, row.audience != EVERYONE and not group_of(row.audience))
+            for album_id, row in passing
+        ),
+        staying_album=view_shared(album) if album and stays else None,
     )  # fmt: skip
 
 
-def _passing(rows: Reader, shared: Shared, user: int, group: int) -> list[Listed]:
-    if shared.kind != "album":
+def _passing(rows: Reader, shared: Shared, viewer: int, offer: Offer | None) -> list[Listed]:
+    """Return the albums that pass by the offer. Without one, they are those that the owner can offer, or
+    that a leader would take over."""
+    top = album_of(rows, shared) or shared
+    if not isinstance(top.row, Album):
         return []
-    return list(
-        descendants(rows, shared.id, shared.owner, lambda row: passes_with_parent(rows, row, user, group))
-    )
+    below: Iterable[Listed]
+    if offer:
+        passes, below = is_offered(rows, top, offer.to), offered_below(rows, top)
+        passes = passes and (top is shared or top.is_seen_by(rows, offer.to))
+    elif viewer == shared.owner:
+        passes, below = top.is_seen_by(rows, viewer), passing_below(rows, top, viewer)
+    else:
+        passes = may_take_over(rows, top, viewer)
+        below = passing_below(rows, top, viewer, group_of(top.audience))
+    return [*([] if top is shared else [(top.id, top.row)]), *below] if passes else []

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.features.member_groups.reads import led_groups
 from node.features.member_groups.rows import (
     ARCHIVED_GROUPS,
     GROUP_ALBUMS,
@@ -46,10 +47,11 @@ from node.features.member_groups.rows import (
     require_group,
 )
 from node.features.member_groups.sharing_commands import RollChanged, require_not_archived, update_rolls
-from node.social import newcomers
+from node.social import moderator_news, newcomers
 from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION, CountsKey, UserKey
 from node.social.media import check_text
+from node.social.moderator_news import LEADERLESS, MemberAbsent
 from node.social.published_texts import PublishedProse
 from node.social.records import COUNTS, USERS
 from node.social.state_machine import encode
@@ -67,6 +69,7 @@ OWN_GROUPS_MAX: Final = 2000  # of a user, with requests and archived groups; th
 ADDED_MAX: Final = 100  # members of one command; seven changes each, and two for each roll
 DELETED_AT_ONCE: Final = 500  # members of a deleted group; two changes each
 DESCRIPTION_MAX: Final = 2000  # characters
+LAST_LEADER: Final = "you are the group's last leader; make another member a leader first"
 
 
 class GroupChoices(msgspec.Struct, frozen=True, omit_defaults=True):
@@ -292,6 +295,11 @@ def add_members(apply: Apply, command: AddToMemberGroup) -> None:
         raise Refused("invalid_field", f"user_ids: want at most {ADDED_MAX}")
     if command.lead is not None:
         others = tuple(leader for leader in group.leaders if leader not in users)
+        if not command.lead and others != group.leaders:
+            steps_down = command.actor != ADMIN and not group.is_archived
+            if steps_down and not others and apply.level >= Level.VERSION_1_4:
+                raise Refused("conflict", LAST_LEADER)
+            _note_lost_leader(apply, group_id)
         group = replace(group, leaders=others + users if command.lead else others)
     if len(group.leaders) > LEADERS_MAX:
         raise Refused("conflict", f"a group has at most {LEADERS_MAX} leaders")
@@ -302,6 +310,17 @@ def add_members(apply: Apply, command: AddToMemberGroup) -> None:
             GROUP_PEOPLE.put(apply, GroupPersonKey(group_id, user), GroupPerson(apply.now))
     for user in new_members:
         notify(apply, user, "membership_granted", by=command.actor, subject=group_id, text=group.name)
+
+
+def _note_lost_leader(apply: Apply, subject: int) -> None:
+    """This partition cannot tell whether the remaining leaders can sign in, so the sender of alerts does."""
+    if apply.level >= Level.VERSION_1_4:
+        moderator_news.add(apply, LEADERLESS, subject)
+
+
+def member_absent(apply: Apply, _: int, message: MemberAbsent) -> None:
+    if led_groups(apply, message.user):
+        _note_lost_leader(apply, message.user)
 
 
 def provide_membership(apply: Apply, command: ProvideMembership) -> None:
@@ -363,6 +382,8 @@ def _remove(apply: Apply, group_id: int, user: int) -> None:
     apply.delete((GroupPersonKey if was_member else JoinRequestKey)(group_id, user).encode())
     if group is None:
         return
+    if user in group.leaders:
+        _note_lost_leader(apply, group_id)
     if was_member:
         leaders = tuple(leader for leader in group.leaders if leader != user)
         group = replace(group, leaders=leaders, members=group.members - 1)
@@ -432,6 +453,10 @@ def leave_groups(apply: Apply, work: LeaveGroups) -> LeaveGroups | None:
     joined = joined_or_requested(apply, work.user)
     if joined:
         _remove(apply, joined[0], work.user)
+        if apply.level >= Level.VERSION_1_4:
+            moderator_news.forget(apply, work.user)
+            if not any(GROUP_PEOPLE.scan(apply, joined[0])):  # Nobody is left to need a leader.
+                moderator_news.forget(apply, joined[0])
     return work if joined[1:] else None
 
 
@@ -451,5 +476,6 @@ MESSAGES: Final[_Functions] = {
     GroupMemberDeleted: member_deleted,
     InviteeSignedUp: invitee_signed_up,
     AddInvitee: add_invitee,
+    MemberAbsent: member_absent,
 }
 WORK: Final[_Functions] = {LeaveGroups: leave_groups, EmptyMemberGroup: empty_group}

@@ -22,7 +22,7 @@ from node.features.member_groups.rows import (
 from node.social.audiences import group_of
 from node.social.keys import UserKey
 from node.social.records import USERS
-from node.social.visibility import Access, audiences, is_limited
+from node.social.visibility import Access, audiences, has_left, is_limited
 from storage.rows import Reader
 
 FEW_GROUPS: Final = 2  # cost no more to read than a scan
@@ -60,6 +60,20 @@ def own_groups(rows: Reader, user: int) -> list[ListedGroup]:
     ids = joined_or_requested(rows, user)
     groups = [(group_id, group) for group_id in ids if (group := find_group(rows, group_id))]
     return sorted(groups, key=lambda listed: (listed[1].is_archived, listed[1].folded_name))
+
+
+def led_groups(rows: Reader, user: int) -> list[ListedGroup]:
+    return [listed for listed in own_groups(rows, user) if user in listed[1].leaders]
+
+
+def without_leader(rows: Reader, subject: int) -> list[ListedGroup]:
+    """Return this group, or those that this user leads, if they are in use and no leader can sign in."""
+    named = find_group(rows, subject)
+    return [
+        (group_id, group)
+        for group_id, group in ([(subject, named)] if named else led_groups(rows, subject))
+        if not group.is_archived and all(has_left(USERS.get(rows, UserKey(user))) for user in group.leaders)
+    ]
 
 
 def active_groups_of(rows: Reader, user: int) -> list[ListedGroup]:

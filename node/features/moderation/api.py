@@ -60,7 +60,7 @@ class CaseDecision(NewDecision, frozen=True):
 
 
 class DirectDecision(NewDecision, frozen=True, kw_only=True):
-    """Events and topics can only be deleted, which may be combined with an action about the account."""
+    """Topics can only be deleted, which may be combined with an action about the account."""
 
     kind: Annotated[str, Meta(pattern="^(post|comment|user|event|topic|album)$")]
     id: str  # of a topic: its name

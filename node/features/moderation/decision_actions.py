@@ -27,6 +27,7 @@ from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.site_settings import DAY_MS
+from node.social.feature_levels import Level
 from node.social.findings import ALBUM, COMMENT, DECISION, EVENT, MESSAGE, POST, TOPIC
 from node.social.hiding import DELETE, DISMISS, HIDE, REMOVE, RESTORE, SENSITIVE, SUSPEND
 from node.social.keys import SITE_PARTITION, UserKey
@@ -150,19 +151,18 @@ def _choose_items(
 async def decide_directly(caller: Caller, kind: str, subject: int, ruling: Ruling) -> tuple[int, Logged]:
     """Decide about a post, comment, account, event or album. Return the decision's id and log entry."""
     caller.require_admin(moderators=True)
-    if kind == EVENT:
-        _require_deletion(ruling)
     with caller.node.database.read() as rows:
         author = author_of(rows, kind, subject)
     decision = _decision(caller, ruling, (Item(kind, subject),))
-    deleted = f" {kind} {subject}" if kind in (EVENT, ALBUM) else ""
-    return await _decide_account(caller, "decide_directly", author, decision, deleted)
+    named = f" {kind} {subject}" if kind in (EVENT, ALBUM) else ""
+    return await _decide_account(caller, "decide_directly", author, decision, named)
 
 
 async def delete_topic(caller: Caller, name: str, ruling: Ruling) -> tuple[int, Logged]:
     """Delete a user's topic, whoever may read it. Return the decision's id and log entry."""
     caller.require_admin(moderators=True)
-    _require_deletion(ruling)
+    if not set(ruling.actions) <= {DELETE, *OF_ACCOUNT}:
+        raise Refused("invalid_field", f"actions: a topic can only be deleted, with {DELETE}")
     check_name(name)
     with caller.node.database.read() as rows:
         topic_id, topic = find_topic(rows, caller.node.get(Topics).home(name), name) or (0, None)
@@ -170,11 +170,6 @@ async def delete_topic(caller: Caller, name: str, ruling: Ruling) -> tuple[int, 
             raise topic_not_found(name)
     decision = _decision(caller, ruling, (Item(TOPIC, topic_id),))
     return await _decide_account(caller, "decide_directly", topic.owner, decision, f" {TOPIC} {name}")
-
-
-def _require_deletion(ruling: Ruling) -> None:
-    if not set(ruling.actions) <= {DELETE, *OF_ACCOUNT}:
-        raise Refused("invalid_field", f"actions: an event or a topic can only be deleted, with {DELETE}")
 
 
 async def remove_content(caller: Caller, kind: str, subject: int, reason: str) -> None:
@@ -225,11 +220,10 @@ async def undo_decision(caller: Caller, decision_id: int) -> Logged:
 
 def _decision(caller: Caller, ruling: Ruling, items: tuple[Item, ...], case_id: int = 0) -> Decision:
     actions = ruling.actions
-    if items and all(item.kind == ALBUM for item in items):
-        if SENSITIVE in actions:
-            raise Refused("invalid_field", "actions: an album cannot be marked as sensitive; mark its photos")
-        # An album cannot be hidden, and its owner must read what has happened.
-        actions = tuple(REMOVE if action == HIDE else action for action in actions)
+    if SENSITIVE in actions and items and all(item.kind == ALBUM for item in items):
+        raise Refused("invalid_field", "actions: an album cannot be marked as sensitive; mark its photos")
+    if {HIDE, REMOVE} & set(actions) and any(item.kind in (ALBUM, EVENT) for item in items):
+        caller.node.database.require_level(Level.VERSION_1_4)  # Older nodes would delete it.
     if SENSITIVE in actions and items and not any(item.kind in (POST, COMMENT, MESSAGE) for item in items):
         raise Refused(
             "invalid_field", "actions: only posts, comments and messages can be marked as sensitive"
@@ -238,14 +232,14 @@ def _decision(caller: Caller, ruling: Ruling, items: tuple[Item, ...], case_id: 
 
 
 async def _decide_account(
-    caller: Caller, event: str, user: int, decision: Decision, deleted: str = ""
+    caller: Caller, event: str, user: int, decision: Decision, named: str = ""
 ) -> tuple[int, Logged]:
-    """`deleted` ends the detail in the audit log, because nothing else names a deleted event or topic."""
+    """`named` ends the detail in the audit log, because nothing else names a deleted event or topic."""
     with caller.node.database.read() as rows:
         account = USERS.get(rows, UserKey(user))
     decision_id = await _send(caller, user, decision)
     await caller.audit(
-        event, account.username if account else str(user), " ".join(decision.actions) + deleted
+        event, account.username if account else str(user), " ".join(decision.actions) + named
     )
     return await _log_entry(caller, decision_id, decision, user, 1)
 

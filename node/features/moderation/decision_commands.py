@@ -20,6 +20,7 @@ from cluster.partition.commands import Refused
 from node.features.accounts import commands as accounts
 from node.features.accounts import held_text_rows, session_commands
 from node.features.accounts.outside_commands import with_more
+from node.features.moderation import profile_pictures
 from node.features.moderation.cover_commands import send_cover
 from node.features.moderation.decision_messages import (
     OF_ACCOUNT,
@@ -33,7 +34,18 @@ from node.features.moderation.decision_messages import (
     Unsentenced,
     check,
 )
-from node.features.moderation.endings import EndShared, end_item, end_shared, has_room_for
+from node.features.moderation.endings import (
+    DropShared,
+    EndShared,
+    HideShared,
+    drop_later,
+    drop_shared,
+    end_item,
+    end_shared,
+    has_room_for,
+    hide_item,
+    hide_shared,
+)
 from node.features.moderation.message_report_commands import ModerateMessage
 from node.features.moderation.notices import (
     MARKED,
@@ -178,7 +190,7 @@ class Restore(msgspec.Struct, array_like=True, frozen=True, tag=302):
 
 
 class DeleteItems(msgspec.Struct, array_like=True, frozen=True, tag=303):
-    """Work: delete the removed ones of these posts and comments."""
+    """Work: delete the removed ones of these items."""
 
     user: int
     items: tuple[Item, ...]
@@ -264,6 +276,7 @@ def _keep(apply: Apply, user: int, decision: int, notice: Notice) -> None:
     for key, old in known[NOTICES_MAX - 1 :]:
         if old.delete_at_ms:
             apply.add_work(encode(DeleteItems(user, tuple(Item(item.kind, item.id) for item in old.items))))
+        profile_pictures.drop(apply, user, old)
         _put(apply, user, key.decision, old, None)
     _put(apply, user, decision, None, notice)
     changes.announce(apply, changes.Notified(user, decision))
@@ -322,14 +335,23 @@ def _act(apply: Apply, work: CarryOut, item: Item) -> NoticeItem | None:
             moderated = ModerateMessage(item.id, user, work.decision, gone)
             apply.send(partition_of(item.id), encode(moderated))
     elif item.kind == USER and {HIDE, REMOVE, DELETE} & set(actions):
+        if apply.level >= Level.VERSION_1_4 and DELETE not in actions:
+            before = profile_pictures.set_aside(apply, user)
         text = _clear_profile(apply, user)
     elif item.kind == USER and DISMISS in actions:
         accounts.show_held(apply, user)
+    elif _can_be_hidden(apply, item.kind) and (why := hidden_by(actions, "")):
+        text = hide_item(apply, HideShared(user, item, why, "decision"))[:TEXT_KEPT]
     elif item.kind in (EVENT, TOPIC, ALBUM) and {HIDE, REMOVE, DELETE} & set(actions):
         text = end_item(apply, user, work.decision, item)[:TEXT_KEPT]
     elif item.kind == DECISION:
         _answer_appeal(apply, user, item.id, GRANTED if RESTORE in actions else REJECTED)
     return NoticeItem(item.kind, item.id, text, before)
+
+
+def _can_be_hidden(apply: Apply, kind: str) -> bool:
+    """Below level 14, hiding and removing delete albums and events."""
+    return kind in (EVENT, ALBUM) and apply.level >= Level.VERSION_1_4
 
 
 def _change_post(apply: Apply, post_id: int, post: Post, actions: tuple[str, ...]) -> str:
@@ -480,9 +502,13 @@ def _restore_item(
         _restore_comment(apply, user, item.id, others.why_hidden(actions, item, grants=grants), grants)
     elif item.kind == MESSAGE and others.why_hidden(actions, item, grants=grants) == "":
         apply.send(partition_of(item.id), encode(ModerateMessage(item.id, user, 0, "")))
+    elif _can_be_hidden(apply, item.kind):
+        if (why := others.why_hidden(actions, item, grants=grants)) is not None:
+            hide_item(apply, HideShared(user, Item(item.kind, item.id), why, "undoing"))
     elif item.kind == DECISION:
         _reopen_appeal(apply, user, item.id)
     elif item.kind == USER and item.text:
+        profile_pictures.put_back(apply, user, item)
         account = USERS.get(apply, UserKey(user))
         if account is not None and account.state != "deleted" and not (account.display_name or account.bio):
             texts, _, website = item.text.partition(BEFORE_WEBSITE)
@@ -561,6 +587,7 @@ def delete_removed(apply: Apply, _: DeleteRemoved) -> None:
         after = replace(notice, delete_at_ms=apply.now + WAITS_MS if is_open else 0)
         _put(apply, key.user, key.decision, notice, after)
         if not is_open:
+            profile_pictures.drop(apply, key.user, notice)
             items = tuple(Item(item.kind, item.id) for item in notice.items)
             apply.add_work(encode(DeleteItems(key.user, items)))
 
@@ -585,6 +612,8 @@ def delete_items(apply: Apply, work: DeleteItems) -> DeleteItems | None:
         elif item.kind == MESSAGE:
             dropped = ModerateMessage(item.id, work.user, 0, MESSAGE_DELETED)
             apply.send(partition_of(item.id), encode(dropped))
+        elif _can_be_hidden(apply, item.kind):
+            apply.send(partition_of(item.id), encode(DropShared(work.user, item)))
         elif item.kind == POST:
             post = POSTS.get(apply, PostKey(item.id))
             if post is not None and why_hidden(post) == REMOVED and not is_deleted(post):
@@ -692,6 +721,8 @@ COMMANDS: Final[_Functions] = {
 }
 MESSAGES: Final[_Functions] = {
     EndShared: end_shared,
+    HideShared: hide_shared,
+    DropShared: drop_later,
     CommentHeld: comment_held,
     ItemReleased: item_released,
     Sentenced: sentenced,
@@ -702,6 +733,7 @@ WORK: Final[_Functions] = {
     CarryOut: carry_out,
     Restore: restore,
     DeleteItems: delete_items,
+    DropShared: drop_shared,
     Sentence: sentence,
     Limiting: limit_account,
 }

@@ -10,7 +10,7 @@ suspend    the account is hidden, and its sessions end
 dismiss    the reports are unfounded; what a check held back is published
 restore    an appeal is granted: the decision is undone
 
-Events, topics and albums are deleted at once by each of the first three.
+The first three also apply to albums and events. A topic can only be deleted.
 """
 
 from typing import Final

@@ -25,7 +25,7 @@ class NoticeItem(msgspec.Struct, array_like=True, frozen=True):
     kind: str
     id: int
     text: str  # the beginning of a caption or comment; of a profile, all of it
-    before: str  # how it was hidden, for undoing
+    before: str  # how it was hidden, for undoing; of a profile, its picture (`profile_pictures.py`)
 
 
 class Notice(msgspec.Struct, array_like=True, frozen=True):

@@ -12,7 +12,7 @@ from itertools import islice, starmap
 from typing import Final, NamedTuple
 
 from cluster.row_cache.exactness import exactness
-from node.features.album_access.rows import TRASHED_ALBUMS, TrashedAlbumKey
+from node.features.album_access.rows import ALBUMS, TRASHED_ALBUMS, TrashedAlbumKey
 from node.features.notifications.reads import (
     ABOUT_ALBUMS,
     OF_OTHERS,
@@ -22,6 +22,7 @@ from node.features.notifications.reads import (
     without_repeated,
 )
 from node.features.posts.reads import visible_users
+from node.social.album_uses import AlbumKey
 from node.social.people import NOBODY
 from node.social.stored_notifications import READ_STATES, ReadState, ReadStateKey
 from storage.ids import EPOCH_MS, ID_MAX, compose, time_of
@@ -133,6 +134,7 @@ def _shown(
         if exactness.attempt:  # `is_shown` needs these rows, which can share the round of the users.
             newest_events = (candidate.checked[0] for candidate in batch if candidate.checked)
             album_ids = {event.subject for event in newest_events if event.kind in ABOUT_ALBUMS}
+            ALBUMS.get_many(rows, map(AlbumKey, album_ids))
             TRASHED_ALBUMS.get_many(rows, map(TrashedAlbumKey, album_ids))
         for place, checked, count, others in batch:
             seen = [event for event in checked if event.kind not in OF_OTHERS or event.user in known]

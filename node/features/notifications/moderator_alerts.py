@@ -1,7 +1,8 @@
 """Notifies moderators of new reports, appeals and applications that they may decide, also by mail.
 
 The leader of the site's partition does it: at once for urgent reports, and otherwise at most hourly. An alert
-names neither people nor content, because mail servers and locked screens show it.
+names neither people nor content, because mail servers and locked screens show it. Admins are also notified,
+at once and without a mail, of each group that has lost its last leader.
 """
 
 import math
@@ -15,8 +16,10 @@ from cluster.partition.commands import Refused
 from node.features.accounts import waiting_account_commands
 from node.features.mail import address_commands
 from node.features.mail.mailer import Mailer
+from node.features.member_groups.reads import led_groups, without_leader
+from node.features.member_groups.rows import find_group
 from node.features.moderation import case_commands
-from node.features.notifications.alert_commands import NO_LETTER, AlertModerator
+from node.features.notifications.alert_commands import NO_LETTER, AlertAdmin, AlertModerator
 from node.features.notifications.reads import PAGES
 from node.features.notifications.staff import Staff, find_staff
 from node.runtime.database import Database
@@ -25,7 +28,7 @@ from node.runtime.logs import get_logger
 from node.runtime.supervision import Skipped
 from node.social import moderator_news
 from node.social.keys import SITE_PARTITION
-from node.social.moderator_news import KINDS, EndModeratorNews, ModeratorNewsKey, NewsKind
+from node.social.moderator_news import KINDS, LEADERLESS, EndModeratorNews, ModeratorNewsKey, NewsKind
 from storage.ids import partition_of
 from storage.rows import Reader
 
@@ -67,7 +70,10 @@ class ModeratorAlerts(LeaderTask):
             return min(IDLE_S_MAX, wait_ms / 1000)
         skipped = Skipped("moderator alerts")
         with skipped.if_unavailable(SITE_PARTITION):
-            await self._alert_all(kind, partitions, skipped)
+            if kind == LEADERLESS:
+                await self._alert_of_groups(partitions, skipped)
+            else:
+                await self._alert_all(kind, partitions, skipped)
         return RETRY_S if skipped else 0.0
 
     async def _alert_all(self, kind: NewsKind, partitions: range, skipped: Skipped) -> None:
@@ -87,6 +93,33 @@ class ModeratorAlerts(LeaderTask):
         if not skipped:
             command = EndModeratorNews(KINDS.index(kind), up_to, has_alerted=bool(recipients))
             await database.do(SITE_PARTITION, command, grows=False)
+            await database.require_visible(SITE_PARTITION)
+
+    async def _alert_of_groups(self, partitions: range, skipped: Skipped) -> None:
+        database = self._database
+        with database.read() as rows:
+            events = moderator_news.waiting(rows, LEADERLESS)
+        groups: dict[int, str] = {}
+        for subject in events:
+            with database.read() as rows:
+                named = find_group(rows, subject)
+                led = [named] if named else [group for _, group in led_groups(rows, subject)]
+            homes = {partition_of(leader) for group in led for leader in group.leaders}
+            with skipped.if_unavailable(min(homes, default=SITE_PARTITION)):
+                await database.require_current(*homes)
+                with database.read() as rows:
+                    groups |= {group_id: group.name for group_id, group in without_leader(rows, subject)}
+        roles = await self._roles(partitions, skipped) if groups else {}
+        for admin in (user for user, role in roles.items() if role == "admin"):
+            with skipped.if_unavailable(partition_of(admin)):
+                for group_id, name in groups.items():
+                    alert = AlertAdmin(admin, LEADERLESS, group_id, name, NO_LETTER)
+                    await database.do(partition_of(admin), alert, bool, grows=False)
+        if not skipped:
+            up_to = max(events.values(), default=0)
+            await database.do(
+                SITE_PARTITION, EndModeratorNews(KINDS.index(LEADERLESS), up_to, False), grows=False
+            )
             await database.require_visible(SITE_PARTITION)
 
     async def _roles(self, partitions: range, skipped: Skipped) -> dict[int, str]:

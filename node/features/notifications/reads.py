@@ -15,7 +15,7 @@ from cluster.row_cache.exactness import exactness
 from cluster.row_cache.read_ahead import first_rows
 from node.features.album_access.reaction_rows import noticed_uploads
 from node.features.album_access.reads import find_open_post, open_comment
-from node.features.album_access.rows import ALBUMS, TRASHED_ALBUMS, TrashedAlbumKey, may_see
+from node.features.album_access.rows import ALBUMS, may_see, stored_album
 from node.features.archives.commands import ARCHIVE_NEWS
 from node.features.booking.rows import BOOKING_EVENTS, EventKey
 from node.features.contests.access import find_contest, unchecked_contest
@@ -37,7 +37,7 @@ from node.social.findings import COMMENT, POST
 from node.social.hiding import DELETE, REMOVE, RESTORE, SUSPEND
 from node.social.keys import PostKey
 from node.social.people import NOBODY
-from node.social.post_states import is_for_readers
+from node.social.post_states import hides_from, is_for_readers
 from node.social.reaction_spans import REACTIONS_FILL, spans_before, was_noted
 from node.social.records import (
     COMMENTS,
@@ -72,8 +72,9 @@ OF_OTHERS: Final = frozenset(("follow", "like", "comment", *STORED_KINDS)) - {*I
 ABOUT_COMMENTS: Final = ("mention", "reply", "comment_like")  # if they have a subject
 ABOUT_SEATS: Final = (
     "seats_offered", "seats_taken_back", "seats_expired", "event_moved", "event_reminder", "draw_lost",
+    "event_hidden", "event_restored",
 )  # fmt: skip
-ABOUT_ALBUMS: Final = ("album_invited", "album_photos", "album_guest_photos")  # hidden while it is trashed
+ABOUT_ALBUMS: Final = ("album_invited", "album_photos", "album_guest_photos")  # hidden with their album
 OPENINGS: Final = get_args(OpeningKind)  # stored without a text
 RESULTS: Final = ("contest_results", "contest_corrected")
 REACTION: Final = "story_reaction"
@@ -84,19 +85,19 @@ PAGES: Final = {
     **dict.fromkeys(("decision", "removal", "decision_undone", "unsuspended"), "/settings/decisions"),
     REACTION: "/stories/{}",
     **dict.fromkeys(("seats_offered", "event_moved", "seats_taken_back", "seats_expired"), "/events/{}"),
-    **dict.fromkeys(("draw_lost", "event_cancelled", "event_reminder"), "/events/{}"),
+    **dict.fromkeys(("draw_lost", "event_cancelled", "event_reminder", "event_restored"), "/events/{}"),
     **dict.fromkeys(("seats_booked", "seats_returned"), "/events/{}/manage"),
     **dict.fromkeys(("album_invited", "album_photos", "album_photo_removed", "album_consent"), "/albums/{}"),
     **dict.fromkeys(("first_message", "message_request", "group_added", PRIVATE_REPLY), "/messages/{}"),
     **dict.fromkeys((*OPENINGS, *RESULTS, "contest_disqualified"), "/contests/{}"),
-    "album_accepted": "/albums/{}",
-    "event_accepted": "/events/{}",
+    **dict.fromkeys(("album_accepted", "album_declined"), "/albums/{}"),
+    **dict.fromkeys(("event_accepted", "event_declined"), "/events/{}"),
     "album_offered": "/albums/{}/hand-over",
     "event_offered": "/events/{}/hand-over",
     "album_deleted": "/library?in_no_album=true",
     "access_ending": "/settings/provider",
     "membership_granted": "/groups/{}",
-    "membership_requested": "/groups/{}/members",
+    **dict.fromkeys(("membership_requested", "group_without_leader"), "/groups/{}/members"),
     "album_guest_photos": "/albums/{}/waiting",
     **dict.fromkeys(("role_moderator", "urgent_report", "new_reports"), "/admin/queue"),
     "new_applications": "/admin/applications",
@@ -238,14 +239,16 @@ def is_shown(rows: Reader, user: int, notification: Notification) -> Notificatio
     more. The caller has checked the user who acted."""
     if notification.kind == "site_is_copy" and not is_copy(rows):
         return None
-    if notification.kind in ABOUT_ALBUMS and TRASHED_ALBUMS.has(rows, TrashedAlbumKey(notification.subject)):
-        return None
+    if notification.kind in ABOUT_ALBUMS:
+        album = stored_album(rows, notification.subject)
+        if album and (album.trashed or hides_from(album.hidden, album.owner, user)):
+            return None
     if notification.kind in OPENINGS:
         access = find_contest(rows, notification.subject, user)
         return notification._replace(text=access.contest.terms.theme) if access else None
     if notification.kind == "album_consent":
         album = ALBUMS.get(rows, AlbumKey(notification.subject))
-        if album is None or (album.custody and not may_see(rows, album, user)):
+        if album is None or ((album.custody or album.hidden) and not may_see(rows, album, user)):
             return None
     if notification.kind in ABOUT_SEATS:  # The event's partition may not know a new organiser's blocks.
         event = BOOKING_EVENTS.get(rows, EventKey(notification.subject))

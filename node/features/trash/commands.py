@@ -32,14 +32,14 @@ from node.features.trash.post_commands import (
     trash_post,
 )
 from node.features.trash.tree_commands import end_tree, restore_tree, trash_tree
-from node.social import trash_rows
+from node.social import absences, trash_rows
 from node.social.custody import acting_author, holder_of
 from node.social.keys import PostKey
 from node.social.post_kinds import kind_of
-from node.social.post_states import is_trashed, trash_stamp
+from node.social.post_states import REMOVED, is_trashed, trash_stamp
 from node.social.records import POSTS, Post
 from node.social.state_machine import encode
-from node.social.trash_rows import TRASH, TRASH_AGES, TrashKey
+from node.social.trash_rows import TRASH, TrashKey
 from node.social.visibility import account_access, require_own_post
 from storage.ids import ID_MAX, partition_of, time_of
 from storage.rows import Reader
@@ -171,7 +171,7 @@ def find_trashed(rows: Reader, user: int, item: Item) -> Post | Album | None:
     if item.is_album:
         album = TRASHED_ALBUMS.get(rows, TrashedAlbumKey(item.id))
         is_own = album and album.owner == user and (album.custody or account_access(rows, user, user).account)
-        return album if is_own else None
+        return album if album and is_own and album.hidden != REMOVED else None
     post = POSTS.get(rows, PostKey(item.id))
     if post is None or not is_trashed(post) or trash_rows.is_withheld(rows, item.id, post):
         return None
@@ -217,14 +217,18 @@ def _delete_own(apply: Apply, user: int, item: Item) -> None:
 
 # --- expiry --------------------------------------------------------------------------------------------
 def next_expiry_ms(kept_ms: int, rows: Reader, partition: int) -> int | None:
-    return next((time_of(key.stamp) + kept_ms for key, _ in TRASH_AGES.scan(rows, partition)), None)
+    return next((since_ms + kept_ms for since_ms, _ in trash_rows.by_age(rows, partition)), None)
 
 
 def expire_trash(apply: Apply, command: ExpireTrash) -> int:
-    ages, deleted = TRASH_AGES.scan(apply, apply.partition), 0
-    due = takewhile(lambda row: time_of(row[0].stamp) + command.kept_ms <= apply.now, islice(ages, ITEMS_MAX))
-    entries = [TRASH.get(apply, TrashKey(account, key.stamp)) for key, account in list(due)]
-    for item in _with_room(apply, (Item(entry.id, entry.is_album) for entry in entries if entry)):
+    ages, items, deleted = islice(trash_rows.by_age(apply, apply.partition), ITEMS_MAX), list[Item](), 0
+    for key in [key for since_ms, key in ages if since_ms + command.kept_ms <= apply.now]:
+        entry, clock = TRASH.get(apply, key), absences.clock_of(apply, key.account)
+        if entry and clock is None:
+            items.append(Item(entry.id, entry.is_album))
+        elif entry and clock and not clock.resumed_ms:
+            trash_rows.set_expiring(apply, key, entry, expires=False)
+    for item in _with_room(apply, items):
         row = stored_album(apply, item.id) if item.is_album else POSTS.get(apply, PostKey(item.id))
         if row is None:
             raise AssertionError(f"{item} is in the trash and has no row")

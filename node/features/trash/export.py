@@ -1,6 +1,7 @@
 """Leaves the totals and ages of the trash out of archives. `archives/export.py` has its items."""
 
+from node.social.absences import TRASH_CLOCKS
 from node.social.sections import exclude
-from node.social.trash_rows import TRASH_AGES, TRASH_TOTALS
+from node.social.trash_rows import DELAYED_AGES, TRASH_AGES, TRASH_TOTALS
 
-exclude("the total of the trash, and an index of it", TRASH_TOTALS, TRASH_AGES)
+exclude("the trash's total, clock and indexes", TRASH_TOTALS, TRASH_CLOCKS, TRASH_AGES, DELAYED_AGES)

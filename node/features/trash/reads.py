@@ -18,6 +18,7 @@ class Trashed(NamedTuple):
     id: int
     row: Post | Album
     size: int  # as in `TrashEntry`
+    delay_ms: int  # likewise
 
 
 def trashed_items(rows: Reader, user: int, after: int | None = None) -> Iterator[Trashed]:
@@ -27,7 +28,7 @@ def trashed_items(rows: Reader, user: int, after: int | None = None) -> Iterator
         if entry.is_album and exactness.attempt:  # Its cover needs the order, which can share this round.
             stored_order(rows, entry.id)
         if row := find_trashed(rows, user, Item(entry.id, entry.is_album)):
-            yield Trashed(stamp, entry.id, row, entry.size)
+            yield Trashed(stamp, entry.id, row, entry.size, entry.delay_ms)
 
 
 def _entries(rows: Reader, account: int, after: int | None) -> Iterator[tuple[int, TrashEntry]]:

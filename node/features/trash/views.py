@@ -97,7 +97,7 @@ def _view(node: ReadNode, rows: Reader, user: int, item: Trashed, days: int) -> 
         )
         for size in (medium.variants[VARIANTS.index("small") :] if medium else ())
     )  # fmt: skip
-    expires_ms = time_of(item.stamp) + days * DAY_MS
+    expires_ms = time_of(item.stamp) + item.delay_ms + days * DAY_MS
     return TrashedView(
         id=str(item.id),
         kind="album" if isinstance(row, Album) else "upload" if is_album_only(row) else "post",

@@ -5,9 +5,7 @@ from io import BytesIO
 from zipfile import ZipFile
 
 import pytest
-import trio
 
-from cluster.clock import now_ms
 from node.features.albums import export, viewing_pages
 from node.features.archives import album_downloads
 from node.features.archives import export as archive_export
@@ -228,18 +226,15 @@ async def test_the_list_from_a_year_on_has_albums_in_albums(node):
         assert "Old trip" in (await node.http.get(f"{path}?year=2004")).text
 
 
-async def test_an_offer_does_not_cover_later_private_albums(node):
+async def test_an_offer_does_not_cover_later_albums(node):
     ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
     top = await make(ada, "Top")
     earlier = await make(ada, "Earlier", top, audience="me")
     await ada.call("PUT", f"/v1/albums/{top}/contributors/{ben.id}")
     await ada.call("PUT", f"/v1/albums/{top}/hand-over", json={"user_id": ben.id})
-    offered_ms = now_ms()
-    while now_ms() <= offered_ms:
-        await trio.sleep(0.001)
     seen, private = await make(ada, "Seen", top), await make(ada, "Private", top, audience="me")
     await ben.call("POST", f"/v1/albums/{top}/hand-over/accept")
     await node.settled()
-    assert {(await get(ben, album))["owner"]["id"] for album in (earlier, seen)} == {ben.id}
+    assert [(await get(ben, album))["owner"]["id"] for album in (earlier, seen)] == [ben.id, ada.id]
     assert (await ben.ask("GET", f"/v1/albums/{private}")).status_code == 404
     assert (await get(ada, private))["parent_id"] is None

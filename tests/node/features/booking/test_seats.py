@@ -166,7 +166,6 @@ def test_more_seats_go_to_those_who_wait(network, ann, bob, cat):
     box.reserve(cat, 2, waits=True)
     box.run(ChangeEvent(ann, box.id, terms(network.now), Seats(3)))
     assert box.attendee(cat).seats == 2
-    box.run(ChangeEvent(ann, box.id, terms(network.now), Seats(1)))
     assert box.sale.free == 0
     box.check()
 

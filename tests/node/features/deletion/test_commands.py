@@ -5,6 +5,7 @@ from msgspec.structs import replace
 
 from cluster.partition.apply import ROWS_PER_APPLY_MAX
 from node.features.accounts.commands import SignedUp, SignUp, UpdateProfile
+from node.features.accounts.pause_commands import RetireAccount
 from node.features.accounts.provider_rows import Identity
 from node.features.accounts.push_subscription_commands import Subscribe
 from node.features.accounts.session_commands import RememberAddress
@@ -222,6 +223,15 @@ def hand_album_over(network, owner, heir, other):
     network.run(album, OfferShared(owner, "album", album, heir))
     network.run(album, AcceptOffer("album", album, owner, HandOver(heir, False, True, ())))
     network.run(album, OfferShared(heir, "album", album, other))
+
+
+def delay_trash(network, user):
+    network.level = Level.VERSION_1_4
+    fill_trash(network, user)
+    for is_retired in (True, False, True):
+        network.now += 1000
+        network.run(user, RetireAccount(user, is_retired))
+        network.settle()
 
 
 def fill_trash(network, user):
@@ -465,6 +475,7 @@ def test_deleted_accounts_leave_no_rows(settled, monkeypatch):
     assert [
         key.name for key, _ in NAMES.scan(network.rows, 5) if key.name == "anna"
     ]  # the name stays reserved
+    delay_trash(network, ben)
     for user in (ben, carl, dora, emil):
         network.run(user, DeleteAccount(user))
     network.settle()

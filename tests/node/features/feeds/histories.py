@@ -487,6 +487,10 @@ CHANGES = {
     "agree to listing": Change(
         lambda site, s: site.in_album(s.album, s.user, AgreeToListing(s.user, s.album, True))
     ),
+    "hide an album": Change(
+        lambda site, s: (s.owner, decide(site, s.owner, "hide", ("album", s.album))),
+        lambda site, _, made: site.run(made[0], UndoDecision(*made, MODERATOR, False)),
+    ),
     "hand over": Change(lambda site, s: site.hand_over(s.album, s.user)),
     "delete an album": Change(
         lambda site, s: site.in_album(s.album, s.owner, albums.DeleteAlbum(s.owner, s.album))

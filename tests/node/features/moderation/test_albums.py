@@ -67,10 +67,10 @@ async def test_an_album_is_reported_removed_and_appealed(node, monkeypatch):
         assert "cannot be marked" in wrong.text
         await visitor.send(page, page, content="hide", account="warn", reason="No ads")
         await node.settled()
-        assert (await eve.ask("GET", album)).status_code == 404
+        assert (await eve.call("GET", album))["hidden"]
         assert (await ada.call("GET", "/v1/reports"))["reports"][0]["answer"] == "upheld"
         notice = (await eve.call("GET", "/v1/decisions"))["decisions"][0]
-        assert (notice["actions"], notice["reason"]) == (["remove", "warn"], "No ads")
+        assert (notice["actions"], notice["reason"]) == (["hide", "warn"], "No ads")
         await eve.call("POST", f"/v1/decisions/{notice['id']}/appeal", json={"text": "Art"})
         await node.settled()
         assert "Album: Buy &lt;b&gt;" in (await visitor.get(page)).text

@@ -303,7 +303,7 @@ async def test_moderators_delete_events_and_topics(tmp_path):
         about = {"event": {**delete, "kind": "event", "id": event}}
         about["topic"] = {**delete, "kind": "topic", "id": "watches"}
         for body, status in (
-            ({**about["event"], "reason": " "}, 422), ({**about["event"], "actions": ["hide"]}, 422),
+            ({**about["event"], "reason": " "}, 422), ({**about["topic"], "actions": ["hide"]}, 422),
             ({**about["event"], "id": "5"}, 404), ({**about["event"], "id": "watches"}, 422),
             ({**about["topic"], "id": "nowhere"}, 404), ({**about["topic"], "id": "a b" * 999}, 422),
             ({**about["topic"], "id": "network"}, 409),

@@ -93,7 +93,7 @@ async def test_moderators_delete_an_event_that_was_reported(node):
         await node.settled()
         [case] = links((await moderator.get(QUEUE)).text, f"{QUEUE}/")
         html = (await moderator.get(case)).text
-        assert "Cheap &lt;watches&gt;" in html and "deletes it with all bookings" in html
+        assert "Cheap &lt;watches&gt;" in html and "also deletes the bookings" in html
         assert removal in links((await moderator.get(event)).text, "/admin/")
         assert (await moderator.send(removal, removal, reason=" ")).status_code == 422
         assert "Removed" in (await moderator.send(removal, removal, reason="Only ads.")).text

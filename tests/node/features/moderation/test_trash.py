@@ -44,8 +44,8 @@ async def test_moderators_see_and_remove_what_was_trashed_after_a_report(node):
     await node.settled()
     await mod.call("POST", f"{case}/decide", json={"actions": ["restore"], "reason": "Sorry"})
     await node.settled()
-    assert await in_trash(eve) == [post] and await status(ada, f"/v1/posts/{post}") == 404
-    assert await act(eve, "/restore", all=True) == ["restored"]
+    assert await in_trash(eve) == [album_id, post] and await status(ada, f"/v1/posts/{post}") == 404
+    assert await act(eve, "/restore", all=True) == ["restored"] * 2
     assert await status(ada, f"/v1/posts/{post}") == 200
 
 

@@ -376,14 +376,10 @@ def test_the_holder_has_the_trash_of_a_custodian(network, school):
     assert school.guests in school.seen(school.pupil)
 
 
-@pytest.mark.parametrize("is_deleted", [False, True])
-def test_the_next_holder_does_not_get_the_trash(network, school, is_deleted):
+def test_the_trash_of_a_deleted_holder_does_not_stay_with_the_album(network, school):
     school.hand_over(school.heir)
     trash(network, school.heir, school.guests[0])
-    if is_deleted:
-        school.run(school.heir, DeleteAccount(school.heir))
-    else:
-        school.hand_over(school.pupil)
+    school.run(school.heir, DeleteAccount(school.heir))
     assert school.row and network.row(school.guests[0]) is None
 
 

@@ -109,7 +109,7 @@ class Allowed(NamedTuple):
 ALLOWED = [
     Allowed(
         "^(only_)?for_|follow|links_|close_friend|group|blocked|^album_(deleted|trashed|widened)|from_albums"
-        "|^account_(private|for_members|limited|suspended)|^restored_to_the_library",
+        "|^account_(private|for_members|limited|suspended)|^restored_to_the_library|^album_hidden",
         r"^/media/\w+\.\w+\?viewer=.*signature=", "200",
         "A signed URL that the reader got earlier works for up to an hour (docs/users/sharing.md). Only "
         "deleting, trashing and moderating a photo end that at once.",

@@ -407,6 +407,13 @@ async def contributor_blocked_by_the_owner(site):
     await site.bob.call("DELETE", f"/v1/users/{site.ada.id}/block")
 
 
+@way({ALBUM, UPLOAD})
+async def album_hidden_by_moderators(site):
+    decisions = await decide(site, "hide", "album", site.album.id)
+    yield
+    await undo(site, decisions)
+
+
 @way({UPLOAD, CONTRIBUTION})
 async def removed_from_albums(site):
     await site.ada.call("DELETE", f"/v1/albums/{site.album.id}/photos/{site.upload.media_id}")
