@@ -103,7 +103,7 @@ def restore(
     guest_links: bool,
     as_json: bool,
 ) -> None:
-    """Restore items from the trash. Scheduled posts return as drafts without a time."""
+    """Restore items from the trash. A scheduled post whose time has passed returns as a draft."""
     _send(api, f"{PATH}/restore", _ids_or_all(posts, albums, is_all) | {"guest_links": guest_links}, as_json)
 
 

@@ -35,7 +35,7 @@ class TellAlbums(msgspec.Struct, array_like=True, frozen=True, tag=3093):
 
 
 def trash_post(apply: Apply, post_id: int, post: Post) -> None:
-    """Take a post out of all lists. It remembers its place, but not the time of a scheduled draft."""
+    """Take a post out of all lists. It remembers its place, or the time at which it is to be published."""
     added = (
         media.get(apply, post.author, media_id) for media_id, _ in guest_photos.photos_of(apply, post_id)
     )
@@ -43,7 +43,9 @@ def trash_post(apply: Apply, post_id: int, post: Post) -> None:
     stamp = trash_rows.add(apply, post.author, TrashEntry(post_id, size=of_guests, of_guests=of_guests))
     publication.unlist(apply, post_id, post)
     more = post.more or NO_POST_MORE
-    more = replace(more, trashed=stamp, place=more.place or post.published, publish_at_ms=0)
+    more = replace(more, trashed=stamp, place=more.place or post.published)
+    if apply.level < Level.VERSION_1_4:
+        more = replace(more, publish_at_ms=0)
     trashed = replace(post, published=0, more=more)
     POSTS.put(apply, PostKey(post_id), trashed)
     _recount(apply, trashed)
@@ -59,8 +61,11 @@ def _recount(apply: Apply, post: Post) -> None:
 
 
 def restore_post(apply: Apply, post_id: int, post: Post, *, with_links: bool) -> None:
-    """Put a post back into its lists. One that moderators hide stays hidden."""
+    """Put a post back into its lists. One that moderators hide stays hidden, and one that has missed its time
+    becomes a plain draft."""
     more = replace(post.more or NO_POST_MORE, trashed=0)
+    if more.publish_at_ms <= apply.now:
+        more = replace(more, publish_at_ms=0)
     trash_rows.remove(apply, post.author, trash_stamp(post))
     if not with_links:
         guest_links.forget_post(apply, post.author, post_id)
@@ -69,6 +74,7 @@ def restore_post(apply: Apply, post_id: int, post: Post, *, with_links: bool) ->
     _recount(apply, post)
     if is_draft(post):
         DRAFTS.put(apply, DraftKey(post.author, post_id), PRESENT)
+        publication.schedule(apply, post_id, NO_POST_MORE, more)
     elif why_hidden(post) or post.status != COMPLETE:
         UNFINISHED.put(apply, UnfinishedKey(post.author, post_id), PRESENT)
         grids.add_withdrawn(apply, post_id, post)

@@ -41,7 +41,7 @@ class TrashedView(msgspec.Struct, frozen=True):
     files: tuple[AlbumPhotoFile, ...]  # of its first photo or its cover: 320, 640 and 1080 pixels
     alt: str = ""
     sensitive: bool = False
-    draft: bool = False  # it returns as a draft without a time
+    draft: bool = False  # it returns as a draft, with its time if that is still to come
     album_count: int = 0  # the albums that were trashed with this one, and return with it
 
 

@@ -127,6 +127,26 @@ def test_nothing_publishes_a_trashed_post(network, ann):
     network.check()
 
 
+@pytest.mark.parametrize("level", [Level.VERSION_1_3, Level.VERSION_1_4])
+def test_a_scheduled_post_returns_with_a_time_that_is_still_to_come(network, ann, level):
+    network.level = level
+    new = CreatePost(
+        ann, "", "", (), (network.ready_medium(ann),), Choices(publish_at_ms=network.now + DAY_MS)
+    )
+    restored, deleted = (network.run(ann, new, Created).post for _ in range(2))
+    trash(network, ann, restored, deleted)
+    network.check()
+    restore(network, ann, restored)
+    empty(network, ann, deleted)
+    network.check()
+    assert network.run(ann, PublishScheduled()) == 0
+    network.now += DAY_MS
+    network.run(ann, PublishScheduled())
+    network.settle()
+    assert is_for_readers(network.row(restored)) == (level == Level.VERSION_1_4)
+    network.check()
+
+
 def test_the_trash_and_moderation_do_not_undo_each_other(network, ann):
     post = network.post(ann)
     before = network.row(post)

@@ -92,7 +92,7 @@ async def test_a_draft_returns_with_a_note_on_its_time(node):
         await browser.sign_in("ada")
         page = await press(browser, await browser.get(f"/p/{draft}/edit"), "Move to trash")
         assert page.url.path == "/drafts" and "No drafts" in page.text
-        assert "without a scheduled time" in (await press(browser, page, "Undo")).text
+        assert "keeps its scheduled time" in (await press(browser, page, "Undo")).text
 
 
 async def test_an_album_returns_with_its_guest_links_only_on_request(node):
