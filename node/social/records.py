@@ -410,13 +410,18 @@ class RemoteFile(_More, frozen=True):
 
 
 class Retracted(_More, frozen=True):
-    """The reach and the rights of a medium's deleted post. Apps cannot name them when they post again."""
+    """The choices for a medium's deleted post that apps cannot name when they post again."""
 
     audience: str = ""
     stays_local: bool = False
     license: str = ""
     shows: tuple[str, ...] = ()
     offers_original: bool = False
+    # From level 14 on:
+    comments_off: bool = False
+    reposts_off: bool = False
+    location: str = ""
+    date: str = ""
 
 
 class MediaMore(_More, frozen=True):

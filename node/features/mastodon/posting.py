@@ -157,7 +157,19 @@ def _narrowest(posts: list[Retracted]) -> Choices:
         license=licenses.pop() if len(licenses) == 1 else ALL_RIGHTS_RESERVED,
         shows=tuple(fact for fact in ALL_FACTS if all(fact in post.shows for post in posts)),
         offers_original=all(post.offers_original for post in posts),
+        comments_off=any(post.comments_off for post in posts),
+        reposts_off=any(post.reposts_off for post in posts),
     )
+
+
+def _place_and_date(posts: list[Retracted], audience: str, *, stays_local: bool) -> tuple[str, str]:
+    """Return what the deleted posts agree on. Apps do not show it, so it must not reach more people."""
+    named = {(post.location, post.date) for post in posts}
+    is_wider = any(
+        audiences.is_wider(audience, post.audience) or (post.stays_local and not stays_local)
+        for post in posts
+    )
+    return named.pop() if len(named) == 1 and not is_wider else ("", "")
 
 
 async def publish(caller: Caller, new: NewStatus) -> int:
@@ -175,17 +187,21 @@ async def publish(caller: Caller, new: NewStatus) -> int:
     if not new.scheduled_at and any(upload and upload.state == media.STORED for upload in uploads):
         raise not_offered("A photo or video is still being processed. Try again in a moment.")
     await _describe_uploads(caller, new)
-    earlier = _narrowest([kept for upload in uploads if upload and (kept := media.retraction_of(upload))])
+    retracted = [kept for upload in uploads if upload and (kept := media.retraction_of(upload))]
+    earlier = _narrowest(retracted)
     audience = AUDIENCE_OF[new.visibility]
     if new.visibility != "public":  # apps get every narrow audience as `private`, and send that back
         audience = earlier.audience or usual or audience
     stays_local = earlier.stays_local if new.local_only is None else new.local_only
+    location, date = _place_and_date(retracted, audience or audiences.EVERYONE, stays_local=bool(stays_local))
     choices = msgspec.structs.replace(
-        earlier, audience=audience, warning=new.spoiler_text or "",
+        earlier, audience=audience, date=date or None, warning=new.spoiler_text or "",
         publish_at_ms=time_given(new.scheduled_at) if new.scheduled_at else None,
         is_covered=True if new.sensitive or new.spoiler_text else None, stays_local=stays_local or None,
     )  # fmt: skip
-    created = await actions.publish_media(caller, media_ids, caption=new.text, choices=choices)
+    created = await actions.publish_media(
+        caller, media_ids, caption=new.text, location=location, choices=choices
+    )
     await database.require_visible(caller.home)
     return created.post
 

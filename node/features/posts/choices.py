@@ -50,6 +50,8 @@ class Choices(msgspec.Struct, frozen=True, omit_defaults=True):
     is_covered: bool | None = None  # by its author; this and the next only from `Level.STRICT` on
     warning: str = ""  # of a covered post: the first paragraph of its caption
     stays_local: bool | None = None  # of a post that is not published yet
+    comments_off: bool = False  # this and the next of a new post; only from `Level.VERSION_1_4` on
+    reposts_off: bool = False
 
 
 NONE: Final = Choices()

@@ -55,6 +55,7 @@ from node.social.held_uploads import is_held_medium
 from node.social.keys import PostKey, UserKey
 from node.social.legal_rows import CHANGED, DELETED
 from node.social.library_rows import mark_post
+from node.social.mark_rows import Switches
 from node.social.media import (
     ALT_MAX,
     FAILED,
@@ -220,6 +221,9 @@ def _make(
     grids.start(apply)
     post_id = apply.mint()
     new = _with_cover(apply, post_id, new, choices)
+    if choices is not None and apply.level >= Level.VERSION_1_4:
+        switches = Switches(comments_off=choices.comments_off, reposts_off=choices.reposts_off)
+        put_switches(apply, post_id, switches)
     choose_local(apply, post_id, new, choices)
     why = checks.reasons(apply, review, album)
     if choices is not None and choices.mentions:
@@ -439,8 +443,13 @@ def _custodian(apply: Apply, command: DeleteHeldPost | EditHeldPost) -> int:
 def retract_post(apply: Apply, command: RetractPost) -> None:
     post = require_own_post(apply, command.post, command.actor)
     entry_photos.require_unlocked(apply, command.post)
-    more, stays_local = post.more or NO_POST_MORE, switches_of(apply, command.post).stays_local
-    retracted = Retracted(more.audience, stays_local, more.license, more.shows, more.offers_original)
+    more, switches = post.more or NO_POST_MORE, switches_of(apply, command.post)
+    retracted = Retracted(more.audience, switches.stays_local, more.license, more.shows, more.offers_original)
+    if apply.level >= Level.VERSION_1_4:
+        retracted = replace(
+            retracted, comments_off=switches.comments_off, reposts_off=switches.reposts_off,
+            location=post.location, date=more.date,
+        )  # fmt: skip
     kept = []
     for entry in post.media:
         medium = media_rows.get(apply, post.author, entry.media)

@@ -68,6 +68,21 @@ async def test_a_redraft_keeps_the_reach_and_the_rights_that_apps_cannot_name(no
 
 
 @pytest.mark.slow
+@pytest.mark.parametrize("switch", ["comments_off", "reposts_off"])
+async def test_a_redraft_keeps_its_switches_and_shows_its_place_to_nobody_new(node, switch):
+    ada = await node.sign_up("ada")
+    status = await ada.post_photo(audience="followers", location="Home", date="2020-05-01")
+    await ada.call("PATCH", f"/v1/posts/{status['id']}/switches", json={switch: True})
+    for visibility, named in (("private", ("Home", "2020-05-01")), ("public", ("", None))):
+        status = (await post_again(ada, await delete(ada, status), visibility=visibility)).json()
+        path = f"/v1/posts/{status['url'].rpartition('/')[2]}"
+        own = await ada.call("GET", path)
+        assert (own["location"] or "", own["date"]) == named
+        switches = await ada.call("GET", f"{path}/switches")
+        assert switches == {"comments_off": False, "reposts_off": False, switch: True}
+
+
+@pytest.mark.slow
 async def test_a_redraft_has_the_newest_descriptions(node):
     ada = await node.sign_up("ada")
     photos = [(await upload(ada, picture((red, 0, 0)), description="First"))["id"] for red in (0, 99, 200)]
