@@ -198,8 +198,9 @@ def edit(
 ) -> None:
     """Edit one of your posts, given by its id or link. Only what is given is changed.
 
-    `--photo 2 --photo new.jpg` keeps the second photo, adds a new one, and removes all others. `--publish`
-    publishes a draft.
+    `--photo 2 --photo new.jpg` keeps the second photo, adds a new one, and removes all others. Unless you use
+    them elsewhere, they go into the trash; a site without one deletes them for good. `--publish` publishes a
+    draft.
     """
     if caption is None and location is None and not (alts or captions or photos or options):
         raise click.UsageError("say what to change: --caption, --photo, --date … (see --help)")

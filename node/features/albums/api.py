@@ -183,7 +183,8 @@ async def change_album(caller: Caller, body: AlbumChange, album_id: int) -> Resp
 @routes.add(
     "DELETE",
     ALBUM,
-    "Delete your album; its photos stay with their authors, and the albums in it move up",
+    "Delete your album and its waiting photos of guests for good; its other photos stay with their authors, "
+    "and the albums in it move up",
     answers={204: None},
     problems=OWN,
 )
@@ -193,7 +194,8 @@ async def delete_album(caller: Caller, album_id: int) -> Response:
 
 
 @admin_routes.add(
-    "DELETE", "/v1/admin/albums/<id:album_id>", "Delete anybody's album, but not its photos",
+    "DELETE", "/v1/admin/albums/<id:album_id>",
+    "Delete anybody's album and its waiting photos of guests for good, but not its other photos",
     answers={204: None}, problems=("not_found",),
 )  # fmt: skip
 async def take_down_album(caller: Caller, album_id: int) -> Response:

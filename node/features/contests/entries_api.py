@@ -200,7 +200,7 @@ async def change_contest_entry(
 
 
 @routes.add(
-    "DELETE", ENTRY_API, "Withdraw your entry; this deletes its photo, its result and its league points",
+    "DELETE", ENTRY_API, "Withdraw your entry; this deletes its photo for good, its result and league points",
     answers={204: None}, problems=("not_found",),
 )  # fmt: skip
 async def withdraw_contest_entry(caller: Caller, contest_id: int, entry_id: int) -> Response:

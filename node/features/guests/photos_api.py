@@ -68,8 +68,8 @@ async def accept_photo(caller: Caller, post_id: int, photo_id: int) -> Response:
 
 
 @routes.add(
-    "DELETE", f"{PATH}/<id:photo_id>", "Remove a photo that a guest added to your post", answers={204: None},
-    problems=("not_found", "forbidden", "in_review"),
+    "DELETE", f"{PATH}/<id:photo_id>", "Delete a photo that a guest added to your post, for good",
+    answers={204: None}, problems=("not_found", "forbidden", "in_review"),
 )  # fmt: skip
 async def remove_photo(caller: Caller, post_id: int, photo_id: int) -> Response:
     await actions.remove_photo(caller, post_id, photo_id)
@@ -99,8 +99,9 @@ async def accept_waiting_photos(caller: Caller, body: DecidedPhotos, album_id: i
 
 
 @routes.add(
-    "POST", f"{ALBUM}/reject", "Delete photos of guests that wait for your album", body=DecidedPhotos,
-    answers={204: None}, problems=(*OWN, "invalid_field", "conflict"), idempotent_by_key=True,
+    "POST", f"{ALBUM}/reject", "Delete photos of guests that wait for your album, for good",
+    body=DecidedPhotos, answers={204: None}, problems=(*OWN, "invalid_field", "conflict"),
+    idempotent_by_key=True,
 )  # fmt: skip
 async def reject_waiting_photos(caller: Caller, body: DecidedPhotos, album_id: int) -> Response:
     await actions.decide_uploads(caller, album_id, body.media(), accepts=False)
@@ -110,7 +111,7 @@ async def reject_waiting_photos(caller: Caller, body: DecidedPhotos, album_id: i
 # --- for moderators ------------------------------------------------------------------------------------
 @admin_routes.add(
     "DELETE", "/v1/admin/posts/<id:post_id>/guest-photos/<id:photo_id>",
-    "Remove a photo that a guest added to a post, but not the post", answers={204: None},
+    "Delete a photo that a guest added to a post for good, but not the post", answers={204: None},
     problems=("not_found",),
 )  # fmt: skip
 async def remove_guest_photo(caller: Caller, post_id: int, photo_id: int) -> Response:

@@ -43,7 +43,7 @@ def list_album_uploads(
 
 
 @routes.add(
-    "POST", "/v1/album-uploads/delete", "Delete several of your uploads, also from their albums",
+    "POST", "/v1/album-uploads/delete", "Delete several of your uploads for good, also from their albums",
     body=ChosenAlbumUploads, answers={204: None}, problems=("invalid_field", "conflict"),
     idempotent_by_key=True,
 )  # fmt: skip

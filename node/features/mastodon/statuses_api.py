@@ -252,7 +252,7 @@ async def edit(caller: Caller, request: Request, parameters: StatusChange, statu
     return render(comment) if comment else await _written(caller, request, target)
 
 
-@routes.add("DELETE", STATUS, "Delete a status, and return it with its text", scope=WRITE)
+@routes.add("DELETE", STATUS, "Delete a status for good, and return it with its text", scope=WRITE)
 async def delete(caller: Caller, request: Request, parameters: Deletion, status_id: int) -> Response:
     await caller.node.database.require_current(partition_of(status_id))
     with caller.node.database.read() as rows:
@@ -431,7 +431,7 @@ async def reschedule(caller: Caller, request: Request, parameters: ScheduledChan
     return _scheduled(caller.node, request, post_id)
 
 
-@routes.add("DELETE", SCHEDULED, "Delete a scheduled status", scope=WRITE)
+@routes.add("DELETE", SCHEDULED, "Delete a scheduled status for good", scope=WRITE)
 async def unschedule(caller: Caller, request: Request, parameters: Deletion, post_id: int) -> Response:
     """Apps edit a scheduled status by deleting it and scheduling its media again."""
     _scheduled(caller.node, request, post_id)

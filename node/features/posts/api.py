@@ -144,7 +144,9 @@ async def create_post(caller: Caller, body: NewPost) -> Response:
 
 
 @routes.add(
-    "PATCH", "/v1/posts/<id:post_id>", "Change a post: its texts, photos and options, or publish a draft",
+    "PATCH", "/v1/posts/<id:post_id>",
+    "Change a post's texts, photos and options, or publish a draft; photos that lose their last use go into "
+    "the trash, or are deleted for good on a site without one",
     body=PostChange, answers={200: PostView},
     problems=("not_found", "forbidden", "invalid_field", "conflict", "edit_locked", *CHECKED), publishes=True,
 )  # fmt: skip
@@ -161,8 +163,8 @@ async def edit_post(caller: Caller, body: PostChange, post_id: int) -> Response:
 
 
 @routes.add(
-    "DELETE", "/v1/posts/<id:post_id>", "Delete a post", answers={204: None},
-    problems=("not_found", "forbidden"),
+    "DELETE", "/v1/posts/<id:post_id>", "Delete a post for good, with the photos that only it uses",
+    answers={204: None}, problems=("not_found", "forbidden"),
 )  # fmt: skip
 async def delete_post(caller: Caller, post_id: int) -> Response:
     await actions.delete_post(caller, post_id)

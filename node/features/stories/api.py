@@ -80,7 +80,10 @@ async def create_story(
         return render(_view(node, rows, created.post, viewer), 201)
 
 
-@routes.add("DELETE", PATH, "Delete a story", answers={204: None}, problems=("not_found",))
+@routes.add(
+    "DELETE", PATH, "Delete a story for good, with its photo unless a post uses it", answers={204: None},
+    problems=("not_found",),
+)  # fmt: skip
 async def delete_story(caller: Caller, story_id: int) -> Response:
     await actions.delete_story(caller, story_id)
     return empty()

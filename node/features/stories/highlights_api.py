@@ -86,8 +86,10 @@ async def add_highlight(caller: Caller, body: NewHighlight) -> Response:
 
 
 @routes.add(
-    "PUT", PATH, "Change the title, the cover or the stories of a highlight", body=NewHighlight,
-    answers={204: None}, problems=("not_found", "invalid_field", *CHECKED), publishes=True,
+    "PUT", PATH,
+    "Change the title, cover or stories of a highlight; an ended story that leaves its last highlight is "
+    "deleted for good",
+    body=NewHighlight, answers={204: None}, problems=("not_found", "invalid_field", *CHECKED), publishes=True,
 )  # fmt: skip
 async def change_highlight(caller: Caller, body: NewHighlight, highlight_id: int) -> Response:
     await actions.change_highlight(caller, highlight_id, body.title, *_stories_and_cover(body))
@@ -95,8 +97,8 @@ async def change_highlight(caller: Caller, body: NewHighlight, highlight_id: int
 
 
 @routes.add(
-    "DELETE", PATH, "Delete a highlight, and those of its stories that are over", answers={204: None},
-    problems=("not_found",),
+    "DELETE", PATH, "Delete a highlight, and for good those of its ended stories that no other one shows",
+    answers={204: None}, problems=("not_found",),
 )  # fmt: skip
 async def delete_highlight(caller: Caller, highlight_id: int) -> Response:
     await actions.delete_highlight(caller, highlight_id)

@@ -174,6 +174,7 @@ class StoryPlayer extends HTMLElement {
     const { post } = this.slide.dataset;
     return ask({
       title: t("story_delete"),
+      detail: t("story_delete_more"),
       confirm: t("delete"),
       danger: true,
       act: async () => {
@@ -211,10 +212,13 @@ class StoryPlayer extends HTMLElement {
   async leaveOut() {
     const { highlight, title } = this.dataset;
     const rest = this.slides.filter((slide) => slide !== this.slide).map((slide) => slide.dataset.post);
-    await call("PUT", `/v1/highlights/${highlight}`, { body: { title, story_ids: rest } });
-    location.reload();
+    const act = () => call("PUT", `/v1/highlights/${highlight}`, { body: { title, story_ids: rest } });
+    if (await askBeforeLeaving(t("story_leave_out"), act)) location.reload();
   }
 }
+
+/** Take stories out of a highlight with `act`, if their author confirms it. */
+const askBeforeLeaving = (title, act) => ask({ title, detail: t("story_ended_more"), confirm: title, danger: true, act });
 
 class HighlightTools extends HTMLElement {
   connectedCallback() {
@@ -222,7 +226,7 @@ class HighlightTools extends HTMLElement {
       const { highlight, back } = this.dataset;
       const act = target.closest("[data-act]")?.dataset.act;
       if (act === "first") await call("PUT", "/v1/highlights", { body: { highlight_ids: [highlight] } });
-      else if (act === "delete") await call("DELETE", `/v1/highlights/${highlight}`);
+      else if (act === "delete" && !(await askBeforeLeaving(target.textContent, () => call("DELETE", `/v1/highlights/${highlight}`)))) return;
       if (act) location.assign(href(back));
     });
   }
