@@ -6,7 +6,16 @@ Each function reads one step, and returns where the next one begins. They use th
 from itertools import islice
 from typing import Final, NamedTuple
 
-from node.features.album_access.rows import ALBUMS, USER_ALBUMS, UserAlbumKey, outlasts_owner
+from node.features.album_access.rows import (
+    ALBUM_PHOTOS,
+    ALBUMS,
+    USER_ALBUMS,
+    WAITING_PHOTOS,
+    AlbumPhotoKey,
+    UserAlbumKey,
+    WaitingPhotoKey,
+    outlasts_owner,
+)
 from node.features.albums.custody_uploads import passing_medium
 from node.features.booking.rows import BOOKING_EVENTS, EventKey, outlasts_organiser
 from node.features.hand_over.reads import Shared
@@ -60,16 +69,24 @@ def photos_step(
     """`account` is the user or one of their custodians, and `staying` has the albums that stay."""
     stored = list(islice(MEDIA.scan(rows, account, beyond=MediaKey(account, after or 0)), MEDIA_AT_ONCE))
     own = of_guests = kept = 0
-    for _, medium in stored:
+    for key, medium in stored:
         post_id = medium.posts[0] if medium.posts else 0
         if not post_id or guest_of(rows, post_id) is None:
             of_guests += bool(media.album_of(medium))
             own += bool(post_id)
-        elif account in staying or _passes_on(rows, account, post_id, staying):
+        elif _stays_in(rows, account, key.media, staying) or _passes_on(rows, account, post_id, staying):
             kept += 1
         else:
             of_guests += 1
     return [Photos(own, of_guests, kept)], stored[-1][0].media if len(stored) == MEDIA_AT_ONCE else None
+
+
+def _stays_in(rows: Reader, custodian: int, media_id: int, staying: set[int]) -> bool:
+    """A custodian has its album's id. Its photos that were removed or trashed go with the account."""
+    return custodian in staying and (
+        ALBUM_PHOTOS.has(rows, AlbumPhotoKey(custodian, media_id))
+        or WAITING_PHOTOS.has(rows, WaitingPhotoKey(custodian, media_id))
+    )
 
 
 def _passes_on(rows: Reader, account: int, post_id: int, staying: set[int]) -> bool:

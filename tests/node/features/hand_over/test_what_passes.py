@@ -7,6 +7,7 @@ from node.features.albums.custody_commands import RenewAlbumLink
 from node.features.albums.upload_commands import DecideGuestUploads
 from node.features.blocks.commands import BlockUser
 from node.features.deletion.commands import DeleteAccount
+from node.features.deletion.reads import photos_step
 from node.features.hand_over.commands import EndOffer
 from node.features.hand_over.reads import find_shared
 from node.features.member_groups.commands import RemoveFromMemberGroup
@@ -114,6 +115,22 @@ def test_a_removed_photo_goes_with_its_owners_account_although_the_album_stays(n
     school.run(school.heir, DeleteAccount(school.heir))
     assert school.row.owner == school.id and network.row(school.guests[0]) is None
     school.check()
+
+
+@pytest.mark.parametrize("fate", ["shown", "waiting", "removed", "trashed"])
+def test_the_preview_of_a_deletion_counts_the_guests_photos_that_stay(network, school, fate):
+    ben, posts = school.heir, [school.guests[0]]
+    if fate == "waiting":
+        posts.append(school.send(school.teacher)[0])
+    school.hand_over(ben)
+    if fate == "removed":
+        school.run(school.id, RemoveAlbumPhoto(ben, school.id, school.guests[1]))
+    if fate == "trashed":
+        trash(network, ben, posts[0])
+    [counted], _ = photos_step(network.rows, school.id, None, {school.id})
+    school.run(ben, DeleteAccount(ben))
+    staying = sum(network.row(post) is not None for post in posts)
+    assert (counted.staying, counted.of_guests) == (staying, len(posts) - staying)
 
 
 def test_the_trashed_photos_of_guests_pass_on(network, school):
