@@ -77,7 +77,8 @@ def viewers_in_albums(rows: Reader, post_id: int, post: Post, now_ms: int) -> li
 def _viewers(rows: Reader, listed: Listed, post_id: int, post: Post, media: int, now_ms: int) -> AlbumViewers:
     album_id, album = listed
     owner, author = USERS.get(rows, UserKey(album.owner)), USERS.get(rows, UserKey(post.author))
-    if not (owner and author and is_for_readers(post)) or hidden_between(rows, album.owner, post.author):
+    is_withheld = album.hidden or not is_for_readers(post)
+    if not (owner and author) or is_withheld or hidden_between(rows, album.owner, post.author):
         return AlbumViewers("nobody", album_id, album.title)
     has_guests = any(
         find_album_link(rows, *listed, link, now_ms) and find_shown(rows, listed, media, GUESTS, link)

@@ -10,6 +10,7 @@ from node.features.booking.rows import may_book
 from node.features.deletion.commands import DeleteAccount
 from node.features.moderation.decision_commands import Appeal, Decide, DeleteRemoved, UndoDecision
 from node.features.moderation.decision_messages import Decision, Item
+from node.features.posts.album_reads import viewers_in_albums
 from node.social import media
 from node.social.keys import UserKey
 from node.social.records import USERS
@@ -191,3 +192,16 @@ async def test_hiding_is_refused_during_an_upgrade_because_it_would_delete(tmp_p
         album = await new_album(await node.sign_up("ada"))
         assert (await decide_on(node, "hide", "album", album)).status_code == 409
         assert (await decide_on(node, "delete", "album", album)).is_success
+
+
+def test_the_owner_of_a_hidden_album_learns_that_nobody_sees_its_photos(network):
+    school = School(network)
+    post = school.own[0]
+
+    def viewers():
+        [entry] = viewers_in_albums(network.rows, post, network.row(post), network.now)
+        return entry.who
+
+    assert viewers() == "group"
+    decide(network, school.teacher, "hide", "album", school.id)
+    assert viewers() == "nobody"
