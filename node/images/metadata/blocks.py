@@ -46,6 +46,7 @@ class Metadata(msgspec.Struct):
     standard: Exif = Exif()  # the uncompressed EXIF data at the usual place
     tags: list[Tags] = []
     properties: xmp.Texts = {}
+    first_xmp: bytes = b""  # the first whole packet, decompressed
     iim: bytes = b""  # IPTC
     png_texts: dict[bytes, str] = {}
     canon_note: bytes = b""  # of a CR3 file, with a TIFF header
@@ -68,6 +69,7 @@ class Metadata(msgspec.Struct):
 
     def add_xmp(self, packet: bytes) -> None:
         if packet := packet[: min(BLOCK_BYTES_MAX, self.xmp_bytes_left)]:
+            self.first_xmp = self.first_xmp or _whole_packet(packet)
             properties, nodes = xmp.texts(packet, self.xmp_nodes_left)
             self.properties = properties | self.properties
             self.xmp_bytes_left -= len(packet)
@@ -92,15 +94,20 @@ def read_metadata(data: bytes, kind: MediaType) -> Metadata:
 
 
 def standard_metadata(data: bytes, kind: MediaType) -> Metadata:
-    """Return only the first plain XMP packet, plain IPTC, and the first directory of standard EXIF."""
-    tags = read_metadata(data, kind).standard
-    start = data.find(XMP_START)
-    end = data.find(XMP_END, start, start + xmp.XMP_BYTES_MAX) if start >= 0 else -1
+    """Return only the first XMP packet, plain IPTC, and the first directory of standard EXIF."""
+    metadata = read_metadata(data, kind)
+    tags = metadata.standard
     return Metadata(
         tags=[Tags(Exif(tags.order, tags.image), b"")],
-        properties=xmp.texts_of(xmp.descriptions(data[start : end + len(XMP_END)])) if end >= 0 else {},
+        properties=xmp.texts_of(xmp.descriptions(_whole_packet(data) or metadata.first_xmp)),
         iim=tags.image[IIM_TAG].data if IIM_TAG in tags.image else _resource(data),
     )
+
+
+def _whole_packet(data: bytes) -> bytes:
+    start = data.find(XMP_START)
+    end = data.find(XMP_END, start, start + xmp.XMP_BYTES_MAX) if start >= 0 else -1
+    return data[start : end + len(XMP_END)] if end >= 0 else b""
 
 
 def exif_of(data: bytes, kind: MediaType) -> bytes:

@@ -228,8 +228,17 @@ def test_credits_come_only_from_the_standard_places():
     whole = b'<x:xmpmeta xmlns:x="adobe:ns:meta/">' + bare + b"</x:xmpmeta>"
     for data in (jpeg(xmp=whole), jpeg(exif=tags(x013B="Ada")), jpeg(extra=iptc(80, b"Ada"))):
         assert "Ada" in credit_properties(data, probe.JPEG)
-    for data in (jpeg(xmp=bare), png("XML:com.adobe.xmp", whole), jxl(b"xml ", whole)):
+    for data in (jpeg(xmp=bare), png("XML:com.adobe.xmp", bare), png("Comment", whole)):
         assert credit_properties(data, probe.sniff(data)) == ""
+
+
+@pytest.mark.parametrize(("padding", "is_kept"), [(0, True), (8 << 20, False)])
+def test_credits_come_from_compressed_xmp_up_to_a_limit(padding, is_kept):
+    inner = packet('dc:creator="Ada"') + b" " * padding
+    whole = b'<x:xmpmeta xmlns:x="adobe:ns:meta/">' + inner + b"</x:xmpmeta>"
+    name = "XML:com.adobe.xmp"
+    for data in (png(name, whole), png(name, whole, "add_itxt"), jxl(b"xml ", whole)):
+        assert ("Ada" in credit_properties(data, probe.sniff(data))) == is_kept
 
 
 @pytest.mark.parametrize(("part", "count", "is_read"), [
