@@ -321,7 +321,8 @@ def joined(apply: Apply, _: int, message: Joined) -> None:
 
 # --- writing -------------------------------------------------------------------------------------------
 def send_message(apply: Apply, command: SendMessage, *, is_comment: bool = False) -> Sent:
-    """A message in place of a comment on the attached post arrives whether or not requests are accepted."""
+    """A message in place of a comment on the attached post arrives whether or not a request is accepted. Once
+    that is declined, it is an ordinary message."""
     sender, conversation_id = command.sender, command.conversation
     conversation, me = require_member(apply, conversation_id, sender)
     if conversation.blocked_by:
@@ -335,6 +336,8 @@ def send_message(apply: Apply, command: SendMessage, *, is_comment: bool = False
         raise Refused("invalid_field", f"media_ids: want at most {PHOTOS_MAX} different ones")
     if command.attachment is not None and command.attachment.kind not in ATTACHMENTS:
         raise Refused("invalid_field", f"attachment: want one of {', '.join(ATTACHMENTS)}")
+    if is_comment and apply.level >= Level.VERSION_1_4:
+        is_comment = all(member.request_state != DECLINED for member in conversation.members)
     if is_comment:
         conversation = _requested_again(conversation)
     else:
@@ -364,7 +367,8 @@ def send_message(apply: Apply, command: SendMessage, *, is_comment: bool = False
 
 
 def _requested_again(conversation: Conversation) -> Conversation:
-    """Return a declined conversation as a request, whose present messages stay hidden."""
+    """Return a declined conversation as a request, whose present messages stay hidden. Only below level 14
+    does a comment reach one."""
     for member in conversation.members:
         if member.request_state == DECLINED:
             number = conversation.number

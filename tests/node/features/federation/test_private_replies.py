@@ -47,8 +47,8 @@ async def test_every_reply_of_a_new_follower_notifies_and_names_the_post(tmp_pat
                 assert "And sharp" in (await browser.get(page)).text
 
 
-@pytest.mark.parametrize("accepted", [False, True])
-async def test_a_reply_notifies_once_whatever_was_decided_about_messages(site, accepted):
+@pytest.mark.parametrize("accepted", [None, False, True])
+async def test_a_reply_notifies_once_unless_its_writers_request_was_declined(site, accepted):
     node, peer, _ = site
     (ada, sam), ben = await followed(node, peer), await node.sign_up("ben")
     await reply(sam, ada, None, "First")
@@ -57,10 +57,13 @@ async def test_a_reply_notifies_once_whatever_was_decided_about_messages(site, a
     await reply(sam, ada, None, "Second")
     comment = await say(ada, await ben.post_photo(), "Question")
     await reply(sam, ada, f"{base_of(node)}/ap/comments/{comment['id']}")
-    newest, *earlier = await mentions(ada)
-    assert (newest["in_reply_to_id"], len(earlier)) == (comment["id"], 2 * accepted)
-    assert ("Second" in (await ada.ask("GET", f"{path}/messages")).text) == accepted
-    assert len(await notified(ada)) == 1 and not await notified(ben)
+    answered = [status["in_reply_to_id"] for status in await mentions(ada)]
+    arrives = accepted is not False
+    assert answered.count(comment["id"]) == len(await notified(ada)) == arrives and not await notified(ben)
+    requests = (await ada.call("GET", "/v1/conversations?requests=true"))["conversations"]
+    assert len(requests) == (accepted is None)
+    if accepted:
+        assert len(answered) == 3 and "Second" in (await ada.ask("GET", f"{path}/messages")).text
 
 
 @pytest.mark.parametrize("obstacle", ["closed", "stranger", "blocked", "limited", "words"])
