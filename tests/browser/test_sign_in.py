@@ -111,3 +111,18 @@ def test_an_app_on_another_origin_gets_its_code_in_a_popup(visit, url, people):
         page.goto(f"{url}/settings/apps")
         page.get_by_role("button", name="Revoke access").click()
         page.get_by_text("No app uses your account").wait_for()
+
+
+def test_signing_out_asks_before_it_discards_unsent_marks(visit, people, url):
+    with visit() as browser:
+        page = browser.sign_in(people("ada"), "/settings")
+        page.evaluate("localStorage.setItem('heliograph-marks-1-2', '[{}]')")
+        question = page.get_by_role("dialog")
+        page.get_by_role("button", name="Sign out").click()
+        expect(question).to_contain_text("Signing out discards them")
+        question.get_by_role("button", name="Cancel").click()
+        expect(question).to_have_count(0)
+        assert page.evaluate("localStorage.getItem('heliograph-marks-1-2')")
+        page.get_by_role("button", name="Sign out").click()
+        question.get_by_role("button", name="Sign out").click()
+        page.wait_for_url(f"{url}/")

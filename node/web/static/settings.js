@@ -3,6 +3,7 @@
 import { href } from "./addresses.js";
 import { announce, ask } from "./announce.js";
 import { attempt, call, pause, put } from "./api.js";
+import { hasUnsentChanges } from "./contest_queue.js";
 import { forget } from "./device.js";
 import { avatar, component, h, hold, isHeld } from "./dom.js";
 import { help } from "./keys.js";
@@ -144,7 +145,15 @@ class PasswordForm extends HTMLElement {
 
 document.querySelector("form.looks").addEventListener("submit", keepLooks);
 document.querySelector('[data-act="keys"]').addEventListener("click", help);
-document.querySelector(`form[action="${href("/sign-out")}"]`).addEventListener("submit", () => forget());
+document.querySelector(`form[action="${href("/sign-out")}"]`).addEventListener("submit", async (event) => {
+  if (!hasUnsentChanges()) return forget();
+  event.preventDefault();
+  const form = event.target;
+  const title = form.querySelector("button").textContent;
+  if (!(await ask({ title, detail: form.dataset.unsent, confirm: title, danger: true }))) return;
+  await forget();
+  form.submit();
+});
 
 class DeleteAccount extends HTMLElement {
   connectedCallback() {

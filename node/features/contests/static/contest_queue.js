@@ -44,12 +44,19 @@ export function causeOf(error) {
   return problemText(error);
 }
 
+const MEMBER_PREFIX = `${STORED}marks-`;
+const JUDGE_PREFIX = `judge-${STORED}`;
+
 /** @param {string} contest */
-const judgePrefix = (contest) => `judge-${STORED}${contest}-`;
+const judgePrefix = (contest) => `${JUDGE_PREFIX}${contest}-`;
 
 /** The changes of a contest's judges that wait on this device. @param {string} contest @returns {Change[]} */
 export const unsentChanges = (contest) =>
   Object.keys(localStorage).flatMap((name) => (name.startsWith(judgePrefix(contest)) && recall(localStorage, name)) || []);
+
+/** Whether changes of any contest wait on this device, which signing out clears. */
+export const hasUnsentChanges = () =>
+  Object.keys(localStorage).some((name) => name.startsWith(MEMBER_PREFIX) || name.startsWith(JUDGE_PREFIX));
 
 export class MarkQueue {
   /** Why the changes wait; empty while sending works. */
@@ -65,7 +72,7 @@ export class MarkQueue {
     this.onUpdate = onUpdate;
     // A member's data is deleted when somebody else signs in (device.js). That must not affect a judge.
     const { contest, linkedJudge } = setup;
-    this.#name = linkedJudge ? judgePrefix(contest) + linkedJudge : `${STORED}marks-${contest}-${me.id}`;
+    this.#name = linkedJudge ? judgePrefix(contest) + linkedJudge : `${MEMBER_PREFIX}${contest}-${me.id}`;
     addEventListener("storage", ({ key }) => key === this.#name && onUpdate());
     addEventListener("beforeunload", (event) => this.next && event.preventDefault());
     document.addEventListener("visibilitychange", () => this.send());
