@@ -272,3 +272,11 @@ async def test_the_forms_work_without_scripts(node, monkeypatch):
         assert (await owner.http.post(page, data=fields)).status_code == 422
         await owner.http.post(page, data={**fields, f"photo_{first['id']}": "on"})
     assert await ids(ada, album) == [first["id"]] and first["guest"] == "Eve"
+
+
+async def test_the_form_tells_a_guest_that_the_owner_can_publish_the_photos(node):
+    ada = await node.sign_up("ada")
+    link = await link_to(ada, await new_album(ada, audience="me"), may_add=True)
+    async with Visitor(node) as guest:
+        before, sentence, _ = (await guest.get(f"{link}/add")).text.partition("can publish them for everyone")
+    assert sentence and before.count("<details") == before.count("</details>")  # It is not in the fine print.
