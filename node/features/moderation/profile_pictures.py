@@ -14,6 +14,7 @@ from node.features.moderation.notices import Notice, NoticeItem
 from node.social import media
 from node.social.findings import USER
 from node.social.keys import UploadExpiryKey, UserKey
+from node.social.medium_uses import set_avatar
 from node.social.records import UPLOAD_EXPIRIES, USERS
 
 
@@ -37,7 +38,7 @@ def put_back(apply: Apply, user: int, item: NoticeItem) -> None:
     account = USERS.get(apply, UserKey(user))
     if item.before and account is not None and account.state != "deleted" and account.avatar is None:
         with suppress(Refused):  # It was deleted, or a check has found it.
-            avatar = media.set_avatar(apply, user, int(item.before))
+            avatar = set_avatar(apply, user, int(item.before))
             accounts.put(apply, user, account, replace(account, avatar=avatar))
     _delete_unused(apply, user, item)
 
