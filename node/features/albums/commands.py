@@ -771,7 +771,8 @@ def remove_photos(
     }
     authors = sorted({photo.by for photo in photos.values()})
     if album is None or authors != [user]:  # former contributors can remove theirs, too
-        album = require_own_album(apply, album_id, user)
+        if not (album and album.trashed and album.owner == user and photos):
+            album = require_own_album(apply, album_id, user)
         require_in_charge(apply, album.audience, user)
     for key in photos:
         forget_trashed_photo(apply, key)

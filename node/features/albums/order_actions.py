@@ -12,6 +12,7 @@ from node.features.album_access.rows import (
     album_not_found,
     require_album,
     require_own_album,
+    stored_album,
 )
 from node.features.albums.actions import send_to_album
 from node.features.albums.order_commands import (
@@ -66,7 +67,9 @@ async def remove_photos(caller: Caller, album_id: int, media: Sequence[int]) -> 
         if not photos:
             require_album(rows, album_id, caller.user)
         elif any(photo.by != caller.user for photo in photos.values()):
-            require_own_album(rows, album_id, caller.user)
+            album = stored_album(rows, album_id)
+            if not (album and album.trashed and album.owner == caller.user):
+                require_own_album(rows, album_id, caller.user)
     home, present, notified = partition_of(album_id), {key.media for key in photos}, set[int]()
     for start in range(0, len(media), REMOVED_MAX):  # a retry must have the same steps
         if part := tuple(medium for medium in media[start : start + REMOVED_MAX] if medium in present):
