@@ -1,7 +1,7 @@
 """Lets the latest action of a remote account win, in whatever order its activities arrive.
 
 `order_commands.py` has the rules. Some servers use an id again, and such an activity looks like a repetition.
-So a repeated `Block` always counts, and its repeated `Undo` does not.
+So a repeated `Block` counts even with a date, and its repeated `Undo` does not.
 
 Below level 11, follows, likes, reposts and blocks count as they arrive.
 """
@@ -36,17 +36,20 @@ from node.features.federation.order_commands import (
 from node.features.federation.parsing import Json, Malformed
 from node.features.federation.rows import BLOCK, FOLLOW, LIKE, REPOST, Known, Mark, known, remote_object
 from node.features.feeds import repost_actions
+from node.features.feeds.repost_commands import has_reposted
 from node.features.follows import actions as follows
+from node.features.follows.edges import FollowState, follow_state
 from node.features.posts import actions as posts
+from node.features.posts.comment_mark_rows import COMMENT_LIKES_GIVEN, CommentLikeGivenKey
 from node.runtime.caller import Caller
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
 from node.runtime.rate_limits import Limit
 from node.social import changes
 from node.social.feature_levels import Level
-from node.social.keys import BlockKey, CommentPostKey
+from node.social.keys import BlockKey, CommentPostKey, LikeKey
 from node.social.people import rfc3339
-from node.social.records import BLOCKS, COMMENT_POSTS
+from node.social.records import BLOCKS, COMMENT_POSTS, LIKES
 from node.social.validation import DAY_MS
 from storage.ids import partition_of
 from storage.rows import Reader
@@ -154,8 +157,26 @@ class Order:
             async with self._locks.setdefault((caller.user, target), trio.Lock()):
                 if kind == BLOCK:
                     await self._unblock(incoming, action)
-                elif await self._note(incoming, action):
+                    return
+                if await self._is_forgotten(action):  # Otherwise, the next one would pass for overtaken.
+                    await self._note(incoming, replace(action, published_ms=0, is_undo=False))
+                if await self._note(incoming, action):
                     await self._end(caller, kind, target)
+
+    async def _is_forgotten(self, action: NoteAction) -> bool:
+        """Return whether the action is in force, but so old that its activity is no longer known."""
+        sender, target, database = action.sender, action.target, self._node.database
+        await database.require_current(partition_of(sender), partition_of(target))
+        if not action.digest or self._latest(action):
+            return False
+        with database.read() as rows:
+            if action.kind == FOLLOW:
+                return follow_state(rows, target, sender) is not FollowState.NOTHING
+            if action.kind == REPOST:
+                return has_reposted(rows, sender, target)
+            return LIKES.has(rows, LikeKey(target, sender)) or COMMENT_LIKES_GIVEN.has(
+                rows, CommentLikeGivenKey(sender, target)
+            )
 
     async def _blocks_again(self, caller: Caller, action: NoteAction) -> bool:
         """Return whether a `Block` with this id has arrived before, and the target is not blocked now."""

@@ -2,7 +2,8 @@
 
 Activities overtake each other and come twice, and few have a date. So the sender's partition remembers their
 ids, which of them were undone, and the latest one for each target. An `Undo` of an unknown id always counts,
-because Pixelfed's names an id that it never sent.
+because Pixelfed's names an id that it never sent. An undone activity without a date counts when it comes
+again, because Pixelfed gives each follow of one account the same id.
 """
 
 from collections.abc import Callable
@@ -13,6 +14,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from node.features.federation.rows import KNOWN, Known, KnownKey
 from node.features.posts.like_commands import TakeBackLike, Unliked, take_back_like
+from node.social.feature_levels import Level
 from node.social.keys import LikeKey
 from node.social.records import LIKES
 from node.social.state_machine import encode
@@ -74,7 +76,7 @@ def note_action(apply: Apply, action: NoteAction) -> bool:
     key = LatestActionKey(apply.partition, action.sender, action.target, action.kind)
     latest = LATEST_ACTIONS.get(apply, key) or _NO_ACTION
     before = KNOWN.get(apply, KnownKey(apply.partition, action.digest)) if action.digest else None
-    is_latest = _is_latest(action, before, latest, apply.now)
+    is_latest = _is_latest(apply, action, before, latest)
     if action.is_undo:
         kind = before.kind.removeprefix(UNDONE) if before else action.kind
         after = Known(UNDONE + kind, action.sender, apply.now, before.items if before else ())
@@ -92,19 +94,21 @@ def note_action(apply: Apply, action: NoteAction) -> bool:
     return is_latest
 
 
-def _is_latest(action: NoteAction, before: Known | None, latest: LatestAction, now_ms: int) -> bool:
+def _is_latest(apply: Apply, action: NoteAction, before: Known | None, latest: LatestAction) -> bool:
     """`before` is the row of the activity's id. It has items once that activity has arrived."""
     if 0 < action.published_ms < latest.published_ms:
         return False
     if before is None:
         return True
     if not before.items:
-        return action.is_undo or before.at_ms + OVERTAKEN_MS <= now_ms
+        return action.is_undo or before.at_ms + OVERTAKEN_MS <= apply.now
     if not action.is_undo and action.published_ms > latest.published_ms:
         return True  # its id is used again
     if latest.digest not in (b"", action.digest):
         return False
-    return action.is_undo or not before.kind.startswith(UNDONE) or before.at_ms + REPEATED_MS <= now_ms
+    if not action.published_ms and apply.level >= Level.VERSION_1_4:
+        return True
+    return action.is_undo or not before.kind.startswith(UNDONE) or before.at_ms + REPEATED_MS <= apply.now
 
 
 def end_like(apply: Apply, command: EndLike) -> None:

@@ -4,6 +4,8 @@ import pytest
 import trio
 
 from cluster.members import meta_rows
+from node.features.federation.order_commands import LATEST_ACTIONS, ForgetActions
+from storage.ids import partition_of
 from tests.node.features.federation.peers import PUBLIC, actor_of, federating, note_of, now
 from tests.node.features.federation.test_delivery import eventually
 
@@ -39,12 +41,11 @@ async def test_an_undo_ends_its_own_activity_and_no_later_one(site, kind):
     for name in (lambda done: done, lambda done: done["id"]):
         first, second, third = (sam.activity(kind, subject, to=[PUBLIC]) for _ in range(3))
         undo_first, undo_second, undo_third = (sam.activity("Undo", name(a)) for a in (first, second, third))
-        repeats = kind != "Block"
-        await deliver(node, sam, undo_first, first, *[first] * repeats)
+        await deliver(node, sam, undo_first, first)
         assert not await is_in_force()
         await deliver(node, sam, second, third, undo_second, undo_first)
         assert await is_in_force()
-        await deliver(node, sam, undo_third, *[third, second] * repeats)
+        await deliver(node, sam, undo_third, *[second] * (kind != "Block"))
         assert not await is_in_force()
 
 
@@ -223,3 +224,42 @@ async def test_a_late_update_of_a_profile_is_ignored(site):
     ):
         await deliver(node, sam, *updates)
         assert (await sam.local(ada))["bio"] == "No number"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["Follow", "Like", "Announce"])
+async def test_an_undone_activity_without_a_date_counts_when_it_comes_again(site, kind):
+    node, peer, _ = site
+    sam = peer.actor("sam")
+    subject, is_in_force = await reaction(node, sam, kind)
+    done = sam.activity(kind, subject, id=f"{sam.id}#{kind}/1", to=[PUBLIC])
+    done.pop("published", None)
+    undo = sam.activity("Undo", done)
+    for number, ending in enumerate((undo, undo, sam.activity("Undo", done["id"]), undo), 1):
+        await deliver(node, sam, done)
+        assert await is_in_force()
+        if kind == "Follow":
+            assert await peer.received("Accept", number)
+        await deliver(node, sam, ending)
+        assert not await is_in_force()
+
+
+@pytest.mark.slow
+async def test_a_follow_that_is_older_than_the_memory_of_ids_can_be_made_again(tmp_path):
+    async with federating(tmp_path) as (node, peer):
+        sam = peer.actor("sam")
+        subject, is_in_force = await reaction(node, sam, "Follow")
+        # The site knows as little of the second id as of one that it has forgotten.
+        earlier, follow = sam.activity("Follow", subject), sam.activity("Follow", subject)
+        await deliver(node, sam, earlier)
+        sender = int((await sam.local(await node.sign_up("ben")))["id"])
+        home, database = partition_of(sender), node.node.database
+        with database.read() as rows:
+            actions = tuple(
+                (key.sender, key.target, key.action) for key, _ in LATEST_ACTIONS.scan(rows, home)
+            )
+        await database.do(home, ForgetActions(actions, 1 << 60))
+        await deliver(node, sam, sam.activity("Undo", follow))
+        assert not await is_in_force()
+        await deliver(node, sam, follow)
+        assert await is_in_force()
