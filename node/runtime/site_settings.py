@@ -19,7 +19,7 @@ from cluster.partition.keys import META_PARTITION
 from node.runtime.database import Database, Reads
 from node.social import audit, site_texts, validation
 from node.social.audit import Periods
-from node.social.closed_site import KeepForMembers
+from node.social.closed_site import KeepForMembers, KeepSeasonsForMembers
 from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION
 from node.social.records import NAMES
@@ -313,13 +313,14 @@ class Site(SiteReader):
             await self._keep_for_members()  # for those who first wrote during the first pass
 
     async def _keep_for_members(self) -> None:
-        """Hide the accounts that have written for "All members" from visitors."""
+        """Hide the accounts and seasons that have something for "All members" from visitors."""
         with self._database.read() as rows:
             closed_ms = int(_setting(rows, _CLOSED) or 0)
         for partition in range(self._partitions):
-            command = KeepForMembers(closed_ms)
-            while last := (await self._database.do(partition, command, int, grows=False)).result:
-                command = KeepForMembers(closed_ms, after=last)
+            for command in (KeepForMembers(closed_ms), KeepSeasonsForMembers()):
+                step = command
+                while last := (await self._database.do(partition, step, int, grows=False)).result:
+                    step = msgspec.structs.replace(command, after=last)
         await self._database.require_visible(*range(self._partitions))
 
     def _changed(self, settings: dict[str, str]) -> dict[str, str]:

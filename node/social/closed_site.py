@@ -2,6 +2,7 @@
 
 What they shared with everyone was labelled "All members". So before the site opens, their accounts become
 accounts for members only (`accounts/members_only_commands.py`), until each owner shows theirs to visitors.
+Seasons outlast accounts and have several organisers, so they get a restriction of their own.
 """
 
 from typing import Final
@@ -33,3 +34,10 @@ class KeepForMembers(msgspec.Struct, array_like=True, frozen=True, tag=3221):
 
     closed_ms: int  # 0: an earlier version closed the site, so every account may have written
     after: int = 0  # a user
+
+
+class KeepSeasonsForMembers(msgspec.Struct, array_like=True, frozen=True, tag=3260):
+    """Hides some of a partition's seasons that no single account stands for. Returns the `after` of the next
+    step, or 0 after the last."""
+
+    after: int = 0  # a season

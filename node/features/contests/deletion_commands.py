@@ -64,6 +64,7 @@ from node.features.contests.rows import (
 from node.features.contests.season_commands import ParticipantDeleted, Participates
 from node.features.member_groups.sharing_commands import note_audience
 from node.social.audiences import ME
+from node.social.closed_site import FIRST_WRITES, FirstWriteKey
 from node.social.feature_levels import Level
 from node.social.records import User
 from node.social.state_machine import encode
@@ -188,7 +189,10 @@ def clear_season(apply: Apply, work: ClearSeason) -> ClearSeason | None:
 def note_leaver(apply: Apply, user: int, account: User) -> None:
     """Call this with an account before its deletion erases its settings."""
     if apply.level >= Level.VERSION_1_3 and any(USER_SEASONS.scan(apply, user)):
-        LEAVERS.put(apply, LeaverKey(user), Restrictions(readers_under(account)))
+        readers = readers_under(account)
+        if readers == "all" and FIRST_WRITES.has(apply, FirstWriteKey(user)):  # The site is for members.
+            readers = "members"
+        LEAVERS.put(apply, LeaverKey(user), Restrictions(readers))
 
 
 def leave_seasons_piece(apply: Apply, user: int, limit: int) -> bool:

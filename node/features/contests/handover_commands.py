@@ -12,7 +12,7 @@ from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.features.contests.access import is_in_audience, organisers_in_charge, require_season
+from node.features.contests.access import active_people, is_in_audience, organisers_in_charge, require_season
 from node.features.contests.refusals import refusal
 from node.features.contests.rows import (
     ORGANISERS_MAX,
@@ -22,10 +22,16 @@ from node.features.contests.rows import (
     Restrictions,
     Season,
     SeasonKey,
+    contests_of,
 )
 from node.features.contests.season_commands import ChangeSeason, change_season, with_organisers
 from node.social.audit import AuditEntry, log_action
-from storage.ids import partition_of
+from node.social.closed_site import KeepSeasonsForMembers
+from storage.ids import compose, partition_of
+from storage.keys import after
+
+ID_BYTES: Final = 8
+STEP_SEASONS: Final = 50  # seasons and contests that one `KeepSeasonsForMembers` passes
 
 
 class HandOverSeason(ChangeSeason, frozen=True, tag=3060):
@@ -90,7 +96,32 @@ def lift_restrictions(apply: Apply, command: LiftRestrictions) -> None:
     SEASONS.put(apply, SeasonKey(command.season), replace(season, restrictions=UNRESTRICTED))
 
 
+def keep_seasons_for_members(apply: Apply, command: KeepSeasonsForMembers) -> int:
+    prefix = SeasonKey(compose(0, apply.partition, 0)).encode()[: -ID_BYTES - 1]
+    last = command.after
+    for _ in range(STEP_SEASONS):
+        # The family has the rows of seasons and of contests, those of each together.
+        start = after(prefix + last.to_bytes(ID_BYTES))
+        key = next((key for key, _ in apply.scan(start, after(prefix))), None)
+        if key is None:
+            return 0
+        last = int.from_bytes(key[len(prefix) :][:ID_BYTES])
+        season = SEASONS.get(apply, SeasonKey(last))
+        if season and not season.audience and not _is_of_one_account(apply, season):
+            SEASONS.put(apply, SeasonKey(last), restricted(apply, season, "members"))
+    return last
+
+
+def _is_of_one_account(apply: Apply, season: Season) -> bool:
+    """Return whether only its maker has organised the season, so that their account decides who sees it."""
+    contests = contests_of(apply, season).values()
+    organisers = {*season.organisers, *(user for contest in contests for user in contest.insiders)}
+    local = {user for user in season.organisers if partition_of(user) == apply.partition}
+    return len(organisers) == 1 and bool(active_people(apply, local))
+
+
 COMMANDS: Final[dict[type, Callable[..., Any]]] = {
+    KeepSeasonsForMembers: keep_seasons_for_members,
     HandOverSeason: hand_over_season,
     NameOrganiser: name_organiser,
     LiftRestrictions: lift_restrictions,

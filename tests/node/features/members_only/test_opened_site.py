@@ -6,9 +6,23 @@ from cluster.members import meta_rows
 from node.features.accounts import members_only_commands
 from node.features.accounts.commands import SignedUp, SignUp
 from node.features.accounts.members_only_commands import SetMembersOnly, members_only_of
-from node.social.closed_site import FIRST_WRITES, FirstWriteKey, KeepForMembers, NoteFirstWrite
+from node.features.contests import handover_commands
+from node.features.contests.handover_commands import LiftRestrictions
+from node.features.contests.season_commands import ChangeSeason
+from node.social.closed_site import (
+    FIRST_WRITES,
+    FirstWriteKey,
+    KeepForMembers,
+    KeepSeasonsForMembers,
+    NoteFirstWrite,
+)
 from node.social.feature_levels import Level
+from node.social.visibility import NOBODY
+from tests.node.features.albums.test_uploads import new_album, send
 from tests.node.features.answers import problem
+from tests.node.features.contests.clubs import enter, in_days, mark, new_contest
+from tests.node.features.contests.machine import Show
+from tests.node.features.contests.test_leaving import delete, name, sees
 from tests.node.features.federation.peers import actor_of, federating
 from tests.node.features.federation.test_delivery import followed
 from tests.node.features.members_only.test_hidden import comment, open_album, upload
@@ -116,3 +130,67 @@ async def test_a_site_that_was_closed_before_the_upgrade_opens_only_after_it(tmp
     async with running(tmp_path / "node") as node:
         await set_readers(node, "everyone")
         assert (await node.http.get(f"/v1/posts/{post['id']}")).status_code == 404
+
+
+def test_seasons_that_no_single_account_stands_for_stay_for_members(network, ann, bob, cat, monkeypatch):
+    monkeypatch.setattr(handover_commands, "STEP_SEASONS", 1)
+    shows = own, handed_over, left = Show(network, ann), Show(network, ann), Show(network, cat)
+    for show in shows:
+        show.judge({show.enter(bob): 20})
+    network.run(ann, ChangeSeason(ann, handed_over.season, organisers=(bob,)))
+    delete(network, cat)
+    assert all(sees(show, NOBODY) for show in shows)
+    for home in (ann, cat):
+        after = network.run(home, KeepSeasonsForMembers(), int)
+        while after:
+            after = network.run(home, KeepSeasonsForMembers(after), int)
+    assert [show for show in shows if sees(show, NOBODY)] == [own] and all(sees(show, ann) for show in shows)
+    name(left, ann)
+    network.run(left.season, LiftRestrictions(ann, left.season))
+    assert sees(left, NOBODY)
+
+
+def test_a_leaver_who_wrote_for_members_restricts_their_seasons(network, ann, bob):
+    network.run(ann, NoteFirstWrite(ann))
+    show = Show(network, ann)
+    show.judge({show.enter(bob): 20})
+    delete(network, ann)
+    assert sees(show, bob) and not sees(show, NOBODY)
+
+
+@pytest.mark.slow
+async def test_what_outlasts_its_owner_stays_for_members(node):
+    idle = await node.sign_up("idle")
+    heir = await node.sign_up("heir")
+    await set_readers(node, "members")
+    ada, ben, cem = [await node.sign_up(name) for name in ("ada", "ben", "cem")]
+    contests = [await new_contest(user) for user in (ada, cem)]
+    for organiser, contest in zip((ada, cem), contests, strict=True):
+        entry = await enter(ben, contest, f"Heron of {organiser.id}")
+        await node.settled()
+        judge = await organiser.call("POST", f"{contest}/judges", json={"name": "Jo"})
+        await organiser.call("POST", f"{contest}/close")
+        await mark(organiser, contest, {entry["id"]: 20}, judge_id=judge["id"])
+        await organiser.call("POST", f"{contest}/publish")
+    season = (await cem.call("GET", contests[1]))["season_id"]
+    await cem.call("PATCH", f"/v1/seasons/{season}", json={"organiser_ids": [idle.id]})
+    group = await node.admin.post("/v1/groups", json={"name": "Club", "joining": "open"})
+    for user in (ada, ben):
+        await user.call("POST", f"/v1/groups/{group.json()['id']}/join")
+    await node.settled()
+    terms, shared = {"title": "Walk", "starts_at": in_days(9), "seats": 2}, []
+    for audience in ({"group_id": group.json()["id"]}, {}):
+        event = (await ada.call("POST", "/v1/booking/events", json=terms | audience))["id"]
+        shared += [await new_album(ada, open=True, **audience), f"/v1/booking/events/{event}"]
+        await send(ben, shared[-2], len(shared))
+        await ben.call("POST", f"{shared[-1]}/reservations", json={"count": 1})
+    for path in shared[2:]:
+        await ada.call("PUT", f"{path}/hand-over", json={"user_id": heir.id})
+        await heir.call("POST", f"{path}/hand-over/accept")
+    assert (await node.admin.post(f"/v1/admin/accounts/{ada.id}/delete")).is_success
+    await node.settled()
+
+    await set_readers(node, "everyone")
+    for path in (*contests, *shared):
+        assert (await ben.ask("GET", path)).status_code == 200, path
+        assert (await node.http.get(path)).status_code in (401, 404), path
