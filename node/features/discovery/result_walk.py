@@ -2,21 +2,60 @@
 
 The ranked matches come first. If the index has more, all others follow, the newest first. A search with an
 `Order` has only this second part.
+
+Likes, follows and new matches change the ranks between two pages. So a cursor does not name a place among the
+ranked matches, but lists those that were shown. Once that list is full, the second part begins.
 """
 
+import struct
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from heapq import merge
 from itertools import islice
 from operator import attrgetter
 from typing import Any, Final
 
-from node.features.discovery.search import UNRANKED, Kind, Match, Order, Rank, is_cut
+import msgspec
+
+from node.features.discovery.search import TOP, UNRANKED, Kind, Match, Order, Rank, is_cut
 from node.features.discovery.site_search import SiteSearch
 
 BATCH_MAX: Final = 50  # matches that are checked in one step after hidden ones; requests wait meanwhile
 HIDDEN_MAX: Final = 5000  # matches that the rows hide, for one page; then it ends short, with a cursor
+RANKED_MAX: Final = 216  # results, nine pages; with their ids, a cursor has 2,400 of its 2,560 characters
 
 View = Callable[[Kind, Sequence[Match]], Mapping[int, Any]]  # returns the visible matches by their ids
+
+
+class SearchCursor(msgspec.Struct, array_like=True, frozen=True):
+    """The fields of the last `Rank` that was passed, and the ranked results of all pages so far."""
+
+    is_corrected: int
+    is_strange: int
+    is_longer: int
+    popularity: int
+    id: int
+    shown: bytes = b""  # `pack_ids`
+
+    @classmethod
+    def at(cls, rank: Rank, shown: bytes) -> SearchCursor:
+        return cls(rank.is_corrected, rank.is_strange, rank.is_longer, rank.popularity, rank.id, shown)
+
+    @property
+    def rank(self) -> Rank:
+        return Rank(self.is_corrected, self.is_strange, self.is_longer, self.popularity, self.id)
+
+
+def pack_ids(ids: Collection[int]) -> bytes:
+    return struct.pack(f">{len(ids)}Q", *ids)
+
+
+def unpack_ids(packed: bytes) -> set[int]:
+    return set(struct.unpack(f">{len(packed) // 8}Q", packed))
+
+
+def has_ranked_room(shown: Collection[int], limit: int) -> bool:
+    """Return whether a cursor can list another page. The first one is always ranked."""
+    return not shown or len(shown) + limit <= RANKED_MAX
 
 
 class ResultWalk:
@@ -29,7 +68,7 @@ class ResultWalk:
         self,
         ranked: Mapping[Kind, Sequence[Match]],
         limit: int,
-        after: Rank | None = None,
+        after: SearchCursor | None = None,
         order: Order | None = None,
         *,
         is_corrected: bool = False,
@@ -41,16 +80,20 @@ class ResultWalk:
         self._limit = limit
         self._size = limit + 1
         self._hidden = 0
-        self._passed = after
         self._order = order or Order()
         self._is_corrected = is_corrected
-        self._skipped = skipped
-        self._ranked = dict.fromkeys(ranked, ()) if order else ranked
-        self._walk_through(self._ranked)
-        self._unranked_kinds = [kind for kind, matches in ranked.items() if order or is_cut(kind, matches)]
-        if after and after.is_corrected > is_corrected:
-            self._unranked_kinds = []
-        elif after and (after.is_corrected, after.is_strange) == (is_corrected, UNRANKED):
+        earlier = unpack_ids(after.shown) if after else set()
+        self._skipped = {*skipped, *earlier}
+        # Version 1.3 made cursors that name a place among the ranked matches.
+        self._passed = after.rank if after and (after.is_strange == UNRANKED or not earlier) else None
+        is_past = after is not None and after.is_corrected > is_corrected
+        is_resumed = after is not None and (after.is_corrected, after.is_strange) == (is_corrected, UNRANKED)
+        is_ranked = not (order or is_past or is_resumed) and has_ranked_room(earlier, limit)
+        self._walk_through(ranked if is_ranked else {})
+        self._unranked_kinds = [
+            kind for kind, hits in ranked.items() if not is_past and (not is_ranked or is_cut(kind, hits))
+        ]
+        if after and is_resumed:
             self._order = self._order._replace(before=(-after.popularity, -after.id))
 
     def _walk_through(self, matches: Mapping[Kind, Sequence[Match]]) -> None:
@@ -66,8 +109,13 @@ class ResultWalk:
 
     @property
     def stopped_at(self) -> Rank | None:
-        """The last match that was checked; None at the end of all matches."""
-        return self._passed if self._pending or self._unranked_kinds else None
+        """Where a page that ends short goes on; None at the end of all matches. A cursor lists no hidden
+        matches, so it must lead out of the ranked ones."""
+        if not self._pending and not self._unranked_kinds:
+            return None
+        if self._passed and self._passed.is_strange == UNRANKED:
+            return self._passed
+        return Rank(int(self._is_corrected), UNRANKED, 0, -TOP, -TOP)
 
     async def choose_batch(self, search: SiteSearch) -> None:
         """Raises NotReady, NoHolder."""
@@ -75,13 +123,8 @@ class ResultWalk:
             matches, last = await search.in_order(
                 self._unranked_kinds, self._order, is_corrected=self._is_corrected
             )
-            ranked_ids = {kind: {hit.rank.id for hit in self._ranked[kind]} for kind in matches}
-            self._walk_through(
-                {
-                    kind: [hit for hit in hits if hit.rank.id not in ranked_ids[kind]]
-                    for kind, hits in matches.items()
-                }
-            )
+            self._skipped |= {-rank.id for rank, _ in self.shown}
+            self._walk_through(matches)
             if last is None:
                 self._unranked_kinds = []
             else:
@@ -89,17 +132,11 @@ class ResultWalk:
         self.batch = self._pending
 
     def check(self, view: View) -> dict[int, Any]:
-        """Return the results in the batch. This has no effect, so it can run again with more rows."""
-        visible = self._visible(self._found, view)
-        # An upload may be ranked as one kind, and come again as the other.
-        earlier = () if self._found is self._ranked else self._visible(self._ranked, view)
-        return {number: result for number, result in visible.items() if number not in earlier}
-
-    def _visible(self, matches: Mapping[Kind, Sequence[Match]], view: View) -> dict[int, Any]:
-        """A match is checked as the kinds that found it."""
+        """Return the results in the batch. A match is checked as the kinds that found it. This has no effect,
+        so it can run again with more rows."""
         visible: dict[int, Any] = {}
-        ids = {match.rank.id for match in self.batch}
-        is_one_kind = matches is self._found and sum(map(bool, matches.values())) == 1
+        matches, ids = self._found, {match.rank.id for match in self.batch}
+        is_one_kind = sum(map(bool, matches.values())) == 1
         for kind, found in reversed(list(matches.items())):
             if own := self.batch if found and is_one_kind else [hit for hit in found if hit.rank.id in ids]:
                 visible |= view(kind, own)

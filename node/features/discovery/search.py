@@ -63,7 +63,7 @@ Candidate = tuple[int, int, int, str, str]  # id, popularity, owner, name, and t
 
 
 class Rank(msgspec.Struct, array_like=True, frozen=True, order=True, gc=False):
-    """The place of a result: lower ones come first. It is also the cursor after it."""
+    """The place of a result: lower ones come first."""
 
     is_corrected: int
     is_strange: int  # 0: by a person whom the reader follows

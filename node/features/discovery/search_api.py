@@ -10,7 +10,8 @@ from node.features.albums.views import AlbumView
 from node.features.booking.coming import ComingEvent
 from node.features.discovery.name_search import NAMED_KINDS, NamedKind, NamedResult, find_named
 from node.features.discovery.picture_results import PictureFilter, PictureFinder, PictureOutcome, PictureView
-from node.features.discovery.search import Kind, Order, Rank, ResultKind
+from node.features.discovery.result_walk import SearchCursor
+from node.features.discovery.search import Kind, Order, ResultKind
 from node.features.discovery.search_views import (
     MIXED,
     PAGE,
@@ -112,7 +113,7 @@ async def search_all(
         return render(
             {**NOTHING, query.kind: named, "unfinished": unfinished, "next_cursor": cursors.next(last)}
         )
-    after = cursors.position(query.cursor, Rank) if query.kind else None
+    after = cursors.position(query.cursor, SearchCursor) if query.kind else None
     limits: Mapping[Kind, int] = {query.kind: query.limit or PAGE} if query.kind else MIXED
     if member != viewer:
         limits = {kind: limit for kind, limit in limits.items() if kind != "events"}

@@ -13,10 +13,10 @@ from node.features.discovery.cards import Cards
 from node.features.discovery.explore_views import EXPLORE_LIMIT, PostPages, suggested_people, suggested_posts
 from node.features.discovery.explorer import Explorer
 from node.features.discovery.name_search import NAMED_KINDS, NamedKind, find_named
-from node.features.discovery.search import DATED, Order, Rank, ResultKind
+from node.features.discovery.result_walk import SearchCursor
+from node.features.discovery.search import DATED, Order, ResultKind
 from node.features.discovery.search_views import MIXED, authors_shown, from_index
 from node.features.discovery.site_index import SiteIndex
-from node.features.discovery.tag_posts import Place
 from node.features.discovery.text import QUERY_MAX
 from node.features.feeds import tag_rule_commands
 from node.features.posts.html import PostHtml
@@ -56,7 +56,7 @@ async def explore(
     kind = next((name for name in get_args(ResultKind) if name == request.query.get("kind")), None)
     year = year_of(request)
     order = Order.dated_before(year_end_ms(year)) if year else None
-    cursors, after = list_of(node, request, search_views.list_name(kind, text, year), Rank)
+    cursors, after = list_of(node, request, search_views.list_name(kind, text, year), SearchCursor)
     limits = {kind: search_views.PAGE} if kind else MIXED
     resolved = await search_views.resolve(caller, text)
     results = await search_views.find(
@@ -143,7 +143,7 @@ async def tag_page(
 ) -> Response:
     tag = tag_views.require_tag(node, name)
     order: tag_posts.Order = "most_liked" if request.query.get("sort") == "most_liked" else "newest"
-    cursors, after = list_of(node, request, f"tags/{order}/{tag}", Place)
+    cursors, after = list_of(node, request, f"tags/{order}/{tag}", tag_views.TagCursor)
     details = await tag_views.tag_details(node, viewer, tag)
     posts, last = await tag_views.posts_page(node, viewer, tag, order, after, tag_views.PAGE)
     moderates = request.signed is not None and is_moderator(request.signed)

@@ -18,8 +18,8 @@ from node.features.booking.coming import ComingEvent, short_event
 from node.features.booking.reads import is_listed
 from node.features.booking.rows import BOOKING_EVENTS, EventKey
 from node.features.discovery.index import NotReady
-from node.features.discovery.result_walk import ResultWalk
-from node.features.discovery.search import DATED, EXAMPLES_MAX, Kind, Match, Order, Rank, enough
+from node.features.discovery.result_walk import ResultWalk, SearchCursor, pack_ids
+from node.features.discovery.search import DATED, EXAMPLES_MAX, UNRANKED, Kind, Match, Order, Rank, enough
 from node.features.discovery.search_tables import event_text, text_of
 from node.features.discovery.site_index import SiteIndex
 from node.features.discovery.site_search import SiteSearch
@@ -79,7 +79,7 @@ class Found(msgspec.Struct):
     events: list[ComingEvent] = []
     posts: list[bytes] = []
     comments: list[CommentView] = []
-    after: Rank | None = None  # of the last result, if there are more of a single kind
+    after: SearchCursor | None = None  # if there are more of a single kind
     unfinished: list[Kind] = []  # kinds that may have more results
 
 
@@ -292,7 +292,7 @@ async def find(
     viewer: int,
     text: str,
     limits: Mapping[Kind, int],
-    after: Rank | None = None,
+    after: SearchCursor | None = None,
     *,
     suggests: bool = False,
     resolved: Resolved = UNRESOLVED,
@@ -358,7 +358,7 @@ class _ResultList:
     counted, a missing correction would reveal their words. `first`: an id before all matches, or 0."""
 
     def __init__(
-        self, kind: Kind, matches: Mapping[Kind, list[Match]], limit: int, after: Rank | None,
+        self, kind: Kind, matches: Mapping[Kind, list[Match]], limit: int, after: SearchCursor | None,
         order: Order | None, first: int,
     ) -> None:  # fmt: skip
         self.kind = kind
@@ -366,6 +366,7 @@ class _ResultList:
         self._order = order = order if kind in DATED else None
         self._new_walk = partial(ResultWalk, limit=limit, after=after, order=order)
         self._first = first
+        self._earlier = after.shown if after else b""
         self._shown: list[tuple[Rank, Any]] = []  # before those of `_walk`
         ranked = {kind: matches[kind]}
         if kind == "posts" and "uploads" in matches:
@@ -397,11 +398,13 @@ class _ResultList:
         self._walk = self._new_walk(ranked, is_corrected=True, skipped=skipped)
         return self._walk
 
-    def page(self) -> tuple[list[Any], Rank | None]:
+    def page(self) -> tuple[list[Any], SearchCursor | None]:
         """Return the results, and the cursor for the next page."""
         shown, limit = self._shown + self._walk.shown, self._limit
         last = shown[limit - 1][0] if len(shown) > limit else self._walk.stopped_at
-        return [result for _, result in shown[:limit]], last
+        ranked = pack_ids([-rank.id for rank, _ in shown[:limit] if rank.is_strange != UNRANKED])
+        cursor = SearchCursor.at(last, self._earlier + ranked) if last else None
+        return [result for _, result in shown[:limit]], cursor
 
 
 async def resolve(caller: Caller, text: str) -> Resolved:

@@ -2,18 +2,21 @@
 
 from collections.abc import Awaitable, Callable, Collection
 from functools import partial
-from typing import Final, Literal
+from typing import Final, Literal, NamedTuple
 
 import msgspec
 
 from node.features.discovery import followed_tag_commands, tag_posts
-from node.features.discovery.search_views import TagView, followed_by, from_index, visible_posts
+from node.features.discovery.result_walk import has_ranked_room, pack_ids, unpack_ids
+from node.features.discovery.search import TOP
+from node.features.discovery.search_views import TagView, followed_by, from_index, summary_of, visible_posts
 from node.features.discovery.site_index import SiteIndex
 from node.features.discovery.tag_examples import unused_tags
 from node.features.discovery.tag_posts import Order, Place, TagList
 from node.features.feeds import tag_rule_commands
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION
 from node.social.people import NOBODY, rfc3339
 from storage.rows import Reader
@@ -21,6 +24,14 @@ from storage.rows import Reader
 PAGE: Final = 24
 SPARE: Final = 10  # places that are read in case some posts are hidden
 READ_MAX: Final = 1000  # places read for one page; then it ends short, with a cursor
+
+
+class TagCursor(NamedTuple):
+    """A `Place`, or 0 and 0 among the most liked posts. With `shown`, the place is among the newest ones."""
+
+    key: int
+    post: int
+    shown: bytes = b""  # the most liked posts of all pages so far
 
 
 class TagDetails(msgspec.Struct, frozen=True):
@@ -77,11 +88,29 @@ def shown_tags(node: Node, rows: Reader, tags: TagList, left_out: Collection[str
 
 
 async def posts_page(
-    node: Node, viewer: int, tag: str, order: Order, after: Place | None, limit: int
-) -> tuple[list[bytes], Place | None]:
-    """Return up to `limit` posts that the viewer may see, as JSON, and the cursor for the next page."""
-    find = partial(tag_posts.tag_posts, tag=tag, order=order, viewer=viewer)
-    return await indexed_page(node, viewer, find, after, limit)
+    node: Node, viewer: int, tag: str, order: Order, after: TagCursor | None, limit: int
+) -> tuple[list[bytes], TagCursor | Place | None]:
+    """Return up to `limit` posts that the viewer may see, as JSON, and the cursor for the next page. Likes
+    change between pages, so the most liked posts are paged like a search (`result_walk.py`)."""
+    place = Place(after.key, after.post) if after and after.post else None
+    earlier = unpack_ids(after.shown) if after else set()
+    is_ranked = place is None and has_ranked_room(earlier, limit)
+
+    async def find(index: SiteIndex, after: Place | None, follows: set[int], limit: int) -> list[Place]:
+        by = order if is_ranked or not earlier else "newest"
+        places = await tag_posts.tag_posts(index, tag, by, after, follows, limit + len(earlier), viewer)
+        return [place for place in places if place.post not in earlier][:limit]
+
+    posts, last = await indexed_page(node, viewer, find, place, limit)
+    if last is None or order == "newest" or node.database.level < Level.VERSION_1_4:
+        return posts, last
+    if not is_ranked:
+        return posts, TagCursor(*last, pack_ids(earlier))
+    shown = pack_ids([*earlier, *(int(summary_of(post).id) for post in posts)])
+    if len(posts) == limit:
+        return posts, TagCursor(0, 0, shown)
+    # The cursor lists no hidden posts, so after too many of them it must lead out of the ranked ones.
+    return posts, TagCursor(TOP, TOP, shown) if shown else last
 
 
 async def indexed_page(

@@ -6,9 +6,10 @@ import msgspec
 from msgspec import Meta
 
 from node.features.discovery import actions, followed_tag_commands
-from node.features.discovery.tag_posts import Order, Place
+from node.features.discovery.tag_posts import Order
 from node.features.discovery.tag_views import (
     PAGE,
+    TagCursor,
     TagDetails,
     TagRules,
     posts_page,
@@ -62,7 +63,7 @@ async def tag(node: Node, viewer: int, name: str) -> Response:
 async def posts_of_tag(node: Node, viewer: int, query: TagQuery, name: str) -> Response:
     tag = require_tag(node, name)
     cursors = ListCursors(node.cursors, f"tags/{query.sort}/{tag}", viewer)
-    after = cursors.position(query.cursor, Place)
+    after = cursors.position(query.cursor, TagCursor)
     posts, last = await posts_page(node, viewer, tag, query.sort, after, query.limit or PAGE)
     answer: dict[str, Any] = {
         "posts": [msgspec.Raw(post) for post in posts],

@@ -12,6 +12,7 @@ from node.features.discovery.search_tables import SearchTables
 from node.features.follows import reads as listings
 from node.features.mastodon import search_api
 from node.features.site import roster, welcome
+from node.runtime.cursors import Cursors
 from node.social.feature_levels import Level
 from tests import almost_nothing
 from tests.node.cluster_fixture import apply_layout, rows_moved, running_cluster
@@ -241,3 +242,42 @@ async def test_nodes_with_parts_of_the_index(tmp_path, started_nodes, monkeypatc
         for kind, expected in results.items():
             await lists(finn, kind, expected, sorted)
         await lists(finn, "posts", results["posts"][3::-1], year=2017)
+
+
+@pytest.mark.parametrize("ranked_max", [3, 216])
+@pytest.mark.parametrize(
+    ("path", "query"),
+    [("/v1/search", {"q": "heron", "kind": "posts"}), ("/v1/tags/heron/posts", {"sort": "most_liked"})],
+)
+async def test_each_result_comes_once_while_ranks_change(node, monkeypatch, path, query, ranked_max):
+    monkeypatch.setattr(result_walk, "RANKED_MAX", ranked_max)
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    posts = [(await ada.post_photo(caption="#heron"))["id"] for _ in range(8)]
+
+    async def after_like(method, post, first):
+        await ben.call(method, f"/v1/posts/{post}/like")
+
+        async def is_first():
+            return (await ben.call("GET", path, params=query))["posts"][0]["id"] == first
+
+        await until(is_first)
+
+    for turn in (1, 2, 3):
+        await after_like("POST", posts[4], posts[4])
+        shown, cursor = [], {}
+        for number in range(1, len(posts)):
+            page = await ben.call("GET", path, params={**query, **cursor, "limit": 2 if number == 1 else 1})
+            shown += [post["id"] for post in page["posts"]]
+            cursor = {"cursor": page["next_cursor"]}
+            if number == turn:  # One that was shown falls, and one that was not rises.
+                await after_like("DELETE", posts[4], posts[-1])
+                await after_like("POST", posts[0], posts[0])
+        assert sorted(shown) == sorted(posts) and cursor == {"cursor": None}
+        await after_like("DELETE", posts[0], posts[-1])
+
+
+def test_the_longest_cursor_of_a_search_can_be_opened():
+    shown = result_walk.pack_ids([search.TOP] * result_walk.RANKED_MAX)
+    longest, cursors = result_walk.SearchCursor(1, 2, 1, -search.TOP, -search.TOP, shown), Cursors(bytes(32))
+    of_list = {"reader": 1, "name": "search", "now": 0}
+    assert cursors.open(cursors.seal(longest, **of_list), type(longest), **of_list) == longest
