@@ -1,20 +1,36 @@
-"""Tells where a photo is used and who sees it there, and compares such circles of people; pure."""
+"""Tells where a photo is used and who sees it there, and compares such circles of people; pure.
+
+The circle of a use has everybody who sees the photo there, and may have more. To say that people see a photo
+already, `Uses.is_seen_by` takes only those who certainly do. Both leave single readers' blocks aside.
+"""
 
 from collections.abc import Iterator
 from functools import cache
 from typing import Literal, NamedTuple
 
-from node.features.album_access.consent_rows import Reach, consent_for, is_bound, is_narrower, reach_of
+from node.features.album_access.consent_rows import (
+    Consent,
+    Reach,
+    consent_for,
+    is_bound,
+    is_narrower,
+    is_public,
+    reach_of,
+    was_for_members,
+)
+from node.features.album_access.reads import find_shown
 from node.features.album_access.rows import Album, stored_album
 from node.features.library.reads import Photo
+from node.features.member_groups.custody_reads import is_outside
 from node.social.audiences import EVERYONE, FOLLOWERS, ME, audience_of, group_of, is_wider, narrowest
+from node.social.custody import former_owner_at
 from node.social.entry_photos import is_locked
 from node.social.guest_links import links_to
 from node.social.keys import UserKey
 from node.social.post_kinds import is_album_only, is_upload
-from node.social.post_states import is_draft
+from node.social.post_states import is_draft, is_for_readers
 from node.social.records import USERS, Post, User
-from node.social.visibility import is_closed, is_members_only, story_of
+from node.social.visibility import is_closed, is_limited, is_members_only, story_of
 from storage.rows import Reader
 
 UseKind = Literal["post", "draft", "story", "album", "contest"]
@@ -77,8 +93,47 @@ class Uses:
     def is_seen_by(self, photo: Photo, circle: Circle, post_id: int = 0) -> bool:
         """Return whether all of the circle see the photo already, or in this post."""
         uses = (use for use in self.of(photo) if post_id in (0, use.post_id) and use.kind != "story")
-        circles = (Circle(self.user), *(use.circle for use in uses if use.post.published))
+        circles = (
+            Circle(self.user),
+            *(self._certain(photo, use) for use in uses if is_for_readers(use.post)),
+        )
         return any(own.contains(circle, self.user) for own in circles)
+
+    def _certain(self, photo: Photo, use: Use) -> Circle:
+        """Return people who all see the photo in this use."""
+        rows, album, circle, alone = self.rows, use.album, use.circle, Circle(self.user)
+        if album is None or album.trashed or not is_upload(use.post):
+            return circle
+        owner = self.account(album.owner)
+        if (
+            owner is None
+            or owner.state != "active"
+            or not find_shown(rows, (use.id, album), photo.id, self.user)
+        ):
+            return alone
+        reach = self._reach(use.id, album)
+        circle = self._of_reach(album, reach)
+        if is_limited(owner):
+            audience = ME if group_of(circle.audience) else narrowest(circle.audience, FOLLOWERS)
+            circle = circle._replace(audience=audience)
+        if not is_bound(use.id, album, photo.owner):
+            return circle
+        consent = consent_for(rows, use.id, album, photo.id, photo.owner)
+        given = consent.reach
+        if is_public(given):
+            return circle._replace(
+                is_for_members=circle.is_for_members or was_for_members(rows, album, consent.id)
+            )
+        people = circle.people & {*given.contributors}
+        if group_of(given.audience):  # Even the owner sees it only as a member.
+            audience = given.audience if circle.audience in (EVERYONE, given.audience) else ME
+            is_inside = not is_outside(rows, given.audience, album.owner)
+            return Circle(album.owner if is_inside else self.user, audience, people)
+        if former_owner_at(album.custody, consent.id):
+            return alone._replace(people=people)
+        if given.is_private and is_narrower(rows, consent, album, reach):  # Later followers may be left out.
+            return Circle(album.owner, ME, people)
+        return Circle(album.owner, narrowest(given.audience or FOLLOWERS, circle.audience), people)
 
     def of_audience(self, audience: str) -> Circle:
         return self._circle(self.user, audience, is_private=_is_closed(self.account(self.user)))
@@ -104,8 +159,18 @@ class Uses:
             return own._replace(audience=narrowest(own.audience, album.audience)) if is_comparable else own
         if is_bound(album_id, album, photo.owner):
             consent = consent_for(self.rows, album_id, album, photo.id, photo.owner)
-            reach = consent.reach if is_narrower(self.rows, consent, album, reach) else reach
+            if is_narrower(self.rows, consent, album, reach):
+                if is_public(consent.reach):  # It was given while the owner was for members only.
+                    return self._of_reach(album, reach)._replace(is_for_members=True)
+                return self._of_consent(album, consent)
         return self._of_reach(album, reach)
+
+    def _of_consent(self, album: Album, consent: Consent) -> Circle:
+        circle, former = self._of_reach(album, consent.reach), former_owner_at(album.custody, consent.id)
+        if former is None or group_of(circle.audience):
+            return circle
+        heirs = {former.successor} if former.has_shown(circle.audience, former.successor) else set()
+        return circle._replace(owner=former.user, people=circle.people | heirs)
 
     def _of_reach(self, album: Album, reach: Reach) -> Circle:
         circle = self._circle(album.owner, reach.audience, is_private=reach.is_private)
