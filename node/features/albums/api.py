@@ -10,7 +10,7 @@ from node.features.albums import actions, consent_actions, reads
 from node.features.albums.api_parts import ALBUM, ALBUMS, CONTRIBUTOR, OWN, PHOTO, IdText, render_album
 from node.features.albums.commands import TEXT_MAX, TITLE_MAX, AlbumChoices
 from node.features.albums.list_reads import CURSOR, site_albums, user_albums, year_start
-from node.features.albums.photographers import By, media_by
+from node.features.albums.photographers import By, media_by, numbered_media
 from node.features.albums.upload_form import FOR_GUESTS
 from node.features.albums.views import (
     AlbumList,
@@ -271,7 +271,8 @@ def list_album_photos(
     listed = album_id, require_album(rows, album_id, viewer)
     after = page.open(f"album/{album_id}", tuple[int, int])
     only = media_by(node, rows, listed, query.by, viewer)
-    photos, last = reads.photos_page(rows, listed, viewer, after, page.limit, only=only)
+    order = numbered_media(node, rows, listed, viewer, 0)
+    photos, last = reads.photos_page(rows, listed, viewer, after, page.limit, only=only, order=order)
     return render(
         AlbumPhotos(tuple(view_photo(node, rows, photo, viewer) for photo in photos), page.seal(last))
     )

@@ -7,6 +7,7 @@ from node.features.albums import (
     order_pages,
     pages,
     photos_api,
+    preview_api,
     tree_api,
     tree_pages,
     viewing_pages,
@@ -22,7 +23,7 @@ from node.features.media.job_runner import JobRunner
 
 
 def install(app: App) -> None:
-    app.serve(api.routes, api.admin_routes, tree_api.routes, viewing_pages.routes)
+    app.serve(api.routes, api.admin_routes, tree_api.routes, viewing_pages.routes, preview_api.routes)
     app.serve(photos_api.routes, pages.routes, adding_pages.routes, order_pages.routes, tree_pages.routes)
     app.add(BeforeOpening(before_opening))
     app.add(UploadTurns(app.node.get(JobRunner).album_pool.settings.workers))

@@ -16,7 +16,7 @@ from node.features.albums.photographer_reads import (
     added_by,
     read_contributions,
 )
-from node.features.albums.reads import seen_by_guests, shown_order
+from node.features.albums.reads import seen_media, shown_order
 from node.runtime.derived_values import DerivedValues
 from node.runtime.node import ReadNode
 from node.runtime.problems import Problem
@@ -27,6 +27,9 @@ from storage.rows import Reader
 BY_GUESTS: Final = "guests"
 CONTRIBUTION_BYTES: Final = 150
 ID_BYTES: Final = 40  # in a list
+# Larger albums show their total, because counting checks each photo for each viewer.
+COUNTED_MAX: Final = 500  # photos, on the album's page
+LISTED_COUNTED_MAX: Final = 10  # in a list of 30 albums
 
 By = Annotated[str, Meta(max_length=20, description=f"only the photos of this user id, or of `{BY_GUESTS}`")]
 
@@ -68,14 +71,21 @@ def own_photos(node: ReadNode, rows: Reader, album_id: int, user: int) -> list[C
 
 
 def numbered_media(node: ReadNode, rows: Reader, listed: Listed, viewer: int, link: int) -> Sequence[int]:
-    """Return the media that the viewer's counts and positions are about. For guests, these are only the ones
-    that they see, so that no gap reveals another."""
-    if viewer != GUESTS:
+    """Return the media that the viewer's counts and positions are about: those that the viewer sees. The
+    owner sees hidden ones as placeholders. For guests, size does not matter, so that no gap reveals one."""
+    if viewer == listed[1].owner or (viewer != GUESTS and listed[1].photos > COUNTED_MAX):
         return shown_order(rows, listed)
     return node.hot.values_for(rows).get(
-        rows, ("album of guests", listed[0], link), lambda rows: seen_by_guests(rows, listed, link),
+        rows, ("seen media", listed[0], viewer, link), lambda rows: seen_media(rows, listed, viewer, link),
         stamp=listed[1], size=lambda media: ID_BYTES * len(media),
     )  # fmt: skip
+
+
+def count_on_card(node: ReadNode, rows: Reader, listed: Listed, viewer: int) -> int:
+    """Return the number of photos for a list of albums."""
+    if viewer in (GUESTS, listed[1].owner) or not 0 < listed[1].photos <= LISTED_COUNTED_MAX:
+        return listed[1].photos
+    return len(numbered_media(node, rows, listed, viewer, 0))
 
 
 def awaited_authors(node: ReadNode, rows: Reader, listed: Listed) -> dict[int, int]:

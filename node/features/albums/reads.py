@@ -171,15 +171,15 @@ def shown_order(rows: Reader, listed: Listed) -> list[int]:
     return stored_order(rows, listed[0])[:: -1 if listed[1].newest_first else 1]
 
 
-def seen_by_guests(rows: Reader, listed: Listed, link: int) -> list[int]:
-    """Return the media that a guest link shows, in the album's order."""
+def seen_media(rows: Reader, listed: Listed, viewer: int, link: int) -> list[int]:
+    """Return the media that the viewer sees, in the album's order. `link` is that of a guest."""
     album_id, order = listed[0], shown_order(rows, listed)
     # Rows of other nodes are fetched together.
     photos = ALBUM_PHOTOS.get_many(rows, [AlbumPhotoKey(album_id, media) for media in order]).values()
     GIVEN.get_many(rows, [GivenKey(album_id, media) for media in order])
     POSTS.get_many(rows, [PostKey(photo.post) for photo in photos])
     USERS.get_many(rows, [UserKey(author) for author in {photo.by for photo in photos}])
-    return [photo.media for photo in _seen(rows, listed, order, range(len(order)), GUESTS, link)]
+    return [photo.media for photo in _seen(rows, listed, order, range(len(order)), viewer, link)]
 
 
 def _seen(

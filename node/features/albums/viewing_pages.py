@@ -10,6 +10,7 @@ from node.features.album_access.rows import require_album, require_own_album
 from node.features.albums import consent_actions
 from node.features.albums.album_html import wall_values
 from node.features.albums.commands import TITLE_MAX
+from node.features.albums.link_previews import graph_of_album
 from node.features.albums.list_reads import CURSOR, site_albums, user_albums, year_start
 from node.features.albums.page_parts import ALBUM, ALBUMS
 from node.features.albums.tree_reads import children_page
@@ -78,6 +79,7 @@ def album_page(
         request, "album.html", rows=rows, album=album, at=f"{ALBUMS}/{album_id}", **wall, **children,
         awaited=awaited, embed_url=f"{web.base(request)}{ALBUMS}/{album_id}" if is_embeddable else "",
         featuring=_featuring(rows, listed, viewer), indexable=web.is_indexable(request, shown, rows),
+        og=graph_of_album(node, rows, web.base(request), listed), has_photos=bool(listed[1].photos),
         may_list=bool(album.reach and album.reach.unlisted) and _has_listings(node),
     )  # fmt: skip
 

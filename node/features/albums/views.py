@@ -21,7 +21,13 @@ from node.features.album_access.rows import (
 )
 from node.features.album_access.tree_rows import seen_ancestors
 from node.features.albums.consent_reads import count_held_back, count_reduced, count_unlisted
-from node.features.albums.photographers import awaited_authors, media_by, numbered_media, own_photos
+from node.features.albums.photographers import (
+    awaited_authors,
+    count_on_card,
+    media_by,
+    numbered_media,
+    own_photos,
+)
 from node.features.albums.reads import (
     SeenPhoto,
     file_name,
@@ -34,6 +40,7 @@ from node.features.feeds.tag_rule_commands import SENSITIVE, rule_of
 from node.features.member_groups.audience_views import (
     group_fields,
 )
+from node.features.posts.count_reads import seen_counts
 from node.features.posts.video_views import VideoView
 from node.features.posts.views import Renderer
 from node.images.probe import VIDEO
@@ -131,7 +138,7 @@ class AlbumView(msgspec.Struct, frozen=True):
     audience: AudienceName | None  # only its owner knows; with "me", the owner and the contributors see it
     open: bool  # every member who sees it may add photos
     order: Order
-    photo_count: int  # with photos that you may not see
+    photo_count: int  # those that you see; of a large album, all
     cover: AlbumPhotoView | None
     event_id: str | None  # only for its owner
     may_add: bool
@@ -190,7 +197,7 @@ def view_photo(node: ReadNode, rows: Reader, photo: SeenPhoto, viewer: int) -> A
         opens_post=viewer != GUESTS and find_post(rows, post_id, viewer) is not None,
         caption=post.caption,
         alt=medium.alt,
-        sensitive=_is_sensitive(rows, post),
+        sensitive=is_sensitive(rows, post),
         files=files,
         full_size=is_full_size,
         name=file_name(photo.shown, viewer),
@@ -220,12 +227,12 @@ def view_thumbnail(
     return AlbumPhotoView(
         str(photo.media), photo.position, "shown",
         renderer.short_user(shown.credited, shown.author) if is_credited(shown, viewer) else None,
-        alt=shown.medium.alt, sensitive=_is_sensitive(rows, shown.post), files=files,
+        alt=shown.medium.alt, sensitive=is_sensitive(rows, shown.post), files=files,
         name=file_name(shown, viewer),
     )  # fmt: skip
 
 
-def _is_sensitive(rows: Reader, post: Post) -> bool:
+def is_sensitive(rows: Reader, post: Post) -> bool:
     is_marked = post.more is not None and post.more.sensitive
     return is_marked or any(rule_of(rows, tag) == SENSITIVE for tag in post.hashtags)
 
@@ -255,7 +262,12 @@ def view_slide(
     order = numbered_media(node, rows, listed, viewer, link)
     photo, *neighbours = photo_with_neighbours(rows, listed, media, viewer, link, only, order)
     before, after = (str(other) if other else None for other in neighbours)
-    return AlbumSlide(view_photo(node, rows, photo, viewer), before, after, by)
+    view = view_photo(node, rows, photo, viewer)
+    if photo.shown and viewer != GUESTS:
+        view = msgspec.structs.replace(
+            view, **seen_counts(rows, photo.shown.post_id, photo.shown.post, viewer)
+        )
+    return AlbumSlide(view, before, after, by)
 
 
 def view_albums(node: ReadNode, rows: Reader, albums: Iterable[Listed], viewer: int) -> tuple[AlbumView, ...]:
@@ -291,7 +303,7 @@ def _view(
         audience=NAMES[without_group(album.audience)] if is_own else None,
         open=album.is_open,
         order="newest_first" if album.newest_first else "oldest_first",
-        photo_count=album.photos,
+        photo_count=count_on_card(node, rows, listed, viewer),
         cover=view_cover(node, rows, cover, viewer) if cover else None,
         cover_album_id=None if cover_album == album_id else str(cover_album),
         event_id=str(album.event) if album.event and is_own else None,
@@ -318,7 +330,8 @@ def view_album(node: ReadNode, rows: Reader, album_id: int, viewer: int) -> Albu
         read = partial(view_reach, node, listed=(album_id, album), viewer=viewer)
         reach = node.hot.values_for(rows).get(rows, ("album reach", album_id, viewer), read, stamp=album)
     path = view_path(rows, album, viewer)
-    view = msgspec.structs.replace(view, contributors=contributors, reach=reach, path=path)
+    count = len(numbered_media(node, rows, (album_id, album), viewer, 0))
+    view = msgspec.structs.replace(view, contributors=contributors, reach=reach, path=path, photo_count=count)
     if viewer != album.owner:
         return view
     links = album_links(rows, album_id, album) if reach and reach.guest_links else ()

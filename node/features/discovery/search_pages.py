@@ -144,15 +144,15 @@ async def tag_page(
     tag = tag_views.require_tag(node, name)
     order: tag_posts.Order = "most_liked" if request.query.get("sort") == "most_liked" else "newest"
     cursors, after = list_of(node, request, f"tags/{order}/{tag}", tag_views.TagCursor)
-    details = await tag_views.tag_details(node, viewer, tag)
     posts, last = await tag_views.posts_page(node, viewer, tag, order, after, tag_views.PAGE)
+    details, has_count = await tag_views.tag_details(node, viewer, tag)
     moderates = request.signed is not None and is_moderator(request.signed)
 
     def page(rows: Reader) -> Response:
         return web.page(
             request, "tag.html", rows=rows, pieces={"tiles": [html.tiles(posts, web.words(request))]},
             tag=details, empty=not posts, order=order, cursor=cursors.next(last), moderates=moderates,
-            indexable=web.is_indexable(request, authors_shown(posts), rows),
+            has_count=has_count, indexable=web.is_indexable(request, authors_shown(posts), rows),
         )  # fmt: skip
 
     return await node.database.with_rows(page)

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import msgspec
 import trio
+from msgspec.structs import replace
 
 from cluster.clock import now_ms
 from node.features.album_access.reads import find_open_post, listed_uploads
@@ -20,7 +21,8 @@ from node.features.booking.rows import BOOKING_EVENTS, EventKey
 from node.features.discovery.index import NotReady
 from node.features.discovery.result_walk import ResultWalk, SearchCursor, pack_ids
 from node.features.discovery.search import DATED, EXAMPLES_MAX, UNRANKED, Kind, Match, Order, Rank, enough
-from node.features.discovery.search_tables import event_text, text_of
+from node.features.discovery.search_tables import event_text, place_named, text_of
+from node.features.discovery.seen_counts import Named, seen_counts
 from node.features.discovery.site_index import SiteIndex
 from node.features.discovery.site_search import SiteSearch
 from node.features.discovery.tag_examples import Examples, find_examples, unused_tags
@@ -60,13 +62,13 @@ View = Callable[[Sequence[Match]], Mapping[int, Any]]  # returns the visible mat
 
 class TagView(msgspec.Struct, frozen=True):
     name: str  # without the sign
-    post_count: int  # posts that everybody may see
+    post_count: int  # posts that you see
     sensitive: bool  # clients cover its photos until the reader uncovers them
 
 
 class PlaceView(msgspec.Struct, frozen=True):
     name: str
-    post_count: int  # posts that everybody may see
+    post_count: int  # posts that you see
 
 
 class Found(msgspec.Struct):
@@ -350,7 +352,18 @@ async def find(
         setattr(results, listed.kind, shown)
         results.unfinished += [listed.kind] if last else []
         results.after = last if len(limits) == 1 else None
+    if results.tags or results.places:
+        await from_index(_count_for_viewer(node, viewer, results))
     return results
+
+
+async def _count_for_viewer(node: Node, viewer: int, results: Found) -> None:
+    tags = {Named(tag.name): tag for tag in results.tags}
+    places = {Named(place_named(place.name), is_place=True): place for place in results.places}
+    public = {named: view.post_count for views in (tags, places) for named, view in views.items()}
+    counts = await seen_counts(node, viewer, public)
+    results.tags = [replace(tag, post_count=counts[named].posts) for named, tag in tags.items()]
+    results.places = [replace(place, post_count=counts[named].posts) for named, place in places.items()]
 
 
 class _ResultList:

@@ -10,6 +10,7 @@ from node.features.discovery import followed_tag_commands, tag_posts
 from node.features.discovery.result_walk import has_ranked_room, pack_ids, unpack_ids
 from node.features.discovery.search import TOP
 from node.features.discovery.search_views import TagView, followed_by, from_index, summary_of, visible_posts
+from node.features.discovery.seen_counts import Named, seen_counts
 from node.features.discovery.site_index import SiteIndex
 from node.features.discovery.tag_examples import unused_tags
 from node.features.discovery.tag_posts import Order, Place, TagList
@@ -38,7 +39,7 @@ class TagDetails(msgspec.Struct, frozen=True):
     """The `tag` of the API."""
 
     name: str  # without the sign
-    post_count: int  # posts that everybody may see
+    post_count: int  # posts that you see
     sensitive: bool  # clients cover its photos until the reader uncovers them
     followed_by_me: bool
     related: tuple[TagView, ...]
@@ -55,12 +56,15 @@ class TagRules(msgspec.Struct, frozen=True):
     rules: tuple[TagRuleView, ...]
 
 
-async def tag_details(node: Node, viewer: int, tag: str) -> TagDetails:
-    index = node.get(SiteIndex)
-    count = (await from_index(tag_posts.count_posts(index, "tags", [tag], for_visitors=viewer == NOBODY)))[
-        tag
-    ]
-    related = await from_index(tag_posts.related_tags(index, tag, for_visitors=viewer == NOBODY))
+async def tag_details(node: Node, viewer: int, tag: str) -> tuple[TagDetails, bool]:
+    """Also return whether the number of posts is exactly that of the viewer's list."""
+    index, for_visitors = node.get(SiteIndex), viewer == NOBODY
+    public = await from_index(tag_posts.count_posts(index, "tags", [tag], for_visitors=for_visitors))
+    related = await from_index(tag_posts.related_tags(index, tag, for_visitors=for_visitors))
+    names = {Named(name): posts for name, posts in ((tag, public[tag]), *related.counts)}
+    counts = await from_index(seen_counts(node, viewer, names))
+    related = related._replace(counts=[(name, counts[Named(name)].posts) for name, _ in related.counts])
+    count, is_exact = counts[Named(tag)]
 
     def details(rows: Reader) -> TagDetails:
         rules = tag_rule_commands.all_rules(rows)
@@ -68,7 +72,7 @@ async def tag_details(node: Node, viewer: int, tag: str) -> TagDetails:
         is_sensitive = rules.get(tag) == tag_rule_commands.SENSITIVE
         return TagDetails(tag, count, is_sensitive, follows, shown_tags(node, rows, related, rules))
 
-    return await node.database.with_rows(details)
+    return await node.database.with_rows(details), is_exact
 
 
 def shown_tags(node: Node, rows: Reader, tags: TagList, left_out: Collection[str]) -> tuple[TagView, ...]:

@@ -52,7 +52,8 @@ class NewTagRule(Body, frozen=True):
     answers={200: TagDetails}, sign_in="optional", problems=("not_found", "unavailable"),
 )  # fmt: skip
 async def tag(node: Node, viewer: int, name: str) -> Response:
-    return render(await tag_details(node, viewer, require_tag(node, name)))
+    details, _ = await tag_details(node, viewer, require_tag(node, name))
+    return render(details)
 
 
 @routes.add(

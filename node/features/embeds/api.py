@@ -8,6 +8,7 @@ from xml.sax.saxutils import escape
 import msgspec
 from msgspec import Meta
 
+from node.features.albums.link_previews import preview_path, public_place
 from node.features.embeds.views import (
     HEIGHT,
     WIDTH,
@@ -56,7 +57,7 @@ class OEmbed(msgspec.Struct, frozen=True, omit_defaults=True):
     html: str
     width: int
     height: int
-    thumbnail_url: str = ""  # absent if the first photo is covered or too large, or its address expires
+    thumbnail_url: str = ""  # absent if the first photo is covered or too large
     thumbnail_width: int = 0
     thumbnail_height: int = 0
 
@@ -78,7 +79,7 @@ def oembed(node: ReadNode, web: Web, request: Request, rows: Reader, query: OEmb
         embed = view_post_embed(node, rows, t, subject_id)
     else:
         embed = view_album_embed(node, rows, subject_id, limit=1)
-    view = _view(base, t("name"), embed, query)
+    view = _with_thumbnail(node, rows, base, _view(base, t("name"), embed, query), embed)
     response = render(view) if query.format == "json" else _as_xml(view)
     return response.add("Vary", "Accept-Language")
 
@@ -100,17 +101,26 @@ def _subject(base: str, url: str) -> tuple[str, int, int]:
 def _view(base: str, site_name: str, embed: Embed, query: OEmbedQuery) -> OEmbed:
     width, height = min(WIDTH, query.maxwidth or WIDTH), min(HEIGHT, query.maxheight or HEIGHT)
     height, author = min(height, width), embed.author
-    view = OEmbed(
+    return OEmbed(
         "1.0", "rich", embed.title, author.display_name or author.username,
         f"{base}/@{author.username}" if author.username else base + embed.path, site_name, f"{base}/",
         CACHE_AGE_S, embed_code(base, embed, width, height), width, height,
     )  # fmt: skip
+
+
+def _with_thumbnail(node: ReadNode, rows: Reader, base: str, view: OEmbed, embed: Embed) -> OEmbed:
     files = embed.photos[0].files if embed.photos and not embed.photos[0].sensitive else ()
-    fitting = [file for file in files if file.width <= width and file.height <= height]
-    if not fitting or "signature=" in fitting[-1].jpeg:
+    fitting = [file for file in files if file.width <= view.width and file.height <= view.height]
+    if not fitting:
         return view
-    file = fitting[-1]
-    url = base + file.jpeg if file.jpeg.startswith("/") else file.jpeg
+    file, subject_id, media_id = fitting[-1], int(embed.path.rpartition("/")[2]), int(embed.photos[0].id)
+    url = file.jpeg
+    if "signature=" in url:  # It would expire.
+        place = (subject_id, media_id) if embed.is_album else public_place(node, rows, subject_id, {media_id})
+        if place is None:
+            return view
+        url = f"{preview_path(*place)}?maxwidth={file.width}"
+    url = base + url if url.startswith("/") else url
     return msgspec.structs.replace(
         view, thumbnail_url=url, thumbnail_width=file.width, thumbnail_height=file.height
     )

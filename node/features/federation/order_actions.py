@@ -158,17 +158,18 @@ class Order:
                 if kind == BLOCK:
                     await self._unblock(incoming, action)
                     return
-                if await self._is_forgotten(action):  # Otherwise, the next one would pass for overtaken.
+                if await self._is_forgotten(caller, action):  # Otherwise, the next passes for overtaken.
                     await self._note(incoming, replace(action, published_ms=0, is_undo=False))
                 if await self._note(incoming, action):
                     await self._end(caller, kind, target)
 
-    async def _is_forgotten(self, action: NoteAction) -> bool:
+    async def _is_forgotten(self, caller: Caller, action: NoteAction) -> bool:
         """Return whether the action is in force, but so old that its activity is no longer known."""
         sender, target, database = action.sender, action.target, self._node.database
-        await database.require_current(partition_of(sender), partition_of(target))
-        if not action.digest or self._latest(action):
+        entry = await self._noted(caller, action.digest)
+        if not action.digest or (entry and entry.items) or self._latest(action) not in (b"", action.digest):
             return False
+        await database.require_current(partition_of(target))
         with database.read() as rows:
             if action.kind == FOLLOW:
                 return follow_state(rows, target, sender) is not FollowState.NOTHING

@@ -24,6 +24,7 @@ from node.features.member_groups.views import (
     may_manage,
     require_members_shown,
     view_group,
+    view_group_with_members,
     view_people,
 )
 from node.http.problems import checked_id
@@ -175,7 +176,8 @@ def _members_page(
         requests = people_page(rows, group_id, None, PAGE_PEOPLE, requests=True)[0] if manages else {}
         return web.page(
             request, "group_members.html", 422 if error else 200, rows=rows, error=error, typed=typed,
-            group=view_group(rows, caller, (group_id, group)), manages=manages, cursor=cursors.next(last),
+            group=view_group_with_members(rows, caller, (group_id, group)), manages=manages,
+            cursor=cursors.next(last),
             people=sorted(view_people(rows, caller, group, people), key=_leaders_first),
             requests=view_people(rows, caller, group, requests),
         )  # fmt: skip

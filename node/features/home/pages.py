@@ -13,12 +13,15 @@ from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.features.accounts import mention_reads, waiting_account_commands
 from node.features.accounts.directory import SEARCH_MAX, find_people, list_name
+from node.features.accounts.profile_views import with_seen_follows
 from node.features.accounts.provider_rows import has_password
 from node.features.album_access.embed_reads import is_post_embeddable
 from node.features.album_access.reads import cut_down, find_shown, in_albums
 from node.features.album_access.rows import require_album
 from node.features.album_cards.html import with_cards
+from node.features.albums.link_previews import public_place, with_preview
 from node.features.albums.page_parts import ALBUM, ALBUMS
+from node.features.albums.photographers import numbered_media
 from node.features.albums.reads import is_downloadable
 from node.features.albums.views import view_albums, view_path, view_slide
 from node.features.archives.downloads import POSTS_MAX
@@ -41,6 +44,7 @@ from node.features.pins.views import grid_with_pins
 from node.features.posts import reads as post_pages
 from node.features.posts.album_reads import viewers_in_albums
 from node.features.posts.choices import usual_choices
+from node.features.posts.count_reads import seen_counts
 from node.features.posts.html import PostHtml
 from node.features.posts.pictures import heights, widths
 from node.features.posts.reads import GridCursor, year_cursor
@@ -154,6 +158,7 @@ def album_photo_page(
         view_slide(node, rows, listed, media_id, viewer, by=request.query.get("by", "")),
         view_albums(node, rows, [listed], viewer),
     )
+    album = msgspec.structs.replace(album, photo_count=len(numbered_media(node, rows, listed, viewer, 0)))
     values: dict[str, Any] = {"slide": slide, "album": album, "at": f"{ALBUMS}/{album_id}"}
     values["albums_above"] = view_path(rows, listed[1], viewer) if viewer == listed[1].owner else ()
     shown = find_shown(rows, listed, media_id, viewer)
@@ -185,8 +190,14 @@ def _show_post(
     reaches_further = is_own_upload and any(
         album.is_shown for album in viewers_in_albums(rows, post_id, row, now_ms())
     )
+    counts = node.hot.values_for(rows).get(
+        rows, ("seen counts", post_id, viewer), lambda rows: seen_counts(rows, post_id, row, viewer),
+        stamp=(row.likes, row.comments),
+    )  # fmt: skip
+    in_page = post = msgspec.structs.replace(post, **counts)
     if reaches_further and post.audience == "me":
-        raw = msgspec.json.encode(msgspec.structs.replace(post, audience=None))
+        in_page = msgspec.structs.replace(post, audience=None)
+    raw = msgspec.json.encode(in_page)
     # Somebody who sees an upload only in albums cannot pass it on.
     is_addressed = not is_upload(row) or visibility.find_post(rows, post_id, viewer) is not None
     is_offered = is_addressed or any(shown.is_full_size for _, shown in in_albums(rows, post_id, viewer))
@@ -199,6 +210,8 @@ def _show_post(
     origin = node.get(RemoteOrigins).of_item(rows, post_id) if "@" in post.user.username else None
     is_public = not origin and is_for_readers(row) and bool(visibility.find_post(rows, post_id, NOBODY))
     is_embeddable = node.site.view().is_embeddable and is_post_embeddable(rows, post_id, row)
+    base = web.base(request)
+    graph = graph_of_post(base, post, title) if is_public else _graph_of_upload(node, rows, base, post, title)
     return web.page(
         request, template, rows=rows, albums=albums, is_addressed=is_addressed, **values,
         pieces={"post": [node.get(PostHtml).post(raw, t, first=True, whole=True)]},
@@ -207,7 +220,7 @@ def _show_post(
         entered_in=is_own_upload and entered_in(rows, post_id), is_author=row.author == viewer,
         takes_guests=visibility.is_addressed(rows, row, visibility.GUESTS), reaches_further=reaches_further,
         title=title, view=post, threads=comments.threads, comments_cursor=cursors.next(comments.after),
-        og=graph_of_post(web.base(request), post, title) if is_public else None,
+        og=graph,
         embed_url=f"{web.base(request)}/p/{post_id}" if is_embeddable else "",
         indexable=is_public and not values and visibility.allows_indexing(rows, row.author),
         people=people_in(rows, post_id, row, viewer, node.avatar_url),
@@ -245,6 +258,14 @@ def _is_server(node: ReadNode, request: Request) -> bool:
     return wants_activity(request.header("accept") or "") and node.site.view().federation != "off"
 
 
+def _graph_of_upload(node: ReadNode, rows: Reader, base: str, post: PostView, title: str) -> OpenGraph | None:
+    """Return the preview of a post that visitors see only in albums; None if they do not see it."""
+    if not (place := public_place(node, rows, int(post.id), {int(medium.id) for medium in post.media})):
+        return None
+    graph = OpenGraph("article", title, shortened(post.caption), f"{base}/p/{post.id}")
+    return with_preview(node, rows, base, graph, *place)
+
+
 def graph_of_post(base: str, post: PostView, title: str) -> OpenGraph:
     medium = post.media[0]
     image = medium.urls.large.jpeg if medium.urls else None
@@ -263,6 +284,7 @@ def profile(node: ReadNode, web: Web, request: Request, rows: Reader, viewer: in
         return web.redirect(f"/ap/users/{user.id}").add("Vary", "Accept")
     if user.username.lower().rstrip(".") != username.lower().rstrip("."):  # a former name
         return web.redirect(f"/@{user.username}")
+    user = with_seen_follows(node, rows, user, viewer)
     cursors, after = list_of(node, request, f"photos/{user.id}", GridCursor)
     year = year_of(request)
     after, read_grid = after or year_cursor(year), render_grid if year else grid_with_pins

@@ -9,6 +9,7 @@ from msgspec import Meta
 
 from node.features.accounts.actions import choose_indexing, update_profile
 from node.features.accounts.commands import AVATAR_KEPT, AVATAR_NONE
+from node.features.accounts.profile_views import with_seen_follows
 from node.features.blocks import actions as blocks
 from node.features.follows import actions as follows
 from node.features.follows import reads as lists
@@ -128,7 +129,9 @@ def _render_own(node: Node, request: Request) -> Response:
 # --- other accounts ------------------------------------------------------------------------------------
 @routes.add("GET", ACCOUNT, "An account", before=open_user, **PUBLIC)
 def show_account(node: Node, rows: Reader, request: Request, user_id: int) -> Response:
-    user = profile(rows, user_id, request.viewer, node.avatar_url)
+    user = with_seen_follows(
+        node, rows, profile(rows, user_id, request.viewer, node.avatar_url), request.viewer
+    )
     return render(rendering_for(node, rows, request).account(user))
 
 

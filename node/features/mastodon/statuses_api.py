@@ -4,6 +4,7 @@ from typing import Any, Final
 
 import msgspec
 
+from node.features.album_access.reads import find_open_post
 from node.features.comments.actions import like_comment
 from node.features.feeds import repost_actions
 from node.features.feeds.repost_commands import UNLISTED, shows_repost
@@ -21,6 +22,7 @@ from node.features.messages.reads import Located, find_readable, likers
 from node.features.pins.actions import pin_post
 from node.features.posts import actions
 from node.features.posts.choices import Choices
+from node.features.posts.count_reads import seen_counts
 from node.features.posts.reads import likes_page
 from node.features.posts.reposter_rows import reposters_of
 from node.features.posts.warning_rows import split_caption
@@ -153,7 +155,16 @@ def _source(rendering: Rendering, target: Target) -> dict[str, str]:
 # --- reading -------------------------------------------------------------------------------------------
 @routes.add("GET", STATUS, "A status", **READS)
 def status(node: Node, rows: Reader, request: Request, status_id: int) -> Response:
-    return render(_visible(rendering_for(node, rows, request), status_id)[1])
+    target, shown = _visible(rendering_for(node, rows, request), status_id)
+    post = None if target.direct or target.comment else find_open_post(rows, target.post, request.viewer)
+    if post is None:
+        return render(shown)
+    counts = seen_counts(rows, target.post, post, request.viewer)
+    entity = msgspec.json.decode(shown)
+    (entity["reblog"] or entity).update(
+        favourites_count=counts["like_count"], replies_count=counts["comment_count"]
+    )
+    return render(entity)
 
 
 @routes.add(

@@ -14,6 +14,7 @@ from node.features.member_groups.views import (
     MembershipView,
     require_members_shown,
     view_group,
+    view_group_with_members,
     view_people,
 )
 from node.http.admin_routes import AdminRoutes
@@ -79,7 +80,9 @@ class MembershipList(msgspec.Struct, frozen=True):
 
 def _render_group(caller: Caller, group_id: int, status: int = 200) -> Response:
     with caller.node.database.read() as rows:
-        return render(view_group(rows, caller, (group_id, require_group(rows, group_id))), status)
+        return render(
+            view_group_with_members(rows, caller, (group_id, require_group(rows, group_id))), status
+        )
 
 
 # --- groups --------------------------------------------------------------------------------------------

@@ -1,9 +1,11 @@
 """Groups and their members as the API and the pages show them. Only members of the site get any of it."""
 
+from typing import Final
+
 import msgspec
 
 from node.features.member_groups.actions import maker_of, require_management
-from node.features.member_groups.reads import GroupRole, ListedGroup, role_in
+from node.features.member_groups.reads import GroupRole, ListedGroup, people_page, role_in
 from node.features.member_groups.rows import Joining, MemberGroup, is_member
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
@@ -13,6 +15,8 @@ from node.social.records import USERS
 from node.social.visibility import hidden_between, listed
 from storage.ids import time_of
 from storage.rows import Reader
+
+COUNTED_MAX: Final = 200  # members; a larger group keeps its total
 
 
 class MemberGroupView(msgspec.Struct, frozen=True):
@@ -50,6 +54,15 @@ def view_group(rows: Reader, caller: Caller, entry: ListedGroup) -> MemberGroupV
         request_count=group.requests if manages else None,
         created_at=rfc3339(time_of(group_id)),
     )
+
+
+def view_group_with_members(rows: Reader, caller: Caller, entry: ListedGroup) -> MemberGroupView:
+    """Like `view_group`, with the number of people that the caller finds in its list."""
+    view = view_group(rows, caller, entry)
+    if not view.member_count or view.member_count > COUNTED_MAX or may_manage(caller, entry[1]):
+        return view
+    people, _ = people_page(rows, entry[0], None, COUNTED_MAX)
+    return msgspec.structs.replace(view, member_count=len(view_people(rows, caller, entry[1], people)))
 
 
 def shows_members(rows: Reader, entry: ListedGroup, viewer: int) -> bool:

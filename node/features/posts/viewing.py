@@ -8,6 +8,7 @@ import msgspec
 from cluster.clock import now_ms
 from node.features.accounts import mention_reads
 from node.features.album_access.reads import find_for_guests, find_open_post, in_albums
+from node.features.posts.count_reads import seen_counts
 from node.features.posts.reads import GridCursor, SeenPost, grid_page, post_page
 from node.features.posts.reply_photos import FileUrl
 from node.features.posts.views import PostAlbum, PostView, Renderer
@@ -65,14 +66,16 @@ def render_grid(
 
 
 def render_post(node: ReadNode, rows: Reader, post_id: int, viewer: int) -> bytes:
-    """Return the post as JSON, with its albums. Raises Refused like `post_page`."""
+    """Return the post as JSON, with its albums and `seen_counts`. Raises Refused like `post_page`."""
     now = now_ms()
 
     def render(rows: Reader) -> bytes:
         seen = post_page(rows, post_id, viewer)
-        if albums := view_albums_of(rows, post_id, viewer):  # its row may have more than they show
-            view = view_post(node, rows, viewer, seen)
-            return msgspec.json.encode(msgspec.structs.replace(view, albums=albums))
+        counts = seen_counts(rows, post_id, seen.post, viewer)
+        albums = view_albums_of(rows, post_id, viewer)  # its row may have more than they show
+        if albums or (counts["like_count"], counts["comment_count"]) != (seen.post.likes, seen.post.comments):
+            view = msgspec.structs.replace(view_post(node, rows, viewer, seen), **counts)
+            return msgspec.json.encode(msgspec.structs.replace(view, albums=albums) if albums else view)
         return _render(node.get(Renderer), rows, viewer, seen.post.author, [seen], now)[0]
 
     return node.hot.values_for(rows).get(rows, ("post", post_id, viewer), render, signed_until(now), len)

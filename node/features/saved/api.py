@@ -8,7 +8,7 @@ from node.features.posts.views import PostList
 from node.features.saved import actions
 from node.features.saved.commands import NAME_MAX
 from node.features.saved.reads import saved_of
-from node.features.saved.rows import EVERYTHING, collections_of
+from node.features.saved.rows import EVERYTHING
 from node.features.saved.views import (
     CollectionList,
     CollectionView,
@@ -96,8 +96,8 @@ def saved_state(rows: Reader, viewer: int, query: StateQuery) -> Response:
 
 # --- collections ---------------------------------------------------------------------------------------
 @routes.add("GET", "/v1/saved/collections", "Your collections", answers={200: CollectionList})
-def list_collections(rows: Reader, viewer: int) -> Response:
-    return render(view_collections(collections_of(rows, viewer)))
+def list_collections(node: ReadNode, rows: Reader, viewer: int) -> Response:
+    return render(view_collections(node, rows, viewer))
 
 
 @routes.add(

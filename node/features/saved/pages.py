@@ -9,7 +9,7 @@ from node.features.posts.views import decode_post
 from node.features.saved import actions
 from node.features.saved.commands import NAME_MAX
 from node.features.saved.reads import saved_of
-from node.features.saved.rows import EVERYTHING, collections_of
+from node.features.saved.rows import EVERYTHING
 from node.features.saved.views import list_name, saved_page, view_collections
 from node.http.pagination import PAGE_LIMIT
 from node.http.problems import checked_id
@@ -40,7 +40,7 @@ def collection(node: Node, web: Web, request: Request, rows: Reader, collection_
 
 def _list(node: Node, web: Web, request: Request, rows: Reader, shown: int) -> Response:
     """Raises Problem not_found for an unknown collection."""
-    overview = view_collections(collections_of(rows, request.viewer))
+    overview = view_collections(node, rows, request.viewer)
     current = next((view for view in overview.collections if view.id == str(shown)), None)
     if shown != EVERYTHING and current is None:
         raise Problem("not_found")
@@ -74,7 +74,7 @@ def _choice(node: Node, web: Web, request: Request, post_id: int, error: str = "
     with node.database.read() as rows:
         post = view_post(node, rows, viewer, post_pages.post_page(rows, post_id, viewer))
         state = saved_of(rows, viewer, [post_id])
-        overview = view_collections(collections_of(rows, viewer))
+        overview = view_collections(node, rows, viewer)
         return web.page(
             request, "save.html", 422 if error else 200, rows=rows, view=post, overview=overview, error=error,
             name_max=NAME_MAX, into=str(state[post_id]) if post_id in state else None,

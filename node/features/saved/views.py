@@ -6,8 +6,8 @@ import msgspec
 
 from cluster.clock import now_ms
 from node.features.feeds.reader import Feeds
-from node.features.saved.reads import places
-from node.features.saved.rows import Collections
+from node.features.saved.reads import count_hidden, places
+from node.features.saved.rows import collections_of
 from node.runtime.node import ReadNode
 from storage.rows import Reader
 
@@ -53,9 +53,14 @@ def saved_page(
     return shown, None
 
 
-def view_collections(saved: Collections) -> CollectionList:
+def view_collections(node: ReadNode, rows: Reader, viewer: int) -> CollectionList:
+    """Count the posts that the user still sees. Beyond the last READ_MAX, all count."""
+    saved = collections_of(rows, viewer)
+    hidden = node.hot.values_for(rows).get(
+        rows, ("hidden saved posts", viewer), lambda rows: count_hidden(rows, viewer, READ_MAX)
+    )
     views = tuple(
-        CollectionView(str(collection.id), collection.name, collection.posts)
+        CollectionView(str(collection.id), collection.name, collection.posts - hidden[collection.id])
         for collection in saved.collections
     )
-    return CollectionList(saved.saved, views)
+    return CollectionList(saved.saved - hidden.total(), views)

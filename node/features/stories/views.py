@@ -11,6 +11,7 @@ import msgspec
 from cluster.clock import now_ms
 from node.features.accounts import mention_reads
 from node.features.posts import reads as post_pages
+from node.features.posts.count_reads import COUNTED_MAX
 from node.features.posts.views import MediaView, Renderer
 from node.features.stories.commands import is_running, view_count, view_of
 from node.features.stories.tray import StoryAuthor, find_authors, find_candidates
@@ -104,9 +105,17 @@ def view_story(
         expires_at=None if is_over else rfc3339(story.ends_ms),
         seen=is_own or view is not None,
         reaction=(view.reaction or None) if view else None,
-        view_count=view_count(rows, story_id) if is_own and not is_over else None,
+        view_count=_count_viewers(rows, story_id, viewer) if is_own and not is_over else None,
         sensitive=post.more is not None and post.more.sensitive,
     )
+
+
+def _count_viewers(rows: Reader, story_id: int, author: int) -> int:
+    """Return the number of people in `find_viewers`; of a story with many, the total."""
+    if not 0 < (total := view_count(rows, story_id)) <= COUNTED_MAX:
+        return total
+    users = {end.user for _, end in STORY_VIEWERS.scan(rows, story_id)}
+    return len(post_pages.visible_users(rows, author, users, author))
 
 
 def story_renderer(node: ReadNode, post: Post) -> Renderer:

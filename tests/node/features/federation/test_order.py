@@ -4,8 +4,6 @@ import pytest
 import trio
 
 from cluster.members import meta_rows
-from node.features.federation.order_commands import LATEST_ACTIONS, ForgetActions
-from storage.ids import partition_of
 from tests.node.features.federation.peers import PUBLIC, actor_of, federating, note_of, now
 from tests.node.features.federation.test_delivery import eventually
 
@@ -246,19 +244,20 @@ async def test_an_undone_activity_without_a_date_counts_when_it_comes_again(site
 
 @pytest.mark.slow
 async def test_a_follow_that_is_older_than_the_memory_of_ids_can_be_made_again(tmp_path):
-    async with federating(tmp_path) as (node, peer):
+    async with federating(tmp_path, "federation.keep_days=0.00002") as (node, peer):
         sam = peer.actor("sam")
         subject, is_in_force = await reaction(node, sam, "Follow")
-        # The site knows as little of the second id as of one that it has forgotten.
-        earlier, follow = sam.activity("Follow", subject), sam.activity("Follow", subject)
-        await deliver(node, sam, earlier)
-        sender = int((await sam.local(await node.sign_up("ben")))["id"])
-        home, database = partition_of(sender), node.node.database
-        with database.read() as rows:
-            actions = tuple(
-                (key.sender, key.target, key.action) for key, _ in LATEST_ACTIONS.scan(rows, home)
-            )
-        await database.do(home, ForgetActions(actions, 1 << 60))
+        follow = sam.activity("Follow", subject)
+        await deliver(node, sam, follow)
+        bob = await node.sign_up("bob")
+        late = sam.activity("Follow", actor_of(node, bob), published=now(-9))
+        await sam.send(node, "Undo", late, published=now())
+
+        async def is_forgotten():
+            await deliver(node, sam, {**late, "id": sam.activity("Follow", subject)["id"]})
+            return (await bob.call("GET", "/v1/users/me"))["follower_count"]
+
+        await eventually(is_forgotten)
         await deliver(node, sam, sam.activity("Undo", follow))
         assert not await is_in_force()
         await deliver(node, sam, follow)

@@ -9,6 +9,7 @@ from node.features.accounts.members_only_commands import SetMembersOnly, members
 from node.features.contests import handover_commands
 from node.features.contests.handover_commands import LiftRestrictions
 from node.features.contests.season_commands import ChangeSeason
+from node.features.contests.seasons_api import SEASONS_API
 from node.social.closed_site import (
     FIRST_WRITES,
     FirstWriteKey,
@@ -20,11 +21,12 @@ from node.social.feature_levels import Level
 from node.social.visibility import NOBODY
 from tests.node.features.albums.test_uploads import new_album, send
 from tests.node.features.answers import problem
-from tests.node.features.contests.clubs import enter, in_days, mark, new_contest
+from tests.node.features.contests.clubs import enter, in_days, new_contest
 from tests.node.features.contests.machine import Show
 from tests.node.features.contests.test_leaving import delete, name, sees
 from tests.node.features.federation.peers import actor_of, federating
 from tests.node.features.federation.test_delivery import followed
+from tests.node.features.member_groups.groups import new_group
 from tests.node.features.members_only.test_hidden import comment, open_album, upload
 from tests.node.node_fixture import running
 from tests.node.web.visitors import Visitor
@@ -170,16 +172,15 @@ async def test_what_outlasts_its_owner_stays_for_members(node):
         await node.settled()
         judge = await organiser.call("POST", f"{contest}/judges", json={"name": "Jo"})
         await organiser.call("POST", f"{contest}/close")
-        await mark(organiser, contest, {entry["id"]: 20}, judge_id=judge["id"])
+        marks = [{"entry_id": entry["id"], "mark": 20}]
+        await organiser.call("PUT", f"{contest}/marks", json={"marks": marks, "judge_id": judge["id"]})
         await organiser.call("POST", f"{contest}/publish")
     season = (await cem.call("GET", contests[1]))["season_id"]
-    await cem.call("PATCH", f"/v1/seasons/{season}", json={"organiser_ids": [idle.id]})
-    group = await node.admin.post("/v1/groups", json={"name": "Club", "joining": "open"})
-    for user in (ada, ben):
-        await user.call("POST", f"/v1/groups/{group.json()['id']}/join")
+    await cem.call("PATCH", f"{SEASONS_API}/{season}", json={"organiser_ids": [idle.id]})
+    group_id = (await new_group(node, ada, ben)).id
     await node.settled()
     terms, shared = {"title": "Walk", "starts_at": in_days(9), "seats": 2}, []
-    for audience in ({"group_id": group.json()["id"]}, {}):
+    for audience in ({"group_id": group_id}, {}):
         event = (await ada.call("POST", "/v1/booking/events", json=terms | audience))["id"]
         shared += [await new_album(ada, open=True, **audience), f"/v1/booking/events/{event}"]
         await send(ben, shared[-2], len(shared))
