@@ -29,11 +29,13 @@ def with_seen_follows(node: ReadNode, rows: Reader, user: UserView, viewer: int)
     owner, totals = int(user.id), (user.follower_count, user.following_count)
 
     def count(rows: Reader) -> list[int]:
+        ends = (
+            (end for _, end in FOLLOWER_LIST.scan(rows, owner)),
+            (end for _, end in FOLLOWING_LIST.scan(rows, owner)),
+        )
         lists = [
-            {end.user for _, end in first_rows(table.scan(rows, owner), COUNTED_MAX)}
-            if total <= COUNTED_MAX
-            else set()
-            for table, total in zip((FOLLOWER_LIST, FOLLOWING_LIST), totals, strict=True)
+            {end.user for end in first_rows(own, COUNTED_MAX if total <= COUNTED_MAX else 0)}
+            for own, total in zip(ends, totals, strict=True)
         ]
         people = lists[0] | lists[1]
         accounts = USERS.get_many(rows, map(UserKey, people))

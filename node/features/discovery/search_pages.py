@@ -144,7 +144,7 @@ async def tag_page(
     tag = tag_views.require_tag(node, name)
     order: tag_posts.Order = "most_liked" if request.query.get("sort") == "most_liked" else "newest"
     cursors, after = list_of(node, request, f"tags/{order}/{tag}", tag_views.TagCursor)
-    posts, last = await tag_views.posts_page(node, viewer, tag, order, after, tag_views.PAGE)
+    posts, last = await tag_views.sorted_page(node, viewer, tag, order, after, tag_views.PAGE)
     details, has_count = await tag_views.tag_details(node, viewer, tag)
     moderates = request.signed is not None and is_moderator(request.signed)
 

@@ -92,10 +92,18 @@ def shown_tags(node: Node, rows: Reader, tags: TagList, left_out: Collection[str
 
 
 async def posts_page(
+    node: Node, viewer: int, tag: str, order: Order, after: Place | None, limit: int
+) -> tuple[list[bytes], Place | None]:
+    """Return up to `limit` posts that the viewer may see, as JSON, and the place of the last one."""
+    find = partial(tag_posts.tag_posts, tag=tag, order=order, viewer=viewer)
+    return await indexed_page(node, viewer, find, after, limit)
+
+
+async def sorted_page(
     node: Node, viewer: int, tag: str, order: Order, after: TagCursor | None, limit: int
 ) -> tuple[list[bytes], TagCursor | Place | None]:
-    """Return up to `limit` posts that the viewer may see, as JSON, and the cursor for the next page. Likes
-    change between pages, so the most liked posts are paged like a search (`result_walk.py`)."""
+    """Like `posts_page`, with a cursor. Likes change between pages, so the most liked posts are paged like a
+    search (`result_walk.py`). Nodes of version 1.3 can open only a `Place`."""
     place = Place(after.key, after.post) if after and after.post else None
     earlier = unpack_ids(after.shown) if after else set()
     is_ranked = place is None and has_ranked_room(earlier, limit)

@@ -12,9 +12,9 @@ from node.features.discovery.tag_views import (
     TagCursor,
     TagDetails,
     TagRules,
-    posts_page,
     read_rules,
     require_tag,
+    sorted_page,
     tag_details,
 )
 from node.features.posts.views import PostList
@@ -65,7 +65,7 @@ async def posts_of_tag(node: Node, viewer: int, query: TagQuery, name: str) -> R
     tag = require_tag(node, name)
     cursors = ListCursors(node.cursors, f"tags/{query.sort}/{tag}", viewer)
     after = cursors.position(query.cursor, TagCursor)
-    posts, last = await posts_page(node, viewer, tag, query.sort, after, query.limit or PAGE)
+    posts, last = await sorted_page(node, viewer, tag, query.sort, after, query.limit or PAGE)
     answer: dict[str, Any] = {
         "posts": [msgspec.Raw(post) for post in posts],
         "next_cursor": cursors.next(last),
