@@ -6,14 +6,15 @@ import msgspec
 from msgspec import Meta
 
 from node.features.discovery import actions, followed_tag_commands
-from node.features.discovery.tag_posts import Order, Place
+from node.features.discovery.tag_posts import Order
 from node.features.discovery.tag_views import (
     PAGE,
+    TagCursor,
     TagDetails,
     TagRules,
-    posts_page,
     read_rules,
     require_tag,
+    sorted_page,
     tag_details,
 )
 from node.features.posts.views import PostList
@@ -51,7 +52,8 @@ class NewTagRule(Body, frozen=True):
     answers={200: TagDetails}, sign_in="optional", problems=("not_found", "unavailable"),
 )  # fmt: skip
 async def tag(node: Node, viewer: int, name: str) -> Response:
-    return render(await tag_details(node, viewer, require_tag(node, name)))
+    details, _ = await tag_details(node, viewer, require_tag(node, name))
+    return render(details)
 
 
 @routes.add(
@@ -62,8 +64,8 @@ async def tag(node: Node, viewer: int, name: str) -> Response:
 async def posts_of_tag(node: Node, viewer: int, query: TagQuery, name: str) -> Response:
     tag = require_tag(node, name)
     cursors = ListCursors(node.cursors, f"tags/{query.sort}/{tag}", viewer)
-    after = cursors.position(query.cursor, Place)
-    posts, last = await posts_page(node, viewer, tag, query.sort, after, query.limit or PAGE)
+    after = cursors.position(query.cursor, TagCursor)
+    posts, last = await sorted_page(node, viewer, tag, query.sort, after, query.limit or PAGE)
     answer: dict[str, Any] = {
         "posts": [msgspec.Raw(post) for post in posts],
         "next_cursor": cursors.next(last),

@@ -39,12 +39,11 @@ async def test_an_undo_ends_its_own_activity_and_no_later_one(site, kind):
     for name in (lambda done: done, lambda done: done["id"]):
         first, second, third = (sam.activity(kind, subject, to=[PUBLIC]) for _ in range(3))
         undo_first, undo_second, undo_third = (sam.activity("Undo", name(a)) for a in (first, second, third))
-        repeats = kind != "Block"
-        await deliver(node, sam, undo_first, first, *[first] * repeats)
+        await deliver(node, sam, undo_first, first)
         assert not await is_in_force()
         await deliver(node, sam, second, third, undo_second, undo_first)
         assert await is_in_force()
-        await deliver(node, sam, undo_third, *[third, second] * repeats)
+        await deliver(node, sam, undo_third, *[second] * (kind != "Block"))
         assert not await is_in_force()
 
 
@@ -223,3 +222,43 @@ async def test_a_late_update_of_a_profile_is_ignored(site):
     ):
         await deliver(node, sam, *updates)
         assert (await sam.local(ada))["bio"] == "No number"
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("kind", ["Follow", "Like", "Announce"])
+async def test_an_undone_activity_without_a_date_counts_when_it_comes_again(site, kind):
+    node, peer, _ = site
+    sam = peer.actor("sam")
+    subject, is_in_force = await reaction(node, sam, kind)
+    done = sam.activity(kind, subject, id=f"{sam.id}#{kind}/1", to=[PUBLIC])
+    done.pop("published", None)
+    undo = sam.activity("Undo", done)
+    for number, ending in enumerate((undo, undo, sam.activity("Undo", done["id"]), undo), 1):
+        await deliver(node, sam, done)
+        assert await is_in_force()
+        if kind == "Follow":
+            assert await peer.received("Accept", number)
+        await deliver(node, sam, ending)
+        assert not await is_in_force()
+
+
+@pytest.mark.slow
+async def test_a_follow_that_is_older_than_the_memory_of_ids_can_be_made_again(tmp_path):
+    async with federating(tmp_path, "federation.keep_days=0.00002") as (node, peer):
+        sam = peer.actor("sam")
+        subject, is_in_force = await reaction(node, sam, "Follow")
+        follow = sam.activity("Follow", subject)
+        await deliver(node, sam, follow)
+        bob = await node.sign_up("bob")
+        late = sam.activity("Follow", actor_of(node, bob), published=now(-9))
+        await sam.send(node, "Undo", late, published=now())
+
+        async def is_forgotten():
+            await deliver(node, sam, {**late, "id": sam.activity("Follow", subject)["id"]})
+            return (await bob.call("GET", "/v1/users/me"))["follower_count"]
+
+        await eventually(is_forgotten)
+        await deliver(node, sam, sam.activity("Undo", follow))
+        assert not await is_in_force()
+        await deliver(node, sam, follow)
+        assert await is_in_force()
