@@ -37,3 +37,24 @@ def test_a_new_edit_and_its_keywords(visit, people):
         press(page, "Save")
         expect(page.get_by_role("link", name="viaduct")).to_be_visible()
         check(page, "post")
+
+
+def test_a_file_with_another_frame_is_cropped_before_it_is_shown(visit, people):
+    ada = people("ada", "Ada")
+    path = f"/v1/media/{ada.post()['media'][0]['id']}"
+    ada.call("PUT", f"{path}/edit", json={"crop": {"x": 0, "y": 0, "width": 0.5, "height": 1}})
+    file = {"name": "dusk-2.jpg", "mimeType": "image/jpeg", "buffer": described()}
+    with visit(PHONE) as browser:
+        page = browser.sign_in(ada, f"/library/{path.rpartition('/')[2]}/replace")
+        browser.expected.append("422")
+        page.get_by_label("New edit").set_input_files(file)
+        press(page, "Replace the file")
+        expect(page.get_by_role("alert")).to_contain_text("has another frame")
+        check(page, "other-frame")
+        page.get_by_label("New edit").set_input_files(file)
+        page.get_by_role("button", name="Crop, then replace").click()
+        page.get_by_label("Shape").select_option("1:1")
+        check(page, "crop")
+        page.get_by_role("button", name="Save").click()
+        expect(page.get_by_text("The photo has its new file.")).to_be_visible()
+    assert ada.call("GET", path)["edit"]["crop"]["width"] == pytest.approx(2 / 3, abs=0.01)
