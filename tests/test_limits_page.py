@@ -106,14 +106,23 @@ def expected_figures():
         "contests above the feed": c("contests.reads", "CURRENT_SHOWN_MAX", "RESULTS_SHOWN_MAX"),
         "your groups above the feed": c("home.above_posts", "GROUPS_SHOWN"),
         "comments below a post in the feed": c("comments.previews", "SHOWN", "READ_MAX"),
-        "the search for a very common word": c("discovery.search", "CANDIDATES_MAX"),
-        "a hashtag's most liked posts": c("discovery.tag_posts", "MOST_LIKED_OF"),
+        "a search with many results": c("discovery.result_walk", "RANKED_MAX")
+        + c("discovery.search", "CANDIDATES_MAX"),
+        "a hashtag's most liked posts": c("discovery.result_walk", "RANKED_MAX")
+        + c("discovery.tag_posts", "MOST_LIKED_OF"),
         "an album's cover, unless you see the chosen one": c("albums.reads", "COVERS_READ_MAX"),
         "the cover of an album without photos": c(
             "albums.tree_reads", "COVER_ALBUMS_TRIED_MAX", "COVER_ALBUMS_READ_MAX"
         ),
         "the places to which you can move an album": c("albums.tree_pages", "PLACES_SHOWN"),
         "the picture of an event": c("booking.organiser_pages", "PHOTOS"),
+        "likes and comments": c("posts.count_reads", "COUNTED_MAX"),
+        "followers and followed people": c("accounts.profile_views", "COUNTED_MAX"),
+        "viewers of a story": c("posts.count_reads", "COUNTED_MAX"),
+        "members of a group": c("member_groups.views", "COUNTED_MAX"),
+        "an album's photos": c("albums.photographers", "COUNTED_MAX", "LISTED_COUNTED_MAX"),
+        "saved posts": c("saved.views", "READ_MAX"),
+        "posts with a hashtag or place": c("discovery.seen_counts", "EXAMINED_MAX"),
     }
 
 
