@@ -60,11 +60,11 @@ def with_preview(
     )
 
 
-def graph_of_album(node: ReadNode, rows: Reader, base: str, listed: Listed) -> OpenGraph | None:
-    """Return what visitors see of an album, whoever asks; None unless it is public."""
+def graph_of_album(node: ReadNode, rows: Reader, base: str, listed: Listed, viewer: int) -> OpenGraph | None:
+    """Return None unless the album is public. The cover is the viewer's, who may be blocked from another."""
     if not _is_public(node, rows, listed):
         return None
     album_id, album = listed
     graph = OpenGraph("article", album.title, shortened(album.text), f"{base}{ALBUMS}/{album_id}")
-    cover = tree_cover(rows, listed, NOBODY)
+    cover = tree_cover(rows, listed, viewer)
     return with_preview(node, rows, base, graph, cover[0], cover[1].media) if cover else graph

@@ -79,7 +79,7 @@ def album_page(
         request, "album.html", rows=rows, album=album, at=f"{ALBUMS}/{album_id}", **wall, **children,
         awaited=awaited, embed_url=f"{web.base(request)}{ALBUMS}/{album_id}" if is_embeddable else "",
         featuring=_featuring(rows, listed, viewer), indexable=web.is_indexable(request, shown, rows),
-        og=graph_of_album(node, rows, web.base(request), listed), has_photos=bool(listed[1].photos),
+        og=graph_of_album(node, rows, web.base(request), listed, viewer), has_photos=bool(listed[1].photos),
         may_list=bool(album.reach and album.reach.unlisted) and _has_listings(node),
     )  # fmt: skip
 
