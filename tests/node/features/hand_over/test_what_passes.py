@@ -51,6 +51,13 @@ def test_only_the_albums_that_the_offer_named_pass(network, school):
     assert owners(network, school.id, named, older, moved) == [heir, heir, teacher, teacher]
 
 
+def test_a_large_tree_passes_in_steps(network, school, monkeypatch):
+    monkeypatch.setattr("node.features.albums.tree_commands.PASSED_AT_ONCE", 1)
+    named = [child(school, "Named", audience=ME, parent=school.id) for _ in range(3)]
+    school.hand_over(school.heir)
+    assert owners(network, *named) == [school.heir] * 3
+
+
 def test_offering_again_names_the_present_albums(network, school):
     school.acceptance(school.heir)
     network.now += 1000
