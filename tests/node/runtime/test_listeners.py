@@ -5,6 +5,8 @@ import pytest
 from node.runtime.listeners import files_needed, fitted_to_files, reachable_host
 from node.runtime.settings_sources import load
 
+WITH_HTTPS = ["acme.domain=photos.example.org", "acme.directory_url=https://127.0.0.1:1/directory"]
+
 
 @pytest.mark.parametrize(
     ("advertised", "is_container", "expected"),
@@ -23,7 +25,7 @@ def test_links_use_the_advertised_host_unless_only_containers_know_it(advertised
 
 
 @pytest.mark.parametrize("allowed", [1024, 4096, 20_000])
-@pytest.mark.parametrize("flags", [[], ["acme.domain=photos.example.org"], ["kafka.enabled=true"]])
+@pytest.mark.parametrize("flags", [[], WITH_HTTPS, ["kafka.enabled=true"]])
 def test_default_limits_fit_the_open_files(flags, allowed):
     fitted = fitted_to_files(load(flags=flags, environment={}), allowed)
     assert allowed - 32 < files_needed(fitted) <= allowed

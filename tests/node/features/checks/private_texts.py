@@ -26,7 +26,7 @@ REASONS = {
     "an app names itself, to the member who signs in with it": "Registration.name,website",
     "it repeats a part of a marked text": """
         Choices.warning CreateCaptionedAlbumPost.hashtags CreatePhoto.hashtags CreatePost.hashtags
-        MakeDescribedUpload.hashtags
+        MakeDescribedUpload.hashtags Retracted.location,date
         EditHeldPost.hashtags EditPosts.hashtags
         EditPost.hashtags ImportPost.hashtags PromisePost.hashtags StorePost.hashtags ExpectForeignText.text
         JoinGroup.topic_name OpenQueue.topic_name GroupChoices.folded_name EntryFields.folded_title
