@@ -4,7 +4,8 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.albums.test_finding import album_of
-from tests.browser.conftest import on_both_devices
+from tests.browser.api_users import speck
+from tests.browser.conftest import PHONE, on_both_devices
 from tests.browser.menus import open_menu
 from tests.browser.test_explore import PICTURES
 from tests.browser.test_quality import serious_findings
@@ -78,3 +79,19 @@ def test_deleted_things_wait_in_the_trash(visit, people, url, device):
         press(page, "Delete for good")
         expect(page.get_by_text("The trash is empty")).to_be_visible()
         check(page, "empty")
+
+
+def test_one_photo_of_a_post_is_trashed_and_comes_back_to_its_place(visit, people, url):
+    ada = people("ada", "Ada")
+    post = ada.album_of([speck(number) for number in range(3)])
+    with visit(PHONE) as phone:
+        page = phone.sign_in(ada, "/library")
+        page.locator("[data-photo] input").nth(1).click()
+        page.locator(".library-actions summary").click()
+        page.get_by_role("button", name="Move to trash").click()
+        expect(page.get_by_role("dialog")).to_contain_text("brings the selected ones back into them")
+        page.get_by_role("dialog").get_by_role("button", name="Move to trash").click()
+        page.get_by_role("button", name="Undo").click()
+        expect(page.locator(".library-report")).to_contain_text("1 photo was restored.")
+    restored = ada.call("GET", f"/v1/posts/{post['id']}")
+    assert [medium["id"] for medium in restored["media"]] == [medium["id"] for medium in post["media"]]
