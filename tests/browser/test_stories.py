@@ -3,7 +3,7 @@
 import pytest
 from playwright.sync_api import expect
 
-from tests.browser.api_users import photographs
+from tests.browser.api_users import photographs, speck
 from tests.browser.conftest import PHONE
 from tests.browser.layout.test_in_sight import require_in_sight
 from tests.browser.test_journeys import jpeg
@@ -72,3 +72,22 @@ def test_a_story_is_posted_and_seen_on_phones(visit, people, url):
         take(page, "story-profile")
         page.get_by_role("link", name="Hills", exact=True).click()
         expect(page.get_by_alt_text("Hills 0")).to_be_visible()
+
+
+def test_a_highlight_waits_while_its_author_is_asked(visit, people, url):
+    ada = people("ada")
+    media = ada.album_of([speck(number) for number in range(3)])["media"]
+    stories = [ada.call("POST", "/v1/stories", json={"media_id": medium["id"]})["id"] for medium in media]
+    ada.call("POST", "/v1/highlights", json={"title": "Hills", "story_ids": stories})
+    with visit(PHONE, reduced_motion="no-preference") as phone:
+        page = phone.sign_in(ada, f"/@{ada.name}")
+        page.get_by_role("link", name="Hills", exact=True).click()
+        expect(page.locator("story-player.playing")).to_be_visible()
+        page.get_by_role("button", name="Remove from highlight").first.click()
+        page.get_by_role("dialog").get_by_role("button", name="Remove from highlight").click()
+        expect(page.locator("story-player.playing .slide")).to_have_count(2)
+        page.get_by_role("button", name="Delete highlight").press("Enter")
+        expect(page.locator(".bars .running")).to_have_css("animation-play-state", "paused")
+        page.get_by_role("dialog").get_by_role("button", name="Delete highlight").click()
+        page.wait_for_url(f"{url}/@{ada.name}")
+        expect(page.get_by_role("link", name="Hills", exact=True)).to_have_count(0)
