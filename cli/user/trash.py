@@ -59,7 +59,8 @@ def show(api: ApiClient, as_json: bool) -> None:
     rows = [
         (
             item["id"], "draft" if item["draft"] else item["kind"], item["days_left"], size(item["bytes"]),
-            printable(item["title"][:TITLE_CHARACTERS]),
+            f"(returns to post {post_id})" if (post_id := item.get("returns_to_post_id"))
+            else printable(item["title"][:TITLE_CHARACTERS]),
         )
         for item in items
     ]  # fmt: skip

@@ -23,15 +23,27 @@ from storage.rows import Reader
 def restore_photo(apply: Apply, upload_id: int, upload: Post) -> None:
     """The upload ends, unless the photo returns only to the library, or to a post that is in the trash."""
     more = upload.more or NO_POST_MORE
-    key = FormerPlaceKey(more.taken_from, upload.media[0].media)
-    place, post = FORMER_PLACES.get(apply, key), POSTS.get(apply, PostKey(key.post))
-    if place and post and place.upload == upload_id and _may_return(apply, key, place, post, upload):
+    if found := find_return(apply, upload_id, upload):
+        key, place, post = found
         _put_back(apply, key, place, post, upload)
         if not is_trashed(post):
             return begin_deletion(apply, upload_id, upload)
     album_uses.give_up_place(apply, upload_id, upload)
     private = with_post_more(upload, replace(more, taken_from=0, keywords=()))
     return restore_post(apply, upload_id, private, with_links=False)
+
+
+def find_return(
+    rows: Reader, upload_id: int, upload: Post
+) -> tuple[FormerPlaceKey, FormerPlace, Post] | None:
+    """Return where the photo of a trashed upload goes if it is restored now; None for the library."""
+    if not (upload.more and upload.more.taken_from):
+        return None
+    key = FormerPlaceKey(upload.more.taken_from, upload.media[0].media)
+    place, post = FORMER_PLACES.get(rows, key), POSTS.get(rows, PostKey(key.post))
+    if place and post and place.upload == upload_id and _may_return(rows, key, place, post, upload):
+        return key, place, post
+    return None
 
 
 def _may_return(rows: Reader, key: FormerPlaceKey, place: FormerPlace, post: Post, upload: Post) -> bool:

@@ -14,6 +14,7 @@ from node.features.albums.views import AlbumPhotoFile
 from node.features.posts.views import Renderer
 from node.features.trash.actions import Done, Result, items_of
 from node.features.trash.commands import Item, Outcome
+from node.features.trash.photo_commands import find_return
 from node.features.trash.reads import Trashed, trashed_items
 from node.runtime.node import ReadNode
 from node.runtime.site_settings import DAY_MS
@@ -43,6 +44,7 @@ class TrashedView(msgspec.Struct, frozen=True):
     sensitive: bool = False
     draft: bool = False  # it returns as a draft, with its time if that is still to come
     album_count: int = 0  # the albums that were trashed with this one, and return with it
+    returns_to_post_id: str | None = None  # Restoring it now puts its photo back into that post.
 
 
 class TrashList(msgspec.Struct, frozen=True):
@@ -98,6 +100,7 @@ def _view(node: ReadNode, rows: Reader, user: int, item: Trashed, days: int) -> 
         for size in (medium.variants[VARIANTS.index("small") :] if medium else ())
     )  # fmt: skip
     expires_ms = time_of(item.stamp) + item.delay_ms + days * DAY_MS
+    found = None if isinstance(row, Album) else find_return(rows, item.id, row)
     return TrashedView(
         id=str(item.id),
         kind="album" if isinstance(row, Album) else "upload" if is_album_only(row) else "post",
@@ -112,6 +115,7 @@ def _view(node: ReadNode, rows: Reader, user: int, item: Trashed, days: int) -> 
         sensitive=bool(post and post.more and post.more.sensitive),
         draft=not isinstance(row, Album) and is_draft(row),
         album_count=sum(1 for _ in trashed_below(rows, item.id)) if isinstance(row, Album) else 0,
+        returns_to_post_id=str(found[0].post) if found else None,
     )
 
 

@@ -7,6 +7,7 @@ from tests.node.features.contests.clubs import enter, new_contest
 from tests.node.features.guests.test_pages import shared
 from tests.node.features.library.test_api import found, photo, post_of, posted, upload
 from tests.node.features.library.test_audiences import id_of
+from tests.node.features.member_groups.groups import page_of
 
 pytestmark = pytest.mark.slow
 
@@ -112,3 +113,14 @@ async def test_the_replaced_photo_of_an_entry_goes_into_the_trash(node):
     await restore(ada, *await trashed(ada))
     photos = (await ada.call("GET", "/v1/library"))["photos"]
     assert sorted(len(each["uses"]) for each in photos) == [0, 1]
+
+
+async def test_the_trash_says_whether_restoring_shows_a_photo_in_its_post_again(node):
+    ada = await node.sign_up("ada")
+    post, (kept, _) = await posted(ada, 1, 2, audience="followers")
+    await ada.call("PATCH", post, json={"media_ids": [kept]})
+    for audience, post_id in (("followers", id_of(post)), ("everyone", None)):
+        await ada.call("PATCH", post, json={"audience": audience})
+        [item] = (await ada.call("GET", "/v1/trash"))["items"]
+        assert item["returns_to_post_id"] == post_id
+        assert ("Returns to its post" in (await page_of(ada, "/trash")).text) == bool(post_id)
