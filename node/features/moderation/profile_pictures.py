@@ -14,7 +14,7 @@ from node.features.moderation.notices import Notice, NoticeItem
 from node.social import media
 from node.social.findings import USER
 from node.social.keys import UploadExpiryKey, UserKey
-from node.social.medium_uses import set_avatar
+from node.social.medium_uses import AVATAR, Step, end_uses, set_avatar
 from node.social.records import UPLOAD_EXPIRIES, USERS
 
 
@@ -34,23 +34,23 @@ def set_aside(apply: Apply, user: int) -> str:
 
 
 def put_back(apply: Apply, user: int, item: NoticeItem) -> None:
-    """A picture that the person has chosen since stays, and then replaces this one."""
+    """A picture that the person has chosen since stays, and this one goes into the trash."""
     account = USERS.get(apply, UserKey(user))
     if item.before and account is not None and account.state != "deleted" and account.avatar is None:
         with suppress(Refused):  # It was deleted, or a check has found it.
             avatar = set_avatar(apply, user, int(item.before))
             accounts.put(apply, user, account, replace(account, avatar=avatar))
-    _delete_unused(apply, user, item)
+    _end_unused(apply, user, item, "removes" if account and account.state != "deleted" else "deletes")
 
 
 def drop(apply: Apply, user: int, notice: Notice) -> None:
     """Call this when a decision can no longer be undone."""
     for item in () if notice.undone_ms else notice.items:
         if item.kind == USER:
-            _delete_unused(apply, user, item)
+            _end_unused(apply, user, item, "deletes")
 
 
-def _delete_unused(apply: Apply, user: int, item: NoticeItem) -> None:
+def _end_unused(apply: Apply, user: int, item: NoticeItem, step: Step) -> None:
     medium = media.get(apply, user, int(item.before)) if item.before else None
     if medium is not None and not media.is_used(medium):
-        media.delete_medium(apply, user, int(item.before), medium)
+        end_uses(apply, user, AVATAR, [int(item.before)], step)

@@ -11,7 +11,7 @@ from node.features.deletion.commands import DeleteAccount
 from node.features.moderation.decision_commands import Appeal, Decide, DeleteRemoved, UndoDecision
 from node.features.moderation.decision_messages import Decision, Item
 from node.features.posts.album_reads import viewers_in_albums
-from node.social import media
+from node.social import media, trash_rows
 from node.social.keys import UserKey
 from node.social.records import USERS
 from node.social.visibility import GUESTS
@@ -140,6 +140,17 @@ def test_a_profile_comes_back_with_its_picture(network, ann, action):
     decide(network, ann, action, "user", ann)
     end_appeals(network, ann)
     assert (media.get(network.rows, ann, picture) is None) == (action == "remove")
+    network.check()
+
+
+def test_a_picture_that_was_replaced_while_the_profile_was_hidden_goes_into_the_trash(network, ann):
+    first, second = network.ready_medium(ann), network.ready_medium(ann)
+    network.run(ann, UpdateProfile(ann, bio="Hello", avatar_media=first))
+    decision = decide(network, ann, "hide", "user", ann)
+    network.run(ann, UpdateProfile(ann, avatar_media=second))
+    undo(network, ann, decision)
+    assert USERS.get(network.rows, UserKey(ann)).avatar.media == second
+    assert media.get(network.rows, ann, first) and trash_rows.total_of(network.rows, ann).posts == 1
     network.check()
 
 
