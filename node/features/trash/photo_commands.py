@@ -47,12 +47,15 @@ def find_return(
 
 
 def _may_return(rows: Reader, key: FormerPlaceKey, place: FormerPlace, post: Post, upload: Post) -> bool:
-    """The photo stays out of a post that more people see by now, or that moderators withhold."""
+    """The photo stays out of a post that more people see by now, that has lost its cover, or that moderators
+    withhold."""
     medium = media_rows.get(rows, upload.author, key.media)
     if medium is None or medium.state != READY or len(medium.posts) >= POSTS_PER_MEDIUM_MAX:
         return False
     others = POSTS.get_many(rows, [PostKey(post_id) for post_id in medium.posts]).values()
     if is_deleted(post) or any(map(why_hidden, (post, *others))):
+        return False
+    if (upload.more or NO_POST_MORE).sensitive and not (post.more or NO_POST_MORE).sensitive:
         return False
     has_new_links = any(link > place.upload for link, _ in guest_links.links_to(rows, post.author, key.post))
     is_widened = has_new_links or is_wider(reach_of_post(post), place.audience)

@@ -124,3 +124,14 @@ async def test_the_trash_says_whether_restoring_shows_a_photo_in_its_post_again(
         [item] = (await ada.call("GET", "/v1/trash"))["items"]
         assert item["returns_to_post_id"] == post_id
         assert ("Returns to its post" in (await page_of(ada, "/trash")).text) == bool(post_id)
+
+
+async def test_a_covered_photo_does_not_return_to_a_post_that_has_lost_its_cover(node):
+    ada = await node.sign_up("ada")
+    post, (kept, removed) = await posted(ada, 1, 2)
+    status = f"/api/v1/statuses/{id_of(post)}"
+    await ada.call("PUT", status, json={"status": "Beach", "sensitive": True})
+    await ada.call("PATCH", post, json={"media_ids": [kept]})
+    await ada.call("PUT", status, json={"status": "Beach", "sensitive": False})
+    await restore(ada, *await trashed(ada))
+    assert await media_of(ada, post) == [kept] and removed in await found(ada)
