@@ -49,16 +49,18 @@ async def replace_file(
     if file.type is None or not file.type.mime.startswith("image/"):
         raise Problem("unsupported_media", file.refusal or NOT_A_PHOTO)
     if (old := await require_replaceable(caller, media_id)).original == file.hash:
+        await _edit_present(caller, media_id, edit)
         return None
     new_id = await store_temporary(caller, file)
     try:
         new = await _processed(caller, new_id)
-        edit = await _kept_edit(caller, old, new) if edit is None else edit
-        if edit != PhotoEdit() or (_has_credits(new) and not (new.more and new.more.animated)):
-            await edit_photo(caller, new_id, edit, keeps_credits=_has_credits(new) and _has_credits(old))
+        new_edit = await _kept_edit(caller, old, new) if edit is None else edit
+        if new_edit != PhotoEdit() or (_has_credits(new) and not (new.more and new.more.animated)):
+            await edit_photo(caller, new_id, new_edit, keeps_credits=_has_credits(new) and _has_credits(old))
         # A report may have arrived meanwhile. And a file of several parts is known by another hash.
         if (present := await require_replaceable(caller, media_id)).original == new.original:
             await discard_medium(caller, new_id)
+            await _edit_present(caller, media_id, edit)
             return None
         if source_of(present) != source_of(old):
             raise Problem("conflict", "the photo was cropped or replaced meanwhile; send the file again")
@@ -73,6 +75,12 @@ async def replace_file(
         return old_post
     await trash.empty(caller, trash.items_of([old_post]))
     return None
+
+
+async def _edit_present(caller: Caller, media_id: int, edit: PhotoEdit | None) -> None:
+    """The photo has the file already, but maybe not the crop that came with it."""
+    if edit is not None:
+        await edit_photo(caller, media_id, edit)
 
 
 async def _kept_edit(caller: Caller, old: Media, new: Media) -> PhotoEdit:

@@ -76,3 +76,12 @@ async def test_the_form_explains_another_frame_and_can_show_it_whole(node):
         assert "has another frame" in (await browser.http.post(page, data=fields, files=files)).text
         assert (await browser.http.post(page, data=fields | {"whole": "on"}, files=files)).status_code == 303
     assert (await ada.call("GET", f"/v1/library/{media_id}"))["width"] == 400
+
+
+@pytest.mark.slow
+async def test_the_present_file_gets_the_crop_that_is_sent_with_it(node):
+    ada, file = await node.sign_up("ada"), saved(SCENE)
+    media_id = (await ada.post_photo(file))["media"][0]["id"]
+    for fields, width in (({"edit": json.dumps(LEFT)}, 300), ({}, 300), ({"edit": "{}"}, 600)):
+        await ada.call("PUT", f"/v1/media/{media_id}/file", files={"photo": file}, data=fields)
+        assert (await ada.call("GET", f"/v1/library/{media_id}"))["width"] == width
