@@ -23,9 +23,8 @@ from storage.rows import Reader
 def restore_photo(apply: Apply, upload_id: int, upload: Post) -> None:
     """The upload ends, unless the photo returns only to the library, or to a post that is in the trash."""
     more = upload.more or NO_POST_MORE
-    key = FormerPlaceKey(more.taken_from, upload.media[0].media)
-    place, post = FORMER_PLACES.get(apply, key), POSTS.get(apply, PostKey(key.post))
-    if place and post and place.upload == upload_id and _may_return(apply, key, place, post, upload):
+    if found := find_return(apply, upload_id, upload):
+        key, place, post = found
         _put_back(apply, key, place, post, upload)
         if not is_trashed(post):
             return begin_deletion(apply, upload_id, upload)
@@ -34,13 +33,29 @@ def restore_photo(apply: Apply, upload_id: int, upload: Post) -> None:
     return restore_post(apply, upload_id, private, with_links=False)
 
 
+def find_return(
+    rows: Reader, upload_id: int, upload: Post
+) -> tuple[FormerPlaceKey, FormerPlace, Post] | None:
+    """Return where the photo of a trashed upload goes if it is restored now; None for the library."""
+    if not (upload.more and upload.more.taken_from):
+        return None
+    key = FormerPlaceKey(upload.more.taken_from, upload.media[0].media)
+    place, post = FORMER_PLACES.get(rows, key), POSTS.get(rows, PostKey(key.post))
+    if place and post and place.upload == upload_id and _may_return(rows, key, place, post, upload):
+        return key, place, post
+    return None
+
+
 def _may_return(rows: Reader, key: FormerPlaceKey, place: FormerPlace, post: Post, upload: Post) -> bool:
-    """The photo stays out of a post that more people see by now, or that moderators withhold."""
+    """The photo stays out of a post that more people see by now, that has lost its cover, or that moderators
+    withhold."""
     medium = media_rows.get(rows, upload.author, key.media)
     if medium is None or medium.state != READY or len(medium.posts) >= POSTS_PER_MEDIUM_MAX:
         return False
     others = POSTS.get_many(rows, [PostKey(post_id) for post_id in medium.posts]).values()
     if is_deleted(post) or any(map(why_hidden, (post, *others))):
+        return False
+    if (upload.more or NO_POST_MORE).sensitive and not (post.more or NO_POST_MORE).sensitive:
         return False
     has_new_links = any(link > place.upload for link, _ in guest_links.links_to(rows, post.author, key.post))
     is_widened = has_new_links or is_wider(reach_of_post(post), place.audience)
