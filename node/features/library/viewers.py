@@ -108,6 +108,7 @@ class Uses:
         if (
             owner is None
             or owner.state != "active"
+            or album.hidden
             or not find_shown(rows, (use.id, album), photo.id, self.user)
         ):
             return alone

@@ -20,7 +20,14 @@ from node.social.audiences import AUDIENCES, EVERYONE, FOLLOWERS, ME, group_of
 from node.social.post_states import is_for_readers
 from node.social.records import BLOCKS
 from node.social.visibility import ANY_MEMBER, NOBODY, account_access, audiences, find_post, is_limited
-from tests.node.features.feeds.histories import GROUP, Site, Verdicts, play_each_change, play_random_histories
+from tests.node.features.feeds.histories import (
+    GROUP,
+    Site,
+    Verdicts,
+    decide,
+    play_each_change,
+    play_random_histories,
+)
 from tests.storage.examples import examples
 
 
@@ -119,8 +126,9 @@ class Comparison:
                 site.share_album(album, eve, FOLLOWERS),
             ),
         ),
+        (EVERYONE, lambda site, album, ann, *_: decide(site, ann, "hide", ("album", album))),
     ],
-    ids=["owner leaves", "owner limited", "owner suspended", "author blocked", "audience moves", "new owner"],
+    ids=["owner leaves", "limited", "suspended", "author blocked", "audience moves", "new owner", "hidden"],
 )
 def test_circles_follow_the_rules_through_rare_histories(audience, change):
     site = Site()
