@@ -192,8 +192,8 @@ def _has_texts(photo: Photo, post_id: int, upload: Post, sent: Texts) -> bool:
 
 def _has_nothing_to_hide(uses: Uses, photo: Photo, post_id: int, upload: Post, sent: Texts | None) -> bool:
     """A file brings only the texts that were sent with it. Otherwise, the texts and facts of a photo that is
-    used nowhere are its own, and come along."""
-    if not is_upload(upload) or len(upload.media) > 1 or is_draft(upload):
+    used nowhere are its own, and come along. Another album's upload may get texts there later."""
+    if not is_upload(upload) or len(upload.media) > 1 or is_draft(upload) or post_id in photo.albums.values():
         return False
     more, people = upload.more or NO_POST_MORE, PEOPLE_TAGS.get(uses.rows, PeopleTagsKey(post_id))
     if upload.likes or upload.comments or upload.location or (people and people.tags):

@@ -159,3 +159,13 @@ async def test_an_upgrade_refuses_what_older_nodes_would_show_or_destroy(tmp_pat
         await ada.call("POST", "/v1/posts", json={"media_ids": [other["id"]], "audience": "me"})
         await ada.call("PATCH", path, json={"media_ids": [own["id"]]})
         await send(ada, await new_album(ada), 2, status=409)
+
+
+async def test_a_later_caption_in_a_private_album_does_not_reach_a_public_one(node):
+    ada = await node.sign_up("ada")
+    private, public = await new_album(ada, audience="me"), await new_album(ada)
+    photo = await send(ada, private, 1)
+    await send(ada, public, 1)
+    await ada.call("PATCH", f"/v1/posts/{photo['post_id']}", json={"caption": "Secret"})
+    await node.settled()
+    assert [each["caption"] for each in (await node.http.get(f"{public}/photos")).json()["photos"]] == [""]
