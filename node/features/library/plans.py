@@ -32,6 +32,8 @@ from node.social.records import Post
 from node.social.visibility import story_of
 
 IS_STORY: Final = "this photo is in a story, which can only be deleted where it is shown"
+# Further albums share an upload without texts, so that a photo can be in more albums than posts.
+SEPARATE_UPLOADS_MAX: Final = 50
 
 
 class Texts(NamedTuple):
@@ -193,7 +195,9 @@ def _has_texts(photo: Photo, post_id: int, upload: Post, sent: Texts) -> bool:
 def _has_nothing_to_hide(uses: Uses, photo: Photo, post_id: int, upload: Post, sent: Texts | None) -> bool:
     """A file brings only the texts that were sent with it. Otherwise, the texts and facts of a photo that is
     used nowhere are its own, and come along. Another album's upload may get texts there later."""
-    if not is_upload(upload) or len(upload.media) > 1 or is_draft(upload) or post_id in photo.albums.values():
+    if not is_upload(upload) or len(upload.media) > 1 or is_draft(upload):
+        return False
+    if post_id in photo.albums.values() and len(photo.medium.posts) < SEPARATE_UPLOADS_MAX:
         return False
     more, people = upload.more or NO_POST_MORE, PEOPLE_TAGS.get(uses.rows, PeopleTagsKey(post_id))
     if upload.likes or upload.comments or upload.location or (people and people.tags):

@@ -169,3 +169,11 @@ async def test_a_later_caption_in_a_private_album_does_not_reach_a_public_one(no
     await ada.call("PATCH", f"/v1/posts/{photo['post_id']}", json={"caption": "Secret"})
     await node.settled()
     assert [each["caption"] for each in (await node.http.get(f"{public}/photos")).json()["photos"]] == [""]
+
+
+async def test_a_photo_in_very_many_albums_shares_an_upload_without_texts(node, monkeypatch):
+    monkeypatch.setattr("node.features.library.plans.SEPARATE_UPLOADS_MAX", 2)
+    ada = await node.sign_up("ada")
+    captions = "Secret", "", ""
+    sent = [await send(ada, await new_album(ada, audience="me"), 1, caption=text) for text in captions]
+    assert sent[0]["post_id"] != sent[1]["post_id"] == sent[2]["post_id"]
