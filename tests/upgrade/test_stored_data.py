@@ -136,11 +136,27 @@ def without_uploads(person, seen):
     return json.loads(json.dumps(seen), object_hook=adapted)
 
 
+def with_seen_counts(seen):
+    """Return the recorded answers, in which albums and single posts count only what their lists have."""
+
+    def adapted(fields):
+        _, listed = seen.get(f"/v1/albums/{fields.get('id')}/photos", (0, {}))
+        if "photo_count" in fields and "photos" in listed:
+            return {**fields, "photo_count": len(listed["photos"])}
+        return fields
+
+    seen = json.loads(json.dumps(seen), object_hook=adapted)
+    for path, (status, post) in seen.items():
+        if status == 200 and f"{path}/comments" in seen and "comment_count" in post:
+            post["comment_count"] = len(seen[f"{path}/comments"][1]["comments"])
+    return seen
+
+
 def check_views(people, seen, expired=()):
     """Compare each answer with the recorded one. Returns the photos in them, each with one of its viewers."""
     photos = {}
     for person in people:
-        for path, before in without_uploads(person, seen[person.name]).items():
+        for path, before in with_seen_counts(without_uploads(person, seen[person.name])).items():
             if path in expired:
                 continue
             answer = view(person, path)

@@ -69,7 +69,6 @@ async def test_an_earlier_upload_needs_the_agreement_of_its_author(tmp_path, mon
     async with running(tmp_path / "node") as node:
         ada.node = ben.node = node
         await finds(ben, "heron", "A heron")
-        await ben.call("POST", f"{await new_album(ben)}/photos", json={"post_ids": [photo["post_id"]]})
         await ada.call("PUT", f"{album}/listing", json={"agreed": True})
         assert not await texts(ada, "heron") and not await pictures(ada, "/v1/community")
         assert "/listing" in (await ben.ask("GET", album.removeprefix("/v1"))).text

@@ -139,8 +139,9 @@ async def test_a_scan_yields_only_photos_for_the_viewer(data, install_in, monkey
             (bob, "POST", f"/v1/users/{ada.id}/follow", None, "efu"),
             (ada, "PATCH", f"/v1/posts/{post['id']}", {"audience": "followers"}, "efmu"),
             (ada, "PATCH", secret, {"audience": "everyone"}, "efmsu"),
-            (ada, "PATCH", secret, {"audience": "me"}, "efmu"),
             (ada, "POST", f"{shared}/photos", {"post_ids": [upload["post_id"]]}, "efmsu"),
+            (ada, "PATCH", secret, {"audience": "me"}, "efmsu"),
+            (ada, "DELETE", f"{shared}/photos/{upload['id']}", None, "efmu"),
             (ada, "POST", f"/v1/users/{bob.id}/block", None, ""),
         ):
             await user.call(method, path, json=body)

@@ -136,7 +136,7 @@ ALLOWED = [
         "An album's owner gets a placeholder for a hidden photo, to be able to remove it.", (MEMBER,),
     ),
     Allowed(
-        "", r"^/v1/library(/\d+)?($|\?)", "id",
+        "", r"^(/v1/library(/\d+)?|/library/\d+)($|\?)", "id",
         "The library lists every album that has the member's own photo, but not a hidden one's title.",
         (MEMBER,),
     ),

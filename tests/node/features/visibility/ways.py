@@ -138,8 +138,11 @@ async def trashed_while_hidden_and_shown_again(site):
 
 @way({PART}, into=(DISTRIBUTED_WAYS,))
 async def restored_to_the_library_only(site):
+    """The photo stays out of its post, because that has a new guest link by then."""
     await site.change_in_library([site.part], "trash")
+    link = await create(site.ada, "/v1/guest-links", post_id=site.part.id)
     await restore(site)
+    await site.ada.call("DELETE", f"/v1/guest-links/{link['id']}")
 
 
 @way({*PHOTOS, ALBUM}, into=(DISTRIBUTED_WAYS,))

@@ -13,7 +13,10 @@ from storage.ownership import give_back
 from tests.node.features.offload.test_offload import path_of
 from tests.node.node_fixture import picture, running
 from tests.node.operations.backups.test_backup import NOW, PASSPHRASE, silent
+from tests.node.operations.backups.test_schedule import as_scheduled
 from tests.node.operations.backups.test_sites import pruned_after
+
+__all__ = ["as_scheduled"]
 
 
 def share(folder):
@@ -34,6 +37,7 @@ def litter(root):
 
 
 @pytest.mark.slow
+@pytest.mark.usefixtures("as_scheduled")
 async def test_shares_serve_for_data_backups_and_restores(tmp_path):
     site, destination, target = (share(tmp_path / name) for name in ("site", "backups", "restored"))
     async with running(site) as node:
