@@ -30,7 +30,7 @@ from storage.rows import Reader
 
 AVATAR: Final = 0  # in place of a post
 
-# What a step says about its media: they are deleted for good, they go into the trash, or they only leave.
+# A step deletes its media for good, moves them into the trash, or only removes them from one use.
 Step = Literal["deletes", "trashes", "removes"]
 
 
