@@ -133,8 +133,11 @@ async def test_viewers_of_the_album_react_until_they_lose_it(node):
 @pytest.mark.slow
 async def test_a_comment_stays_with_those_for_whom_it_was_written(node):
     ada, ben, cem = [await node.sign_up(name) for name in ("ada", "ben", "cem")]
-    closed, public = await new_album(ada, ben), await new_album(ada, audience="everyone")
-    photo, _ = await upload(ada, closed, 0), await upload(ada, public, 0)
+    # Albums with the same viewers share an upload, and keep it when one of them is closed.
+    closed, public = [await new_album(ada, ben, audience="everyone") for _ in range(2)]
+    photo, again = await upload(ada, closed, 0), await upload(ada, public, 0)
+    assert again["post_id"] == photo["post_id"]
+    await ada.call("PATCH", closed, json={"audience": "me"})
     post = f"/v1/posts/{photo['post_id']}"
     secret = await ada.call("POST", f"{post}/comments", json={"text": "Among us"})
     await ben.call("POST", f"{post}/comments", json={"text": "For all", "album_id": public.split("/")[-1]})
