@@ -109,7 +109,7 @@ class Raft:
         *("group", "me", "_random", "_settings"),
         *("log", "term", "vote", "_hard_state_changed", "_hard_state_write", "configurations"),
         *("commit", "applied_index", "role", "leader", "quiet", "_installing"),
-        *("uses_relays", "is_relayed"),
+        *("uses_relays", "is_relayed", "missed_leader"),
         *("_votes", "_elapsed", "_timeout", "_quick_pre_votes", "_turn_ticks"),
         *("progress", "term_start", "_may_send", "has_unannounced", "_reads", "_transfer_target"),
         *("_transfer_ticks", "_quorum_ticks", "_heartbeat_ticks", "_idle_ticks"),
@@ -146,6 +146,7 @@ class Raft:
         self.applied_index = start.applied
         self.role = Role.FOLLOWER
         self.leader: bytes | None = None
+        self.missed_leader: bytes | None = None  # of this term, if it has become silent for this replica
         self.quiet = False
         self.uses_relays = False  # learners get entries through relays, if they do not need more
         self.is_relayed = False  # this learner does; then it is quiet too
@@ -215,7 +216,7 @@ class Raft:
             self._restart_election_timer()
         if term > self.term:
             self._set_term(term, vote=b"")
-        self.leader = leader
+        self.leader, self.missed_leader = leader, None
 
     def _become_pre_candidate(self) -> None:
         self._transition(Event.TIMEOUT)
@@ -225,7 +226,7 @@ class Raft:
         self._transition(event)
         self._quick_pre_votes = 0
         self._restart_election_timer()
-        self.leader = None
+        self.leader = self.missed_leader = None
         self._set_term(self.term + 1, vote=self.me)
         self._votes = {self.me: True}
 
@@ -373,7 +374,7 @@ class Raft:
             self._quick_pre_votes -= 1
             self._timeout = self._turn_ticks + self._random(self._turn_ticks)
         self.quiet = self.is_relayed = False
-        self.leader = None
+        self.leader, self.missed_leader = None, self.leader or self.missed_leader
         if self._can_campaign():
             self._become_pre_candidate()
             if self._count_votes():
@@ -1025,7 +1026,7 @@ class Raft:
         once."""
         if sender == self.leader and self.role is Role.FOLLOWER:
             self.wake()
-            self.leader = None
+            self.leader, self.missed_leader = None, sender
             self._elapsed = max(self._elapsed, self._settings.election_ticks)
             others = voters_in_turn(self.configuration, self.group, sender)
             if self.me in others:

@@ -8,7 +8,8 @@ groups that the sender leads.
 Groups wake if their leader's node is unreachable, has restarted, or sends a digest that differs twice in a
 row while nothing else has changed. A single difference may be caused by a message that is still under way. A
 group also wakes for every message that concerns it, and a follower that wakes alone wakes its leader with a
-PreVote.
+PreVote. Until that arrives, the leader still counts the group as quiet, so a digest that includes all such
+groups agrees too. Otherwise, they and the groups that are quiet again could keep waking each other.
 
 **Why this is safe.** A quiet follower does not start elections, and rejects other candidates, while its
 leader's node is alive. That is all: being quiet grants no vote, commits nothing and confirms no read. A
@@ -18,7 +19,7 @@ these.
 The encoding of a heartbeat is the msgpack array `[boot, groups, digest]`.
 """
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Final, NamedTuple
 
 import msgspec
@@ -120,13 +121,23 @@ class QuietGroups:
         peer = self._peer(to)
         return NodeHeartbeat(self._boot, len(peer.led), peer.led_digest)
 
-    def compare(self, sender: bytes, heartbeat: NodeHeartbeat, *, is_backlog: bool = False) -> Wakes:
+    def compare(
+        self,
+        sender: bytes,
+        heartbeat: NodeHeartbeat,
+        *,
+        is_backlog: bool = False,
+        awake: Collection[tuple[int, int]] = (),
+    ) -> Wakes:
         """Compare a heartbeat with what is quiet here. Returns the groups that must wake. `is_backlog`: it
-        arrived together with the previous one, so it does not show that a difference lasts."""
+        arrived together with the previous one, so it does not show that a difference lasts. `awake`: the
+        groups, with their terms, that miss the sender as their leader."""
         peer = self._peer(sender)
         restarted = peer.boot not in (0, heartbeat.boot)
         peer.boot = heartbeat.boot
-        agrees = heartbeat.digest == peer.followed_digest and heartbeat.groups == len(peer.followed)
+        with_awake = (peer.followed_digest + sum(_mix(group, term) for group, term in awake)) & _MASK
+        expected = (len(peer.followed), peer.followed_digest), (len(peer.followed) + len(awake), with_awake)
+        agrees = (heartbeat.groups, heartbeat.digest) in expected
         difference = None if agrees else (heartbeat.digest, heartbeat.groups, peer.followed_digest)
         if agrees:
             peer.differences = 0

@@ -439,7 +439,8 @@ class MultiRaft:
         for number, raft in self._touched.items():
             if raft.quiet or number in self._asleep:
                 self._update_quiet(number, raft)
-        wakes = self._quiet.compare(sender, heartbeat, is_backlog=sender in self._compared)
+        awake = [(number, raft.term) for number, raft in self._awake.items() if raft.missed_leader == sender]
+        wakes = self._quiet.compare(sender, heartbeat, is_backlog=sender in self._compared, awake=awake)
         self._compared.add(sender)
         for number in wakes.freed:
             self._touch(number).node_silent(sender)

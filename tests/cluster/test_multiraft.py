@@ -16,7 +16,13 @@ from cluster.raft.messages import (
     VoteResponse,
 )
 from cluster.raft.ready import Start
-from cluster.replication.multiraft import ANNOUNCED_MAX, ELECTION_TICKS, HEARTBEAT_TICKS, MultiRaft
+from cluster.replication.multiraft import (
+    ANNOUNCED_MAX,
+    ELECTION_TICKS,
+    HEARTBEAT_TICKS,
+    SILENT_TICKS,
+    MultiRaft,
+)
 from storage.entries import HardState
 from tests.cluster.raft.replica_fixture import node
 
@@ -194,3 +200,46 @@ def test_the_late_commit_of_a_single_entry_makes_its_group_quiet():
     groups.propose(GROUP, [b"\x01like"], ["ticket"])
     assert confirm_late() == [Append(GROUP, 1, 1, 1, 1, 1, [b"\x01like"]), Heartbeat(GROUP, 1, 2, 0, True)]
     assert groups.idle
+
+
+# --- quiet groups after a lost link -------------------------------------------------------------------------
+def exchange(nodes, ticks, cut=None):
+    """Tick all nodes and deliver what they send, except to and from the node `cut`."""
+    for _ in range(ticks):
+        for groups in nodes.values():
+            groups.tick()
+        for sender, batch in [(me, batch) for me, groups in nodes.items() for batch in drive(groups)]:
+            for to, message in batch.messages:
+                if cut not in (sender, to):
+                    nodes[to].step(sender, [message])
+            for to, heartbeat in batch.heartbeats.items():
+                if cut not in (sender, to):
+                    nodes[to].heartbeat(sender, heartbeat)
+
+
+def are_quiet(nodes):
+    return all(groups.raft(number).quiet for groups in nodes.values() for number in groups.partitions)
+
+
+@pytest.mark.parametrize(
+    "configuration",
+    [Configuration((A, B, C)), FIVE, Configuration((A, C, D), (B,))],
+    ids=["of three", "of five", "learner"],
+)
+def test_a_follower_falls_quiet_again_whenever_its_link_returns(configuration):
+    """Its groups ask their leader in turns. Those that still wait must not wake those that are done."""
+    members, numbers = (*configuration.voters, *configuration.learners), range(8)
+    for ticks in range(2 * SILENT_TICKS):
+        starts = {number: Start(configuration=configuration) for number in numbers}
+        nodes = {me: MultiRaft(me, 1, starts, Random(ticks).randrange) for me in members}
+        for groups in nodes.values():
+            groups.peers(members)
+        for number in numbers:
+            nodes[A].campaign(number)
+        exchange(nodes, ELECTION_TICKS)
+        assert are_quiet(nodes)
+        nodes[B].silent(A, is_lost=True)
+        exchange(nodes, ticks, cut=B)
+        exchange(nodes, 3 * ELECTION_TICKS)
+        assert are_quiet(nodes), f"after a cut of {ticks} ticks"
+        assert {(nodes[B].raft(number).leader, nodes[B].raft(number).term) for number in numbers} == {(A, 1)}

@@ -46,6 +46,16 @@ def test_differences_that_change_are_under_way_however_many_follow_each_other():
     assert 12 in follower.compare(A, leader.heartbeat(B)).freed
 
 
+def test_a_group_that_woke_alone_explains_only_its_own_difference():
+    leader, follower = pair()
+    follower.woke(5)
+    for _ in range(5):
+        assert follower.compare(A, leader.heartbeat(B), awake=[(5, 3)]) == Wakes([], [])
+    leader.woke(6)
+    follower.compare(A, leader.heartbeat(B), awake=[(5, 3)])
+    assert follower.compare(A, leader.heartbeat(B), awake=[(5, 3)]).freed == [6]
+
+
 def test_another_term_is_a_difference():
     leader, follower = pair()
     leader.fell_quiet(5, 9, A, (B, C))
