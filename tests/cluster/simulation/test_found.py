@@ -1,6 +1,7 @@
 """Bugs that the simulation found, each as a short scenario or as the seed that showed it."""
 
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 
@@ -13,8 +14,10 @@ from cluster.simulation.build import PRODUCTION
 from cluster.simulation.history import insufficient_coverage
 from cluster.simulation.options import Options
 from cluster.simulation.runner import run_one
+from cluster.simulation.scheduler import SECOND
+from cluster.simulation.world import World
 from node.simulation.booking_workload import BookingApplication
-from node.simulation.workload import NotificationApplication, SocialApplication
+from node.simulation.workload import SocialApplication
 from node.simulation.workloads import BUILDS, WORKLOADS
 from tests.cluster.raft.replica_fixture import node
 
@@ -200,12 +203,19 @@ def test_a_history_that_draws_too_few_faults_gets_more():
     assert not insufficient_coverage(result.history, options.seconds)
 
 
-@pytest.mark.slow
-def test_a_copy_is_refused_before_the_later_start_is_reported_to_a_blocked_loop():
-    options = Options(nodes=4, seconds=25, partitions=4, clients=8, pause_ms=150)
-    result = run_one(NotificationApplication, options, PRODUCTION, 27)
-    assert not result.detail, result.detail
-    assert result.history.copies_refused
+def test_a_copy_is_refused_before_the_later_start_is_reported_to_a_blocked_loop(monkeypatch):
+    world = World(1, SocialApplication(), Options(nodes=3, partitions=1, clients=0, faults="none"))
+    world.scheduler.run_until(5 * SECOND)
+    blocked, original, _ = world.nodes
+    membership = blocked.service.membership
+    copy = SimpleNamespace(id=original.id, boot=original.boot, start_id=original.start_id, is_copy=False)
+    assert membership.admits(copy)
+    monkeypatch.setattr(membership, "read", lambda: None)
+    world.kill(original)
+    original.start()
+    world.scheduler.run_until(10 * SECOND)
+    assert membership.admits(original)
+    assert not membership.admits(copy)
 
 
 @pytest.mark.slow

@@ -30,12 +30,13 @@ FOUND_BY = {
     "DeletesBeforeTheNewOwnersHaveEverything": 4,
     "DeletesObjectsThatAreNewerThanItsRows": 5,
     "DropsObjectsThatWereNotBroughtBack": 10,
+    "IgnoresRemovedLeaders": 10,
     "LeavesBeforeItIsDrained": 20,
     "LeavesRestoredPhotosOutOfAlbums": 9,
     "MovesPartitionsWithinAnEpoch": 5,
     "ProposesInAnyTerm": 9,
     "ReadsWithoutQuorum": 3,
-    "TrimsBeforeDelivery": 3,
+    "TrimsBeforeDelivery": 6,
 }
 SEEDS_WITHOUT_THE_BUG = 10  # about every fourth history of these kinds finds its bug
 SEEDS_TO_REPORT = 5  # if more were tried, the seed that found the bug is worth an entry above
