@@ -1,4 +1,4 @@
-"""Random steps keep the three promises of `docs/users/README.md`, and the model notices known faults."""
+"""Random steps keep the three promises of `CONTRIBUTING.md`, and the model notices known faults."""
 
 from collections import Counter
 
