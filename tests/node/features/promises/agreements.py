@@ -1,6 +1,10 @@
-"""Remembers what each author has agreed to. It knows nothing of uploads, consents or the trash.
+"""Remembers what each author has agreed to. It knows nothing of consents, former readers or the trash.
 
-An author agrees to the people whom a form names, for the photo and for the texts that they type or see there.
+An author agrees to the people whom a form names for a photo. A text belongs to the album or post for which it
+was typed, and has the readers of its photo there. It gets into another place only by a step that brings the
+photo there (`bring`), so a leaked text never counts as agreed when that place is shared later.
+
+Sets of readers have names and circles. A circle stands for its present members, who come and go.
 """
 
 from collections import defaultdict
@@ -9,24 +13,25 @@ from dataclasses import dataclass, field
 from tests.node.features.promises.sights import ANYWHERE, GUEST, VISITOR
 
 FOLLOWER = {"ann": "ben", "ben": "cat", "cat": "ann"}
-EVERYBODY = frozenset({*FOLLOWER, "moderator", GUEST, VISITOR})
+FOLLOWERS_OF = {name: f"followers of {name}" for name in FOLLOWER}
+GROUP = "group"
+EVERYBODY = frozenset({*FOLLOWER, "moderator", GUEST, VISITOR, GROUP, *FOLLOWERS_OF.values()})
 
 
 def circle(owner, audience):
-    return {"everyone": EVERYBODY, "followers": {owner, FOLLOWER[owner]}, "me": {owner}}[audience]
+    others = {"everyone": EVERYBODY, "followers": {FOLLOWERS_OF[owner]}, GROUP: {GROUP}, "me": ()}
+    return {owner, *others[audience]}
 
 
 @dataclass
 class Place:
-    """An album or a post."""
+    """An album, a post, a story or a contest."""
 
     owner: str
     audience: set
     invited: set = field(default_factory=set)  # contributors and guests
     photos: dict = field(default_factory=dict)  # by picture: who gave it, and to whom
-    texts: dict = field(
-        default_factory=lambda: defaultdict(set)
-    )  # by picture: those that its author saw here
+    texts: dict = field(default_factory=lambda: defaultdict(set))  # by post and medium
     comments: set = field(default_factory=set)
 
     @property
@@ -36,57 +41,117 @@ class Place:
 
 class Agreements:
     def __init__(self):
-        self.albums, self.posts = {}, {}
+        self.albums, self.posts, self.contests = {}, {}, {}
+        self.circles = {FOLLOWERS_OF[name]: {follower} for name, follower in FOLLOWER.items()}
+        self.circles[GROUP] = set()
+        self.blocks = set()  # pairs of names, the blocker first
+        self.deleted = set()  # names
+        self.last_album = {}  # by upload
         self.texts = defaultdict(set)  # who may read each; a text that was out stays out
+        self.library_texts = set()  # typed for a photo that was nowhere, so for its next album
+        self.medium_texts = set()  # typed for a medium, so for its next post or album
+        self.writers = {}  # by comment
         self.cropped = set()  # media
         self.originals = set()  # with their owners
 
-    def give(self, place, giver, pictures, texts=()):
+    @property
+    def places(self):
+        return self.albums | self.posts | self.contests
+
+    def people(self, readers):
+        return {name for reader in readers for name in self.circles.get(reader, [reader])}
+
+    def is_blocked(self, name, other):
+        return bool({(name, other), (other, name)} & self.blocks)
+
+    # --- photos ------------------------------------------------------------------------------------------
+    def give(self, place, giver, pictures):
         for picture in pictures:
             earlier = place.photos.get(picture, (giver, set()))[1]
             place.photos[picture] = giver, earlier | place.readers
-        self.tell(texts, place.readers)
 
+    def agree(self, place, giver, readers=None):
+        """Let the giver's photos follow the place. Guests leave that to its owner."""
+        givers, readers = {giver, GUEST} if giver == place.owner else {giver}, readers or place.readers
+        for picture, (by, earlier) in place.photos.items():
+            if by in givers:
+                place.photos[picture] = by, earlier | readers
+
+    def readers_of(self, picture, places):
+        return {reader for place in places for reader in place.photos.get(picture, (None, ()))[1]}
+
+    # --- texts -------------------------------------------------------------------------------------------
     def tell(self, texts, readers):
         for text in texts:
             self.texts[text] |= readers
 
-    def agree(self, place, giver, readers=None, pictures=None):
-        """Let the giver's photos follow the place. Guests leave that to its owner."""
-        givers, readers = {giver, GUEST} if giver == place.owner else {giver}, readers or place.readers
-        for picture, (by, earlier) in place.photos.items():
-            if by in givers and picture in (pictures or place.photos):
-                place.photos[picture] = by, earlier | readers
-                self.tell(place.texts[picture], readers)
+    def write(self, texts, post_id, media, places):
+        """The author has typed or confirmed texts for these photos of a post, in these places. On the post's
+        own page, they are also for the photos that return to it."""
+        for place in filter(None, places):
+            earlier = [*place.texts] if place is self.posts.get(post_id) else []
+            for key in (*earlier, *((post_id, media_id) for media_id in media)):
+                place.texts[key] |= {*texts}
 
-    def readers_of(self, picture, places=None):
-        places = (*self.albums.values(), *self.posts.values()) if places is None else places
-        return {reader for place in places for reader in place.photos.get(picture, (None, ()))[1]}
+    def bring(self, place, sights, chosen, is_welcome=lambda _: True):
+        """A step has brought photos to a place, where they have these sights. Each may have the chosen texts,
+        and those that all its readers could read before. Returns the texts that have arrived."""
+        arrived = set()
+        for key in {(sight.post, sight.media) for sight in sights}:
+            of_photo = [sight for sight in sights if (sight.post, sight.media) == key]
+            readers = {sight.reader for sight in of_photo if not sight.is_own}
+            shown = {text for sight in of_photo for text in sight.texts}
+            known = {text for text in shown if readers <= self.people(self.texts[text]) and is_welcome(text)}
+            place.texts[key] = shown & chosen | known
+            arrived |= place.texts[key]
+        return arrived
 
+    # --- checks ------------------------------------------------------------------------------------------
     def check(self, site, destroyed=()):
         """`destroyed` has the originals that the last step has named as deleted for good."""
-        for sight in site.sights:
-            self._check_sight(sight)
+        places = self.places
+        # A post's own page may show what its places show, so they come first.
+        for sight in sorted(site.sights, key=lambda sight: sight.place == ANYWHERE):
+            if sight.place != ANYWHERE:
+                self._check_place(sight, places.get(sight.place))
+            if not sight.is_own:
+                self._check_reader(sight, places)
         lost = self.originals - site.originals - {*destroyed}
         assert not lost, f"an original was destroyed, or has another owner: {lost}"
         self.originals = site.originals
+        assert not {name for name, _ in site.originals} & self.deleted, "a deleted account has photos"
         owners = {album_id: self.albums[album_id].owner for album_id in site.owners}
         assert site.owners == owners, "an album has an owner whom nobody chose"
 
-    def _check_sight(self, sight):
-        reader, picture, place = sight.reader, sight.picture, (self.albums | self.posts).get(sight.place)
-        if sight.is_own:
-            if place:
-                place.texts[picture] |= sight.texts
+    def _check_place(self, sight, place):
+        """The author's own sights count too, because a place that only they see can be shared later."""
+        if sight.is_own and sight.is_upload and sight.place == sight.post:  # It is in the library.
             return
+        assert place and sight.picture in place.photos, f"a photo is where nobody put it: {sight}"
+        home = place if sight.is_upload else self.posts[sight.post]
+        assert sight.texts <= home.texts[sight.post, sight.media], (
+            f"a text reaches a place that its author did not choose: {sight}"
+        )
+        if sight.texts:
+            agreed, present = self.readers_of(sight.picture, [home]), home.readers
+            self.tell(sight.texts, agreed & present | self.people(agreed) & self.people(present))
+
+    def _check_reader(self, sight, places):
+        reader, post = sight.reader, self.posts.get(sight.post)
         if sight.place == ANYWHERE:
-            readers = self.readers_of(picture)
+            readers, texts = self.people(self.readers_of(sight.picture, places.values())), sight.texts
         else:
-            assert place and picture in place.photos, f"a photo is where nobody put it: {sight}"
-            readers = place.readers & self.readers_of(picture, (place, *self.posts.values()))
+            place, texts = places[sight.place], frozenset()
+            agreed = self.readers_of(sight.picture, filter(None, (place, post)))
+            readers = self.people(place.readers) & self.people(agreed)
+            if not sight.is_upload:  # An album shows a post to no further members.
+                readers &= self.people(post.readers) | {GUEST}
         assert reader in readers, f"a photo reaches somebody whom its author did not choose: {sight}"
-        for text in sight.texts | sight.comments:
-            assert reader in self.texts[text], (
+        assert not self.is_blocked(reader, sight.author), f"a photo passes a block: {sight}"
+        for text in texts | sight.comments:
+            assert reader in self.people(self.texts[text]), (
                 f"a text reaches somebody whom its author did not choose: {sight}"
             )
+        writers = {self.writers[comment] for comment in sight.comments}
+        assert not writers & self.deleted, f"a comment outlasts its account: {sight}"
         assert not (sight.is_whole and sight.media in self.cropped), f"a crop is undone: {sight}"

@@ -1,126 +1,56 @@
-"""The steps that change a photo's uses, texts, audience or owner, as requests to a running node."""
-
-import random
-from itertools import count
+"""The steps that change a photo's uses, texts, audience or owner in albums, posts and the trash."""
 
 import trio
-from hypothesis import note
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, initialize, rule
+from hypothesis.stateful import initialize
 
 from node.social.audiences import NAMES
 from tests.node.features.guests.test_pages import shared
-from tests.node.features.promises.agreements import FOLLOWER, Agreements, Place, circle
-from tests.node.features.promises.sights import EDITS, FILES, GUEST, Site
+from tests.node.features.promises.agreements import FOLLOWER, GROUP, Place, circle
+from tests.node.features.promises.copy_steps import CopySteps
+from tests.node.features.promises.machine import (
+    ANY,
+    AUDIENCE,
+    GUEST_PICTURES,
+    MEMBER,
+    OWN_PICTURES,
+    YES,
+    file_of,
+    new_text,
+    pick,
+    step,
+)
+from tests.node.features.promises.people_steps import PeopleSteps
+from tests.node.features.promises.sights import EDITS, FILES, GUEST, VISITOR
 
-OWN_PICTURES = {"ann": (0, 1, 2), "ben": (3, 4), "cat": (5, 6)}
-GUEST_PICTURES = (7, 8)
-ANY = range(840)  # picks one of the candidates
-AUDIENCE = ["everyone", "me", "followers"]
-MEMBER = ["ann", "ann", "ann", "ben", "ben", "cat"]
-YES = [False, True]
-NUMBERS = count()
-STEPS = []
-
-
-def step(weight=1, **choices):
-    """Declare a step with the values of its arguments."""
-
-    def declare(method):
-        STEPS.extend([(method, choices)] * weight)
-        return method
-
-    return declare
+ALBUM_AUDIENCE = [*AUDIENCE, GROUP]
+WAY = ["upload", "upload", "import", "library"]
 
 
-def pick(candidates, number):
-    candidates = sorted(candidates)
-    return candidates[number % len(candidates)] if candidates else None
-
-
-def new_text(is_wanted=True):
-    return f"text{next(NUMBERS)}" if is_wanted else ""
-
-
-class Steps(RuleBasedStateMachine):
-    """Runs in a thread. Each example has its own members. `done` counts the requests that have succeeded."""
-
-    def __init__(self, node, database, done):
-        super().__init__()
-        self.node, self.database, self.done = node, database, done
-        self.model, self.links, self.offers = Agreements(), {}, {}
-        names, number = (*FOLLOWER, "moderator"), next(NUMBERS)
-        self.users = {name: trio.from_thread.run(node.sign_up, f"{name}{number}") for name in names}
-        role = f"/v1/admin/accounts/{self.users['moderator'].id}/role"
-        trio.from_thread.run(lambda: node.admin.post(role, json={"role": "moderator"})).raise_for_status()
-        for name, follower in FOLLOWER.items():
-            trio.from_thread.run(self.users[follower].follow, self.users[name])
-
-    def ask(self, name, step, method, path, **request):
-        """Return the answer, or None if the request was refused, or failed for its photo."""
-        send = self.node.http.request if name == GUEST else self.users[name].ask
-        answer = trio.from_thread.run(lambda: send(method, path, **request))
-        assert answer.status_code < 300 or answer.status_code in (403, 404, 409, 422), answer.text
-        result = answer.json() if answer.content else {}
-        if answer.is_error or result.get("failed"):
-            return None
-        self.done[step] += 1
-        return result
-
-    def look(self):
-        ids = {name: int(user.id) for name, user in self.users.items()}
-        trio.from_thread.run(self.node.settled)
-        self.site = trio.from_thread.run(
-            self.database.with_rows, lambda rows: Site(rows, ids, self.model.albums)
-        )
-        return self.site
-
-    def check(self, destroyed=()):
-        self.model.check(self.look(), destroyed)
-
-    def change(self, photo, action, **values):
-        body = {"media_ids": [str(photo.id)], "action": action, **values}
-        return self.ask(photo.owner, f"library {action}", "POST", "/v1/library/change", json=body)
-
-    def album(self, number, giver=None):
-        albums = {id: self.model.albums[id] for id, album in self.site.albums.items() if not album.trashed}
-        album_id = pick((id for id, place in albums.items() if giver in {None, *place.readers}), number)
-        return album_id, albums.get(album_id)
-
-    def post(self, number, fits=lambda _: True):
-        return pick((post for post in self.site.posts.values() if not post.is_trashed and fits(post)), number)
-
-    @rule(number=st.integers(0, 2**32))
-    def take_step(self, number):
-        """Each step depends on all numbers so far. With a rule for each, most examples would repeat an
-        earlier one or lack whole kinds of steps, but these faults need several kinds together."""
-        self.random.seed(f"{self.random.random()} {number}")
-        method, choices = self.random.choice(STEPS)
-        arguments = {name: self.random.choice(values) for name, values in choices.items()}
-        note(f"{method.__name__}({arguments})")
-        method(self, **arguments)
-
+class Steps(CopySteps, PeopleSteps):
     @initialize(audience=st.sampled_from(AUDIENCE), number=st.integers(0, 2**32))
     def begin(self, audience, number):
-        self.random = random.Random(number)
-        for owner, chosen in (("ann", "me"), ("ann", "everyone"), ("ben", audience)):
+        self.random.seed(number)
+        for owner, chosen in (("ann", "me"), ("ann", "everyone"), ("ben", audience), ("cat", GROUP)):
             self.make_album(owner, chosen)
-        self.send_file("ann", 0, 0, "upload", has_caption=True)
-        self.send_file("ben", 0, 0, "upload", has_caption=False)
+        self.send_file("ann", 0, 0, "upload", has_caption=True, has_alt=True)
+        self.send_file("ben", 0, 0, "upload", has_caption=False, has_alt=False)
         self.post_files("ann", audience)
 
     # --- albums ------------------------------------------------------------------------------------------
-    @step(owner=MEMBER, audience=AUDIENCE)
+    def audience_fields(self, audience):
+        return {"group_id": self.group.id} if audience == GROUP else {"audience": audience, "group_id": ""}
+
+    @step(owner=MEMBER, audience=ALBUM_AUDIENCE)
     def make_album(self, owner, audience):
-        body = {"title": "Walk", "audience": audience, "open": True}
-        album_id = int(self.ask(owner, "make album", "POST", "/v1/albums", json=body)["id"])
-        self.model.albums[album_id] = Place(owner, circle(owner, audience))
+        body = {"title": "Walk", "open": True, **self.audience_fields(audience)}
+        if album := self.ask(owner, "make album", "POST", "/v1/albums", json=body):
+            self.model.albums[int(album["id"])] = Place(owner, circle(owner, audience))
         self.check()
 
-    @step(2, where=ANY, audience=AUDIENCE)
+    @step(2, where=ANY, audience=ALBUM_AUDIENCE)
     def choose_album_audience(self, where, audience):
-        album_id, place = self.album(where)
-        body = {"audience": audience}
+        (album_id, place), body = self.album(where), self.audience_fields(audience)
         if place and self.ask(place.owner, "album audience", "PATCH", f"/v1/albums/{album_id}", json=body):
             place.audience = circle(place.owner, audience)
             self.model.agree(place, place.owner)
@@ -146,10 +76,15 @@ class Steps(RuleBasedStateMachine):
             self.model.agree(place, member)
         self.check()
 
+    def is_in_charge(self, place):
+        """Return whether an album's owner exists, and has not left its group."""
+        has_left = place.audience == {place.owner, GROUP} and place.owner not in self.model.circles[GROUP]
+        return self.is_present(place.owner) and not has_left
+
     @step(2, where=ANY, which=ANY, do=["accept", "accept", "reject"])
     def take_from_guest(self, where, which, do):
         album_id, place = self.album(where)
-        if place is None:
+        if place is None or not self.is_in_charge(place):
             return
         if album_id not in self.links:
             link = trio.from_thread.run(
@@ -159,18 +94,20 @@ class Steps(RuleBasedStateMachine):
             place.invited.add(GUEST)
             self.model.agree(place, place.owner)
         picture, album = pick(GUEST_PICTURES, which), f"/v1/albums/{album_id}"
-        files = {"photo": ("a.jpg", FILES[picture, "plain"])}
-        self.ask(GUEST, "guest's file", "POST", f"{self.links[album_id]}/uploads", files=files)
+        self.ask(GUEST, "guest's file", "POST", f"{self.links[album_id]}/uploads", files=file_of(picture))
         ids = [photo["id"] for photo in self.ask(place.owner, "list", "GET", f"{album}/waiting")["photos"]]
         if ids and self.ask(place.owner, do, "POST", f"{album}/{do}", json={"photo_ids": ids}) is not None:
             self.model.give(place, GUEST, [picture] if do == "accept" else [])
         self.check()
+        guests = (s for s in self.site.sights if s.place == album_id and s.picture in GUEST_PICTURES)
+        self.model.last_album = {sight.post: place for sight in guests} | self.model.last_album
 
     @step(2, where=ANY, other=ANY, to=ANY, is_accepted=[True, True, False])
     def hand_over(self, where, other, to, is_accepted):
         """Between the offer and the answer, the owner moves another album into the offered one."""
         album_id, place = self.album(where)
-        if place is None or (member := pick(place.readers & {*FOLLOWER} - {place.owner}, to)) is None:
+        members = self.model.people(place.readers) & {*FOLLOWER} - {place.owner} if place else ()
+        if (member := pick(members, to)) is None:
             return
         inner_id = pick((id for id, owner in self.site.owners.items() if owner == place.owner), other)
         path, body = f"/v1/albums/{album_id}/hand-over", {"user_id": self.users[member].id}
@@ -188,6 +125,8 @@ class Steps(RuleBasedStateMachine):
             place = self.model.albums[passed_id]
             self.model.agree(place, former, {member})
             self.model.tell(place.comments, {member})
+            if place.audience == {former, GROUP}:
+                place.audience = {member, GROUP}
             place.owner, place.invited = member, {former, *place.invited}
             passed |= {picture for picture in place.photos if picture in GUEST_PICTURES}
             self.links.pop(passed_id, None)
@@ -201,63 +140,87 @@ class Steps(RuleBasedStateMachine):
         self.check(moved)
 
     # --- photos in albums --------------------------------------------------------------------------------
-    @step(
-        6,
-        giver=MEMBER,
-        which=ANY,
-        where=ANY,
-        way=["upload", "import", "library"],
-        has_caption=YES,
-    )
-    def send_file(self, giver, which, where, way, has_caption):
+    @step(6, giver=MEMBER, which=ANY, where=ANY, way=WAY, has_caption=YES, has_alt=YES)
+    def send_file(self, giver, which, where, way, has_caption, has_alt):
         (album_id, place), picture = self.album(where, giver), pick(OWN_PICTURES[giver], which)
-        caption, files = (
-            new_text(has_caption and way != "import"),
-            {"photo": ("a.jpg", FILES[picture, "plain"])},
-        )
+        fields = {} if way == "import" else {"caption": new_text(has_caption), "alt": new_text(has_alt)}
         path = "/v1/library" if way == "library" else f"/v1/albums/{album_id}/{way}s"
-        answer = place and self.ask(giver, way, "POST", path, files=files, data={"caption": caption})
-        if answer and way != "library" and answer.get("status", "added") == "added":
-            self.added(
-                album_id, giver, picture, int(answer.get("media_id") or answer["id"]), {caption} - {""}
-            )
-        else:
-            self.check()
+        answer = place and self.ask(giver, way, "POST", path, files=file_of(picture), data=fields)
+        typed = {*fields.values()} - {""}
+        if answer and way == "library":
+            self.model.library_texts |= typed
+            self.model.medium_texts |= {fields["alt"]} & typed
+        elif answer and answer.get("status", "added") == "added":
+            media_id = int(answer.get("media_id") or answer["id"])
+            # Of the texts that were typed in the library, a file may bring those that replace an album's.
+            former = (post for post in self.site.posts.values() if post.id in self.model.last_album)
+            waiting = self.model.library_texts & {text for post in former for text in post.texts}
+            return self.added(album_id, giver, [picture], media_id, typed, waiting)
+        return self.check()
 
-    @step(4, which=ANY, where=ANY, by_post=YES)
+    @step(5, which=ANY, where=ANY, by_post=YES)
     def add_photo(self, which, where, by_post):
-        if (photo := pick(self.site.photos, which)) is None:
-            return
+        if photo := pick(self.site.photos, which):
+            self.add(photo, where, by_post)
+
+    def add(self, photo, where, by_post):
         (album_id, place), post = self.album(where, photo.owner), pick(photo.posts, where)
-        # A photo that is used nowhere has its texts with it.
-        texts = post.texts if photo.posts == (post,) and post.is_unused else ()
+        waiting = self.model.library_texts | self.model.medium_texts
         if place and by_post:
             path, body = f"/v1/albums/{album_id}/photos", {"post_ids": [str(post.id)]}
             if self.ask(photo.owner, "add post", "POST", path, json=body):
-                self.model.give(place, photo.owner, post.pictures, texts if post.is_upload else post.texts)
+                self.model.give(place, photo.owner, post.pictures)
                 if post.is_upload:
-                    return self.added(album_id, photo.owner, photo.picture, photo.id)
+                    return self.added(album_id, photo.owner, post.pictures, photo.id, waiting=waiting)
         elif place and self.change(photo, "add_to_album", album_id=str(album_id)):
-            self.model.tell(texts, place.readers)
-            return self.added(album_id, photo.owner, photo.picture, photo.id)
+            return self.added(album_id, photo.owner, [photo.picture], photo.id, waiting=waiting)
         return self.check()
 
-    def added(self, album_id, giver, picture, media_id, texts=frozenset()):
+    def added(self, album_id, giver, pictures, media_id, typed=frozenset(), waiting=frozenset()):
         """Whatever the way, all who see the album get a new photo in all sizes, with the typed texts."""
-        place, before = self.model.albums[album_id], self.site
-        self.model.give(place, giver, [picture], texts)
-        self.check()
-        if not any((sight.place, sight.media) == (album_id, media_id) for sight in before.sights):
-            in_album = [sight for sight in self.site.sights if sight.place == album_id]
-            fits = (s for s in in_album if s.media == media_id and s.is_full_size and texts <= s.texts)
-            readers = {sight.reader for sight in in_album} - {GUEST} | {giver}
+        model, before = self.model, self.site
+        place, present = model.albums[album_id], {s.media for s in before.sights if s.place == album_id}
+        in_album = [sight for sight in self.look().sights if sight.place == album_id]
+        uploads = [sight for sight in in_album if sight.is_upload and sight.author == giver]
+        new = [sight for sight in uploads if sight.media not in present]
+        unused = {text for post in before.posts.values() if post.is_unused for text in post.texts}
+
+        def is_welcome(text):
+            """That nobody else sees an album yet is no reason to copy private texts into it."""
+            return place.readers != {giver} or text in unused or VISITOR in model.texts[text]
+
+        model.give(place, giver, pictures)
+        arrived = model.bring(place, new, typed | waiting, is_welcome)
+        model.library_texts -= arrived
+        model.medium_texts -= arrived
+        model.last_album |= {sight.post: place for sight in new}
+        for post_id in {sight.post for sight in uploads if sight.media == media_id}:
+            model.write(typed, post_id, [media_id], [place])
+        model.check(self.site)
+        if media_id not in present:
+            fits = (s for s in in_album if s.media == media_id and s.is_full_size and typed <= s.texts)
+            absent = {GUEST} if self.is_in_charge(place) else {GUEST, place.owner}
+            readers = {s.reader for s in in_album if not model.is_blocked(s.reader, giver)} - absent | {giver}
             assert readers <= {sight.reader for sight in fits}, "the result depends on the way"
+
+    @step(3, which=ANY, where=ANY, by_post=YES)
+    def move_photo(self, which, where, by_post):
+        """Single steps would rarely pick the same photo twice."""
+        if sight := self.own_sight(which, lambda sight: self.is_removable(sight) and sight.texts):
+            self.remove(sight, while_trashed=False)
+            self.add(next(photo for photo in self.site.photos if photo.id == sight.media), where, by_post)
 
     @step(2, which=ANY, while_trashed=YES)
     def remove_photo(self, which, while_trashed):
-        own = (sight for sight in self.site.sights if sight.is_own and sight.place in self.site.albums)
-        if (sight := pick(own, which)) is None:
-            return
+        if sight := self.own_sight(which, self.is_removable):
+            self.remove(sight, while_trashed)
+
+    def is_removable(self, sight):
+        """An owner who has left the group cannot remove the photos of guests."""
+        place = self.model.albums.get(sight.place)
+        return place and (sight.picture not in GUEST_PICTURES or self.is_in_charge(place))
+
+    def remove(self, sight, while_trashed):
         place, album = self.model.albums[sight.place], {"album_ids": [str(sight.place)]}
         if while_trashed:
             self.ask(place.owner, "trash", "POST", "/v1/trash", json=album)
@@ -272,12 +235,19 @@ class Steps(RuleBasedStateMachine):
     # --- posts and texts ---------------------------------------------------------------------------------
     @step(owner=MEMBER, audience=AUDIENCE)
     def post_files(self, owner, audience):
-        files = [FILES[picture, "plain"] for picture in OWN_PICTURES[owner]]
-        self.publish(
-            owner, [trio.from_thread.run(self.users[owner].upload, file) for file in files], audience
-        )
+        if self.is_present(owner):
+            self.publish(owner, [self.upload(owner, picture) for picture in OWN_PICTURES[owner]], audience)
 
-    @step(which=ANY, audience=AUDIENCE)
+    def upload(self, owner, picture):
+        file, alt = FILES[picture, "plain"], new_text()
+        body = {"content_type": "image/jpeg", "size": len(file), "alt": alt}
+        promise = self.ask(owner, "medium", "POST", "/v1/media/upload", json=body)
+        sent = trio.from_thread.run(lambda: self.node.http.put(promise["upload_url"], content=file))
+        sent.raise_for_status()
+        self.model.medium_texts.add(alt)
+        return promise["media_id"]
+
+    @step(2, which=ANY, audience=AUDIENCE)
     def post_photo(self, which, audience):
         if photo := pick(self.site.photos, which):
             self.publish(photo.owner, [str(photo.id)], audience)
@@ -285,36 +255,39 @@ class Steps(RuleBasedStateMachine):
     def publish(self, owner, media_ids, audience):
         body = {"media_ids": media_ids, "audience": audience, "caption": new_text()}
         if answer := self.ask(owner, "post", "POST", "/v1/posts", json=body):
-            self.chosen(self.look().posts[int(answer["id"])])
-        self.check()
-
-    def chosen(self, post):
-        """The author has seen the post's photos and texts, and chosen its audience."""
-        place = self.model.posts.setdefault(post.id, Place(post.owner, set()))
-        place.audience = circle(post.owner, NAMES[post.audience])
-        self.model.give(place, post.owner, post.pictures, post.texts)
+            self.posted(int(answer["id"]), {body["caption"]}, audience)
+        else:
+            self.check()
 
     @step(which=ANY, audience=AUDIENCE, by_library=YES)
     def choose_audience(self, which, audience, by_library):
+        """The author agrees to the texts that the posts had before."""
         if (photo := pick(self.site.photos, which)) is None:
             return
+        posts = photo.posts if by_library else photo.posts[:1]
         if by_library:
             self.change(photo, "audience", audience=audience)
         else:
-            path = f"/v1/posts/{photo.posts[0].id}"
+            path = f"/v1/posts/{posts[0].id}"
             self.ask(photo.owner, "audience", "PATCH", path, json={"audience": audience})
-        for post in photo.posts:
-            if NAMES[(after := self.look().posts[post.id]).audience] == audience:
-                self.chosen(after)
-        self.check()
+        self.look()
+        for post in posts:
+            if NAMES[post.audience] != audience == NAMES[self.site.posts[post.id].audience]:
+                self.model.write(post.texts, post.id, post.media, [self.chosen(post, audience)])
+        self.model.check(self.site)
 
     @step(2, which=ANY, other=ANY)
     def put_first(self, which, other):
-        post = self.post(which)
-        photo = post and pick((photo for photo in self.site.photos if photo.owner == post.owner), other)
-        if photo and self.set_media(post, [*dict.fromkeys((photo.id, *post.media))]):
-            self.chosen(self.look().posts[post.id])
-        self.check()
+        if post := self.post(which):
+            self.put_into(post, other)
+
+    def put_into(self, post, number):
+        photo = pick((photo for photo in self.site.photos if photo.owner == post.owner), number)
+        is_done = photo and self.set_media(post, [*dict.fromkeys((photo.id, *post.media))])
+        if is_done and photo.id not in post.media:
+            self.posted(post.id, {post.caption}, media=[photo.id])
+        else:
+            self.check()
 
     @step(2, which=ANY, other=ANY)
     def take_out(self, which, other):
@@ -326,17 +299,40 @@ class Steps(RuleBasedStateMachine):
         body = {"media_ids": [*map(str, media)]}
         return self.ask(post.owner, "edit photos", "PATCH", f"/v1/posts/{post.id}", json=body)
 
-    @step(2, which=ANY, by_library=YES)
-    def write_caption(self, which, by_library):
-        if (photo := pick(self.site.photos, which)) is None:
-            return
-        text, posts = new_text(), photo.posts if by_library else photo.posts[-1:]
-        if by_library:
-            self.change(photo, "caption", caption=text)
-        else:
-            self.ask(photo.owner, "caption", "PATCH", f"/v1/posts/{posts[0].id}", json={"caption": text})
-        for picture in {picture for post in posts for picture in post.pictures}:
-            self.model.tell([text], self.model.readers_of(picture))
+    @step(4, which=ANY, is_alt=YES, in_album=YES)
+    def write_text(self, which, is_alt, in_album):
+        """The author edits the post that they get in one place. An upload's own page names its album."""
+        albums = self.model.albums
+        if sight := self.own_sight(which, lambda s: s.place in albums if in_album else s.place == s.post):
+            self.write(sight, is_alt)
+
+    def write(self, sight, is_alt):
+        model, post, text = self.model, self.site.posts[sight.post], new_text()
+        body = {"alts": {str(sight.media): text}} if is_alt else {"caption": text}
+        if self.ask(post.owner, "alt" if is_alt else "caption", "PATCH", f"/v1/posts/{post.id}", json=body):
+            album = model.albums.get(sight.place) or model.last_album.get(post.id)
+            media = [sight.media] if is_alt else post.media
+            model.write([text], post.id, media, [album, model.posts.get(post.id)])
+            if post.is_unused:
+                model.library_texts.add(text)
+        self.check()
+
+    @step(which=ANY)
+    def set_caption_in_library(self, which):
+        """The library says that this changes all posts and albums of the photo."""
+        model, text = self.model, new_text()
+        if (photo := pick(self.site.photos, which)) and self.change(photo, "caption", caption=text):
+            for post in photo.posts:
+                model.write([text], post.id, post.media, [*model.albums.values(), model.posts.get(post.id)])
+            if all(post.is_unused for post in photo.posts):
+                model.library_texts.add(text)
+        self.check()
+
+    @step(which=ANY)
+    def describe_medium(self, which):
+        photo, body = pick(self.site.photos, which), {"alt": new_text()}
+        if photo and self.ask(photo.owner, "describe", "PATCH", f"/v1/media/{photo.id}", json=body):
+            self.model.medium_texts.add(body["alt"])
         self.check()
 
     @step(which=ANY)
@@ -353,7 +349,8 @@ class Steps(RuleBasedStateMachine):
                 json={"text": text, **album},
             )
             places[sight.place].comments.add(text)
-            self.model.tell([text], places[sight.place].readers)
+            self.model.writers[text] = sight.reader
+            self.model.tell([text], {sight.reader, *places[sight.place].readers})
         self.check()
 
     # --- files -------------------------------------------------------------------------------------------
@@ -365,8 +362,7 @@ class Steps(RuleBasedStateMachine):
         if crops and self.ask(photo.owner, "crop", "PUT", f"{path}/edit", json=crop):
             self.model.cropped.add(photo.id)
         if edit:
-            files = {"photo": ("a.jpg", FILES[photo.picture, edit])}
-            self.ask(photo.owner, "replace", "PUT", f"{path}/file", files=files)
+            self.ask(photo.owner, "replace", "PUT", f"{path}/file", files=file_of(photo.picture, edit))
         self.check()
 
     @step(which=ANY, is_removed=YES)
@@ -401,6 +397,28 @@ class Steps(RuleBasedStateMachine):
     def restore_all(self, owner):
         self.ask(owner, "restore", "POST", "/v1/trash/restore", json={"all": True, "guest_links": True})
         self.check()
+
+    @step(3, which=ANY, other=ANY, then=["send again", "undo", "write"])
+    def extend_upload(self, which, other, then):
+        """An album's upload gets a second photo. Then the first one is sent again, or visits the trash."""
+        if (sight := self.own_sight(which, lambda s: s.is_upload and s.place in self.site.albums)) is None:
+            return
+        self.put_into(self.site.posts[sight.post], other)
+        before, photo = self.site, next(photo for photo in self.site.photos if photo.id == sight.media)
+        if then == "send again" and photo.picture not in GUEST_PICTURES:
+            number = OWN_PICTURES[photo.owner].index(photo.picture)
+            self.send_file(photo.owner, number, other, "upload", has_caption=False, has_alt=False)
+        elif trashed := self.change(photo, "trash"):
+            self.check()
+            rest = then == "write" and self.own_sight(other, lambda s: s.place == sight.post)
+            if rest:
+                self.write(rest, is_alt=False)
+            items = {"post_ids": trashed["post_ids"], "guest_links": True}
+            self.ask(photo.owner, "undo", "POST", "/v1/trash/restore", json=items)
+            if rest:
+                self.check()
+            else:
+                self.undone(before)
 
     @step(which=ANY, kind=["trash", "post", "album"])
     def delete_for_good(self, which, kind):

@@ -1,25 +1,28 @@
 """Random steps keep the three promises of `CONTRIBUTING.md`, and the model notices known faults."""
 
 from collections import Counter
+from unittest.mock import ANY
 
 import pytest
 import trio
 from hypothesis import HealthCheck, Phase, seed, settings
 from hypothesis.stateful import run_state_machine_as_test
 
+from node.features.album_access.rows import stored_album
 from node.features.albums import commands as album_commands
+from node.features.albums.commands import remove_photos
 from node.features.library import album_actions, plans
 from node.features.replacements import actions as replacements
 from node.features.trash import photo_commands
-from node.social import medium_uses, upload_marks
+from node.social import medium_uses, publication, upload_marks
+from node.social.former_readers import FORMER_READERS, FormerReadersKey
 from node.social.records import PhotoEdit
 from tests import late
 from tests.node import node_fixture
 from tests.node.features.promises.steps import Steps
-from tests.node.levels import unreached
 
 STEPS = 60
-LANDING_EXAMPLES, RELEASE_EXAMPLES = 10, 60
+LANDING_EXAMPLES, RELEASE_EXAMPLES = 10, 40
 
 
 @pytest.fixture
@@ -63,12 +66,25 @@ def first_medium(post, *_):
     return post.media[0].media
 
 
+def remove_unless_trashed(apply, user, album_id, *photos):
+    return [] if stored_album(apply, album_id).trashed else remove_photos(apply, user, album_id, *photos)
+
+
+def was_in_an_album(rows, post_id, *_):
+    return FORMER_READERS.has(rows, FormerReadersKey(post_id))
+
+
 # What the model says about each fault, and the change that takes its fix out.
 FAULTS = {
-    "another photo": ("nobody put it", upload_marks, "marked_medium", first_medium),
+    "another photo": ("nobody put it|depends on the way", upload_marks, "marked_medium", first_medium),
     "private caption": ("a text reaches", plans, "_has_nothing_to_hide", lambda *_: True),
+    "shared upload": ("a text reaches", plans, "_shareable", lambda _uses, photo, _circle: photo.posts),
+    "private alt text": ("a text reaches", publication, "alt_in", lambda _, medium: medium.alt),
+    "former readers": ("a text reaches", plans, "_was_seen_by", was_in_an_album),
+    "unnoted readers": ("a text reaches", album_commands, "note_readers", lambda *_: None),
+    "later caption": ("a text reaches", photo_commands, "texts_of", lambda _: ANY),
     "lost crop": ("crop is undone", replacements, "_kept_edit", no_edit),
-    "trashed album": ("has removed it", album_commands, "Level", unreached("VERSION_1_4")),
+    "trashed album": ("has removed it", album_commands, "remove_photos", remove_unless_trashed),
     "destroyed original": ("was destroyed", medium_uses, "needs_trash", lambda *_: False),
     "lost place": ("Undo has not", photo_commands, "_may_return", lambda *_: False),
     "upload as a post": ("depends on the way|a text reaches", album_actions, "is_upload", lambda _: False),

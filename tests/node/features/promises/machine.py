@@ -1,0 +1,140 @@
+"""Takes random steps on a running node, and compares the site with the model after each one."""
+
+import random
+from itertools import count
+
+import trio
+from hypothesis import note
+from hypothesis import strategies as st
+from hypothesis.stateful import RuleBasedStateMachine, rule
+
+from node.social.audiences import NAMES
+from tests.node.features.member_groups.groups import new_group
+from tests.node.features.promises.agreements import FOLLOWER, GROUP, Agreements, Place, circle
+from tests.node.features.promises.sights import ANYWHERE, FILES, GUEST, Site
+
+OWN_PICTURES = {"ann": (0, 1, 2), "ben": (3, 4), "cat": (5, 6)}
+GUEST_PICTURES = (7, 8)
+ANY = range(840)  # picks one of the candidates
+AUDIENCE = ["everyone", "me", "followers"]
+MEMBER = ["ann", "ann", "ann", "ben", "ben", "cat"]
+YES = [False, True]
+NUMBERS = count()
+STEPS = []
+
+
+def step(weight=1, **choices):
+    """Declare a step with the values of its arguments."""
+
+    def declare(method):
+        STEPS.extend([(method, choices)] * weight)
+        return method
+
+    return declare
+
+
+def pick(candidates, number):
+    candidates = sorted(candidates)
+    return candidates[number % len(candidates)] if candidates else None
+
+
+def new_text(is_wanted=True):
+    return f"text{next(NUMBERS)}" if is_wanted else ""
+
+
+def file_of(picture, edit="plain"):
+    return {"photo": ("a.jpg", FILES[picture, edit])}
+
+
+class Machine(RuleBasedStateMachine):
+    """Runs in a thread. Each example has its own members. `done` counts the requests that have succeeded."""
+
+    def __init__(self, node, database, done):
+        super().__init__()
+        self.node, self.database, self.done = node, database, done
+        self.model, self.links, self.random = Agreements(), {}, random.Random(0)
+        names, number = (*FOLLOWER, "moderator"), next(NUMBERS)
+        self.users = {name: trio.from_thread.run(node.sign_up, f"{name}{number}") for name in names}
+        role = f"/v1/admin/accounts/{self.users['moderator'].id}/role"
+        trio.from_thread.run(lambda: node.admin.post(role, json={"role": "moderator"})).raise_for_status()
+        for name, follower in FOLLOWER.items():
+            trio.from_thread.run(self.users[follower].follow, self.users[name])
+        self.model.circles[GROUP] = {"moderator", "ann", "cat"}
+        members = [self.users[name] for name in ("moderator", "ann", "cat")]
+        fields = {"name": f"Club {number}", "joining": "open"}
+        self.group = trio.from_thread.run(lambda: new_group(node, *members, **fields))
+
+    @rule(number=st.integers(0, 2**32))
+    def take_step(self, number):
+        """Each step depends on all numbers so far. With a rule for each, most examples would repeat an
+        earlier one or lack whole kinds of steps, but these faults need several kinds together."""
+        self.random.seed(f"{self.random.random()} {number}")
+        method, choices = self.random.choice(STEPS)
+        arguments = {name: self.random.choice(values) for name, values in choices.items()}
+        note(f"{method.__name__}({arguments})")
+        method(self, **arguments)
+
+    def ask(self, name, step, method, path, **request):
+        """Return the answer, or None if the request was refused, failed for its photo, or has no sender."""
+        if not self.is_present(name):
+            return None
+        send = self.node.http.request if name == GUEST else self.users[name].ask
+        answer = trio.from_thread.run(lambda: send(method, path, **request))
+        assert answer.status_code < 300 or answer.status_code in (403, 404, 409, 422), answer.text
+        result = answer.json() if answer.content else {}
+        body = request.get("json") or request.get("data") or ""
+        note(f"    {name}: {method} {path} {body}: {answer.status_code} {result.get('id', '')}")
+        if answer.is_error or result.get("failed"):
+            return None
+        self.done[step] += 1
+        return result
+
+    def is_present(self, name):
+        return name == GUEST or (name in self.users and name not in self.model.deleted)
+
+    def change(self, photo, action, **values):
+        body = {"media_ids": [str(photo.id)], "action": action, **values}
+        return self.ask(photo.owner, f"library {action}", "POST", "/v1/library/change", json=body)
+
+    def look(self):
+        ids = {name: int(user.id) for name, user in self.users.items()}
+        model = self.model
+        trio.from_thread.run(self.node.settled)
+        self.site = trio.from_thread.run(
+            self.database.with_rows, lambda rows: Site(rows, ids, model.deleted, model.albums, model.contests)
+        )
+        return self.site
+
+    def check(self, destroyed=()):
+        self.model.check(self.look(), destroyed)
+
+    def album(self, number, giver=None):
+        model = self.model
+        albums = {id: model.albums[id] for id, album in self.site.albums.items() if not album.trashed}
+        fitting = (id for id, place in albums.items() if giver in {None, *model.people(place.readers)})
+        album_id = pick(fitting, number)
+        return album_id, albums.get(album_id)
+
+    def post(self, number, fits=lambda _: True):
+        return pick((post for post in self.site.posts.values() if not post.is_trashed and fits(post)), number)
+
+    def own_sight(self, number, fits=lambda _: True):
+        sights = (sight for sight in self.site.sights if sight.is_own and sight.place != ANYWHERE)
+        return pick(filter(fits, sights), number)
+
+    def chosen(self, post, audience):
+        """Return the place of a post for whose photos the author has chosen this audience."""
+        place = self.model.posts.setdefault(post.id, Place(post.owner, set()))
+        place.audience = circle(post.owner, audience)
+        self.model.give(place, post.owner, post.pictures)
+        return place
+
+    def posted(self, post_id, typed, audience=None, media=None):
+        """Check a post or story that has got media by their ids. By default, it keeps its audience."""
+        post, model = self.look().posts[post_id], self.model
+        place = self.chosen(post, audience or NAMES[post.audience])
+        sights = [s for s in self.site.sights if s.place == post_id and s.media in (media or post.media)]
+        arrived = model.bring(place, sights, typed | model.medium_texts)
+        if not post.is_upload:
+            model.medium_texts -= arrived
+        model.check(self.site)
