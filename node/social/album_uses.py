@@ -12,6 +12,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from node.social.feature_levels import Level
 from node.social.former_places import FORMER_PLACES, FormerPlaceKey
+from node.social.former_readers import FORMER_READERS, FormerReadersKey, note_readers
 from node.social.keys import POST_ROWS, PostKey
 from node.social.post_kinds import is_upload
 from node.social.post_states import is_trashed
@@ -94,6 +95,8 @@ def forget_post(apply: Apply, post: int) -> bool:
         apply.send(partition_of(key.album), encode(AlbumPhotoGone(key.album, post, key.media)))
     if guest_of(apply, post) is not None:
         UPLOAD_GUESTS.delete(apply, UploadGuestKey(post))
+    if FORMER_READERS.has(apply, FormerReadersKey(post)):
+        FORMER_READERS.delete(apply, FormerReadersKey(post))
     places = [key for key, _ in islice(FORMER_PLACES.scan(apply, post), FORGOTTEN_AT_ONCE)]
     for place in places:
         FORMER_PLACES.delete(apply, place)
@@ -137,6 +140,7 @@ def continue_forgetting(apply: Apply, work: ForgetRemovedPhotos) -> ForgetRemove
         has_place = FORMER_PLACES.has(apply, FormerPlaceKey(key.post, key.media))
         if not (has_photo(post, key.media) or has_place):
             ALBUM_USES.delete(apply, key)
+            note_readers(apply, key.post, post)
             apply.send(partition_of(key.album), encode(AlbumPhotoGone(key.album, key.post, key.media)))
         elif apply.level >= Level.VERSION_1_4:
             state = AlbumPhotosTrashed(key.album, ((key.post, key.media),), is_in_trash(post, key.media))

@@ -29,6 +29,7 @@ class FormerPlace(msgspec.Struct, frozen=True, omit_defaults=True):
     upload: int
     after: tuple[int, ...] = ()  # the media that were before it, also those in the trash
     audience: str = ""  # of the post; ME for a draft
+    texts: bytes = b""  # as in `medium_uses.texts_of`
 
 
 FORMER_PLACES: Final = Table(FormerPlaceKey, Codec(FormerPlace))

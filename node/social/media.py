@@ -258,6 +258,11 @@ def focus_of(media: Media) -> tuple[int, int]:
     return (media.more and media.more.focus) or (50, 50)
 
 
+def has_room_for_post(media: Media) -> bool:
+    posts_max = POSTS_PER_MEDIUM_MAX if media.state == READY else UNFINISHED_POSTS_PER_MEDIUM_MAX
+    return media.state != FAILED and len(media.posts) < posts_max
+
+
 def with_more(media: Media, **changes: Any) -> Media:
     """Return the medium with these fields of `MediaMore` changed."""
     more = replace(media.more or NO_MORE, **changes)

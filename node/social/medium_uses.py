@@ -18,8 +18,10 @@ from node.social.audiences import ME, audience_of
 from node.social.entry_photos import require_unlocked_medium
 from node.social.feature_levels import Level
 from node.social.former_places import FORMER_PLACES, FormerPlace, FormerPlaceKey, full_order
+from node.social.former_readers import digest, note_readers
 from node.social.keys import ImportKey, PostKey, UserKey
 from node.social.media import FAILED, READY, STORED
+from node.social.post_kinds import is_upload
 from node.social.post_states import is_draft, is_gone
 from node.social.publication import NO_POST_MORE
 from node.social.records import IMPORTS, POSTS, USERS, Avatar, Media, Post, PostMore, PostOf
@@ -86,15 +88,22 @@ def _put_into_trash(apply: Apply, owner: int, media_id: int, medium: Media, use:
     media_rows.put(apply, owner, media_id, medium, replace(medium, posts=(*medium.posts, upload_id)))
     if post is None:
         return
+    if alt:
+        note_readers(apply, upload_id, upload)
     if (guest := guest_of(apply, use)) is not None:
         UPLOAD_GUESTS.put(apply, UploadGuestKey(upload_id), guest)
     order = list(dict.fromkeys(full_order(apply, use, post)))
-    place = FormerPlace(upload_id, tuple(order[: order.index(media_id)]), reach_of_post(post))
+    place = FormerPlace(upload_id, tuple(order[: order.index(media_id)]), reach_of_post(post), texts_of(post))
     FORMER_PLACES.put(apply, FormerPlaceKey(use, media_id), place)
 
 
 def reach_of_post(post: Post) -> str:
     return ME if is_draft(post) else audience_of(post)
+
+
+def texts_of(post: Post) -> bytes:
+    """Return a digest of the texts that albums show with each photo of an upload."""
+    return digest(post.caption, post.location) if is_upload(post) else b""
 
 
 def set_avatar(apply: Apply, owner: int, media_id: int, step: Step = "removes") -> Avatar | None:

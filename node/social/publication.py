@@ -14,6 +14,7 @@ from typing import Final
 from cluster.partition.apply import Apply
 from node.social import grids, mentions, story_rows
 from node.social import media as media_rows
+from node.social.alt_texts import alt_in, shown_in, shown_to
 from node.social.audiences import AUDIENCES, CLOSE, EVERYONE, FOLLOWERS, ME, audience_of
 from node.social.changes import (
     AudienceNarrowed,
@@ -37,6 +38,7 @@ from node.social.keys import (
     UserKey,
 )
 from node.social.media import AWAITING, FAILED, READY, STORED, embedded, has_public_posts, replace
+from node.social.post_kinds import is_upload
 from node.social.post_states import is_deleted, is_draft, is_trashed, why_hidden
 from node.social.records import (
     COUNTS,
@@ -144,8 +146,11 @@ def add_post(apply: Apply, user: User, post_id: int, new: Post, album: Album) ->
     """Write a new post and the album's media; publish it if all of them are ready."""
     entries = []
     for media_id, (before, medium) in album.items():
-        album[media_id] = (before, replace(medium, posts=(*medium.posts, post_id)))
-        entries.append(embedded(media_id, medium, medium.alt))
+        # A new upload has no readers yet.
+        alt = medium.alt if is_upload(new) else alt_in(new, medium)
+        joined = medium if is_upload(new) else shown_in(apply, new, medium, alt)
+        album[media_id] = (before, replace(joined, posts=(*medium.posts, post_id)))
+        entries.append(embedded(media_id, medium, alt))
     post = _update_status(apply, user, post_id, new, tuple(entries), album)
     if is_draft(post):
         DRAFTS.put(apply, DraftKey(post.author, post_id), PRESENT)
@@ -175,6 +180,9 @@ def release(apply: Apply, user: User, post_id: int, post: Post) -> None:
     outdate_sums(apply, post.author, [entry.media for entry in post.media])
     album: Album = {}
     entries = tuple(_current_entry(apply, post.author, entry, album) for entry in post.media)
+    for entry in entries:
+        before, medium = album[entry.media]
+        album[entry.media] = before, shown_to(apply, more.audience, medium, entry.alt)
     post = _update_status(apply, user, post_id, replace(post, more=released), entries, album)
     if not post.published:
         UNFINISHED.put(apply, UnfinishedKey(post.author, post_id), PRESENT)
@@ -192,9 +200,11 @@ def change_media(apply: Apply, user: User | None, post_id: int, post: Post, albu
     before = {entry.media: entry.alt for entry in post.media}
     entries = []
     for media_id, (was, medium) in album.items():
+        alt = before.get(media_id, alt_in(post, medium))
         if media_id not in before:
-            album[media_id] = (was, replace(medium, posts=(*medium.posts, post_id)))
-        entries.append(embedded(media_id, medium, before.get(media_id, medium.alt)))
+            joined = shown_in(apply, post, medium, alt)
+            album[media_id] = (was, replace(joined, posts=(*medium.posts, post_id)))
+        entries.append(embedded(media_id, medium, alt))
     if post.published:
         _show(apply, user, post, album)
         post = _with_media(post, tuple(entries), album)

@@ -448,6 +448,7 @@ class MediaMore(_More, frozen=True):
     source: int = 0  # the medium whose original this one got, for a story or an entry
     copies: tuple[int, ...] = ()  # the latest media with this one as their source; some may be deleted
     caption: str = ""  # from a sidecar, in place of that of `description`
+    alt_for: str | None = None  # the audience of its alt text (`alt_texts.py`). Only from level 14 on
 
 
 class Media(_Record, frozen=True):

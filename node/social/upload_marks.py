@@ -1,10 +1,12 @@
 """Recognises a file that is sent again.
 
-Every upload has a *mark* (`PostMore.imported`). That of a file's first upload is made of its hash, and all
-others are random. A mark leads to a post, whose photos may have changed since; only the medium counts.
+Every upload has a *mark* (`PostMore.imported`). That of a file's first upload is made of its hash. Those for
+further albums begin like it, and all others are random. A mark leads to a post, whose photos may have changed
+since; only the medium counts.
 """
 
 from collections.abc import Iterable
+from itertools import takewhile
 from typing import Final, NamedTuple
 
 from blake3 import blake3
@@ -18,6 +20,7 @@ from node.social.records import IMPORTS, MEDIA, POSTS, Post, PostOf
 from storage.rows import Reader
 
 MARK_BYTES: Final = 16
+SHARED_BYTES: Final = 12  # with which the marks of a file's uploads begin
 
 
 class EarlierUpload(NamedTuple):
@@ -31,6 +34,23 @@ def upload_mark(blob: bytes, guests_of: int = 0) -> bytes:
     if guests_of:
         blob = blake3(guests_of.to_bytes(8, "big") + blob).digest()
     return (UPLOAD_MARK + blob)[:MARK_BYTES]
+
+
+def further_mark(apply: Apply, user: int, blob: bytes) -> bytes:
+    """Return a free mark by which `uploads_with` finds another upload of a file."""
+    while True:
+        mark = upload_mark(blob)[:SHARED_BYTES] + apply.random(MARK_BYTES - SHARED_BYTES)
+        if not IMPORTS.has(apply, ImportKey(user, mark)):
+            return mark
+
+
+def uploads_with(rows: Reader, user: int, blob: bytes) -> list[Post]:
+    """Return the user's uploads of this file alone, in whichever order an import has made them."""
+    start = upload_mark(blob)[:SHARED_BYTES]
+    near = IMPORTS.scan(rows, user, beyond=ImportKey(user, start.ljust(MARK_BYTES, b"\0")))
+    ids = [row.post for _, row in takewhile(lambda entry: entry[0].mark.startswith(start), near)]
+    posts = POSTS.get_many(rows, map(PostKey, ids)).values()
+    return [post for post in posts if not is_gone(post) and [each.original for each in post.media] == [blob]]
 
 
 def marked_medium(post: Post, guests_of: int = 0) -> int:

@@ -33,6 +33,7 @@ from node.social.audiences import (
     without_group,
 )
 from node.social.custody import former_owner_at, is_elsewhere
+from node.social.former_readers import ONLY_AUTHOR, Readers
 from node.social.keys import FollowerKey, UserKey
 from node.social.records import FOLLOWERS as FOLLOWER_EDGES
 from node.social.records import USERS
@@ -106,6 +107,29 @@ def reach_of(rows: Reader, album_id: int, album: Album) -> Reach:
         is_private = (owner := USERS.get(rows, UserKey(album.owner))) is None or owner.private
     links = [link for link, _ in album_links(rows, album_id, album)]
     return Reach(album.audience, is_private, album.contributors, max(links, default=0))
+
+
+def album_readers(rows: Reader, album_id: int, album: Album) -> Readers:
+    """Return who sees the album now, for the partitions of its photos."""
+    reach = reach_of(rows, album_id, album)
+    if is_elsewhere(rows, album.owner):  # The owner may be for members only.
+        is_for_members = True
+    else:
+        is_for_members = (owner := USERS.get(rows, UserKey(album.owner))) is None or is_members_only(owner)
+    return Readers(
+        owner=album.owner, audience=reach.audience, is_private=reach.is_private,
+        is_for_members=is_for_members, is_for_guests=album.is_for_guests, contributors=reach.contributors,
+        newest_link=reach.newest_link,
+    )  # fmt: skip
+
+
+def photo_readers(rows: Reader, album_id: int, album: Album, media: int, author: int) -> Readers:
+    """Return the album's readers, if the photo's author has agreed to all of them."""
+    if is_bound(album_id, album, author):
+        consent = consent_for(rows, album_id, album, media, author)
+        if is_narrower(rows, consent, album, reach_of(rows, album_id, album)):
+            return ONLY_AUTHOR
+    return album_readers(rows, album_id, album)
 
 
 def is_bound(album_id: int, album: Album, author: int) -> bool:

@@ -24,8 +24,10 @@ from node.features.album_access.consent_rows import (
     GivenKey,
     ListingKey,
     acknowledged_reach,
+    album_readers,
     earlier_consent,
     is_bound,
+    photo_readers,
     reach_of,
     version_of,
 )
@@ -91,6 +93,7 @@ from node.features.member_groups.sharing_commands import note_audience
 from node.features.posts.choices import new_more
 from node.features.posts.commands import begin_deletion
 from node.social import findings, grids, guest_links, mentions, newcomers, publication, trash_rows
+from node.social import media as media_rows
 from node.social.album_uses import (
     ALBUM_USES,
     AlbumKey,
@@ -99,7 +102,9 @@ from node.social.album_uses import (
     AlbumUseKey,
     has_photo,
 )
+from node.social.alt_texts import shown_to
 from node.social.audiences import (
+    EVERYONE,
     ME,
     checked_audience,
     group_of,
@@ -118,10 +123,11 @@ from node.social.custody import (
     owner_blocks,
 )
 from node.social.feature_levels import Level
+from node.social.former_readers import ONLY_AUTHOR, Readers, note_readers
 from node.social.keys import CountsKey, ImportKey, PostKey
 from node.social.library_rows import mark_media
 from node.social.media import check_text, has_room, with_more
-from node.social.post_kinds import is_album_only, kind_of
+from node.social.post_kinds import is_album_only, is_upload, kind_of
 from node.social.post_states import is_deleted, is_gone, is_trashed, why_hidden
 from node.social.published_texts import PublishedProse
 from node.social.records import COUNTS, IMPORTS, POSTS, PhotoEdit, Post, PostMore, PostOf
@@ -296,6 +302,12 @@ class AlbumPhotoUsed(msgspec.Struct, array_like=True, frozen=True, tag=1401):
     is_used: bool
 
 
+class AlbumPhotoUsedBy(AlbumPhotoUsed, frozen=True, tag=3261):
+    """Also says who sees the photo there, or saw it last."""
+
+    readers: Readers
+
+
 class AlbumJoined(msgspec.Struct, array_like=True, frozen=True, tag=1402):
     """Sent to the partition of somebody who became a contributor, or no longer is one."""
 
@@ -323,6 +335,12 @@ class EmptyAlbum(msgspec.Struct, array_like=True, frozen=True, tag=1400):
     """Work: delete the photos' rows of a deleted album, and the uploads that waited for it."""
 
     album: int
+
+
+class EmptySeenAlbum(EmptyAlbum, frozen=True, tag=3262):
+    """Also says who saw its owner's photos last."""
+
+    readers: Readers
 
 
 class EndDescendants(msgspec.Struct, array_like=True, frozen=True, tag=3141):
@@ -476,6 +494,9 @@ def end_descendants(apply: Apply, work: EndDescendants, *, may_wait: bool = Fals
 
 def end_album(apply: Apply, album_id: int, album: Album) -> None:
     """The caller decides about its children: `release_children` or `EndDescendants`."""
+    work = EmptyAlbum(album_id)
+    if apply.level >= Level.VERSION_1_4 and not album.custody:
+        work = EmptySeenAlbum(album_id, album_readers(apply, album_id, album))
     if album.trashed:
         TRASHED_ALBUMS.delete(apply, TrashedAlbumKey(album_id))
         unlist_trashed(apply, album_id, album)
@@ -504,10 +525,11 @@ def end_album(apply: Apply, album_id: int, album: Album) -> None:
         apply.send(partition_of(user), encode(AlbumJoined(user, album_id, False)))
         if not album.trashed and not owner_blocks(apply, album.owner, user):
             notify(apply, user, "album_deleted", by=album.owner, text=album.title)
-    apply.add_work(encode(EmptyAlbum(album_id)))
+    apply.add_work(encode(work))
 
 
 def empty_album(apply: Apply, work: EmptyAlbum) -> EmptyAlbum | None:
+    readers = work.readers if isinstance(work, EmptySeenAlbum) else ONLY_AUTHOR
     if not delete_cards_piece(apply, work.album):
         return work
     if waiting := list(islice(WAITING_PHOTOS.scan(apply, work.album), DELETED_AT_ONCE)):
@@ -523,7 +545,7 @@ def empty_album(apply: Apply, work: EmptyAlbum) -> EmptyAlbum | None:
     photos = list(islice(ALBUM_PHOTOS.scan(apply, work.album), DELETED_AT_ONCE))
     for key, photo in photos:
         ALBUM_PHOTOS.delete(apply, key)
-        tell_post(apply, key, photo, is_used=False)
+        tell_post(apply, key, photo, readers if photo.by == readers.owner else ONLY_AUTHOR, is_used=False)
     for author in sorted({photo.by for _, photo in photos}):
         end_request(apply, work.album, author)
     if len(photos) == DELETED_AT_ONCE:
@@ -712,7 +734,9 @@ def put_photo(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, consent: Cons
     ALBUM_PHOTOS.put(apply, key, add_to_card(apply, key, photo))
     if consent is not None:
         GIVEN.put(apply, GivenKey(key.album, key.media), consent)
-    tell_post(apply, key, photo, is_used=True)
+    album = stored_album(apply, key.album) if apply.level >= Level.VERSION_1_4 else None
+    readers = replace(album_readers(apply, key.album, album), contributors=()) if album else ONLY_AUTHOR
+    tell_post(apply, key, photo, readers, is_used=True)
 
 
 def reject_waiting(apply: Apply, key: WaitingPhotoKey, photo: AlbumPhoto) -> None:
@@ -774,12 +798,13 @@ def remove_photos(
         if not (album and album.trashed and album.owner == user and photos):
             album = require_own_album(apply, album_id, user)
         require_in_charge(apply, album.audience, user)
+    readers = {key: photo_readers(apply, album_id, album, key.media, photos[key].by) for key in photos}
     for key in photos:
         forget_trashed_photo(apply, key)
     if photos:
         take_out(apply, album_id, album, photos)
     for key, photo in photos.items():
-        tell_post(apply, key, photo, is_used=False)
+        tell_post(apply, key, photo, readers[key], is_used=False)
     for author in authors:
         if (
             author not in (user, album_id)
@@ -808,6 +833,11 @@ def album_photo_used(apply: Apply, _: int, message: AlbumPhotoUsed) -> None:
     )
     if post is not None:
         mark_media(apply, post.author, [message.media])
+    if post is not None and isinstance(message, AlbumPhotoUsedBy) and is_upload(post):
+        if message.is_used:
+            _show_alt(apply, post, message.media, message.readers)
+        else:
+            note_readers(apply, message.post, post, message.readers)
     if not message.is_used:
         ALBUM_USES.delete(apply, key)
     elif post is not None and apply.level >= Level.VERSION_1_3 and not has_photo(post, key.media):
@@ -821,6 +851,15 @@ def album_photo_used(apply: Apply, _: int, message: AlbumPhotoUsed) -> None:
             mentions.notify_mentioned(apply, key.post, post.author)
     else:
         apply.send(partition_of(key.album), encode(AlbumPhotoGone(key.album, key.post, key.media)))
+
+
+def _show_alt(apply: Apply, upload: Post, media_id: int, readers: Readers) -> None:
+    """Note who gets the alt text, as an audience of the author's."""
+    alt = next((entry.alt for entry in upload.media if entry.media == media_id), "")
+    if alt and (medium := media_rows.get(apply, upload.author, media_id)):
+        is_open = readers.audience == EVERYONE and not readers.is_private
+        audience = readers.audience if is_open or readers.owner == upload.author else ME
+        media_rows.put(apply, upload.author, media_id, medium, shown_to(apply, audience, medium, alt))
 
 
 def album_photo_gone(apply: Apply, _: int, message: AlbumPhotoGone) -> None:
@@ -861,8 +900,12 @@ def put_order(apply: Apply, album_id: int, album: Album, order: list[int]) -> No
     put_album(apply, album_id, replace(album, photos=len(order)))
 
 
-def tell_post(apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, *, is_used: bool) -> None:
-    apply.send(partition_of(photo.post), encode(AlbumPhotoUsed(photo.post, key.album, key.media, is_used)))
+def tell_post(
+    apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, readers: Readers = ONLY_AUTHOR, *, is_used: bool
+) -> None:
+    use = photo.post, key.album, key.media, is_used
+    message = AlbumPhotoUsedBy(*use, readers) if apply.level >= Level.VERSION_1_4 else AlbumPhotoUsed(*use)
+    apply.send(partition_of(photo.post), encode(message))
 
 
 # --- consent -------------------------------------------------------------------------------------------
@@ -912,6 +955,11 @@ COMMANDS: Final[_Functions] = {
 MESSAGES: Final[_Functions] = {
     AlbumPhotoGone: album_photo_gone,
     AlbumPhotoUsed: album_photo_used,
+    AlbumPhotoUsedBy: album_photo_used,
     AlbumJoined: album_joined,
 }
-WORK: Final[_Functions] = {EmptyAlbum: empty_album, EndDescendants: end_descendants}
+WORK: Final[_Functions] = {
+    EmptyAlbum: empty_album,
+    EmptySeenAlbum: empty_album,
+    EndDescendants: end_descendants,
+}

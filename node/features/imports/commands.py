@@ -38,6 +38,7 @@ from node.features.video.commands import CAPTIONS_MAX, LABEL_MAX, LANGUAGE_MAX
 from node.social import changes, grids, newcomers
 from node.social import findings as checks
 from node.social import media as media_rows
+from node.social.alt_texts import described
 from node.social.audiences import EVERYONE
 from node.social.feature_levels import Level
 from node.social.findings import Review
@@ -55,7 +56,8 @@ from node.social.hashtags import HASHTAG_MAX, HASHTAGS_MAX
 from node.social.keys import CommentKey, CommentPostKey, ImportKey, PostKey, WaitingMediaKey
 from node.social.media import FAILED, NO_MORE, STORED, add_bytes, check_text, has_room, replace
 from node.social.media_jobs import make_job
-from node.social.post_states import is_deleted, is_trashed
+from node.social.post_kinds import is_upload
+from node.social.post_states import is_deleted, is_trashed, why_hidden
 from node.social.publication import Album, add_post, pending_post, update_ready, with_keywords
 from node.social.published_texts import Published, PublishedProse
 from node.social.records import (
@@ -75,6 +77,7 @@ from node.social.records import (
     WaitingMedium,
 )
 from node.social.state_machine import encode
+from node.social.upload_marks import uploads_with
 from node.social.validation import IMPORT_MARK_BYTES
 from node.social.visibility import require_active_user, require_own_post
 from storage.ids import partition_of
@@ -203,9 +206,10 @@ def import_post(apply: Apply, command: ImportPost) -> Imported:
     if known is not None:
         return Imported(known.post, False)
     new = _new(apply, command)
-    album, provisional, captions = _album(apply, command)
+    same = _same_photo(apply, command, new)
+    album, provisional, captions = (dict(same), {}, {}) if same else _album(apply, command)
     if command.texts and apply.level >= Level.VERSION_1_3:
-        new = _with_texts(new, album, command.texts)
+        new = _with_texts(new, same or album, command.texts)
     _check_comments(command)
     grids.start(apply)
     post_id = apply.mint()
@@ -216,7 +220,8 @@ def import_post(apply: Apply, command: ImportPost) -> Imported:
     why = checks.reasons(apply, command.review, album)
     add_post(apply, user, post_id, checks.in_review(new) if why else new, album)
     for media_id, (before, after) in album.items():
-        media_rows.put(apply, author, media_id, before, after, provisional[media_id])
+        kept = replace(after, alt=before.alt) if before and same else after
+        media_rows.put(apply, author, media_id, before, kept, provisional.get(media_id, 0))
     for media_id, (_, after) in album.items():  # which reads the rows of the others
         _add_captions(apply, command, media_id, after, captions.get(media_id, ()))
     audiences = command.comment_audiences or (EVERYONE,) * len(command.comments)
@@ -254,6 +259,26 @@ def _new(apply: Apply, command: ImportPost) -> Post:
         created_ms=command.created_ms,
         more=more,
     )
+
+
+def _same_photo(apply: Apply, command: ImportPost, new: Post) -> Album:
+    """Return the medium of another upload with this file and crop, if there is one. An archive has an upload
+    for each album of a photo, which must take its space only once."""
+    if apply.level < Level.VERSION_1_4 or not is_upload(new) or len(command.files) != 1:
+        return {}
+    file = command.files[0]
+    check_text("alt", file.alt, media_rows.ALT_MAX)
+    blob = _uploaded(apply, command.author, file).original if file.media else file.hash
+    edit = replace(dict(command.edits).get(0, PhotoEdit()), credits=False)
+    for upload in uploads_with(apply, command.author, blob):
+        media_id = upload.media[0].media
+        medium = media_rows.get(apply, command.author, media_id)
+        if medium is None or replace(media_rows.edit_of(medium) or PhotoEdit(), credits=False) != edit:
+            continue
+        others = POSTS.get_many(apply, map(PostKey, medium.posts)).values()
+        if media_rows.has_room_for_post(medium) and not any(map(why_hidden, others)):
+            return {media_id: (medium, replace(medium, alt=file.alt))}
+    return {}
 
 
 def _with_texts(new: Post, album: Album, texts: tuple[ImportedTexts, ...]) -> Post:
@@ -315,7 +340,7 @@ def _album(
             raise Refused("invalid_field", f"focus: {focus}, want 0 to {PERCENT_MAX} percent")
         if file.media:
             medium = _uploaded(apply, command.author, file)
-            after = replace(medium, alt=file.alt or medium.alt)
+            after = described(medium, file.alt) if file.alt else medium
             if focus and media_rows.is_photo(medium):
                 after = media_rows.with_more(after, focus=focus, settings=0)  # its thumbnail is outdated
             album[file.media] = (medium, _with_facts(after, facts.get(number)))

@@ -28,6 +28,7 @@ from node.features.library.commands import (
     ITEMS_MAX,
     AddLibraryPhotos,
     AddLibraryPhotosForGuests,
+    CopyUploads,
     MakeDescribedUpload,
     MakeUploads,
 )
@@ -61,7 +62,9 @@ async def plan_adding(
     await caller.node.database.require_current(home)
     with caller.node.database.read() as rows:
         album = require_open_album(rows, album_id, caller.user)
-    planned = await plan_photos(caller, media, partial(plans.for_album, album_id, album, sources))
+    can_copy = caller.node.database.level >= Level.VERSION_1_4
+    planner = partial(plans.for_album, album_id, album, sources, can_copy=can_copy)
+    planned = await plan_photos(caller, media, planner)
     new = [media_id for media_id, plan in planned.plans.items() if plan.posts or plan.needs_upload]
     for media_id in new[max(0, PHOTOS_MAX - album.photos) :]:
         planned.failures[media_id] = Refused("conflict", f"an album has at most {PHOTOS_MAX} photos")
@@ -71,10 +74,14 @@ async def plan_adding(
 
 async def choose_posts(caller: Caller, planned: Planned) -> dict[int, AlbumPhoto]:
     """Make the uploads that the plans need. Returns the photos that the album lacks, by their media."""
-    lacking = {id: plan.texts or Texts() for id, plan in planned.plans.items() if plan.needs_upload}
-    uploads = {id: await _describe(caller, id, texts) for id, texts in lacking.items() if texts.is_typed}
-    bare = {id: id for id in lacking if id not in uploads}
-    for media_id, step in (await send_items(caller, MakeUploads(caller.user, (), True), bare)).items():
+    lacking = {id: plan for id, plan in planned.plans.items() if plan.needs_upload}
+    copies = {id: (id, plan.model) for id, plan in lacking.items() if plan.model}
+    typed = {id: plan.texts for id, plan in lacking.items() if plan.texts and plan.texts.is_typed}
+    uploads = {id: await _describe(caller, id, texts) for id, texts in typed.items() if id not in copies}
+    bare = {id: id for id in lacking if id not in uploads and id not in copies}
+    steps = await send_items(caller, CopyUploads(caller.user, ()), copies)
+    steps |= await send_items(caller, MakeUploads(caller.user, (), True), bare)
+    for media_id, step in steps.items():
         fail(planned, media_id, [step])
         uploads[media_id] = step.post
     photos, is_listed = dict[int, AlbumPhoto](), caller.node.database.level >= Level.VERSION_1_2

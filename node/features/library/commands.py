@@ -16,6 +16,7 @@ from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.features.accounts.mention_rows import mention_times, put_mention_times
 from node.features.album_access.rows import ALBUM_PHOTOS, AlbumPhoto, AlbumPhotoKey, require_open_album
 from node.features.albums.upload_commands import add_many
 from node.features.library.reads import (
@@ -30,6 +31,8 @@ from node.features.library.reads import (
 from node.features.media.fact_commands import write_facts
 from node.features.posts.choices import Choices, changed_more
 from node.features.posts.commands import CAPTION_MAX, EditPost, edit_post
+from node.features.posts.switch_rows import put_switches, switches_of
+from node.features.posts.warning_rows import COVERS, CoverKey, is_covered_by_moderators
 from node.social import grids, medium_uses, mentions, newcomers, publication
 from node.social import media as media_rows
 from node.social.album_uses import UPLOAD_GUESTS, UploadGuestKey
@@ -37,12 +40,19 @@ from node.social.audiences import ME
 from node.social.checked_media import listed_category
 from node.social.custody import acting_author
 from node.social.entry_photos import require_unlocked, require_unlocked_medium
+from node.social.feature_levels import Level
 from node.social.former_places import FORMER_PLACES, FormerPlaceKey
 from node.social.keys import ImportKey
-from node.social.media import ALT_MAX, POSTS_PER_MEDIUM_MAX, READY, check_text
+from node.social.media import (
+    ALT_MAX,
+    POSTS_PER_MEDIUM_MAX,
+    READY,
+    check_text,
+)
+from node.social.mentions import POST_MENTIONS, PostMentions, PostMentionsKey
 from node.social.published_texts import PublishedProse
-from node.social.records import FIRST_YEAR, IMPORTS, PostMore, PostOf
-from node.social.upload_marks import MARK_BYTES, upload_mark
+from node.social.records import FIRST_YEAR, IMPORTS, Post, PostMore, PostOf
+from node.social.upload_marks import MARK_BYTES, further_mark, upload_mark
 from node.social.visibility import require_active_user, require_own_post
 from storage.ids import partition_of
 
@@ -101,6 +111,13 @@ class MakeUploads(msgspec.Struct, array_like=True, frozen=True, tag=3104):
     is_shared: bool = False  # It is for an album, so it gets no alt text, which fewer people may have seen.
 
 
+class CopyUploads(msgspec.Struct, array_like=True, frozen=True, tag=3263):
+    """Like `MakeUploads`, with the texts, details and switches of one of each medium's uploads."""
+
+    user: int
+    items: tuple[tuple[int, int], ...]  # medium and post
+
+
 class MakeDescribedUpload(msgspec.Struct, array_like=True, frozen=True, tag=3202):
     """Like `MakeUploads` for one medium whose file was sent again with texts. Returns the upload."""
 
@@ -147,12 +164,12 @@ def _require_here(apply: Apply, post_id: int) -> None:
         raise Refused("not_found", f"there is no post {post_id}")
 
 
-def _require_photo(apply: Apply, user: int, media_id: int) -> Photo:
+def _require_photo(apply: Apply, user: int, media_id: int, *, may_be_unfinished: bool = False) -> Photo:
     is_here = partition_of(user) == apply.partition
     if not is_here or (photo := photos_among(apply, user, [media_id]).get(media_id)) is None:
         raise not_found(media_id)
     require_unlocked_medium(apply, photo.medium)
-    if photo.medium.state != READY:
+    if photo.medium.state != READY and not (may_be_unfinished and media_rows.has_room_for_post(photo.medium)):
         raise Refused("conflict", "this photo is still being processed")
     return photo
 
@@ -227,6 +244,27 @@ def make_uploads(apply: Apply, command: MakeUploads) -> list[Step]:
     return _pass(apply, command.user, command.items, make)
 
 
+def copy_uploads(apply: Apply, command: CopyUploads) -> list[Step]:
+    return _pass(apply, command.user, command.items, lambda item: _copy_upload(apply, command.user, *item))
+
+
+def _copy_upload(apply: Apply, user: int, media_id: int, model_id: int) -> int:
+    """Mentions keep their meaning, and notify nobody again."""
+    photo = _require_photo(apply, user, media_id, may_be_unfinished=True)
+    if (model := photo.posts.get(model_id)) is None:
+        raise Refused("conflict", "its post has changed meanwhile; try again")
+    alt = next(entry.alt for entry in model.media if entry.media == media_id)
+    post_id = _make_upload(apply, user, media_id, alt, model.caption, model.hashtags, model)
+    put_mention_times(apply, post_id, mention_times(apply, model_id))
+    if named := POST_MENTIONS.get(apply, PostMentionsKey(model_id)):
+        POST_MENTIONS.put(apply, PostMentionsKey(post_id), PostMentions((), named.notified + named.waiting))
+    put_switches(apply, post_id, switches_of(apply, model_id))
+    if cover := COVERS.get(apply, CoverKey(model_id)):
+        by_moderators = any(is_covered_by_moderators(apply, other) for other in photo.posts)
+        COVERS.put(apply, CoverKey(post_id), replace(cover, by_moderators=by_moderators))
+    return post_id
+
+
 def make_described_upload(apply: Apply, command: MakeDescribedUpload) -> int:
     check_text("caption", command.caption, CAPTION_MAX)
     check_text("alt", command.alt, ALT_MAX)
@@ -242,15 +280,32 @@ def _require_fit_for_upload(apply: Apply, photo: Photo) -> None:
 
 
 def _make_upload(
-    apply: Apply, user: int, media_id: int, alt: str | None, caption: str = "", hashtags: tuple[str, ...] = ()
+    apply: Apply,
+    user: int,
+    media_id: int,
+    alt: str | None,
+    caption: str = "",
+    hashtags: tuple[str, ...] = (),
+    model: Post | None = None,
 ) -> int:
-    """Without `alt`, the upload gets the longest one of the other posts."""
-    _require_fit_for_upload(apply, photo := _require_photo(apply, user, media_id))
+    """Without `alt`, the upload gets the longest one of the other posts. It gets the details of a `model`."""
+    photo = _require_photo(apply, user, media_id, may_be_unfinished=apply.level >= Level.VERSION_1_4)
+    _require_fit_for_upload(apply, photo)
     if len(photo.medium.posts) >= POSTS_PER_MEDIUM_MAX:
         raise Refused("conflict", f"this photo is in {POSTS_PER_MEDIUM_MAX} posts already")
-    posts, mark = photo.posts.values(), upload_mark(apply.random(MARK_BYTES))
+    posts = photo.posts.values()
+    if apply.level >= Level.VERSION_1_4:
+        mark = further_mark(apply, user, photo.medium.original)
+    else:
+        mark = upload_mark(apply.random(MARK_BYTES))
     is_covered = any(post.more and post.more.sensitive for post in posts)
     more = PostMore(license=common_license(photo), audience=ME, imported=mark, sensitive=is_covered)
+    if model and (chosen := model.more):
+        more = replace(
+            more, date=chosen.date, license=chosen.license, shows=chosen.shows,
+            offers_original=chosen.offers_original,
+            keywords=tuple(entry for entry in chosen.keywords if entry[0] == media_id),
+        )  # fmt: skip
     alts = (entry.alt for post in posts for entry in post.media if entry.media == media_id)
     described = replace(photo.medium, alt=max(alts, key=len) if alt is None else alt)
     media: publication.Album = {media_id: (photo.medium, described)}
@@ -260,8 +315,9 @@ def _make_upload(
     if (guest := guest_name(apply, photo)) is not None:
         UPLOAD_GUESTS.put(apply, UploadGuestKey(post_id), guest)
     new = publication.pending_post(
-        author=user, caption=caption, hashtags=hashtags, created_ms=apply.now, more=more
-    )
+        author=user, caption=caption, hashtags=hashtags, created_ms=apply.now, more=more,
+        location=model.location if model else "",
+    )  # fmt: skip
     publication.add_post(apply, require_active_user(apply, user), post_id, new, media)
     media_rows.put(apply, user, media_id, photo.medium, replace(media[media_id][1], alt=photo.medium.alt))
     return post_id
@@ -288,6 +344,7 @@ COMMANDS: Final[dict[type, Callable[..., Any]]] = {
     MakeDescribedUpload: make_described_upload,
     SetTimesTaken: set_times_taken,
     MakeUploads: make_uploads,
+    CopyUploads: copy_uploads,
     AddLibraryPhotos: add_library_photos,
     AddLibraryPhotosForGuests: add_library_photos,
 }

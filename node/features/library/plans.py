@@ -6,6 +6,7 @@ from itertools import chain
 from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
+from node.features.album_access.consent_rows import album_readers
 from node.features.album_access.rows import ALBUM_PHOTOS, Album, AlbumPhotoKey, AlbumPhotoMore
 from node.features.albums.reads import require_room_in_albums
 from node.features.library.commands import IS_HELD, shifted
@@ -20,8 +21,10 @@ from node.features.library.reads import (
 from node.features.library.viewers import Circle, Uses
 from node.features.trash.commands import IS_ENTRY
 from node.social import media as media_rows
-from node.social.audiences import EVERYONE, audience_of, is_wider
+from node.social.album_uses import ALBUM_USES
+from node.social.audiences import EVERYONE, FOLLOWERS, audience_of, is_wider
 from node.social.entry_photos import is_locked, require_unlocked_medium
+from node.social.former_readers import FORMER_READERS, FormerReadersKey, digest
 from node.social.hiding import REVIEW
 from node.social.media import NO_MORE
 from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey
@@ -30,9 +33,10 @@ from node.social.post_states import is_draft, why_hidden
 from node.social.publication import NO_POST_MORE, published_keywords
 from node.social.records import Post
 from node.social.visibility import story_of
+from storage.rows import Reader
 
 IS_STORY: Final = "this photo is in a story, which can only be deleted where it is shown"
-# Further albums share an upload without texts, so that a photo can be in more albums than posts.
+# Further albums share an upload that the same people see, so that a photo can be in more albums than posts.
 SEPARATE_UPLOADS_MAX: Final = 50
 
 
@@ -63,6 +67,7 @@ class Plan(NamedTuple):
     stays_shared: bool = False  # Albums, stories or contests go on showing it to other people.
     details: AlbumPhotoMore | None = None  # for an album
     texts: Texts | None = None  # for a new upload
+    model: int = 0  # the upload whose texts and details a new upload gets instead
     parts: dict[int, Post] = {}  # posts that lose the photo, and keep others
     meets_guests: bool = False  # somebody else's album is shared with guests
 
@@ -136,24 +141,39 @@ def for_audience(audience: str, uses: Uses, photo: Photo) -> Plan:
     )
 
 
-def for_album(album_id: int, album: Album, sources: Mapping[int, Source], uses: Uses, photo: Photo) -> Plan:
-    """The album gets the photo through a post that its viewers see already, or that has nothing to hide."""
+def for_album(
+    album_id: int, album: Album, sources: Mapping[int, Source], uses: Uses, photo: Photo, *, can_copy: bool
+) -> Plan:
+    """The album gets an upload of its own, so that what is written there later stays there. That is an unused
+    one with nothing to hide, or a new one with the texts that the album's viewers see already. Only a public
+    post is shown as it is, and so is an upload while not all nodes `can_copy` it."""
     rows, circle, source = uses.rows, uses.of_album(album_id, album), sources.get(photo.id, Source())
     _require_own(uses, photo)
     if album_id in photo.albums and ALBUM_PHOTOS.has(rows, AlbumPhotoKey(album_id, photo.id)):
         return Plan()
-    # An album that nobody else sees yet may be shared with anybody.
-    later = circle if _is_shared(uses, [circle]) else Circle(uses.user, EVERYONE)
-    posts = [
-        (post_id, post)
-        for post_id, post in photo.posts.items()
+    texts = source.texts or _later_caption(rows, photo)
+    posts = {
+        post_id: post
+        for post_id, post in sorted(photo.posts.items(), key=lambda entry: entry[0] != source.post)
         if is_upload(post) or (not source.post and _is_public(post))
         if _is_covered(post) or not any(map(_is_covered, photo.posts.values()))
-        if source.texts is None or _has_texts(photo, post_id, post, source.texts)
-    ]
-    seen = (entry for entry in posts if uses.is_seen_by(photo, later, entry[0]))
-    bare = (entry for entry in posts if _has_nothing_to_hide(uses, photo, *entry, source.texts))
-    post_id, post = max(chain(seen, bare), key=lambda entry: entry[0] == source.post, default=(0, None))
+        if texts is None or _has_texts(rows, photo, post_id, post, texts)
+    }
+    # An album that nobody else sees yet may be shared with anybody.
+    later = circle if _is_shared(uses, [circle]) else Circle(uses.user, EVERYONE)
+    seen = [post_id for post_id in posts if uses.is_seen_by(photo, later, post_id)]
+    unused = [post_id for post_id, post in posts.items() if _is_unused(rows, post_id, post)]
+    bare = [post_id for post_id, post in posts.items() if _is_bare(photo, post)]
+    model = next((post_id for post_id in seen if post_id not in bare), 0)
+    usable = chain(
+        (post_id for post_id in unused if _was_seen_by(rows, post_id, album_id, album, circle, uses.user)),
+        (id for id in seen if not is_upload(posts[id]) and model in (0, id)),
+        (id for id in unused if not model and _has_nothing_to_hide(rows, photo, id, posts[id], texts)),
+        () if can_copy or not model else (model,),
+        (id for id in _shareable(uses, photo, circle) if id in seen or id in bare),
+    )
+    post_id = next(usable, 0)
+    post = posts.get(post_id)
     # A new upload that waits for a moderator appears in its album afterwards.
     if not (post and photo.medium.posts == (source.post,) and why_hidden(post) == REVIEW):
         check_reusable(rows, photo)
@@ -166,7 +186,8 @@ def for_album(album_id: int, album: Album, sources: Mapping[int, Source], uses: 
         needs_upload=post is None,
         widens=not uses.is_seen_by(photo, circle),
         details=details if post is None or is_upload(post) else None,
-        texts=source.texts,
+        texts=texts,
+        model=model,
         meets_guests=album.is_for_guests and album.owner != uses.user,
     )
 
@@ -179,38 +200,78 @@ def _is_public(post: Post) -> bool:
     return bool(post.published) and audience_of(post) == EVERYONE and not story_of(post)
 
 
-def _is_unused(photo: Photo, post_id: int, upload: Post) -> bool:
-    return is_album_only(upload) and len(upload.media) == 1 and post_id not in photo.albums.values()
+def _is_unused(rows: Reader, post_id: int, post: Post) -> bool:
+    is_single = is_album_only(post) and len(post.media) == 1 and not is_draft(post)
+    return is_single and not any(ALBUM_USES.scan(rows, post_id))
 
 
-def _has_texts(photo: Photo, post_id: int, upload: Post, sent: Texts) -> bool:
+def _alt_of(photo: Photo, post: Post) -> str:
+    return next(entry.alt for entry in post.media if entry.media == photo.id)
+
+
+def _later_caption(rows: Reader, photo: Photo) -> Texts | None:
+    """Return the caption that a photo has got since it left its only album, as if it came with the file."""
+    (post_id, post), *others = photo.posts.items()
+    if others or not post.caption or not _is_unused(rows, post_id, post):
+        return None
+    former = FORMER_READERS.get(rows, FormerReadersKey(post_id))
+    return Texts(post.caption) if former and former.caption != digest(post.caption) else None
+
+
+def _has_texts(rows: Reader, photo: Photo, post_id: int, upload: Post, sent: Texts) -> bool:
     """Return whether the upload has the texts that were sent. An unused one can get those of the file."""
-    alt = next(entry.alt for entry in upload.media if entry.media == photo.id)
-    has_keywords = photo.id in published_keywords(upload) or _is_unused(photo, post_id, upload)
-    return (
-        sent.caption in ("", upload.caption) and sent.alt in ("", alt) and has_keywords >= sent.publishes_file
-    )
+    has_keywords = photo.id in published_keywords(upload) or _is_unused(rows, post_id, upload)
+    has_typed = sent.caption in ("", upload.caption) and sent.alt in ("", _alt_of(photo, upload))
+    return has_typed and has_keywords >= sent.publishes_file
 
 
-def _has_nothing_to_hide(uses: Uses, photo: Photo, post_id: int, upload: Post, sent: Texts | None) -> bool:
-    """A file brings only the texts that were sent with it. Otherwise, the texts and facts of a photo that is
-    used nowhere are its own, and come along. Another album's upload may get texts there later."""
-    if not is_upload(upload) or len(upload.media) > 1 or is_draft(upload):
+def _is_bare(photo: Photo, post: Post) -> bool:
+    """Return whether a new upload of the photo would show the same."""
+    more = post.more or NO_POST_MORE
+    has_texts = post.caption or post.location or _alt_of(photo, post) or more.keywords or more.date
+    return not (has_texts or _has_details(photo, post) or more.sensitive)
+
+
+def _has_details(photo: Photo, post: Post) -> bool:
+    more = post.more or NO_POST_MORE
+    return bool(more.shows) or more.offers_original or more.license != common_license(photo)
+
+
+def _was_seen_by(rows: Reader, post_id: int, album_id: int, album: Album, circle: Circle, user: int) -> bool:
+    """Return whether the album's viewers could all see an upload before it left its last album."""
+    if (former := FORMER_READERS.get(rows, FormerReadersKey(post_id))) is None:
         return False
-    if post_id in photo.albums.values() and len(photo.medium.posts) < SEPARATE_UPLOADS_MAX:
-        return False
-    more, people = upload.more or NO_POST_MORE, PEOPLE_TAGS.get(uses.rows, PeopleTagsKey(post_id))
+    readers = former.readers
+    audience = readers.audience or (FOLLOWERS if readers.is_private else EVERYONE)
+    people = frozenset(readers.contributors)
+    earlier = Circle(readers.owner or user, audience, people, is_for_members=readers.is_for_members)
+    return earlier.contains(circle, user) or readers == album_readers(rows, album_id, album)
+
+
+def _has_nothing_to_hide(rows: Reader, photo: Photo, post_id: int, upload: Post, sent: Texts | None) -> bool:
+    """A file brings only the texts that were sent with it. Otherwise, the texts and facts of a photo that has
+    been used nowhere are its own, and come along."""
+    more, people = upload.more or NO_POST_MORE, PEOPLE_TAGS.get(rows, PeopleTagsKey(post_id))
     if upload.likes or upload.comments or upload.location or (people and people.tags):
         return False
-    is_nowhere = len(photo.posts) == 1 and _is_unused(photo, post_id, upload)
+    is_nowhere = len(photo.posts) == 1 and not FORMER_READERS.has(rows, FormerReadersKey(post_id))
     if is_nowhere and sent is None:
         return True
     sent = sent or Texts()
     caption = sent.caption or (media_rows.caption_in_file(photo.medium.more) if sent.publishes_file else "")
     if upload.caption not in ("", caption) or upload.media[0].alt not in ("", sent.alt):
         return False
-    has_details = more.shows or more.offers_original or more.license != common_license(photo)
-    return not (more.date or (more.keywords and not sent.publishes_file) or (has_details and not is_nowhere))
+    has_keywords = more.keywords and not sent.publishes_file
+    return not (more.date or has_keywords or (_has_details(photo, upload) and not is_nowhere))
+
+
+def _shareable(uses: Uses, photo: Photo, circle: Circle) -> Iterator[int]:
+    """Yield the uploads that only this circle sees, if the photo is running out of posts."""
+    if len(photo.medium.posts) < SEPARATE_UPLOADS_MAX:
+        return
+    in_albums = [use for use in uses.of(photo) if use.album and is_album_only(use.post)]
+    for_others = {use.post_id for use in in_albums if use.circle != circle or len(use.post.media) > 1}
+    yield from (use.post_id for use in in_albums if use.post_id not in for_others)
 
 
 def _copy_circles(uses: Uses, photo: Photo) -> Iterator[Circle]:

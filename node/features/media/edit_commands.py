@@ -14,6 +14,7 @@ from cluster.partition.commands import Refused
 from node.features.media.derived_commands import write_variants
 from node.social import changes, findings
 from node.social import media as media_rows
+from node.social.alt_texts import described
 from node.social.entry_photos import require_unlocked_medium
 from node.social.findings import PictureChecks
 from node.social.held_uploads import is_held_medium
@@ -164,7 +165,7 @@ def set_alt(apply: Apply, command: SetAlt) -> None:
     if media_rows.is_apart(medium):
         raise Refused("conflict", f"medium {command.media} belongs to a guest or a message")
     media_rows.check_text("alt", command.alt, media_rows.ALT_MAX)
-    media_rows.put(apply, command.owner, command.media, medium, replace(medium, alt=command.alt))
+    media_rows.put(apply, command.owner, command.media, medium, described(medium, command.alt))
 
 
 _Functions = dict[type, Callable[..., Any]]

@@ -9,6 +9,7 @@ from node.http.problems import Body
 from node.images.raw import SENSOR_EDGE_MIN
 from node.runtime.problems import Problem
 from node.social import media
+from node.social.alt_texts import is_restricted
 from node.social.held_uploads import is_held_medium
 from node.social.records import UNCROPPED, WHOLE, MediaMore, PhotoEdit
 from storage.rows import Reader
@@ -81,6 +82,7 @@ class OwnMedium(msgspec.Struct, frozen=True):
     raw_preview: RawPreview | None
     name: str  # of the uploaded file; empty if it is unknown
     keywords: tuple[str, ...]  # as you have set them, or else those of the file
+    alt_restricted: bool  # `alt` was for fewer than everyone; set it again before a post for more people
 
 
 def own_medium_view(rows: Reader, owner: int, media_id: int) -> OwnMedium:
@@ -95,7 +97,7 @@ def own_medium_view(rows: Reader, owner: int, media_id: int) -> OwnMedium:
         Description(**msgspec.structs.asdict(media.description_of(more))),
         ("loop" if more.video else "still") if more.animated else None,
         more.raw_preview and RawPreview(*more.raw_preview, max(more.raw_preview) < SENSOR_EDGE_MIN),
-        more.name, media.keywords_of(row),
+        more.name, media.keywords_of(row), is_restricted(row),
     )  # fmt: skip
 
 

@@ -14,8 +14,10 @@ from node.features.trash.post_commands import trash_post
 from node.social import changes, checked_media, findings, grids, legal_copies, publication
 from node.social import media as media_rows
 from node.social.album_uses import guest_of
+from node.social.alt_texts import is_restricted
 from node.social.audiences import ME
 from node.social.blob_references import send_keep
+from node.social.former_readers import note_readers
 from node.social.keys import ImportKey, PostKey, UploadExpiryKey
 from node.social.legal_rows import CHANGED
 from node.social.media import NO_MORE, READY, caption_in_file, keywords_of, replace, with_more
@@ -127,7 +129,7 @@ def _with_new_file(rows: Reader, media_id: int, old: Media, new: Media) -> Media
         _with_file(old, new), facts=None if facts == PhotoFacts() else facts, keywords=keywords,
         caption="" if caption_in_file(after) else before.caption,
         name=after.name or before.name, source=before.source, copies=before.copies,
-        retracted=before.retracted, edition=max(before.edition, after.edition) + 1,
+        retracted=before.retracted, edition=max(before.edition, after.edition) + 1, alt_for=before.alt_for,
     )  # fmt: skip
 
 
@@ -162,6 +164,8 @@ def _trash_as_upload(apply: Apply, owner: int, media_id: int, medium: Media, *, 
     IMPORTS.put(apply, ImportKey(owner, mark), PostOf(post_id))
     post = publication.add_post(apply, require_active_user(apply, owner), post_id, new, media)
     publication.write_media(apply, owner, media)
+    if is_restricted(medium):
+        note_readers(apply, post_id, post)
     trash_post(apply, post_id, post)
     return post_id
 

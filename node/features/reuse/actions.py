@@ -20,6 +20,7 @@ from node.features.posts.choices import Choices
 from node.runtime.caller import Caller
 from node.social import blob_references
 from node.social import media as media_rows
+from node.social.alt_texts import is_restricted
 from node.social.feature_levels import Level
 from node.social.records import Media, PhotoEdit
 
@@ -34,7 +35,7 @@ async def post_again(
     with caller.node.database.read() as rows:
         media = {media_id: require_reusable(rows, caller.user, media_id)[0] for media_id in alts}
     for media_id, alt in alts.items():
-        if alt != media[media_id].alt:
+        if alt != media[media_id].alt or is_restricted(media[media_id]):
             await set_alt(caller, media_id, alt)
     choices = replace(choices, shows=())
     created = await publish_media(

@@ -13,7 +13,7 @@ from node.social.keys import PostKey, UserKey
 from node.social.legal_rows import CHANGED
 from node.social.library_rows import mark_post
 from node.social.media import POSTS_PER_MEDIUM_MAX, READY
-from node.social.medium_uses import reach_of_post
+from node.social.medium_uses import reach_of_post, texts_of
 from node.social.post_states import is_deleted, is_draft, is_trashed, why_hidden
 from node.social.publication import NO_POST_MORE, published_keywords, with_keywords, with_post_more
 from node.social.records import POSTS, USERS, Post
@@ -48,7 +48,7 @@ def find_return(
 
 def _may_return(rows: Reader, key: FormerPlaceKey, place: FormerPlace, post: Post, upload: Post) -> bool:
     """The photo stays out of a post that more people see by now, that has lost its cover, or that moderators
-    withhold."""
+    withhold. It also stays out of an upload whose new texts its albums would show."""
     medium = media_rows.get(rows, upload.author, key.media)
     if medium is None or medium.state != READY or len(medium.posts) >= POSTS_PER_MEDIUM_MAX:
         return False
@@ -56,6 +56,9 @@ def _may_return(rows: Reader, key: FormerPlaceKey, place: FormerPlace, post: Pos
     if is_deleted(post) or any(map(why_hidden, (post, *others))):
         return False
     if (upload.more or NO_POST_MORE).sensitive and not (post.more or NO_POST_MORE).sensitive:
+        return False
+    uses = album_uses.ALBUM_USES.scan(rows, key.post)
+    if texts_of(post) != place.texts and any(use.media == key.media for use, _ in uses):
         return False
     has_new_links = any(link > place.upload for link, _ in guest_links.links_to(rows, post.author, key.post))
     is_widened = has_new_links or is_wider(reach_of_post(post), place.audience)

@@ -48,6 +48,6 @@ export class LibraryPiece extends Piece {
     await super.upload(signal);
     const [path, alt] = [`/v1/media/${this.media}`, this.alt.value.trim()];
     const medium = await call("GET", path, /** @type {any} */ ({ signal }));
-    if (medium.alt !== alt) await call("PATCH", path, /** @type {any} */ ({ body: { alt }, signal }));
+    if (medium.alt !== alt || medium.alt_restricted) await call("PATCH", path, /** @type {any} */ ({ body: { alt }, signal }));
   }
 }

@@ -131,9 +131,10 @@ async def test_viewers_of_the_album_react_until_they_lose_it(node):
 
 
 @pytest.mark.slow
-async def test_a_comment_stays_with_those_for_whom_it_was_written(node):
+async def test_a_comment_stays_with_those_for_whom_it_was_written(node, monkeypatch):
+    monkeypatch.setattr("node.features.library.plans.SEPARATE_UPLOADS_MAX", 1)
     ada, ben, cem = [await node.sign_up(name) for name in ("ada", "ben", "cem")]
-    # Albums with the same viewers share an upload, and keep it when one of them is closed.
+    # Beyond that number, albums with the same viewers share an upload, also when one of them is closed.
     closed, public = [await new_album(ada, ben, audience="everyone") for _ in range(2)]
     photo, again = await upload(ada, closed, 0), await upload(ada, public, 0)
     assert again["post_id"] == photo["post_id"]

@@ -42,6 +42,7 @@ async def test_an_archive_has_the_trash_where_no_import_publishes_it(node, tmp_p
     ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
     post, _, uploads, other = await fill(ada)
     await link_to(ada, other)
+    in_other = [f"/p/{photo['post_id']}" for photo in (await ada.call("GET", f"{other}/photos"))["photos"]]
     await act(ada, post_ids=[post, uploads[1]], album_ids=[other.rpartition("/")[2]])
     files = await archive_of(ada, tmp_path / "ada")
 
@@ -53,9 +54,7 @@ async def test_an_archive_has_the_trash_where_no_import_publishes_it(node, tmp_p
     assert items["upload"]["places"] == [
         {"album": "Trip", "number": 0, "position": 2, "cover": False, "name": "1.jpg"}
     ]
-    assert [photo["post"] for photo in items["album"]["album"]["photos"]] == [
-        f"/p/{uploads[number]}" for number in (2, 0)
-    ]
+    assert [photo["post"] for photo in items["album"]["album"]["photos"]] == in_other
     assert [(link["post"], link["album"]) for link in json.loads(files["data/guest_links.json"])] == [
         (None, other[3:])
     ]
@@ -71,7 +70,7 @@ async def test_an_archive_has_the_trash_where_no_import_publishes_it(node, tmp_p
 
     report = await typed(await at_terminal(ben, tmp_path / "ben"), "import", tmp_path / "ada" / "archive.zip")
     skipped = [item for item in report["items"] if item["state"] == "skipped"]
-    assert report["imported"] == 2 and all("trash" in item["reason"] for item in skipped)
+    assert report["imported"] == 4 and all("trash" in item["reason"] for item in skipped)
     assert sorted(item["name"] for item in skipped) == ["", "Wombat", "Wombats"]
     assert [album["name"] for album in report["collections"]] == ["album Trip"]
 
@@ -94,7 +93,7 @@ async def test_an_older_archive_revives_nothing(node, tmp_path):
             await act(user, **chosen)
             trashed = await in_trash(user)
             report = await typed(person, "import", tmp_path / "ada" / "archive.zip")
-            assert (report["imported"], report["exists"], await in_trash(user)) == (0, 4, trashed)
+            assert (report["imported"], report["exists"], await in_trash(user)) == (0, 6, trashed)
             assert {album["state"] for album in report["collections"]} == {"exists"}
             await act(user, "/restore", all=True)
         after = await archive_of(user, tmp_path / f"{user.name}-after")

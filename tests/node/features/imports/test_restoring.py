@@ -74,6 +74,7 @@ FIELDS = {
         "raw_preview": MADE_AGAIN, "caption": "sidecar_caption",
         "video": "captions", "caption_sizes": "captions", "focus": "focus", "edit": "edit", "facts": "facts",
         "album": "guest_photos", "message": "messages need their readers", "remote": "only of other servers",
+        "alt_for": "the imported post sets it again",
         "retracted": "only for a redraft on this site", "name": "name", "keywords": "keywords",
         **dict.fromkeys(("source", "copies"), "stories and entries come back as photos of their own"),
     },

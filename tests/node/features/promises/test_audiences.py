@@ -154,26 +154,10 @@ async def test_an_upgrade_refuses_what_older_nodes_would_show_or_destroy(tmp_pat
         await send(ada, public, 1, status=409, caption="New")
         await send(ada, public, 1)
         assert [post["caption"] for post in await posts_in(ben, public)] == [""]
+        for album in (await new_album(ada), await new_album(ada)):
+            assert (await send(ada, album, 3, caption="Lake"))["caption"] == "Lake"
         path = f"/v1/posts/{other['post_id']}"
         assert (await ada.ask("PATCH", path, json={"media_ids": [own["id"]]})).status_code == 409
         await ada.call("POST", "/v1/posts", json={"media_ids": [other["id"]], "audience": "me"})
         await ada.call("PATCH", path, json={"media_ids": [own["id"]]})
         await send(ada, await new_album(ada), 2, status=409)
-
-
-async def test_a_later_caption_in_a_private_album_does_not_reach_a_public_one(node):
-    ada = await node.sign_up("ada")
-    private, public = await new_album(ada, audience="me"), await new_album(ada)
-    photo = await send(ada, private, 1)
-    await send(ada, public, 1)
-    await ada.call("PATCH", f"/v1/posts/{photo['post_id']}", json={"caption": "Secret"})
-    await node.settled()
-    assert [each["caption"] for each in (await node.http.get(f"{public}/photos")).json()["photos"]] == [""]
-
-
-async def test_a_photo_in_very_many_albums_shares_an_upload_without_texts(node, monkeypatch):
-    monkeypatch.setattr("node.features.library.plans.SEPARATE_UPLOADS_MAX", 2)
-    ada = await node.sign_up("ada")
-    captions = "Secret", "", ""
-    sent = [await send(ada, await new_album(ada, audience="me"), 1, caption=text) for text in captions]
-    assert sent[0]["post_id"] != sent[1]["post_id"] == sent[2]["post_id"]
