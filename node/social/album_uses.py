@@ -13,10 +13,10 @@ from cluster.partition.apply import Apply
 from node.social.feature_levels import Level
 from node.social.former_places import FORMER_PLACES, FormerPlaceKey
 from node.social.former_readers import FORMER_READERS, FormerReadersKey, note_readers
-from node.social.keys import POST_ROWS, PostKey
-from node.social.post_kinds import is_upload
-from node.social.post_states import is_trashed
-from node.social.records import POSTS, Post
+from node.social.keys import POST_ROWS, MediaKey, PostKey
+from node.social.post_kinds import is_album_only, is_upload
+from node.social.post_states import is_draft, is_gone, is_trashed
+from node.social.records import MEDIA, POSTS, Post
 from node.social.state_machine import encode
 from storage.ids import partition_of
 from storage.keys import U64, Id, Key
@@ -75,6 +75,24 @@ def has_photo(post: Post, media: int) -> bool:
 def is_upload_in_album(rows: Reader, post_id: int) -> bool:
     post = POSTS.get(rows, PostKey(post_id))
     return post is not None and is_upload(post) and any(ALBUM_USES.scan(rows, post_id))
+
+
+def is_unused(rows: Reader, post_id: int, post: Post) -> bool:
+    """Return whether the post is an upload of one photo that only the library has."""
+    is_single = is_album_only(post) and len(post.media) == 1 and not is_draft(post)
+    return is_single and not any(ALBUM_USES.scan(rows, post_id))
+
+
+def note_edit(apply: Apply, post_id: int, before: Post, after: Post) -> None:
+    """Keep an unused upload's texts out of albums, if they were written for its own audience, or while the
+    photo was used elsewhere."""
+    if apply.level < Level.VERSION_1_4 or not is_unused(apply, post_id, after):
+        return
+    medium = MEDIA.get(apply, MediaKey(after.author, after.media[0].media))
+    others = POSTS.get_many(apply, [PostKey(other) for other in medium.posts] if medium else [])
+    is_used = any(not (is_gone(post) or is_unused(apply, key.post, post)) for key, post in others.items())
+    if is_used or not is_album_only(before):
+        note_readers(apply, post_id, after)
 
 
 def guest_of(rows: Reader, post_id: int) -> str | None:

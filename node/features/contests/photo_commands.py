@@ -11,6 +11,7 @@ from node.features.posts.commands import CAPTION_MAX, begin_deletion
 from node.features.trash.post_commands import trash_post
 from node.social.changes import Edited, announce
 from node.social.entry_photos import ENTERED_POSTS, EnteredPostKey, EntryPhotoGone, EntryTexts
+from node.social.former_readers import note_readers
 from node.social.keys import PostKey
 from node.social.library_rows import mark_post
 from node.social.post_states import is_deleted, is_gone
@@ -81,7 +82,8 @@ def entry_photo_kept(apply: Apply, source: int, message: EntryPhotoKept) -> None
     if post is not None and not is_deleted(post):
         # Nothing is cut: a locked post has no caption, and the longest texts fill half of one.
         caption = message.texts.as_caption(post.caption)[:CAPTION_MAX]
-        POSTS.put(apply, PostKey(message.post), replace(post, caption=caption))
+        POSTS.put(apply, PostKey(message.post), post := replace(post, caption=caption))
+        note_readers(apply, message.post, post)
         mark_post(apply, post)
     entry_photo_released(apply, source, EntryPhotoReleased(message.post, deletes=False))
 

@@ -13,6 +13,7 @@ from node.features.library.album_actions import (
     add_chosen,
     choose_posts,
     complete_texts,
+    make_uploads,
     plan_adding,
     texts_of,
 )
@@ -128,11 +129,11 @@ async def change_photos(caller: Caller, change: LibraryChange) -> Changed:
 
 
 async def _edit_posts(caller: Caller, planned: Planned, command: EditPosts) -> None:
-    steps = await send_items(
-        caller, command, {id: id for plan in planned.plans.values() for id in plan.posts}
-    )
-    for media_id, plan in planned.plans.items():
-        fail(planned, media_id, (steps[post_id] for post_id in plan.posts))
+    posts = {media_id: [*plan.posts] for media_id, plan in planned.plans.items()}
+    posts |= {media_id: [id] for media_id, id in (await make_uploads(caller, planned)).items() if id}
+    steps = await send_items(caller, command, {id: id for own in posts.values() for id in own})
+    for media_id, own in posts.items():
+        fail(planned, media_id, (steps[post_id] for post_id in own))
 
 
 async def _set_times(caller: Caller, planned: Planned, command: SetTimesTaken) -> None:

@@ -72,8 +72,8 @@ async def plan_adding(
     return planned
 
 
-async def choose_posts(caller: Caller, planned: Planned) -> dict[int, AlbumPhoto]:
-    """Make the uploads that the plans need. Returns the photos that the album lacks, by their media."""
+async def make_uploads(caller: Caller, planned: Planned) -> dict[int, int]:
+    """Return the new uploads that the plans need, by their media; 0 for a failure."""
     lacking = {id: plan for id, plan in planned.plans.items() if plan.needs_upload}
     copies = {id: (id, plan.model) for id, plan in lacking.items() if plan.model}
     typed = {id: plan.texts for id, plan in lacking.items() if plan.texts and plan.texts.is_typed}
@@ -84,6 +84,12 @@ async def choose_posts(caller: Caller, planned: Planned) -> dict[int, AlbumPhoto
     for media_id, step in steps.items():
         fail(planned, media_id, [step])
         uploads[media_id] = step.post
+    return uploads
+
+
+async def choose_posts(caller: Caller, planned: Planned) -> dict[int, AlbumPhoto]:
+    """Make the uploads that the plans need. Returns the photos that the album lacks, by their media."""
+    uploads = await make_uploads(caller, planned)
     photos, is_listed = dict[int, AlbumPhoto](), caller.node.database.level >= Level.VERSION_1_2
     for media_id, plan in planned.plans.items():
         if post_id := uploads.get(media_id) or min(plan.posts, default=0):

@@ -2,7 +2,7 @@
 something. The preview and the change both follow these plans; pure."""
 
 from collections.abc import Container, Iterable, Iterator, Mapping
-from itertools import chain
+from itertools import chain, islice
 from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
@@ -21,15 +21,15 @@ from node.features.library.reads import (
 from node.features.library.viewers import Circle, Uses
 from node.features.trash.commands import IS_ENTRY
 from node.social import media as media_rows
-from node.social.album_uses import ALBUM_USES
+from node.social.album_uses import is_unused
 from node.social.audiences import EVERYONE, FOLLOWERS, audience_of, is_wider
 from node.social.entry_photos import is_locked, require_unlocked_medium
-from node.social.former_readers import FORMER_READERS, FormerReadersKey, digest
+from node.social.former_readers import FORMER_READERS, FormerReadersKey, Readers, digest
 from node.social.hiding import REVIEW
 from node.social.media import NO_MORE
 from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey
 from node.social.post_kinds import is_album_only, is_upload
-from node.social.post_states import is_draft, why_hidden
+from node.social.post_states import why_hidden
 from node.social.publication import NO_POST_MORE, published_keywords
 from node.social.records import Post
 from node.social.visibility import story_of
@@ -124,20 +124,35 @@ def for_file_texts(publishes: bool, uses: Uses, photo: Photo) -> Plan:
 
 
 def for_audience(audience: str, uses: Uses, photo: Photo) -> Plan:
-    """An upload gets an audience of its own only if the photo has no post, so that a profile has it once."""
+    """An upload gets an audience of its own only if the photo has no post, so that a profile has it once.
+    If each upload has something from an album for other people, that is a new one."""
     _require_own(uses, photo)
     posts, circle = for_texts(uses, photo).posts, uses.of_audience(audience)
     own = {post_id: post for post_id, post in posts.items() if not is_album_only(post)}
-    chosen = own or dict([next(iter(posts.items()))])
+    fitting = (entry for entry in posts.items() if _may_get_audience(uses, photo, *entry, circle))
+    chosen = own or dict(islice(fitting, 1))
     changed = {post_id: post for post_id, post in chosen.items() if audience_of(post) != audience}
     others = (use for use in uses.of(photo) if use.kind == "story" or (use.album and is_upload(use.post)))
     staying = chain((use.circle for use in others), _copy_circles(uses, photo))
-    if any(is_wider(audience, audience_of(post)) for post in changed.values()):
+    if not chosen or any(is_wider(audience, audience_of(post)) for post in changed.values()):
         check_reusable(uses.rows, photo)
     return Plan(
         changed,
-        widens=any(not uses.is_seen_by(photo, circle, post_id) for post_id in changed),
+        needs_upload=not chosen,
+        widens=any(not uses.is_seen_by(photo, circle, post_id) for post_id in (changed if chosen else [0])),
         stays_shared=any(not circle.contains(other, uses.user) for other in staying),
+    )
+
+
+def _may_get_audience(uses: Uses, photo: Photo, post_id: int, upload: Post, circle: Circle) -> bool:
+    if uses.is_seen_by(photo, circle, post_id):
+        return True
+    if post_id in photo.albums.values():
+        return False
+    if (former := FORMER_READERS.get(uses.rows, FormerReadersKey(post_id))) is None:
+        return True
+    return _circle_of(former.readers, uses.user).contains(circle, uses.user) or _has_nothing_to_hide(
+        uses.rows, photo, post_id, upload, _later_caption(uses.rows, photo)
     )
 
 
@@ -162,7 +177,7 @@ def for_album(
     # An album that nobody else sees yet may be shared with anybody.
     later = circle if _is_shared(uses, [circle]) else Circle(uses.user, EVERYONE)
     seen = [post_id for post_id in posts if uses.is_seen_by(photo, later, post_id)]
-    unused = [post_id for post_id, post in posts.items() if _is_unused(rows, post_id, post)]
+    unused = [post_id for post_id, post in posts.items() if is_unused(rows, post_id, post)]
     bare = [post_id for post_id, post in posts.items() if _is_bare(photo, post)]
     model = next((post_id for post_id in seen if post_id not in bare), 0)
     usable = chain(
@@ -200,27 +215,24 @@ def _is_public(post: Post) -> bool:
     return bool(post.published) and audience_of(post) == EVERYONE and not story_of(post)
 
 
-def _is_unused(rows: Reader, post_id: int, post: Post) -> bool:
-    is_single = is_album_only(post) and len(post.media) == 1 and not is_draft(post)
-    return is_single and not any(ALBUM_USES.scan(rows, post_id))
-
-
 def _alt_of(photo: Photo, post: Post) -> str:
     return next(entry.alt for entry in post.media if entry.media == photo.id)
 
 
 def _later_caption(rows: Reader, photo: Photo) -> Texts | None:
-    """Return the caption that a photo has got since it left its only album, as if it came with the file."""
-    (post_id, post), *others = photo.posts.items()
-    if others or not post.caption or not _is_unused(rows, post_id, post):
+    """Return the caption that a photo has got since it left its last album, as if it came with the file."""
+    if not all(is_unused(rows, *entry) for entry in photo.posts.items()):
         return None
-    former = FORMER_READERS.get(rows, FormerReadersKey(post_id))
-    return Texts(post.caption) if former and former.caption != digest(post.caption) else None
+    for post_id, post in photo.posts.items():
+        former = FORMER_READERS.get(rows, FormerReadersKey(post_id))
+        if post.caption and former and former.caption != digest(post.caption):
+            return Texts(post.caption)
+    return None
 
 
 def _has_texts(rows: Reader, photo: Photo, post_id: int, upload: Post, sent: Texts) -> bool:
     """Return whether the upload has the texts that were sent. An unused one can get those of the file."""
-    has_keywords = photo.id in published_keywords(upload) or _is_unused(rows, post_id, upload)
+    has_keywords = photo.id in published_keywords(upload) or is_unused(rows, post_id, upload)
     has_typed = sent.caption in ("", upload.caption) and sent.alt in ("", _alt_of(photo, upload))
     return has_typed and has_keywords >= sent.publishes_file
 
@@ -241,11 +253,14 @@ def _was_seen_by(rows: Reader, post_id: int, album_id: int, album: Album, circle
     """Return whether the album's viewers could all see an upload before it left its last album."""
     if (former := FORMER_READERS.get(rows, FormerReadersKey(post_id))) is None:
         return False
-    readers = former.readers
+    is_same = former.readers == album_readers(rows, album_id, album)
+    return is_same or _circle_of(former.readers, user).contains(circle, user)
+
+
+def _circle_of(readers: Readers, user: int) -> Circle:
     audience = readers.audience or (FOLLOWERS if readers.is_private else EVERYONE)
     people = frozenset(readers.contributors)
-    earlier = Circle(readers.owner or user, audience, people, is_for_members=readers.is_for_members)
-    return earlier.contains(circle, user) or readers == album_readers(rows, album_id, album)
+    return Circle(readers.owner or user, audience, people, is_for_members=readers.is_for_members)
 
 
 def _has_nothing_to_hide(rows: Reader, photo: Photo, post_id: int, upload: Post, sent: Texts | None) -> bool:

@@ -18,7 +18,7 @@ from node.features.accounts.mention_rows import put_mention_times
 from node.features.media.edit_commands import own_medium
 from node.social import changes, legal_copies
 from node.social import media as media_rows
-from node.social.album_uses import guest_of
+from node.social.album_uses import guest_of, note_edit
 from node.social.entry_photos import require_unlocked_medium
 from node.social.keys import JobKey, PostKey
 from node.social.legal_rows import CHANGED
@@ -137,6 +137,8 @@ def _write(apply: Apply, post_id: int, before: Post, after: Post, *, is_edit: bo
         after = replace(after, edited_ms=0 if is_draft(after) else apply.now)
     POSTS.put(apply, PostKey(post_id), after)
     mark_post(apply, after)
+    if is_seen:
+        note_edit(apply, post_id, before, after)
     if after.published and is_seen:
         changes.announce(apply, changes.Edited(after.author, post_id))
 

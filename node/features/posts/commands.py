@@ -389,6 +389,7 @@ def edit_post(apply: Apply, command: EditPost, step: Step = "removes") -> None:
             grids.move(apply, command.post, post, edited)
         POSTS.put(apply, PostKey(command.post), edited)
         mark_post(apply, edited)
+        album_uses.note_edit(apply, command.post, post, edited)
     if audience_of(edited) != audience_of(post):
         keep_earlier_reach(apply, command.post, post)
     if post.published and audience_of(edited) != audience_of(post):

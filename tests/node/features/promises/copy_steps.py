@@ -82,9 +82,7 @@ class CopySteps(Machine):
         post, contest = self.site.entries[entry_id], f"/v1/contests/{self.contest()}"
         if by_organiser:
             self.ask("moderator", "delete contest", "DELETE", contest)
-            # Known fault: a title becomes the photo's caption, and follows it into any album.
-            for titles in self.model.contests.popitem()[1].texts.values():
-                self.model.library_texts |= titles
+            self.model.contests.clear()
             self.check()
         else:
             self.ask(post.owner, "withdraw", "DELETE", f"{contest}/entries/{entry_id}")

@@ -261,20 +261,28 @@ class Steps(CopySteps, PeopleSteps):
 
     @step(which=ANY, audience=AUDIENCE, by_library=YES)
     def choose_audience(self, which, audience, by_library):
-        """The author agrees to the texts that the posts had before."""
+        """The author agrees to the texts that the posts had before. The library does not show those of an
+        upload, so it must treat them as for another album."""
         if (photo := pick(self.site.photos, which)) is None:
             return
-        posts = photo.posts if by_library else photo.posts[:1]
         if by_library:
             self.change(photo, "audience", audience=audience)
         else:
-            path = f"/v1/posts/{posts[0].id}"
+            path = f"/v1/posts/{photo.posts[0].id}"
             self.ask(photo.owner, "audience", "PATCH", path, json={"audience": audience})
-        self.look()
-        for post in posts:
-            if NAMES[post.audience] != audience == NAMES[self.site.posts[post.id].audience]:
-                self.model.write(post.texts, post.id, post.media, [self.chosen(post, audience)])
-        self.model.check(self.site)
+        model, before = self.model, {post.id: NAMES[post.audience] for post in photo.posts}
+        for post in self.look().posts.values():
+            earlier = before.get(post.id, "me")
+            is_changed = earlier != audience == NAMES[post.audience]
+            if post.is_trashed or photo.id not in post.media or not is_changed:
+                continue
+            place = self.chosen(post, audience)
+            if by_library and post.is_upload and earlier == "me":
+                sights = [sight for sight in self.site.sights if sight.place == post.id]
+                model.bring(place, sights, model.library_texts | model.medium_texts)
+            else:
+                model.write(post.texts, post.id, post.media, [place])
+        model.check(self.site)
 
     @step(2, which=ANY, other=ANY)
     def put_first(self, which, other):

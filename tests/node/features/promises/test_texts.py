@@ -4,6 +4,8 @@ import pytest
 
 from tests.node.features.albums.test_uploads import held_workers, new_album, send
 from tests.node.features.archives.test_albums_and_entries import archive_of
+from tests.node.features.contests.clubs import enter
+from tests.node.features.contests.entrants import club
 from tests.node.features.imports.test_moves import at_terminal, soon, typed
 from tests.node.features.library.test_api import change, found, photo, post_of, upload
 from tests.node.features.library.test_audiences import id_of, posts_in
@@ -147,6 +149,48 @@ async def test_a_caption_from_the_library_comes_along_without_the_former_alt_tex
         await change(ada, [sent["id"]], "caption", caption="Lake")
         await way(ada, album := await new_album(ada), None, sent)
         assert await texts_in(ben, album) == [("Lake", "")]
+
+
+async def test_a_caption_for_a_private_post_does_not_become_the_photos_own(node):
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    unused, removed = await upload(ada, 1), await send(ada, first := await new_album(ada), 2)
+    await remove(ada, first, removed)
+    for own in (unused, removed):
+        post = await post_of(ada, [own["id"]], audience="me")
+        await change(ada, [own["id"]], "caption", caption="Secret")
+        await ada.call("POST", "/v1/trash", json={"post_ids": [id_of(post)]})
+    narrowed = await upload(ada, 3)
+    await change(ada, [narrowed["id"]], "audience", audience="followers")
+    await change(ada, [narrowed["id"]], "caption", caption="Secret")
+    await change(ada, [narrowed["id"]], "audience", audience="me")
+    for own in (unused, removed, narrowed):
+        await by_library(ada, album := await new_album(ada), None, own)
+        assert await texts_in(ben, album) == [("", "")]
+
+
+async def test_the_title_of_an_entry_does_not_follow_its_photo(node):
+    host, ada, contest = await club(node)
+    await enter(ada, contest, "Secret")
+    await host.call("DELETE", contest)
+    await node.settled()
+    [media_id] = await found(ada, q="Secret")
+    await by_library(ada, album := await new_album(ada), None, {"id": media_id})
+    assert await texts_in(host, album) == [("", "")]
+
+
+async def test_the_profile_gets_no_caption_of_a_private_album(node):
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    private, public = await new_album(ada, audience="me"), await new_album(ada)
+    kept, removed = [await send(ada, private, number, caption="Secret") for number in (1, 2)]
+    await remove(ada, private, removed)
+    seen, own = await send(ada, public, 3, caption="Lake"), await upload(ada, 4)
+    await change(ada, [own["id"]], "caption", caption="Shore")
+    media = [each["id"] for each in (kept, removed, seen, own)]
+    for _ in range(2):
+        assert await change(ada, media, "audience", audience="everyone") == {}
+    await node.settled()
+    posts = (await ben.call("GET", f"/v1/users/{ada.id}/photos"))["photos"]
+    assert sorted(post["caption"] for post in posts) == ["", "", "Lake", "Shore"]
 
 
 async def test_an_alt_text_goes_only_into_posts_for_its_readers(node):
