@@ -12,7 +12,7 @@ import msgspec
 from cluster.partition.apply import Apply
 from node.social.feature_levels import Level
 from node.social.former_places import FORMER_PLACES, FormerPlaceKey
-from node.social.former_readers import FORMER_READERS, FormerReadersKey, note_readers
+from node.social.former_readers import FORMER_READERS, FormerReadersKey, former_of, note_readers
 from node.social.keys import POST_ROWS, MediaKey, PostKey
 from node.social.post_kinds import is_album_only, is_upload
 from node.social.post_states import is_draft, is_gone, is_trashed
@@ -92,7 +92,9 @@ def note_edit(apply: Apply, post_id: int, before: Post, after: Post) -> None:
     others = POSTS.get_many(apply, [PostKey(other) for other in medium.posts] if medium else [])
     is_used = any(not (is_gone(post) or is_unused(apply, key.post, post)) for key, post in others.items())
     if is_used or not is_album_only(before):
-        note_readers(apply, post_id, after)
+        former = former_of(apply, post_id)
+        was_post = not is_album_only(before) or (former is not None and former.was_post)
+        note_readers(apply, post_id, after, was_post=was_post)
 
 
 def guest_of(rows: Reader, post_id: int) -> str | None:

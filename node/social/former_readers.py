@@ -17,7 +17,7 @@ from node.social.post_kinds import is_upload
 from node.social.records import Post
 from storage.keys import Id, Key
 from storage.records import Codec
-from storage.rows import Table
+from storage.rows import Reader, Table
 
 DIGEST_BYTES: Final = 8
 
@@ -41,6 +41,9 @@ class Readers(msgspec.Struct, array_like=True, frozen=True):
 class FormerReaders(msgspec.Struct, array_like=True, frozen=True):
     readers: Readers
     caption: bytes  # its digest; a later caption was not written for them
+    noted_ms: int
+    album: bytes  # a digest, so that nothing names a deleted album
+    was_post: bool  # It has had an audience of its own.
 
 
 FORMER_READERS: Final = Table(FormerReadersKey, Codec(FormerReaders))
@@ -51,6 +54,19 @@ def digest(*texts: str) -> bytes:
     return blake3("\0".join(texts).encode()).digest(DIGEST_BYTES)
 
 
-def note_readers(apply: Apply, post_id: int, post: Post, readers: Readers = ONLY_AUTHOR) -> None:
+def former_of(rows: Reader, post_id: int) -> FormerReaders | None:
+    return FORMER_READERS.get(rows, FormerReadersKey(post_id))
+
+
+def note_readers(
+    apply: Apply,
+    post_id: int,
+    post: Post,
+    readers: Readers = ONLY_AUTHOR,
+    album_id: int = 0,
+    *,
+    was_post: bool = False,
+) -> None:
     if apply.level >= Level.VERSION_1_4 and is_upload(post) and not post.deleting:
-        FORMER_READERS.put(apply, FormerReadersKey(post_id), FormerReaders(readers, digest(post.caption)))
+        former = FormerReaders(readers, digest(post.caption), apply.now, digest(str(album_id)), was_post)
+        FORMER_READERS.put(apply, FormerReadersKey(post_id), former)

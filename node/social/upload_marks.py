@@ -81,6 +81,15 @@ def _uploads_of(rows: Reader, user: int, media_id: int) -> list[EarlierUpload]:
     ]
 
 
+def other_uploads(rows: Reader, post_id: int) -> dict[int, Post]:
+    """Return the further uploads of an upload's photos, also those in the trash."""
+    post = POSTS.get(rows, PostKey(post_id))
+    if post is None or not is_upload(post):
+        return {}
+    uploads = (upload for entry in post.media for upload in _uploads_of(rows, post.author, entry.media))
+    return {upload.post_id: upload.post for upload in uploads if upload.post_id != post_id}
+
+
 def pass_mark_on(apply: Apply, deleted: Post) -> None:
     """Give the mark of a deleted upload's file to another upload of that photo."""
     for heir_id, heir, _ in _uploads_of(apply, deleted.author, marked_medium(deleted))[:1]:

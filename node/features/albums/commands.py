@@ -837,7 +837,7 @@ def album_photo_used(apply: Apply, _: int, message: AlbumPhotoUsed) -> None:
         if message.is_used:
             _show_alt(apply, post, message.media, message.readers)
         else:
-            note_readers(apply, message.post, post, message.readers)
+            note_readers(apply, message.post, post, message.readers, message.album)
     if not message.is_used:
         ALBUM_USES.delete(apply, key)
     elif post is not None and apply.level >= Level.VERSION_1_3 and not has_photo(post, key.media):

@@ -24,12 +24,14 @@ from node.images.probe import HEIC, JXL, RAW_TYPES, TIFF_RAW_TYPES
 from node.social import grids, guest_photos
 from node.social.album_uses import ALBUM_USES, AlbumKey
 from node.social.audiences import COMMENT_AUDIENCES, NAMES, AudienceName, audience_of
+from node.social.former_readers import former_of
 from node.social.grids import Place
 from node.social.held_uploads import is_held_upload
 from node.social.keys import CommentAudienceKey, CommentKey, MediaKey, PostKey, UserKey
 from node.social.media import NO_MORE, edit_of, focus_of, is_photo, message_of, typed_facts_of
 from node.social.media import get as get_medium
 from node.social.people import rfc3339, usernames
+from node.social.post_kinds import is_album_only
 from node.social.post_states import is_gone, is_trashed, why_hidden
 from node.social.publication import is_imported, published_keywords
 from node.social.records import (
@@ -136,6 +138,7 @@ class ArchivedPost(msgspec.Struct, frozen=True):
     title: str = ""  # this and the next: of an entry in a contest
     description: str = ""
     albums: tuple[str, ...] = ()  # the titles of the albums that have its photos, and that the author sees
+    texts_restricted: bool = False  # an upload with texts for a place that an import does not restore
 
 
 class PostsDocument(msgspec.Struct, frozen=True):
@@ -306,8 +309,17 @@ def _archived(
         title=texts.title if texts else "",
         description=texts.description if texts else "",
         albums=_album_titles(rows, post_id, post.author),
+        texts_restricted=texts is not None or _has_restricted_texts(rows, post_id, post),
     )
     return archived, files
+
+
+def _has_restricted_texts(rows: Reader, post_id: int, post: Post) -> bool:
+    if not is_album_only(post):
+        return False
+    if keys := [AlbumKey(use.album) for use, _ in ALBUM_USES.scan(rows, post_id)]:
+        return all(album.owner != post.author for album in ALBUMS.get_many(rows, keys).values())
+    return former_of(rows, post_id) is not None
 
 
 def _album_titles(rows: Reader, post_id: int, author: int) -> tuple[str, ...]:

@@ -192,6 +192,7 @@ def _command(node: Node, viewer: int, post: ImportedPost) -> ImportPost:
         post.unpublished, caption_sizes(node, viewer, post.files), post.choices.comments_off,
         post.choices.reposts_off, edits, audiences if any(audiences) else (), tuple(facts.items()),
         _texts(post) if node.database.level >= Level.VERSION_1_3 else (),
+        post.choices.texts_restricted and node.database.level >= Level.VERSION_1_4,
     )  # fmt: skip
 
 

@@ -38,10 +38,11 @@ from node.features.video.commands import CAPTIONS_MAX, LABEL_MAX, LANGUAGE_MAX
 from node.social import changes, grids, newcomers
 from node.social import findings as checks
 from node.social import media as media_rows
-from node.social.alt_texts import described
-from node.social.audiences import EVERYONE
+from node.social.alt_texts import described, shown_to
+from node.social.audiences import EVERYONE, ME
 from node.social.feature_levels import Level
 from node.social.findings import Review
+from node.social.former_readers import note_readers
 from node.social.guest_photos import (
     GUEST_PHOTOS,
     NAME_MAX,
@@ -158,6 +159,7 @@ class ImportPost(msgspec.Struct, array_like=True, frozen=True, tag=400):
     comment_audiences: tuple[str, ...] = ()
     facts: tuple[tuple[int, PhotoFacts], ...] = ()  # by the number of a file; checked as for `SetFacts`
     texts: tuple[ImportedTexts, ...] = ()  # of all files, or of none. Only from level 13 on
+    has_restricted_texts: bool = False  # as in `former_readers.py`. Only from level 14 on
 
     COUNTS_AS: ClassVar[str] = newcomers.POSTS
 
@@ -219,8 +221,11 @@ def import_post(apply: Apply, command: ImportPost) -> Imported:
         new = _with_switches(apply, post_id, new, command)
     why = checks.reasons(apply, command.review, album)
     add_post(apply, user, post_id, checks.in_review(new) if why else new, album)
+    if command.has_restricted_texts:
+        note_readers(apply, post_id, new)
     for media_id, (before, after) in album.items():
         kept = replace(after, alt=before.alt) if before and same else after
+        kept = shown_to(apply, ME, kept, kept.alt) if command.has_restricted_texts else kept
         media_rows.put(apply, author, media_id, before, kept, provisional.get(media_id, 0))
     for media_id, (_, after) in album.items():  # which reads the rows of the others
         _add_captions(apply, command, media_id, after, captions.get(media_id, ()))

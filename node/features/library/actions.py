@@ -75,7 +75,8 @@ async def _planner(caller: Caller, change: LibraryChange, selected: set[int]) ->
         case "trash":
             return partial(plans.for_trash, selected)
         case "audience":
-            return partial(plans.for_audience, BY_NAME[_given("audience", change.audience)])
+            audience, level = BY_NAME[_given("audience", change.audience)], caller.node.database.level
+            return partial(plans.for_audience, audience, can_copy=level >= Level.VERSION_1_4)
         case "shift":
             return partial(plans.for_shift, _given("shift_s", change.shift_s))
         case "file_texts":

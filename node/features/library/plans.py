@@ -2,7 +2,7 @@
 something. The preview and the change both follow these plans; pure."""
 
 from collections.abc import Container, Iterable, Iterator, Mapping
-from itertools import chain, islice
+from itertools import chain
 from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
@@ -22,9 +22,9 @@ from node.features.library.viewers import Circle, Uses
 from node.features.trash.commands import IS_ENTRY
 from node.social import media as media_rows
 from node.social.album_uses import is_unused
-from node.social.audiences import EVERYONE, FOLLOWERS, audience_of, is_wider
+from node.social.audiences import EVERYONE, FOLLOWERS, ME, audience_of, is_wider
 from node.social.entry_photos import is_locked, require_unlocked_medium
-from node.social.former_readers import FORMER_READERS, FormerReadersKey, Readers, digest
+from node.social.former_readers import FormerReaders, digest, former_of
 from node.social.hiding import REVIEW
 from node.social.media import NO_MORE
 from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey
@@ -123,37 +123,40 @@ def for_file_texts(publishes: bool, uses: Uses, photo: Photo) -> Plan:
     return Plan(captioned, widens=is_shared and has_texts)
 
 
-def for_audience(audience: str, uses: Uses, photo: Photo) -> Plan:
-    """An upload gets an audience of its own only if the photo has no post, so that a profile has it once.
-    If each upload has something from an album for other people, that is a new one."""
+def for_audience(audience: str, uses: Uses, photo: Photo, *, can_copy: bool) -> Plan:
+    """An upload gets an audience of its own only if the photo has no post, so that a profile has it once."""
     _require_own(uses, photo)
     posts, circle = for_texts(uses, photo).posts, uses.of_audience(audience)
     own = {post_id: post for post_id, post in posts.items() if not is_album_only(post)}
-    fitting = (entry for entry in posts.items() if _may_get_audience(uses, photo, *entry, circle))
-    chosen = own or dict(islice(fitting, 1))
-    changed = {post_id: post for post_id, post in chosen.items() if audience_of(post) != audience}
+    plan = Plan(own) if own else _for_profile(uses, photo, circle, can_copy=can_copy)
+    changed = {post_id: post for post_id, post in plan.posts.items() if audience_of(post) != audience}
     others = (use for use in uses.of(photo) if use.kind == "story" or (use.album and is_upload(use.post)))
     staying = chain((use.circle for use in others), _copy_circles(uses, photo))
-    if not chosen or any(is_wider(audience, audience_of(post)) for post in changed.values()):
+    if plan.needs_upload or any(is_wider(audience, audience_of(post)) for post in changed.values()):
         check_reusable(uses.rows, photo)
-    return Plan(
-        changed,
-        needs_upload=not chosen,
-        widens=any(not uses.is_seen_by(photo, circle, post_id) for post_id in (changed if chosen else [0])),
+    return plan._replace(
+        posts=changed,
+        widens=any(not uses.is_seen_by(photo, circle, id) for id in ([0] if plan.needs_upload else changed)),
         stays_shared=any(not circle.contains(other, uses.user) for other in staying),
     )
 
 
-def _may_get_audience(uses: Uses, photo: Photo, post_id: int, upload: Post, circle: Circle) -> bool:
-    if uses.is_seen_by(photo, circle, post_id):
-        return True
-    if post_id in photo.albums.values():
-        return False
-    if (former := FORMER_READERS.get(uses.rows, FormerReadersKey(post_id))) is None:
-        return True
-    return _circle_of(former.readers, uses.user).contains(circle, uses.user) or _has_nothing_to_hide(
-        uses.rows, photo, post_id, upload, _later_caption(uses.rows, photo)
+def _for_profile(uses: Uses, photo: Photo, circle: Circle, *, can_copy: bool) -> Plan:
+    """Choose the upload for an audience of its own as for another album. One that had an audience gets it."""
+    rows, posts = uses.rows, for_texts(uses, photo).posts
+    seen = [post_id for post_id in posts if uses.is_seen_by(photo, circle, post_id)]
+    model = next((post_id for post_id in seen if not _is_bare(photo, posts[post_id])), 0)
+    unused = {id: former_of(rows, id) for id in posts if id not in photo.albums.values()}
+    last, caption = _last_left(rows, unused), _later_caption(rows, photo)
+    usable = chain(
+        (id for id, former in unused.items() if former and former.was_post),
+        seen if circle.audience == ME or not can_copy else (),
+        (id for id, former in unused.items() if former is None and not model),
+        (id for id, former in last if not seen and _circle_of(former, uses.user).contains(circle, uses.user)),
+        (id for id in unused if not model and _has_nothing_to_hide(rows, photo, id, posts[id], caption)),
     )
+    post_id = next(usable, 0)
+    return Plan({post_id: posts[post_id]}) if post_id else Plan(needs_upload=True, model=model, texts=caption)
 
 
 def for_album(
@@ -180,8 +183,11 @@ def for_album(
     unused = [post_id for post_id, post in posts.items() if is_unused(rows, post_id, post)]
     bare = [post_id for post_id, post in posts.items() if _is_bare(photo, post)]
     model = next((post_id for post_id in seen if post_id not in bare), 0)
+    here = digest(str(album_id))
+    left = [(id, former) for id in unused if (former := former_of(rows, id)) and former.album == here]
+    left += [] if seen else _last_left(rows, unused)
     usable = chain(
-        (post_id for post_id in unused if _was_seen_by(rows, post_id, album_id, album, circle, uses.user)),
+        (post_id for post_id, former in left if _was_seen_by(uses, former, album_id, album)),
         (id for id in seen if not is_upload(posts[id]) and model in (0, id)),
         (id for id in unused if not model and _has_nothing_to_hide(rows, photo, id, posts[id], texts)),
         () if can_copy or not model else (model,),
@@ -224,7 +230,7 @@ def _later_caption(rows: Reader, photo: Photo) -> Texts | None:
     if not all(is_unused(rows, *entry) for entry in photo.posts.items()):
         return None
     for post_id, post in photo.posts.items():
-        former = FORMER_READERS.get(rows, FormerReadersKey(post_id))
+        former = former_of(rows, post_id)
         if post.caption and former and former.caption != digest(post.caption):
             return Texts(post.caption)
     return None
@@ -249,15 +255,20 @@ def _has_details(photo: Photo, post: Post) -> bool:
     return bool(more.shows) or more.offers_original or more.license != common_license(photo)
 
 
-def _was_seen_by(rows: Reader, post_id: int, album_id: int, album: Album, circle: Circle, user: int) -> bool:
+def _last_left(rows: Reader, unused: Iterable[int]) -> list[tuple[int, FormerReaders]]:
+    """Return the upload that has left its album last, if any. The others may have withdrawn texts."""
+    formers = [(post_id, former) for post_id in unused if (former := former_of(rows, post_id))]
+    return sorted(formers, key=lambda entry: entry[1].noted_ms)[-1:]
+
+
+def _was_seen_by(uses: Uses, former: FormerReaders, album_id: int, album: Album) -> bool:
     """Return whether the album's viewers could all see an upload before it left its last album."""
-    if (former := FORMER_READERS.get(rows, FormerReadersKey(post_id))) is None:
-        return False
-    is_same = former.readers == album_readers(rows, album_id, album)
-    return is_same or _circle_of(former.readers, user).contains(circle, user)
+    is_same = former.readers == album_readers(uses.rows, album_id, album)
+    return is_same or _circle_of(former, uses.user).contains(uses.of_album(album_id, album), uses.user)
 
 
-def _circle_of(readers: Readers, user: int) -> Circle:
+def _circle_of(former: FormerReaders, user: int) -> Circle:
+    readers = former.readers
     audience = readers.audience or (FOLLOWERS if readers.is_private else EVERYONE)
     people = frozenset(readers.contributors)
     return Circle(readers.owner or user, audience, people, is_for_members=readers.is_for_members)
@@ -269,7 +280,7 @@ def _has_nothing_to_hide(rows: Reader, photo: Photo, post_id: int, upload: Post,
     more, people = upload.more or NO_POST_MORE, PEOPLE_TAGS.get(rows, PeopleTagsKey(post_id))
     if upload.likes or upload.comments or upload.location or (people and people.tags):
         return False
-    is_nowhere = len(photo.posts) == 1 and not FORMER_READERS.has(rows, FormerReadersKey(post_id))
+    is_nowhere = len(photo.posts) == 1 and former_of(rows, post_id) is None
     if is_nowhere and sent is None:
         return True
     sent = sent or Texts()

@@ -94,6 +94,7 @@ from node.social.post_states import MODERATION, REMOVED, is_deleted, why_hidden
 from node.social.records import POSTS, USERS, Post, User
 from node.social.state_machine import encode
 from node.social.stored_notifications import notify
+from node.social.upload_marks import other_uploads
 from node.social.visibility import is_custodian, is_limited, story_of
 from node.social.websites import website_of
 from storage.ids import partition_of
@@ -261,7 +262,21 @@ def _begin(apply: Apply, decision: int, user: int, account: User, content: Decis
         session_commands.end_all(apply, user)
         after = replace(after, state="suspended")
     accounts.put(apply, user, account, after)
+    if apply.level >= Level.VERSION_1_4 and {HIDE, REMOVE, DELETE, SENSITIVE} & {*actions}:
+        content = replace(content, items=_with_other_uploads(apply, content))
     return carry_out(apply, CarryOut(decision, user, content, 0))
+
+
+def _with_other_uploads(rows: Reader, content: Decision) -> tuple[Item, ...]:
+    """A decision about an upload also reaches the photo's other albums. Covering would end a review."""
+    others = (
+        Item(POST, post_id)
+        for item in content.items
+        if item.kind == POST
+        for post_id, post in other_uploads(rows, item.id).items()
+        if SENSITIVE not in content.actions or why_hidden(post) != REVIEW
+    )
+    return tuple(dict.fromkeys((*content.items, *others)))
 
 
 def _concerns(content: Decision) -> bool:

@@ -19,8 +19,11 @@ from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
+from node.social.album_uses import is_unused
 from node.social.feature_levels import Level
 from node.social.post_kinds import is_upload
+from node.social.post_states import is_gone
+from node.social.upload_marks import other_uploads
 from node.web.lists import list_of
 from node.web.shell import Web
 from storage.rows import Reader
@@ -54,9 +57,12 @@ def edit_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int,
         "has_left": may_have_left(rows, post_id, seen.post),
         "can_resend": node.database.level >= Level.VERSION_1_1,
     }
+    others = other_uploads(rows, post_id).items()
+    has_other_uses = any(not (is_gone(post) or is_unused(rows, other, post)) for other, post in others)
     return web.page(
         request, "edit.html", rows=rows, view=view, chosen=chosen, abroad=abroad, **_limits(node),
         albums=viewers_in_albums(rows, post_id, seen.post, now_ms()), is_upload=is_upload(seen.post),
+        has_other_uses=has_other_uses,
     )  # fmt: skip
 
 

@@ -158,6 +158,7 @@ def posts(_document: str, items: list[Any]) -> Iterator[Planned]:
                 bool(shows) and any(file.facts is not None for file in files),
                 members_only=archived.account_members_only,
                 texts=_texts(archived.media),
+                texts_restricted=archived.texts_restricted,
             ),
             members_only=archived.members_only and not archived.account_members_only,
             unguarded=unguarded,

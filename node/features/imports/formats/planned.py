@@ -106,6 +106,7 @@ class PostChoices(msgspec.Struct, frozen=True, omit_defaults=True, forbid_unknow
     caption: Annotated[str, Meta(max_length=CAPTION_MAX)] = ""  # if the post has none. Only from level 13 on
     # Of all files, in their order. They are ignored if the client leaves a file out. Only from level 13 on.
     texts: Annotated[tuple[PlannedTexts, ...], Meta(max_length=20)] = ()
+    texts_restricted: bool = False  # they follow an upload into no album that others see
 
 
 NO_CHOICES: Final = PostChoices()

@@ -110,8 +110,8 @@ class Agreements:
     def check(self, site, destroyed=()):
         """`destroyed` has the originals that the last step has named as deleted for good."""
         places = self.places
-        # A post's own page may show what its places show, so they come first.
-        for sight in sorted(site.sights, key=lambda sight: sight.place == ANYWHERE):
+        # A post's own page may show what its places show, so they come first. A replay must fail alike.
+        for sight in sorted(site.sights, key=lambda sight: (sight.place == ANYWHERE, sight)):
             if sight.place != ANYWHERE:
                 self._check_place(sight, places.get(sight.place))
             if not sight.is_own:

@@ -1,4 +1,4 @@
-"""Random steps keep the three promises of `CONTRIBUTING.md`, and the model notices known faults."""
+"""Random steps keep the three promises of `docs/users/README.md`, and the model notices known faults."""
 
 from collections import Counter
 from unittest.mock import ANY
@@ -15,7 +15,6 @@ from node.features.library import album_actions, plans
 from node.features.replacements import actions as replacements
 from node.features.trash import photo_commands
 from node.social import medium_uses, publication, upload_marks
-from node.social.former_readers import FORMER_READERS, FormerReadersKey
 from node.social.records import PhotoEdit
 from tests import late
 from tests.node import node_fixture
@@ -70,17 +69,13 @@ def remove_unless_trashed(apply, user, album_id, *photos):
     return [] if stored_album(apply, album_id).trashed else remove_photos(apply, user, album_id, *photos)
 
 
-def was_in_an_album(rows, post_id, *_):
-    return FORMER_READERS.has(rows, FormerReadersKey(post_id))
-
-
 # What the model says about each fault, and the change that takes its fix out.
 FAULTS = {
     "another photo": ("nobody put it|depends on the way", upload_marks, "marked_medium", first_medium),
     "private caption": ("a text reaches", plans, "_has_nothing_to_hide", lambda *_: True),
     "shared upload": ("a text reaches", plans, "_shareable", lambda _uses, photo, _circle: photo.posts),
     "private alt text": ("a text reaches", publication, "alt_in", lambda _, medium: medium.alt),
-    "former readers": ("a text reaches", plans, "_was_seen_by", was_in_an_album),
+    "former readers": ("a text reaches", plans, "_was_seen_by", lambda *_: True),
     "unnoted readers": ("a text reaches", album_commands, "note_readers", lambda *_: None),
     "later caption": ("a text reaches", photo_commands, "texts_of", lambda _: ANY),
     "lost crop": ("crop is undone", replacements, "_kept_edit", no_edit),

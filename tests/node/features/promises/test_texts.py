@@ -1,6 +1,7 @@
 """A caption or an alt text reaches only the people for whom it was written, whenever that was."""
 
 import pytest
+import trio
 
 from tests.node.features.albums.test_uploads import held_workers, new_album, send
 from tests.node.features.archives.test_albums_and_entries import archive_of
@@ -10,6 +11,7 @@ from tests.node.features.imports.test_moves import at_terminal, soon, typed
 from tests.node.features.library.test_api import change, found, photo, post_of, upload
 from tests.node.features.library.test_audiences import id_of, posts_in
 from tests.node.features.promises.test_audiences import WAYS, by_library, by_post
+from tests.node.node_fixture import POLL_S, SETTLED_TIMEOUT_S
 from tests.node.web.visitors import Visitor, csrf_of
 
 __all__ = ["held_workers", "soon"]
@@ -193,6 +195,56 @@ async def test_the_profile_gets_no_caption_of_a_private_album(node):
     assert sorted(post["caption"] for post in posts) == ["", "", "Lake", "Shore"]
 
 
+async def test_a_profile_and_an_album_keep_their_texts_apart(node):
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    sent = await send(ada, album := await new_album(ada), 1, caption="Lake")
+    await change(ada, [sent["id"]], "audience", audience="everyone")
+    [post] = (await ben.call("GET", f"/v1/users/{ada.id}/photos"))["photos"]
+    await ben.call("POST", f"/v1/posts/{post['id']}/like")
+    await ada.call("PATCH", f"/v1/posts/{post['id']}", json={"caption": "Shore"})
+    for audience in ("me", "everyone"):
+        await change(ada, [sent["id"]], "audience", audience=audience)
+    [again] = (await ben.call("GET", f"/v1/users/{ada.id}/photos"))["photos"]
+    assert (post["caption"], again["caption"]) == ("Lake", "Shore")
+    assert (again["id"], again["like_count"]) == (post["id"], 1)
+    assert await texts_in(ben, album) == [("Lake", "")]
+    async with Visitor(node) as browser:
+        await browser.sign_in("ada")
+        assert f'href="/library/{sent["id"]}"' in (await browser.get(f"/p/{sent['post_id']}/edit")).text
+
+
+async def test_a_corrected_caption_does_not_return(node):
+    ada = await node.sign_up("ada")
+    first, second, third, fourth = [await new_album(ada) for _ in range(4)]
+    sent = await send(ada, first, 1, caption="Home address")
+    await by_library(ada, second, None, sent)
+    await remove(ada, first, sent)
+    await write(ada, second, "Fixed")
+    await by_library(ada, third, None, sent)
+    assert await texts_in(ada, third) == [("Fixed", "Fixed")]
+    for album in (second, third):
+        await remove(ada, album, sent)
+    await by_library(ada, fourth, None, sent)
+    assert await texts_in(ada, fourth) == [("Fixed", "Fixed")]
+
+
+@pytest.mark.parametrize("action", ["hide", "remove", "sensitive", "delete"])
+async def test_a_decision_reaches_all_albums_of_a_photo(node, action):
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    albums = [await new_album(ada) for _ in range(2)]
+    first, _ = [await send(ada, album, 1) for album in albums]
+
+    async def covers():
+        await node.settled()
+        return [post["sensitive"] for album in albums for post in await posts_in(ben, album)]
+
+    body = {"actions": [action], "reason": "Rule 1", "kind": "post", "id": first["post_id"]}
+    decision = (await node.admin.post("/v1/admin/decisions", json=body)).raise_for_status().json()
+    assert await covers() == ([True, True] if action == "sensitive" else [])
+    await node.admin.post(f"/v1/admin/decisions/{decision['id']}/undo")
+    assert await covers() == ([] if action == "delete" else [False, False])
+
+
 async def test_an_alt_text_goes_only_into_posts_for_its_readers(node):
     ada = await node.sign_up("ada")
 
@@ -264,3 +316,21 @@ async def test_an_imported_photo_of_several_albums_is_stored_once(node, tmp_path
     assert len(await found(ben)) == 1
     spaces = [await user.call("GET", "/v1/users/me/storage") for user in (ada, ben)]
     assert spaces[0] == spaces[1]
+
+
+async def test_an_import_does_not_free_the_texts_of_private_albums(node, tmp_path):
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    own, foreign = await new_album(ada, audience="me"), await new_album(ben, audience="me")
+    await ben.call("PUT", f"{foreign}/contributors/{ada.id}")
+    await remove(ada, own, await send(ada, own, 1, caption="Secret", alt="Secret"))
+    await send(ada, foreign, 2, caption="Secret", alt="Secret")
+    await change(ada, [(await upload(ada, 3))["id"]], "caption", caption="Lake")
+    await archive_of(ada, tmp_path / "ada")
+    await typed(await at_terminal(ben, tmp_path / "ben"), "import", tmp_path / "ada" / "archive.zip")
+    with trio.fail_after(SETTLED_TIMEOUT_S):
+        while any(each["state"] != "ready" for each in (await ben.call("GET", "/v1/library"))["photos"]):
+            await trio.sleep(POLL_S)
+    media, album = await found(ben), await new_album(ben)
+    assert await change(ben, media, "add_to_album", album_id=id_of(album)) == {}
+    assert sorted(await texts_in(ada, album)) == [("", ""), ("", ""), ("Lake", "")]
+    assert "Secret" not in str(await ada.call("GET", await post_of(ben, media)))
