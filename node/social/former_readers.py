@@ -14,6 +14,7 @@ from node.social.audiences import ME
 from node.social.feature_levels import Level
 from node.social.keys import POST_ROWS
 from node.social.post_kinds import is_upload
+from node.social.post_states import is_deleted
 from node.social.records import Post
 from storage.keys import Id, Key
 from storage.records import Codec
@@ -67,6 +68,6 @@ def note_readers(
     *,
     was_post: bool = False,
 ) -> None:
-    if apply.level >= Level.VERSION_1_4 and is_upload(post) and not post.deleting:
+    if apply.level >= Level.VERSION_1_4 and is_upload(post) and not is_deleted(post):
         former = FormerReaders(readers, digest(post.caption), apply.now, digest(str(album_id)), was_post)
         FORMER_READERS.put(apply, FormerReadersKey(post_id), former)

@@ -60,7 +60,7 @@ REASONS = {
         AgreeForGuests.version
         AgreeToReach.version AppChoices.alerts,policy AuditEntry.event Choices.date CreateTopic.creators
         Decision.actions EndKeys.purposes FinishRecords.result ForgetActions.actions GrantCode.scopes
-        HandOver.audiences
+        HandOver.audiences MediaMore.alt_for
         ImportPost.comment_audiences MakeApiKey.scope MakeHashList.counts MediaMore.caption_sizes
         NotificationSettings.off,followed_only,time_zone PublishText.name ReactToStory.reaction
         PhotoFacts.aperture,shutter_speed,taken,focal_length,typed Registration.scopes ReplaceKeys.purposes

@@ -130,8 +130,9 @@ def kinds_written(network):
 
 def trash_a_photo_of(network, user, post):
     own = tuple(entry.media for entry in network.row(post).media)
-    for media in ((*own, network.ready_medium(user)), own):
-        network.run(post, EditPost(user, post, None, (), None, (), media))
+    added = network.ready_medium(user)
+    network.run(post, EditPost(user, post, None, (), None, ((added, "Hills"),), (*own, added)))
+    network.run(post, EditPost(user, post, None, (), None, (), own))
 
 
 def create_every_kind_of_row(network, user, other):
