@@ -7,7 +7,7 @@ gets none, until the owner describes the medium again. Only from level 14 on.
 from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
-from node.social.audiences import EVERYONE, ME, audience_of, is_wider
+from node.social.audiences import EVERYONE, audience_of, is_wider
 from node.social.feature_levels import Level
 from node.social.media import NO_MORE, with_more
 from node.social.post_kinds import is_upload
@@ -31,8 +31,10 @@ def alt_in(post: Post, medium: Media) -> str:
 
 
 def shown_in(apply: Apply, post: Post, medium: Media, alt: str) -> Media:
-    """Return the medium after a post has got it with this text."""
-    return shown_to(apply, ME if is_draft(post) else audience_of(post), medium, alt)
+    """Return the medium after a post has got it with this text. A draft for everyone may still get a narrower
+    audience, so it counts only when it is published."""
+    audience = audience_of(post)
+    return medium if is_draft(post) and audience == EVERYONE else shown_to(apply, audience, medium, alt)
 
 
 def shown_to(apply: Apply, audience: str, medium: Media, alt: str) -> Media:

@@ -56,6 +56,7 @@ from node.features.albums.custody_uploads import (
     held_uploads,
     make_custodian,
     pass_upload,
+    spare_uploads,
 )
 from node.features.albums.shelf_commands import send_label
 from node.features.albums.tree_commands import leave_to_work, release_children, relist
@@ -77,9 +78,9 @@ from node.social.custody import (
 )
 from node.social.feature_levels import Level
 from node.social.guest_links import GUEST_LINKS, GuestLinkKey
-from node.social.keys import PostKey
+from node.social.keys import CountsKey, PostKey
 from node.social.media import MEDIA_PER_PIECE, has_room
-from node.social.records import POSTS
+from node.social.records import COUNTS, POSTS
 from node.social.state_machine import encode
 from node.social.stored_notifications import notify, withdraw
 from storage.ids import partition_of
@@ -229,9 +230,14 @@ def pass_guest_photos(apply: Apply, work: PassGuestPhotos) -> PassGuestPhotos | 
     album_id, passed, rest = work.album, dict[AlbumPhotoKey, AlbumPhoto](), None
     if not holder_of(apply, album_id):  # The custodian was deleted meanwhile.
         return None
+    is_deleting = apply.level >= Level.VERSION_1_4 and not COUNTS.has(apply, CountsKey(work.first_owner))
     for key, photo in list(_all_photos(apply, album_id)):
         if photo.by != work.first_owner or photo.guest is None:
             continue
+        if is_deleting:  # The account's other uploads would take the photo with them.
+            for post_id, spare in spare_uploads(apply, photo.post).items():
+                if spare.author == work.first_owner and has_room(apply):
+                    begin_deletion(apply, post_id, spare)
         if not has_room(apply):
             rest = work
             break

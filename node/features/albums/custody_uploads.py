@@ -1,5 +1,6 @@
 """Gives the uploads of guests to a custodian. They keep their ids, likes and comments."""
 
+from collections.abc import Iterable
 from typing import Any
 
 from msgspec.structs import replace
@@ -50,6 +51,7 @@ from node.social.records import (
     UserMore,
 )
 from node.social.space_sums import outdate_sums
+from node.social.upload_marks import other_uploads
 from storage.rows import PRESENT, Reader, Table
 
 
@@ -66,13 +68,22 @@ def make_custodian(apply: Apply, album_id: int, former: int, holder: int) -> Non
     put_custodian(apply, album_id, holder, downloads)
 
 
-def passing_medium(rows: Reader, post_id: int, post: Post) -> Media | None:
+def spare_uploads(rows: Reader, post_id: int) -> dict[int, Post]:
+    """Return the uploads for further albums that alone keep a guest's photo from passing."""
+    others = {id: post for id, post in other_uploads(rows, post_id).items() if is_album_only(post)}
+    post = POSTS.get(rows, PostKey(post_id))
+    if post is None or any(map(why_hidden, others.values())):
+        return {}
+    return others if passing_medium(rows, post_id, post, others) else {}
+
+
+def passing_medium(rows: Reader, post_id: int, post: Post, spare: Iterable[int] = ()) -> Media | None:
     """Return the medium of a guest's upload, unless its owner has also posted it, or uses it otherwise. One
     that moderators hide stays with the account that their case is about."""
     if is_gone(post) or why_hidden(post) or not is_album_only(post) or len(post.media) != 1 or is_draft(post):
         return None
     medium = media.get(rows, post.author, post.media[0].media)
-    if medium is None or medium.posts != (post_id,) or medium.avatar:
+    if medium is None or {*medium.posts} != {post_id, *spare} or medium.avatar:
         return None
     is_from_guest = kind_of(rows, post_id, post) == "upload" and guest_of(rows, post_id) is not None
     return medium if is_from_guest else None

@@ -16,7 +16,7 @@ from node.features.album_access.rows import (
     WaitingPhotoKey,
     outlasts_owner,
 )
-from node.features.albums.custody_uploads import passing_medium
+from node.features.albums.custody_uploads import passing_medium, spare_uploads
 from node.features.booking.rows import BOOKING_EVENTS, EventKey, outlasts_organiser
 from node.features.hand_over.reads import Shared
 from node.social import media
@@ -97,4 +97,6 @@ def _passes_on(rows: Reader, account: int, post_id: int, staying: set[int]) -> b
         if use.album in staying
     )
     is_in_first_owners = any(album and not album.custody and album.owner == account for album in albums)
-    return is_in_first_owners and post is not None and passing_medium(rows, post_id, post) is not None
+    if not is_in_first_owners or post is None:
+        return False
+    return passing_medium(rows, post_id, post, spare_uploads(rows, post_id)) is not None

@@ -88,7 +88,9 @@ async def test_a_new_owner_gives_it_to_a_group_and_moderators_can_end_it(node):
     assert [await code_of(heir, "GET", path) for path in (album, event)] == ["not_found"] * 2
 
 
-async def test_the_photos_of_guests_are_the_new_owners_in_every_way(node):
+async def test_the_photos_of_guests_are_the_new_owners_in_every_way(node, monkeypatch):
+    # The albums share an upload, as those of version 1.3 can.
+    monkeypatch.setattr("node.features.library.plans._shareable", lambda _uses, photo, _circle: photo.posts)
     ada, heir = await node.sign_up("ada"), await node.sign_up("heir")
     album, other = await new_album(ada), await new_album(ada)
     link = await link_to(ada, album, may_add=True)

@@ -10,6 +10,7 @@ from node.features.deletion.commands import DeleteAccount
 from node.features.deletion.reads import photos_step
 from node.features.hand_over.commands import EndOffer
 from node.features.hand_over.reads import find_shared
+from node.features.library.commands import MakeUploads
 from node.features.member_groups.commands import RemoveFromMemberGroup
 from node.social.audiences import ME
 from node.social.custody import acting_author, holder_of
@@ -121,6 +122,22 @@ def test_a_removed_photo_goes_with_its_owners_account_although_the_album_stays(n
     school.run(school.id, RemoveAlbumPhoto(school.heir, school.id, school.guests[1]))
     school.run(school.heir, DeleteAccount(school.heir))
     assert school.row.owner == school.id and network.row(school.guests[0]) is None
+    school.check()
+
+
+def test_a_guests_photo_with_a_further_upload_stays_in_a_hand_over(network, school):
+    school.run(school.teacher, MakeUploads(school.teacher, (school.guests[1],), is_shared=True))
+    school.hand_over(school.heir)
+    assert network.row(school.guests[0]).author == school.teacher
+    assert school.guests in school.seen(school.pupil)
+
+
+def test_a_guests_photo_with_further_uploads_outlasts_the_owners_account(network, school):
+    for _ in range(60):
+        school.run(school.teacher, MakeUploads(school.teacher, (school.guests[1],), is_shared=True))
+    counted, _ = photos_step(network.rows, school.teacher, None, {school.id})
+    school.run(school.teacher, DeleteAccount(school.teacher))
+    assert school.guests in school.seen(school.pupil) and sum(each.staying for each in counted) == 1
     school.check()
 
 

@@ -154,11 +154,11 @@ async def test_a_scan_yields_only_photos_for_the_viewer(data, install_in, monkey
             await dan.follow(owner)
             await owner.call("PATCH", album, json={"audience": audience})
             await send(dan, album, 3 + number, caption=str(number))
-            await status_with(node, state="complete", indexed=7 + number)
+            await status_with(node, state="complete", indexed=8 + number)
             await expect(("0", "", "02")[number])
         async with Visitor(node) as guest:
             await offer(guest, await link_to(owner, album, may_add=True), 9)
-        await status_with(node, state="complete", indexed=10)
+        await status_with(node, state="complete", indexed=11)
         await expect("02")
         await decide(owner, album, "accept", await waiting(owner, album))
         assert len(await all_pages(bob)) == 3

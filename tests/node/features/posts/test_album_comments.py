@@ -43,7 +43,9 @@ async def say(user, post, text, **fields):
 
 
 @pytest.mark.slow
-async def test_the_owner_removes_only_what_was_written_in_the_album(node):
+async def test_the_owner_removes_only_what_was_written_in_the_album(node, monkeypatch):
+    # The albums share an upload, as those of version 1.3 can.
+    monkeypatch.setattr("node.features.library.plans._shareable", lambda _uses, photo, _circle: photo.posts)
     ada, ben, cem, dan = [await node.sign_up(name) for name in ("ada", "ben", "cem", "dan")]
     own, other = [await new_album(owner, ben, audience="everyone") for owner in (ada, dan)]
     photo, _ = await upload(ben, own, 0), await upload(ben, other, 0)
