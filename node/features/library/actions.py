@@ -12,6 +12,7 @@ from node.features.library import plans
 from node.features.library.album_actions import (
     add_chosen,
     choose_posts,
+    claimed,
     complete_texts,
     make_uploads,
     plan_adding,
@@ -102,6 +103,11 @@ def _taken(change: LibraryChange) -> str:
 async def change_photos(caller: Caller, change: LibraryChange) -> Changed:
     if change.action != "trash":
         caller.require_accepted_texts()
+    async with claimed(caller, change.media() if change.action in ("add_to_album", "audience") else ()):
+        return await _change(caller, change)
+
+
+async def _change(caller: Caller, change: LibraryChange) -> Changed:
     planned, trashed = await plan_change(caller, change), None
     ids, failures = list(planned.plans), planned.failures
     match change.action:

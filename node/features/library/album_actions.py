@@ -4,7 +4,8 @@ rule (`plans.for_album`) chooses the post through which the album shows a photo.
 The actions raise Refused and Problem.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
+from contextlib import AbstractAsyncContextManager
 from functools import partial
 from itertools import batched
 
@@ -24,6 +25,7 @@ from node.features.albums.commands import ADDED_MAX, PHOTOS_MAX
 from node.features.albums.upload_actions import Upload, UploadPost, details_of, store_and_use
 from node.features.albums.upload_types import VIDEO_REFUSALS
 from node.features.library import plans
+from node.features.library.claims import PhotoClaims
 from node.features.library.commands import (
     ITEMS_MAX,
     AddLibraryPhotos,
@@ -50,6 +52,11 @@ from node.social.records import Post
 from node.social.visibility import find_post, require_own_post
 from storage.ids import partition_of
 from storage.rows import Reader
+
+
+def claimed(caller: Caller, media: Iterable[int]) -> AbstractAsyncContextManager[None]:
+    """Enter this before the plan for these photos, and leave it when they have their places."""
+    return caller.node.get(PhotoClaims).hold(caller.user, media)
 
 
 async def plan_adding(
@@ -159,13 +166,14 @@ async def add_posts(
     if not 1 <= len(named) <= ADDED_MAX:
         raise Problem("invalid_field", f"post_ids: want posts with 1 to {ADDED_MAX} photos in all")
     uploads = {media_id: Source(post_id) for media_id, post_id in named.items() if is_upload(posts[post_id])}
-    chosen = await choose_all(caller, album_id, uploads)
-    photos = (
-        (id, chosen.get(id) if id in uploads else AlbumPhoto(post_id, caller.user))
-        for id, post_id in named.items()
-    )
-    listed = [(photo.post, media_id, photo.more) for media_id, photo in photos if photo]
-    await add_photos(caller, album_id, listed, for_guests=for_guests)
+    async with claimed(caller, uploads):
+        chosen = await choose_all(caller, album_id, uploads)
+        photos = (
+            (id, chosen.get(id) if id in uploads else AlbumPhoto(post_id, caller.user))
+            for id, post_id in named.items()
+        )
+        listed = [(photo.post, media_id, photo.more) for media_id, photo in photos if photo]
+        await add_photos(caller, album_id, listed, for_guests=for_guests)
 
 
 async def upload_photo(caller: Caller, album_id: int, upload: Upload) -> int:
@@ -176,11 +184,10 @@ async def upload_photo(caller: Caller, album_id: int, upload: Upload) -> int:
 
 async def _add_or_delete(caller: Caller, album_id: int, upload: Upload, stored: UploadPost) -> int:
     try:
-        if photo := await choose_for_file(caller, album_id, stored, texts_of(caller, stored, upload)):
-            more = replace(details_of(caller, upload), guest=photo.guest)
-            await add_photos(
-                caller, album_id, [(photo.post, stored.media, more)], for_guests=upload.for_guests
-            )
+        async with claimed(caller, [stored.media]):
+            if photo := await choose_for_file(caller, album_id, stored, texts_of(caller, stored, upload)):
+                added = photo.post, stored.media, replace(details_of(caller, upload), guest=photo.guest)
+                await add_photos(caller, album_id, [added], for_guests=upload.for_guests)
     except Refused:  # the album was filled, closed or deleted meanwhile
         with caller.node.database.read() as rows:
             is_used = any(ALBUM_USES.scan(rows, stored.post))

@@ -62,6 +62,18 @@ async def test_a_later_caption_in_a_private_album_does_not_reach_a_public_one(no
     assert await texts_in(ben, public) == [("", "")]
 
 
+async def test_two_requests_at_once_give_each_album_its_own_upload(node):
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    for number, way in enumerate(WAYS):
+        own = await upload(ada, number) if way in (by_library, by_post) else None
+        private, public = await new_album(ada, audience="me"), await new_album(ada)
+        async with trio.open_nursery() as nursery:
+            for album in (private, public):
+                nursery.start_soon(way, ada, album, photo(number), own)
+        await write(ada, private, "Secret")
+        assert await texts_in(ben, public) == [("", "")], way
+
+
 async def test_a_later_caption_on_the_profile_does_not_reach_an_album(node):
     ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
     own = await upload(ada, 1)
