@@ -87,24 +87,20 @@ from node.features.albums.tree_commands import (
     walk,
 )
 from node.features.albums.upload_rows import FOLDER_FILES, FOLDERS
+from node.features.albums.use_commands import tell_post
 from node.features.media.upload_commands import store
 from node.features.member_groups.custody_reads import is_outside, require_in_charge
 from node.features.member_groups.sharing_commands import note_audience
 from node.features.posts.choices import new_more
 from node.features.posts.commands import begin_deletion
 from node.social import findings, grids, guest_links, mentions, newcomers, publication, trash_rows
-from node.social import media as media_rows
 from node.social.album_uses import (
     ALBUM_USES,
     AlbumKey,
     AlbumPhotoGone,
-    AlbumPhotosTrashed,
     AlbumUseKey,
-    has_photo,
 )
-from node.social.alt_texts import shown_to
 from node.social.audiences import (
-    EVERYONE,
     ME,
     checked_audience,
     group_of,
@@ -123,12 +119,12 @@ from node.social.custody import (
     owner_blocks,
 )
 from node.social.feature_levels import Level
-from node.social.former_readers import ONLY_AUTHOR, Readers, note_readers
+from node.social.former_readers import ONLY_AUTHOR, Readers
 from node.social.keys import CountsKey, ImportKey, PostKey
 from node.social.library_rows import mark_media
 from node.social.media import check_text, has_room, with_more
-from node.social.post_kinds import is_album_only, is_upload, kind_of
-from node.social.post_states import is_deleted, is_gone, is_trashed, why_hidden
+from node.social.post_kinds import is_album_only
+from node.social.post_states import is_gone, is_trashed, why_hidden
 from node.social.published_texts import PublishedProse
 from node.social.records import COUNTS, IMPORTS, POSTS, PhotoEdit, Post, PostMore, PostOf
 from node.social.space_sums import outdate_sums
@@ -291,21 +287,6 @@ class AgreeForGuests(AgreeToReach, frozen=True, tag=3171):
     """Also acknowledges that the album is shared with guests."""
 
     FOR_GUESTS: ClassVar[bool] = True
-
-
-class AlbumPhotoUsed(msgspec.Struct, array_like=True, frozen=True, tag=1401):
-    """Sent to the post's partition when a photo is added or removed."""
-
-    post: int
-    album: int
-    media: int
-    is_used: bool
-
-
-class AlbumPhotoUsedBy(AlbumPhotoUsed, frozen=True, tag=3261):
-    """Also says who sees the photo there, or saw it last."""
-
-    readers: Readers
 
 
 class AlbumJoined(msgspec.Struct, array_like=True, frozen=True, tag=1402):
@@ -826,42 +807,6 @@ def move_album_photo(apply: Apply, command: MoveAlbumPhoto) -> None:
     put_order(apply, command.album, album, shown[::step])
 
 
-def album_photo_used(apply: Apply, _: int, message: AlbumPhotoUsed) -> None:
-    key, post = (
-        AlbumUseKey(message.post, message.album, message.media),
-        POSTS.get(apply, PostKey(message.post)),
-    )
-    if post is not None:
-        mark_media(apply, post.author, [message.media])
-    if post is not None and isinstance(message, AlbumPhotoUsedBy) and is_upload(post):
-        if message.is_used:
-            _show_alt(apply, post, message.media, message.readers)
-        else:
-            note_readers(apply, message.post, post, message.readers, message.album)
-    if not message.is_used:
-        ALBUM_USES.delete(apply, key)
-    elif post is not None and apply.level >= Level.VERSION_1_3 and not has_photo(post, key.media):
-        apply.send(partition_of(key.album), encode(AlbumPhotoGone(key.album, key.post, key.media)))
-    elif post is not None and not is_deleted(post) and (kind := kind_of(apply, key.post, post)) != "entry":
-        ALBUM_USES.put(apply, key, PRESENT)
-        if is_trashed(post):
-            trashed = AlbumPhotosTrashed(key.album, ((key.post, key.media),), is_trashed=True)
-            apply.send(partition_of(key.album), encode(trashed))
-        elif apply.level >= Level.VERSION_1_1 and kind == "upload" and post.caption:
-            mentions.notify_mentioned(apply, key.post, post.author)
-    else:
-        apply.send(partition_of(key.album), encode(AlbumPhotoGone(key.album, key.post, key.media)))
-
-
-def _show_alt(apply: Apply, upload: Post, media_id: int, readers: Readers) -> None:
-    """Note who gets the alt text, as an audience of the author's."""
-    alt = next((entry.alt for entry in upload.media if entry.media == media_id), "")
-    if alt and (medium := media_rows.get(apply, upload.author, media_id)):
-        is_open = readers.audience == EVERYONE and not readers.is_private
-        audience = readers.audience if is_open or readers.owner == upload.author else ME
-        media_rows.put(apply, upload.author, media_id, medium, shown_to(apply, audience, medium, alt))
-
-
 def album_photo_gone(apply: Apply, _: int, message: AlbumPhotoGone) -> None:
     key = AlbumPhotoKey(message.album, message.media)
     album, photo = stored_album(apply, key.album), ALBUM_PHOTOS.get(apply, key) or trashed_photo(apply, key)
@@ -898,14 +843,6 @@ def take_out(apply: Apply, album_id: int, album: Album, photos: dict[AlbumPhotoK
 def put_order(apply: Apply, album_id: int, album: Album, order: list[int]) -> None:
     ALBUM_ORDERS.put(apply, AlbumOrderKey(album_id), pack_order(order))
     put_album(apply, album_id, replace(album, photos=len(order)))
-
-
-def tell_post(
-    apply: Apply, key: AlbumPhotoKey, photo: AlbumPhoto, readers: Readers = ONLY_AUTHOR, *, is_used: bool
-) -> None:
-    use = photo.post, key.album, key.media, is_used
-    message = AlbumPhotoUsedBy(*use, readers) if apply.level >= Level.VERSION_1_4 else AlbumPhotoUsed(*use)
-    apply.send(partition_of(photo.post), encode(message))
 
 
 # --- consent -------------------------------------------------------------------------------------------
@@ -952,12 +889,7 @@ COMMANDS: Final[_Functions] = {
     AgreeToReach: agree_to_reach,
     AgreeForGuests: agree_to_reach,
 }
-MESSAGES: Final[_Functions] = {
-    AlbumPhotoGone: album_photo_gone,
-    AlbumPhotoUsed: album_photo_used,
-    AlbumPhotoUsedBy: album_photo_used,
-    AlbumJoined: album_joined,
-}
+MESSAGES: Final[_Functions] = {AlbumPhotoGone: album_photo_gone, AlbumJoined: album_joined}
 WORK: Final[_Functions] = {
     EmptyAlbum: empty_album,
     EmptySeenAlbum: empty_album,

@@ -47,11 +47,11 @@ from node.features.albums.commands import (
     keep_earlier_consent,
     put_order,
     take_out,
-    tell_post,
 )
 from node.features.albums.custody_commands import PassGuestPhotos
 from node.features.albums.shelf_commands import send_label
 from node.features.albums.tree_commands import count_trashed_child
+from node.features.albums.use_commands import tell_post
 from node.features.member_groups.rows import is_member
 from node.features.member_groups.sharing_commands import note_audience
 from node.social import guest_links, trash_rows

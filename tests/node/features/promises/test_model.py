@@ -10,6 +10,7 @@ from hypothesis.stateful import run_state_machine_as_test
 
 from node.features.album_access.rows import stored_album
 from node.features.albums import commands as album_commands
+from node.features.albums import use_commands
 from node.features.albums.commands import remove_photos
 from node.features.library import album_actions, plans
 from node.features.replacements import actions as replacements
@@ -76,7 +77,7 @@ FAULTS = {
     "shared upload": ("a text reaches", plans, "_shareable", lambda _uses, photo, _circle: photo.posts),
     "private alt text": ("a text reaches", publication, "alt_in", lambda _, medium: medium.alt),
     "former readers": ("a text reaches", plans, "_was_seen_by", lambda *_: True),
-    "unnoted readers": ("a text reaches", album_commands, "note_readers", lambda *_: None),
+    "unnoted readers": ("a text reaches", use_commands, "note_readers", lambda *_: None),
     "later caption": ("a text reaches", photo_commands, "texts_of", lambda _: ANY),
     "lost crop": ("crop is undone", replacements, "_kept_edit", no_edit),
     "trashed album": ("has removed it", album_commands, "remove_photos", remove_unless_trashed),
