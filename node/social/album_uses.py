@@ -18,6 +18,7 @@ from node.social.post_kinds import is_album_only, is_upload
 from node.social.post_states import is_draft, is_gone, is_trashed
 from node.social.records import MEDIA, POSTS, Post
 from node.social.state_machine import encode
+from node.social.upload_claims import end_claim
 from storage.ids import partition_of
 from storage.keys import U64, Id, Key
 from storage.records import Codec
@@ -117,6 +118,7 @@ def forget_post(apply: Apply, post: int) -> bool:
         UPLOAD_GUESTS.delete(apply, UploadGuestKey(post))
     if FORMER_READERS.has(apply, FormerReadersKey(post)):
         FORMER_READERS.delete(apply, FormerReadersKey(post))
+    end_claim(apply, post)
     places = [key for key, _ in islice(FORMER_PLACES.scan(apply, post), FORGOTTEN_AT_ONCE)]
     for place in places:
         FORMER_PLACES.delete(apply, place)

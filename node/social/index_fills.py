@@ -1,4 +1,4 @@
-"""Fills an index for the rows that a partition stored below level 13, in steps.
+"""Fills an index for the rows that an earlier version has stored, in steps.
 
 A feature declares an `IndexFill`, and one type that is both its command (`begin`) and its work (`go_on`).
 Leaders send the command with `app.fill`. Apply functions write the index if `is_kept`,

@@ -60,12 +60,13 @@ from node.features.albums.custody_uploads import (
 )
 from node.features.albums.shelf_commands import send_label
 from node.features.albums.tree_commands import leave_to_work, release_children, relist
+from node.features.albums.use_commands import replace_upload
 from node.features.member_groups.custody_reads import require_in_charge
 from node.features.member_groups.rows import is_member
 from node.features.member_groups.sharing_commands import LeftGroup
 from node.features.posts.commands import begin_deletion
 from node.social import absences, guest_links, trash_rows
-from node.social.album_uses import AlbumKey
+from node.social.album_uses import ALBUM_USES, AlbumKey
 from node.social.audiences import EVERYONE, group_of
 from node.social.custody import (
     OWN_EVENTS,
@@ -234,10 +235,8 @@ def pass_guest_photos(apply: Apply, work: PassGuestPhotos) -> PassGuestPhotos | 
     for key, photo in list(_all_photos(apply, album_id)):
         if photo.by != work.first_owner or photo.guest is None:
             continue
-        if is_deleting:  # The account's other uploads would take the photo with them.
-            for post_id, spare in spare_uploads(apply, photo.post).items():
-                if spare.author == work.first_owner and has_room(apply):
-                    begin_deletion(apply, post_id, spare)
+        if is_deleting:
+            _end_spare_uploads(apply, photo.post, work.first_owner)
         if not has_room(apply):
             rest = work
             break
@@ -257,6 +256,20 @@ def pass_guest_photos(apply: Apply, work: PassGuestPhotos) -> PassGuestPhotos | 
         passed[key] = photo
     remove_from_cards(apply, album_id, passed)
     return rest
+
+
+def _end_spare_uploads(apply: Apply, post_id: int, owner: int) -> None:
+    """The account's other uploads would take a guest's photo with them, so its albums share this one."""
+    for spare_id, spare in spare_uploads(apply, post_id).items():
+        if spare.author != owner:
+            continue
+        for use, _ in list(ALBUM_USES.scan(apply, spare_id)):
+            is_here = partition_of(use.album) == apply.partition
+            album = stored_album(apply, use.album) if is_here else None
+            if album and album.owner == owner and has_room(apply):
+                replace_upload(apply, AlbumPhotoKey(use.album, use.media), owner, spare_id, post_id)
+        if has_room(apply):
+            begin_deletion(apply, spare_id, spare)
 
 
 def empty_held_trash(apply: Apply, work: EmptyHeldTrash) -> EmptyHeldTrash | None:

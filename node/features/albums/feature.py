@@ -12,6 +12,7 @@ from node.features.albums import (
     viewing_pages,
 )
 from node.features.albums.actions import before_opening
+from node.features.albums.alt_text_commands import ALT_TEXTS_FILL, FillAltAudiences
 from node.features.albums.name_commands import NAMES_FILL, FillFileNames
 from node.features.albums.shelf_actions import open_shelves_when_filled
 from node.features.albums.shelf_commands import SHELVES_FILL, FillShelves
@@ -28,5 +29,6 @@ def install(app: App) -> None:
     app.add(UploadTurns(app.node.get(JobRunner).album_pool.settings.workers))
     app.fill(SHELVES_FILL.next_ms, FillShelves())
     app.fill(NAMES_FILL.next_ms, FillFileNames())
+    app.fill(ALT_TEXTS_FILL.next_ms, FillAltAudiences())
     app.run(open_shelves_when_filled, app.node.database, app.partitions)
     app.when_due(next_failed_ms, DeleteFailedUploads(), every_s=2, event="failed_uploads_deleted")

@@ -1,4 +1,5 @@
-"""Keeps the partition of a post informed of the albums that show its photos (`node/social/album_uses.py`)."""
+"""Keeps the partition of a post informed of the albums that show its photos (`node/social/album_uses.py`),
+and lets an album show a photo through another upload."""
 
 from collections.abc import Callable
 from typing import Any, Final
@@ -6,7 +7,9 @@ from typing import Any, Final
 import msgspec
 
 from cluster.partition.apply import Apply
-from node.features.album_access.rows import AlbumPhoto, AlbumPhotoKey
+from cluster.partition.commands import Refused
+from node.features.album_access.rows import ALBUM_PHOTOS, AlbumPhoto, AlbumPhotoKey, stored_album
+from node.features.albums.card_commands import remove_from_cards
 from node.social import media as media_rows
 from node.social import mentions
 from node.social.album_uses import ALBUM_USES, AlbumPhotoGone, AlbumPhotosTrashed, AlbumUseKey, has_photo
@@ -20,8 +23,19 @@ from node.social.post_kinds import is_upload, kind_of
 from node.social.post_states import is_deleted, is_trashed
 from node.social.records import POSTS, Post
 from node.social.state_machine import encode
+from node.social.upload_claims import end_claim
 from storage.ids import partition_of
 from storage.rows import PRESENT
+
+
+class ReplaceAlbumUpload(msgspec.Struct, array_like=True, frozen=True, tag=3266):
+    """For the album's partition. The photo keeps its place and its consent. Refused `conflict`."""
+
+    user: int
+    album: int
+    media: int
+    before: int
+    after: int
 
 
 class AlbumPhotoUsed(msgspec.Struct, array_like=True, frozen=True, tag=1401):
@@ -37,6 +51,24 @@ class AlbumPhotoUsedBy(AlbumPhotoUsed, frozen=True, tag=3261):
     """Also says who sees the photo there, or saw it last."""
 
     readers: Readers
+
+
+def replace_album_upload(apply: Apply, command: ReplaceAlbumUpload) -> None:
+    key = AlbumPhotoKey(command.album, command.media)
+    if not replace_upload(apply, key, command.user, command.before, command.after):
+        raise Refused("conflict", "this photo has changed meanwhile; try again")
+
+
+def replace_upload(apply: Apply, key: AlbumPhotoKey, author: int, before: int, after: int) -> bool:
+    """Return whether the album had the photo from the upload `before`."""
+    album, photo = stored_album(apply, key.album), ALBUM_PHOTOS.get(apply, key)
+    if album is None or photo is None or (photo.post, photo.by) != (before, author):
+        return False
+    remove_from_cards(apply, key.album, {key: photo})
+    ALBUM_PHOTOS.put(apply, key, replaced := msgspec.structs.replace(photo, post=after))
+    tell_post(apply, key, photo, is_used=False)
+    tell_post(apply, key, replaced, is_used=True)
+    return True
 
 
 def tell_post(
@@ -59,6 +91,8 @@ def album_photo_used(apply: Apply, _: int, message: AlbumPhotoUsed) -> None:
             _show_alt(apply, post, message.media, message.readers)
         else:
             note_readers(apply, message.post, post, message.readers, message.album)
+    if message.is_used:
+        end_claim(apply, message.post)
     if not message.is_used:
         ALBUM_USES.delete(apply, key)
     elif post is not None and apply.level >= Level.VERSION_1_3 and not has_photo(post, key.media):
@@ -75,14 +109,19 @@ def album_photo_used(apply: Apply, _: int, message: AlbumPhotoUsed) -> None:
 
 
 def _show_alt(apply: Apply, upload: Post, media_id: int, readers: Readers) -> None:
-    """Note who gets the alt text, as an audience of the author's."""
     alt = next((entry.alt for entry in upload.media if entry.media == media_id), "")
     if alt and (medium := media_rows.get(apply, upload.author, media_id)):
-        is_open = readers.audience == EVERYONE and not readers.is_private
-        audience = readers.audience if is_open or readers.owner == upload.author else ME
-        media_rows.put(apply, upload.author, media_id, medium, shown_to(apply, audience, medium, alt))
+        shown = shown_to(apply, audience_for(upload.author, readers), medium, alt)
+        media_rows.put(apply, upload.author, media_id, medium, shown)
 
 
+def audience_for(author: int, readers: Readers) -> str:
+    """Return an audience of the author's that has only such readers."""
+    is_open = readers.audience == EVERYONE and not readers.is_private
+    return readers.audience if is_open or readers.owner == author else ME
+
+
+COMMANDS: Final[dict[type, Callable[..., Any]]] = {ReplaceAlbumUpload: replace_album_upload}
 MESSAGES: Final[dict[type, Callable[..., Any]]] = {
     AlbumPhotoUsed: album_photo_used,
     AlbumPhotoUsedBy: album_photo_used,

@@ -16,7 +16,7 @@ from node.features.albums.commands import TITLE_MAX, AlbumChoices
 from node.features.albums.upload_actions import Upload, UploadPost, blob_names, outcome_of, store_upload
 from node.features.folders.commands import AddFolderFile, CreateFolderAlbum, Sidecar, TakeSidecar
 from node.features.folders.reads import MARK_BYTES, Folder, Verdict, album_of, earlier_verdict, upload_of
-from node.features.library.album_actions import choose_for_file, claimed, complete_texts
+from node.features.library.album_actions import choose_for_file, complete_texts
 from node.features.library.plans import Texts
 from node.features.media.actions import clean_name
 from node.features.posts.text_actions import wants_file_texts
@@ -138,14 +138,13 @@ async def add_file(caller: Caller, album_id: int, file: FolderFile, *, again: bo
     if stored.is_processing:
         return Imported("processing", blobs[-1], stored.media)
     texts = await _take_sidecar(caller, stored.post, stored.media, file)
-    async with claimed(caller, [stored.media]):
-        photo = await choose_for_file(caller, album_id, stored._replace(is_new=False), texts)
-        more = AlbumPhotoMore(name=clean_name(file.name), is_full_size=True, batch=BATCH, rank=file.rank)
-        command = AddFolderFile(
-            caller.user, album_id, photo.post if photo else stored.post, stored.media,
-            allowed_details(caller, more), blobs[-1][:MARK_BYTES], file.stamp,
-        )  # fmt: skip
-        await send_to_album(caller, album_id, command, retry=None, delivered_to=caller.home)
+    photo = await choose_for_file(caller, album_id, stored._replace(is_new=False), texts)
+    more = AlbumPhotoMore(name=clean_name(file.name), is_full_size=True, batch=BATCH, rank=file.rank)
+    command = AddFolderFile(
+        caller.user, album_id, photo.post if photo else stored.post, stored.media,
+        allowed_details(caller, more), blobs[-1][:MARK_BYTES], file.stamp,
+    )  # fmt: skip
+    await send_to_album(caller, album_id, command, retry=None, delivered_to=caller.home)
     return Imported("added", blobs[-1], stored.media)
 
 

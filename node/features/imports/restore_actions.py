@@ -44,7 +44,7 @@ from node.features.imports.formats.planned import (
     SkippedItem,
 )
 from node.features.imports.restore_commands import ExpectForeignText, ImportHighlight, KeepFromServers
-from node.features.library.album_actions import choose_posts, claimed, plan_adding
+from node.features.library.album_actions import choose_posts, plan_adding
 from node.features.library.plans import Source
 from node.features.media.actions import clean_name, set_rights
 from node.features.media.rights_commands import Downloads
@@ -116,7 +116,7 @@ async def take_settings(caller: Caller, settings: PlannedSettings) -> tuple[list
     for tag in settings.hashtags:
         try:
             await follow_tag(caller, tag)
-        except (Problem, Refused):
+        except Problem, Refused:
             skipped.append(SkippedItem(f"#{tag}", REFUSED_HASHTAG))
     for setting, names, act, reason in (
         ("blocks", settings.blocked, block, UNKNOWN_BLOCKED),
@@ -226,14 +226,13 @@ async def _take_album(
     album_id, album = known or (await albums.create_album(caller, choices), Album(caller.user, planned.title))
     new = [(post, media, item) for post, media, item in found if media not in present]
     sources = {media: Source(post) for post, media, _ in new if post in local}
-    async with claimed(caller, sources):
-        chosen = await choose_posts(caller, await plan_adding(caller, album_id, [*sources], sources))
-        photos = [
-            (chosen[media].post if media in chosen else post, media, _details(item))
-            for post, media, item in new
-            if media in chosen or media not in sources
-        ]
-        await albums.add_photos(caller, album_id, photos[:: -1 if planned.newest_first else 1])
+    chosen = await choose_posts(caller, album_id, await plan_adding(caller, album_id, [*sources], sources))
+    photos = [
+        (chosen[media].post if media in chosen else post, media, _details(item))
+        for post, media, item in new
+        if media in chosen or media not in sources
+    ]
+    await albums.add_photos(caller, album_id, photos[:: -1 if planned.newest_first else 1])
     text = None if album.text else planned.text or None
     cover = None if album.cover else next((media for _, media, item in found if item.cover), None)
     await expect_foreign_text(caller, album_id, text or "")

@@ -12,9 +12,8 @@ from node.features.library import plans
 from node.features.library.album_actions import (
     add_chosen,
     choose_posts,
-    claimed,
     complete_texts,
-    make_uploads,
+    own_uploads,
     plan_adding,
     texts_of,
 )
@@ -39,6 +38,7 @@ from node.social.hashtags import hashtags
 from node.social.keys import MediaKey, PostKey
 from node.social.post_states import is_trashed
 from node.social.records import MEDIA, POSTS
+from node.social.upload_claims import PROFILE
 from storage.ids import partition_of
 from storage.rows import Reader
 
@@ -103,16 +103,11 @@ def _taken(change: LibraryChange) -> str:
 async def change_photos(caller: Caller, change: LibraryChange) -> Changed:
     if change.action != "trash":
         caller.require_accepted_texts()
-    async with claimed(caller, change.media() if change.action in ("add_to_album", "audience") else ()):
-        return await _change(caller, change)
-
-
-async def _change(caller: Caller, change: LibraryChange) -> Changed:
     planned, trashed = await plan_change(caller, change), None
     ids, failures = list(planned.plans), planned.failures
     match change.action:
         case "add_to_album":
-            photos = await choose_posts(caller, planned)
+            photos = await choose_posts(caller, change.album(), planned)
             failures |= await add_chosen(caller, change.album(), photos, for_guests=change.for_guests)
         case "trash":
             trashed = await _trash(caller, planned)
@@ -136,8 +131,9 @@ async def _change(caller: Caller, change: LibraryChange) -> Changed:
 
 
 async def _edit_posts(caller: Caller, planned: Planned, command: EditPosts) -> None:
+    uploads = await own_uploads(caller, PROFILE, planned)
     posts = {media_id: [*plan.posts] for media_id, plan in planned.plans.items()}
-    posts |= {media_id: [id] for media_id, id in (await make_uploads(caller, planned)).items() if id}
+    posts |= {media_id: [id] if id else [] for media_id, id in uploads.items()}
     steps = await send_items(caller, command, {id: id for own in posts.values() for id in own})
     for media_id, own in posts.items():
         fail(planned, media_id, (steps[post_id] for post_id in own))

@@ -4,8 +4,7 @@ rule (`plans.for_album`) chooses the post through which the album shows a photo.
 The actions raise Refused and Problem.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
-from contextlib import AbstractAsyncContextManager
+from collections.abc import Mapping, Sequence
 from functools import partial
 from itertools import batched
 
@@ -25,7 +24,6 @@ from node.features.albums.commands import ADDED_MAX, PHOTOS_MAX
 from node.features.albums.upload_actions import Upload, UploadPost, details_of, store_and_use
 from node.features.albums.upload_types import VIDEO_REFUSALS
 from node.features.library import plans
-from node.features.library.claims import PhotoClaims
 from node.features.library.commands import (
     ITEMS_MAX,
     AddLibraryPhotos,
@@ -33,6 +31,8 @@ from node.features.library.commands import (
     CopyUploads,
     MakeDescribedUpload,
     MakeUploads,
+    TakeUploads,
+    texts_digest,
 )
 from node.features.library.plans import Source, Texts
 from node.features.library.step_actions import NO_ANSWER, Planned, fail, plan_photos, send_items
@@ -52,11 +52,6 @@ from node.social.records import Post
 from node.social.visibility import find_post, require_own_post
 from storage.ids import partition_of
 from storage.rows import Reader
-
-
-def claimed(caller: Caller, media: Iterable[int]) -> AbstractAsyncContextManager[None]:
-    """Enter this before the plan for these photos, and leave it when they have their places."""
-    return caller.node.get(PhotoClaims).hold(caller.user, media)
 
 
 async def plan_adding(
@@ -79,14 +74,24 @@ async def plan_adding(
     return planned
 
 
-async def make_uploads(caller: Caller, planned: Planned) -> dict[int, int]:
-    """Return the new uploads that the plans need, by their media; 0 for a failure."""
-    lacking = {id: plan for id, plan in planned.plans.items() if plan.needs_upload}
+async def own_uploads(caller: Caller, album_id: int, planned: Planned) -> dict[int, int]:
+    """Take the unused uploads of the plans and make the new ones, for an album or the PROFILE. Returns them
+    by their media; 0 for a failure."""
+    unused = {
+        id: (id, post_id, texts_digest(post))
+        for id, plan in planned.plans.items()
+        if plan.takes_upload and caller.node.database.level >= Level.VERSION_1_4
+        for post_id, post in plan.posts.items()
+    }
+    steps = await send_items(caller, TakeUploads(caller.user, (), album_id), unused)
+    edited = {id for id, step in steps.items() if not (step.post or step.code)}
+    lacking = {id: plan for id, plan in planned.plans.items() if plan.needs_upload or id in edited}
     copies = {id: (id, plan.model) for id, plan in lacking.items() if plan.model}
     typed = {id: plan.texts for id, plan in lacking.items() if plan.texts and plan.texts.is_typed}
     uploads = {id: await _describe(caller, id, texts) for id, texts in typed.items() if id not in copies}
     bare = {id: id for id in lacking if id not in uploads and id not in copies}
-    steps = await send_items(caller, CopyUploads(caller.user, ()), copies)
+    steps = {id: step for id, step in steps.items() if id not in edited}
+    steps |= await send_items(caller, CopyUploads(caller.user, ()), copies)
     steps |= await send_items(caller, MakeUploads(caller.user, (), True), bare)
     for media_id, step in steps.items():
         fail(planned, media_id, [step])
@@ -94,12 +99,12 @@ async def make_uploads(caller: Caller, planned: Planned) -> dict[int, int]:
     return uploads
 
 
-async def choose_posts(caller: Caller, planned: Planned) -> dict[int, AlbumPhoto]:
-    """Make the uploads that the plans need. Returns the photos that the album lacks, by their media."""
-    uploads = await make_uploads(caller, planned)
+async def choose_posts(caller: Caller, album_id: int, planned: Planned) -> dict[int, AlbumPhoto]:
+    """Get the uploads that the plans need. Returns the photos that the album lacks, by their media."""
+    uploads = await own_uploads(caller, album_id, planned)
     photos, is_listed = dict[int, AlbumPhoto](), caller.node.database.level >= Level.VERSION_1_2
     for media_id, plan in planned.plans.items():
-        if post_id := uploads.get(media_id) or min(plan.posts, default=0):
+        if post_id := uploads.get(media_id, min(plan.posts, default=0)):
             details = plan.details and allowed_details(caller, replace(plan.details, is_listed=is_listed))
             photos[media_id] = AlbumPhoto(post_id, caller.user, details)
     return photos
@@ -138,7 +143,7 @@ async def add_chosen(
 async def choose_all(caller: Caller, album_id: int, sources: Mapping[int, Source]) -> dict[int, AlbumPhoto]:
     """Like `choose_posts`, but raises the first failure."""
     planned = await plan_adding(caller, album_id, list(sources), sources)
-    photos = {} if planned.failures else await choose_posts(caller, planned)
+    photos = {} if planned.failures else await choose_posts(caller, album_id, planned)
     for refusal in planned.failures.values():
         raise refusal
     return photos
@@ -166,14 +171,13 @@ async def add_posts(
     if not 1 <= len(named) <= ADDED_MAX:
         raise Problem("invalid_field", f"post_ids: want posts with 1 to {ADDED_MAX} photos in all")
     uploads = {media_id: Source(post_id) for media_id, post_id in named.items() if is_upload(posts[post_id])}
-    async with claimed(caller, uploads):
-        chosen = await choose_all(caller, album_id, uploads)
-        photos = (
-            (id, chosen.get(id) if id in uploads else AlbumPhoto(post_id, caller.user))
-            for id, post_id in named.items()
-        )
-        listed = [(photo.post, media_id, photo.more) for media_id, photo in photos if photo]
-        await add_photos(caller, album_id, listed, for_guests=for_guests)
+    chosen = await choose_all(caller, album_id, uploads)
+    photos = (
+        (id, chosen.get(id) if id in uploads else AlbumPhoto(post_id, caller.user))
+        for id, post_id in named.items()
+    )
+    listed = [(photo.post, media_id, photo.more) for media_id, photo in photos if photo]
+    await add_photos(caller, album_id, listed, for_guests=for_guests)
 
 
 async def upload_photo(caller: Caller, album_id: int, upload: Upload) -> int:
@@ -184,10 +188,9 @@ async def upload_photo(caller: Caller, album_id: int, upload: Upload) -> int:
 
 async def _add_or_delete(caller: Caller, album_id: int, upload: Upload, stored: UploadPost) -> int:
     try:
-        async with claimed(caller, [stored.media]):
-            if photo := await choose_for_file(caller, album_id, stored, texts_of(caller, stored, upload)):
-                added = photo.post, stored.media, replace(details_of(caller, upload), guest=photo.guest)
-                await add_photos(caller, album_id, [added], for_guests=upload.for_guests)
+        if photo := await choose_for_file(caller, album_id, stored, texts_of(caller, stored, upload)):
+            added = photo.post, stored.media, replace(details_of(caller, upload), guest=photo.guest)
+            await add_photos(caller, album_id, [added], for_guests=upload.for_guests)
     except Refused:  # the album was filled, closed or deleted meanwhile
         with caller.node.database.read() as rows:
             is_used = any(ALBUM_USES.scan(rows, stored.post))

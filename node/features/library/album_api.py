@@ -1,4 +1,4 @@
-"""Adding files and the photos of posts to an album."""
+"""Adding files and the photos of posts to an album, and their texts there."""
 
 from typing import Annotated, Final
 
@@ -18,6 +18,8 @@ from node.features.albums.upload_form import (
 from node.features.albums.views import AlbumPhotoView, AlbumView, view_photo
 from node.features.checks.publishing import CHECKED
 from node.features.library.album_actions import add_posts, upload_photo
+from node.features.library.text_actions import write_in_album
+from node.features.posts.field_types import Alt, Caption
 from node.http.callers import caller_of
 from node.http.idempotency import IdempotencyKeys
 from node.http.problems import Body, checked_id
@@ -34,6 +36,11 @@ POSTS_MAX: Final = 100  # of one request
 class AddedPosts(Body, frozen=True):
     post_ids: Annotated[list[IdText], Meta(min_length=1, max_length=POSTS_MAX)]
     for_guests: Annotated[bool, Meta(description=FOR_GUESTS)] = False
+
+
+class PhotoTexts(Body, frozen=True):
+    caption: Caption | None = None
+    alt: Alt | None = None
 
 
 @routes.add(
@@ -68,7 +75,25 @@ async def upload_album_photo(
             texts = "\0".join((upload.alt, upload.caption)).removesuffix("\0")
             async with idempotency.once(request, upload.file.hash + texts.encode()) as retry:
                 media = await upload_photo(caller_of(node, request, retry), album_id, upload)
-    with node.database.read() as rows:
-        listed = album_id, require_album(rows, album_id, request.viewer)
-        photo, _, _ = reads.photo_with_neighbours(rows, listed, media, request.viewer)
-        return render(view_photo(node, rows, photo, request.viewer), 201)
+    return render(_photo_view(caller, album_id, media), 201)
+
+
+@routes.add(
+    "PATCH", f"{ALBUM}/photos/<id:media_id>/texts",
+    "Change the texts of your photo for this album. If other people see its upload elsewhere, the album gets "
+    "a separate one, without likes, comments and tags. A post that is no upload changes everywhere",
+    body=PhotoTexts, answers={200: AlbumPhotoView},
+    problems=(*OWN, "invalid_field", "conflict", "edit_locked", *CHECKED), publishes=True,
+)  # fmt: skip
+async def change_album_photo_texts(
+    caller: Caller, body: PhotoTexts, album_id: int, media_id: int
+) -> Response:
+    await write_in_album(caller, album_id, media_id, caption=body.caption, alt=body.alt)
+    return render(_photo_view(caller, album_id, media_id))
+
+
+def _photo_view(caller: Caller, album_id: int, media_id: int) -> AlbumPhotoView:
+    with caller.node.database.read() as rows:
+        listed = album_id, require_album(rows, album_id, caller.user)
+        photo, _, _ = reads.photo_with_neighbours(rows, listed, media_id, caller.user)
+        return view_photo(caller.node, rows, photo, caller.user)

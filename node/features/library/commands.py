@@ -35,13 +35,14 @@ from node.features.posts.switch_rows import put_switches, switches_of
 from node.features.posts.warning_rows import COVERS, CoverKey, is_covered_by_moderators
 from node.social import grids, medium_uses, mentions, newcomers, publication
 from node.social import media as media_rows
-from node.social.album_uses import UPLOAD_GUESTS, UploadGuestKey
+from node.social.album_uses import ALBUM_USES, UPLOAD_GUESTS, AlbumUseKey, UploadGuestKey, is_unused
 from node.social.audiences import ME
 from node.social.checked_media import listed_category
 from node.social.custody import acting_author
 from node.social.entry_photos import require_unlocked, require_unlocked_medium
 from node.social.feature_levels import Level
 from node.social.former_places import FORMER_PLACES, FormerPlaceKey
+from node.social.former_readers import digest, note_readers
 from node.social.keys import ImportKey
 from node.social.media import (
     ALT_MAX,
@@ -50,8 +51,11 @@ from node.social.media import (
     check_text,
 )
 from node.social.mentions import POST_MENTIONS, PostMentions, PostMentionsKey
+from node.social.post_kinds import is_album_only
+from node.social.publication import published_keywords
 from node.social.published_texts import PublishedProse
 from node.social.records import FIRST_YEAR, IMPORTS, Post, PostMore, PostOf
+from node.social.upload_claims import PROFILE, claim_upload, end_claim
 from node.social.upload_marks import MARK_BYTES, further_mark, upload_mark
 from node.social.visibility import require_active_user, require_own_post
 from storage.ids import partition_of
@@ -116,6 +120,15 @@ class CopyUploads(msgspec.Struct, array_like=True, frozen=True, tag=3263):
 
     user: int
     items: tuple[tuple[int, int], ...]  # medium and post
+
+
+class TakeUploads(msgspec.Struct, array_like=True, frozen=True, tag=3264):
+    """Claims unused uploads for an album or the profile. If another request was faster, the step has a copy
+    of the upload; or none, if its texts have changed since."""
+
+    user: int
+    items: tuple[tuple[int, int, bytes], ...]  # medium, upload and `texts_digest`
+    album: int
 
 
 class MakeDescribedUpload(msgspec.Struct, array_like=True, frozen=True, tag=3202):
@@ -190,6 +203,8 @@ def edit_posts(apply: Apply, command: EditPosts) -> list[Step]:
         require_own_post(apply, post_id, author)
         require_unlocked(apply, post_id)
         edit_post(apply, replace(edit_each, actor=author, post=post_id))
+        if command.audience is not None:
+            end_claim(apply, post_id)
 
     return _pass(apply, command.user, command.items, edit)
 
@@ -246,6 +261,29 @@ def make_uploads(apply: Apply, command: MakeUploads) -> list[Step]:
 
 def copy_uploads(apply: Apply, command: CopyUploads) -> list[Step]:
     return _pass(apply, command.user, command.items, lambda item: _copy_upload(apply, command.user, *item))
+
+
+def take_uploads(apply: Apply, command: TakeUploads) -> list[Step]:
+    def take(item: tuple[int, int, bytes]) -> int:
+        media_id, post_id, texts = item
+        _require_here(apply, post_id)
+        upload, album_id = require_own_post(apply, post_id, command.user), command.album
+        if is_unused(apply, post_id, upload):
+            is_ours = claim_upload(apply, post_id, album_id)
+        elif album_id == PROFILE:
+            is_ours = not is_album_only(upload)
+        else:
+            is_ours = ALBUM_USES.has(apply, AlbumUseKey(post_id, album_id, media_id))
+        if is_ours:
+            return post_id
+        return _copy_upload(apply, command.user, media_id, post_id) if texts_digest(upload) == texts else 0
+
+    return _pass(apply, command.user, command.items, take)
+
+
+def texts_digest(upload: Post) -> bytes:
+    keywords = (word for words in published_keywords(upload).values() for word in words)
+    return digest(upload.caption, upload.location, upload.media[0].alt, *keywords)
 
 
 def _copy_upload(apply: Apply, user: int, media_id: int, model_id: int) -> int:
@@ -319,6 +357,9 @@ def _make_upload(
         location=model.location if model else "",
     )  # fmt: skip
     publication.add_post(apply, require_active_user(apply, user), post_id, new, media)
+    claim_upload(apply, post_id, None)
+    if caption or alt or model:  # If it stays unused, its texts must not pass for the photo's own.
+        note_readers(apply, post_id, new)
     media_rows.put(apply, user, media_id, photo.medium, replace(media[media_id][1], alt=photo.medium.alt))
     return post_id
 
@@ -345,6 +386,7 @@ COMMANDS: Final[dict[type, Callable[..., Any]]] = {
     SetTimesTaken: set_times_taken,
     MakeUploads: make_uploads,
     CopyUploads: copy_uploads,
+    TakeUploads: take_uploads,
     AddLibraryPhotos: add_library_photos,
     AddLibraryPhotosForGuests: add_library_photos,
 }

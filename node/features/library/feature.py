@@ -2,11 +2,9 @@
 
 from node.features.installation import App
 from node.features.library import album_api, album_pages, api, change_pages, pages
-from node.features.library.claims import PhotoClaims
 from node.features.library.index_commands import LIBRARIES_FILL, FillLibraries
 
 
 def install(app: App) -> None:
-    app.add(PhotoClaims())
     app.serve(api.routes, pages.routes, change_pages.routes, album_api.routes, album_pages.routes)
     app.fill(LIBRARIES_FILL.next_ms, FillLibraries())

@@ -63,6 +63,7 @@ class Source(NamedTuple):
 class Plan(NamedTuple):
     posts: dict[int, Post] = {}  # that change, or through which an album gets the photo
     needs_upload: bool = False
+    takes_upload: bool = False  # Its post is an unused upload, which another request may want too.
     widens: bool = False
     stays_shared: bool = False  # Albums, stories or contests go on showing it to other people.
     details: AlbumPhotoMore | None = None  # for an album
@@ -155,8 +156,11 @@ def _for_profile(uses: Uses, photo: Photo, circle: Circle, *, can_copy: bool) ->
         (id for id, former in last if not seen and _circle_of(former, uses.user).contains(circle, uses.user)),
         (id for id in unused if not model and _has_nothing_to_hide(rows, photo, id, posts[id], caption)),
     )
-    post_id = next(usable, 0)
-    return Plan({post_id: posts[post_id]}) if post_id else Plan(needs_upload=True, model=model, texts=caption)
+    if not (post_id := next(usable, 0)):
+        return Plan(needs_upload=True, model=model, texts=caption)
+    return Plan(
+        {post_id: posts[post_id]}, takes_upload=is_unused(rows, post_id, posts[post_id]), texts=caption
+    )
 
 
 def for_album(
@@ -205,6 +209,7 @@ def for_album(
     return Plan(
         {post_id: post} if post else {},
         needs_upload=post is None,
+        takes_upload=post_id in unused,
         widens=not uses.is_seen_by(photo, circle),
         details=details if post is None or is_upload(post) else None,
         texts=texts,

@@ -400,7 +400,7 @@ def edit_post(apply: Apply, command: EditPost, step: Step = "removes") -> None:
         album = _album(apply, post.author, new_media, post)
         for media_id, alt in command.alts:  # of new media; the others have theirs already
             if media_id not in media_ids:
-                album[media_id] = (album[media_id][0], described(album[media_id][1], alt))
+                album[media_id] = (album[media_id][0], described(apply, album[media_id][1], alt))
         edited = change_media(apply, user, command.post, edited, album)
         if apply.level < Level.VERSION_1_4:
             end_uses(apply, post.author, command.post, removed, "deletes")
@@ -457,7 +457,7 @@ def retract_post(apply: Apply, command: RetractPost) -> None:
         medium = media_rows.get(apply, post.author, entry.media)
         if medium is None or not medium.original:
             continue
-        marked = with_more(described(medium, entry.alt), retracted=retracted)
+        marked = with_more(described(apply, medium, entry.alt), retracted=retracted)
         if medium.posts != (command.post,):  # The library can still use it, for anybody.
             marked = shown_in(apply, post, marked, entry.alt)
         if medium.posts == (command.post,):

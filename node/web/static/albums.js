@@ -44,8 +44,8 @@ document.querySelector("[data-caption]")?.addEventListener("click", async (event
   event.preventDefault();
   const { dataset, textContent: title } = event.currentTarget;
   const field = h("textarea", { rows: 3, dir: "auto", "aria-label": title }, dataset.caption);
-  const act = () => call("PATCH", `/v1/posts/${dataset.post}`, { body: { caption: field.value } });
-  if (await ask({ title, confirm: t("save"), fields: [field], act })) location.reload();
+  const act = () => call("PATCH", dataset.texts, { body: { caption: field.value } });
+  if (await ask({ title, detail: dataset.detail, confirm: t("save"), fields: [field], act })) location.reload();
 });
 
 // Photos come first; these scripts can wait.

@@ -44,6 +44,7 @@ from node.features.follows.mute_commands import MuteUser
 from node.features.guests.commands import AddGuestPhoto
 from node.features.hand_over.commands import AcceptOffer, OfferShared
 from node.features.imports import linked_post_commands as linked_posts
+from node.features.library.commands import MakeUploads, Step
 from node.features.mail.queue_commands import QueueMail
 from node.features.member_groups.commands import CreateMemberGroup, GroupChoices, JoinMemberGroup
 from node.features.member_groups.sharing_commands import SendRoll
@@ -470,7 +471,8 @@ def test_deleted_accounts_leave_no_rows(settled, monkeypatch):
     network.run(anna, AddFolderFile(anna, album, 1, 1, AlbumPhotoMore(), bytes(16), ""))
     network.level = Level.VERSION_1_4
     network.run(anna, NoteFirstWrite(anna))
-    trash_a_photo_of(network, anna, network.post(anna))
+    trash_a_photo_of(network, anna, post := network.post(anna))
+    network.run(anna, MakeUploads(anna, (network.row(post).media[0].media,)))
     listed = ImportAccount("listed", "", bytes(16), "7a", 0, network.now + 10**9)
     pupil = network.run(anna, listed, ImportedAccount).user
     network.run(pupil, ResetPassword(pupil, "hash"))  # ends the card
@@ -527,6 +529,7 @@ def test_a_deleted_post_leaves_no_row_that_names_it():
     decide(network, ben, "hide", ("comment", made))
     album = network.run(ada, CreateAlbum(ada, AlbumChoices(title="Walk")))
     upload, _ = offer(network, ada, network.run(ada, MakeFullAlbumLink(ada, album, 0, "", True, False)))
+    [unused] = network.run(ada, MakeUploads(ada, (network.row(reposted).media[0].media,)), list[Step])
     show = Show(network, ben)
     entered = show.report(ben, show.enter(ada))
     network.settle()
@@ -536,10 +539,11 @@ def test_a_deleted_post_leaves_no_row_that_names_it():
     network.delete(ada, reposted)
     network.delete(ada, upload)
     network.delete(ada, entered)
+    network.delete(ada, unused.post)
     network.settle()
     assert not all_entries(network.rows, show.id)
     assert all(bytes.fromhex(key)[2] != POST_ROWS for key, _ in rows_with(network.rows, entered))
-    assert not rows_with(network.rows, post) and not rows_with(network.rows, upload)
+    assert not any(rows_with(network.rows, deleted) for deleted in (post, upload, unused.post))
     # The reposter's list and the notification keep the id, and are checked against the post when they are
     # read.
     assert all(bytes.fromhex(key)[2] != POST_ROWS for key, _ in rows_with(network.rows, reposted))

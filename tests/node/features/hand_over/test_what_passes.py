@@ -2,15 +2,17 @@
 
 import pytest
 
+from node.features.album_access.rows import AlbumPhoto, AlbumPhotoMore
 from node.features.albums.commands import AlbumChoices, ChangeAlbum, CreateAlbum, RemoveAlbumPhoto
 from node.features.albums.custody_commands import RenewAlbumLink
 from node.features.albums.upload_commands import DecideGuestUploads
+from node.features.albums.use_commands import ReplaceAlbumUpload
 from node.features.blocks.commands import BlockUser
 from node.features.deletion.commands import DeleteAccount
 from node.features.deletion.reads import photos_step
 from node.features.hand_over.commands import EndOffer
 from node.features.hand_over.reads import find_shared
-from node.features.library.commands import MakeUploads
+from node.features.library.commands import AddLibraryPhotos, CopyUploads, MakeUploads, Step
 from node.features.member_groups.commands import RemoveFromMemberGroup
 from node.social.audiences import ME
 from node.social.custody import acting_author, holder_of
@@ -138,6 +140,24 @@ def test_a_guests_photo_with_further_uploads_outlasts_the_owners_account(network
     counted, _ = photos_step(network.rows, school.teacher, None, {school.id})
     school.run(school.teacher, DeleteAccount(school.teacher))
     assert school.guests in school.seen(school.pupil) and sum(each.staying for each in counted) == 1
+    school.check()
+
+
+@pytest.mark.parametrize("is_older", [False, True])
+def test_a_guests_photo_outlasts_the_owners_account_in_all_albums_of_a_group(network, is_older):
+    school = School(network)
+    teacher, (post, media) = school.teacher, school.guests
+    other = child(school, "Best", audience=school.audience)
+    [step] = network.run(teacher, CopyUploads(teacher, ((media, post),)), list[Step])
+    photo = AlbumPhoto(step.post, teacher, AlbumPhotoMore(guest="Eve", is_listed=True))
+    school.run(other, AddLibraryPhotos(teacher, other, ((media, photo),)))
+    if is_older:  # The album with the later upload passes first.
+        school.run(other, ReplaceAlbumUpload(teacher, other, media, step.post, post))
+        school.run(school.id, ReplaceAlbumUpload(teacher, school.id, media, post, step.post))
+    school.run(teacher, DeleteAccount(teacher))
+    for album in (school.id, other):
+        school.id = album
+        assert media in [shown for _, shown in school.seen(school.pupil)]
     school.check()
 
 
