@@ -37,6 +37,17 @@ def posts_prefix(partition: int) -> bytes:
     return PostKey(compose(0, partition, 0)).encode()[:-8]
 
 
+def skip_if_empty(apply: Apply, number: int, prefix: bytes, level: int) -> bool:
+    """From this level on, complete a fill whose source has no rows. Returns whether the fill has begun."""
+    key = IndexFillKey(apply.partition, number)
+    if INDEX_FILLS.has(apply, key):
+        return True
+    if apply.level < level or any(apply.scan(prefix, after(prefix))):
+        return False
+    INDEX_FILLS.put(apply, key, COMPLETE)
+    return True
+
+
 class IndexFill(NamedTuple):
     number: int  # its name on disk
     source: Callable[[int], bytes]  # returns the prefix of a partition's rows from which the index is made
@@ -48,13 +59,7 @@ class IndexFill(NamedTuple):
         that a partition without earlier rows needs no fill.
 
         A command of a lower level can follow the fill, so the level alone does not decide."""
-        key = IndexFillKey(apply.partition, self.number)
-        if INDEX_FILLS.has(apply, key):
-            return True
-        if apply.level < Level.VERSION_1_3 or self._has_source(apply, apply.partition):
-            return False
-        INDEX_FILLS.put(apply, key, COMPLETE)
-        return True
+        return skip_if_empty(apply, self.number, self.source(apply.partition), Level.VERSION_1_3)
 
     def is_complete(self, rows: Reader, partition: int) -> bool:
         position = INDEX_FILLS.get(rows, IndexFillKey(partition, self.number))

@@ -14,7 +14,7 @@ from typing import Final
 from cluster.partition.apply import Apply
 from node.social import grids, mentions, story_rows
 from node.social import media as media_rows
-from node.social.alt_texts import alt_in, shown_in, shown_to
+from node.social.alt_texts import FILL_NUMBER, alt_in, shown_in, shown_to
 from node.social.audiences import AUDIENCES, CLOSE, EVERYONE, FOLLOWERS, ME, audience_of
 from node.social.changes import (
     AudienceNarrowed,
@@ -26,6 +26,7 @@ from node.social.changes import (
     announce,
 )
 from node.social.feature_levels import Level
+from node.social.index_fills import posts_prefix, skip_if_empty
 from node.social.keys import (
     CountsKey,
     DraftKey,
@@ -144,6 +145,7 @@ def pending_post(
 
 def add_post(apply: Apply, user: User, post_id: int, new: Post, album: Album) -> Post:
     """Write a new post and the album's media; publish it if all of them are ready."""
+    skip_if_empty(apply, FILL_NUMBER, posts_prefix(apply.partition), Level.VERSION_1_4)
     entries = []
     for media_id, (before, medium) in album.items():
         # A new upload has no readers yet.

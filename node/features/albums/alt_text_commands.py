@@ -12,7 +12,8 @@ from node.features.album_access.rows import stored_album
 from node.features.albums.use_commands import audience_for
 from node.features.posts.commands import ALBUM_MAX
 from node.social.album_uses import ALBUM_USES
-from node.social.alt_texts import is_described_again, shown_in, shown_to
+from node.social.alt_texts import FILL_NUMBER, shown_in, shown_to
+from node.social.audiences import ME
 from node.social.former_readers import ONLY_AUTHOR
 from node.social.index_fills import IndexFill, posts_prefix
 from node.social.keys import MediaKey, PostKey
@@ -26,14 +27,15 @@ class FillAltAudiences(msgspec.Struct, array_like=True, frozen=True, tag=3265):
 
 
 def _note_audiences(apply: Apply, key: bytes, value: bytes) -> None:
-    """An album in another partition cannot be read here, so it counts as private."""
+    """An album in another partition cannot be read here, so it counts as private. So does a text that was
+    changed in its post, because nobody knows who has seen it."""
     post_id, post = PostKey.decode(key).post, POSTS.codec.decode(key, value)
     for entry in post.media:
         media_key = MediaKey(post.author, entry.media)
-        before = MEDIA.get(apply, media_key) if entry.alt else None
-        if before is None or is_described_again(before):
+        if (before := MEDIA.get(apply, media_key)) is None or not before.alt:
             continue
-        medium = before if is_album_only(post) else shown_in(apply, post, before, entry.alt)
+        medium = before if entry.alt == before.alt else shown_to(apply, ME, before, before.alt)
+        medium = medium if is_album_only(post) else shown_in(apply, post, medium, entry.alt)
         for use, _ in list(ALBUM_USES.scan(apply, post_id)) if is_upload(post) else ():
             album = stored_album(apply, use.album) if partition_of(use.album) == apply.partition else None
             if use.media == entry.media:
@@ -45,7 +47,7 @@ def _note_audiences(apply: Apply, key: bytes, value: bytes) -> None:
             MEDIA.put(apply, media_key, medium)
 
 
-ALT_TEXTS_FILL: Final = IndexFill(22, posts_prefix, _note_audiences, changes_per_row=ALBUM_MAX)
+ALT_TEXTS_FILL: Final = IndexFill(FILL_NUMBER, posts_prefix, _note_audiences, changes_per_row=ALBUM_MAX)
 
 COMMANDS: Final[dict[type, Callable[..., Any]]] = {FillAltAudiences: ALT_TEXTS_FILL.begin}
 WORK: Final[dict[type, Callable[..., Any]]] = {FillAltAudiences: ALT_TEXTS_FILL.go_on}

@@ -51,22 +51,25 @@ from node.features.albums.commands import (
     without_declaration,
 )
 from node.features.albums.custody_uploads import (
+    FURTHER_UPLOADS_MAX,
     find_held,
-    give_upload,
+    further_uploads,
+    give_photo,
     held_uploads,
+    lasting_places,
     make_custodian,
     pass_upload,
-    spare_uploads,
+    passing_medium,
+    room_for_passing,
 )
 from node.features.albums.shelf_commands import send_label
 from node.features.albums.tree_commands import leave_to_work, release_children, relist
-from node.features.albums.use_commands import replace_upload
 from node.features.member_groups.custody_reads import require_in_charge
 from node.features.member_groups.rows import is_member
 from node.features.member_groups.sharing_commands import LeftGroup
 from node.features.posts.commands import begin_deletion
 from node.social import absences, guest_links, trash_rows
-from node.social.album_uses import ALBUM_USES, AlbumKey
+from node.social.album_uses import AlbumKey, guest_of
 from node.social.audiences import EVERYONE, group_of
 from node.social.custody import (
     OWN_EVENTS,
@@ -81,7 +84,8 @@ from node.social.feature_levels import Level
 from node.social.guest_links import GUEST_LINKS, GuestLinkKey
 from node.social.keys import CountsKey, PostKey
 from node.social.media import MEDIA_PER_PIECE, has_room
-from node.social.records import COUNTS, POSTS
+from node.social.post_states import is_deleted, is_gone
+from node.social.records import COUNTS, POSTS, Post
 from node.social.state_machine import encode
 from node.social.stored_notifications import notify, withdraw
 from storage.ids import partition_of
@@ -192,7 +196,7 @@ def _set_removed_apart(
         return None
     passing = {photo.post for _, photo in _all_photos(apply, album_id)}
     passing |= {trashed.photo.post for _, trashed in TRASHED_PHOTOS.scan(apply, album_id)}
-    posts = tuple(post_id for post_id in held_uploads(apply, album_id) if post_id not in passing)
+    posts = tuple(id for ids in held_uploads(apply, album_id) if passing.isdisjoint(ids) for id in ids)
     if not posts:
         return None
     keeper = apply.mint()
@@ -205,11 +209,11 @@ def _set_removed_apart(
 
 def keep_removed_photos(apply: Apply, work: KeepRemovedPhotos) -> KeepRemovedPhotos | None:
     for number, post_id in enumerate(work.posts):
-        if not apply.has_room(GIVEN_ROWS):
-            return replace(work, posts=work.posts[number:])
         held = find_held(apply, post_id, work.custodian)
+        if not apply.has_room(max(GIVEN_ROWS, room_for_passing(len(held[1].posts) if held else 0))):
+            return replace(work, posts=work.posts[number:])
         if held and holder_of(apply, work.keeper):
-            give_upload(apply, post_id, *held, work.keeper)
+            give_photo(apply, *held, work.keeper)
         elif held:
             begin_deletion(apply, post_id, held[0])
     return None
@@ -235,41 +239,72 @@ def pass_guest_photos(apply: Apply, work: PassGuestPhotos) -> PassGuestPhotos | 
     for key, photo in list(_all_photos(apply, album_id)):
         if photo.by != work.first_owner or photo.guest is None:
             continue
-        if is_deleting:
-            _end_spare_uploads(apply, photo.post, work.first_owner)
-        if not has_room(apply):
+        further = _lasting_uploads(apply, photo.post, work.first_owner) if is_deleting else []
+        if not (has_room(apply) and apply.has_room(room_for_passing(len(further)))):
             rest = work
             break
-        if not pass_upload(apply, photo.post, work.first_owner, album_id):
-            continue
-        if isinstance(key, WaitingPhotoKey):
-            WAITING_PHOTOS.put(apply, key, replace(photo, by=album_id))
-            continue
-        assert photo.more is not None
-        more = replace(
-            photo.more, is_full_size=has_full_size(apply, album_id, photo),
-            is_listed=is_listed(apply, album_id, photo), day=day_of(apply, album_id, photo),
-        )  # fmt: skip
-        leave_batch(apply, key, photo)
-        ALBUM_PHOTOS.put(apply, key, after := AlbumPhoto(photo.post, album_id, more))
-        join_batch(apply, key, after)
-        passed[key] = photo
+        if pass_upload(apply, photo.post, work.first_owner, album_id, further):
+            passed |= _note_passed(apply, key, photo)
+            _note_further(apply, further, work.first_owner)
     remove_from_cards(apply, album_id, passed)
     return rest
 
 
-def _end_spare_uploads(apply: Apply, post_id: int, owner: int) -> None:
-    """The account's other uploads would take a guest's photo with them, so its albums share this one."""
-    for spare_id, spare in spare_uploads(apply, post_id).items():
-        if spare.author != owner:
-            continue
-        for use, _ in list(ALBUM_USES.scan(apply, spare_id)):
-            is_here = partition_of(use.album) == apply.partition
-            album = stored_album(apply, use.album) if is_here else None
-            if album and album.owner == owner and has_room(apply):
-                replace_upload(apply, AlbumPhotoKey(use.album, use.media), owner, spare_id, post_id)
-        if has_room(apply):
-            begin_deletion(apply, spare_id, spare)
+def _note_passed(
+    apply: Apply, key: AlbumPhotoKey | WaitingPhotoKey, photo: AlbumPhoto
+) -> dict[AlbumPhotoKey, AlbumPhoto]:
+    """List the photo as that of the album's custodian. Returns what must leave the cards."""
+    album_id = key.album
+    if isinstance(key, WaitingPhotoKey):
+        WAITING_PHOTOS.put(apply, key, replace(photo, by=album_id))
+        return {}
+    assert photo.more is not None
+    more = replace(
+        photo.more, is_full_size=has_full_size(apply, album_id, photo),
+        is_listed=is_listed(apply, album_id, photo), day=day_of(apply, album_id, photo),
+    )  # fmt: skip
+    leave_batch(apply, key, photo)
+    ALBUM_PHOTOS.put(apply, key, after := AlbumPhoto(photo.post, album_id, more))
+    join_batch(apply, key, after)
+    return {key: photo}
+
+
+def _lasting_uploads(apply: Apply, post_id: int, owner: int) -> list[int]:
+    """Return the further uploads of a deleted account that pass with a guest's photo, and delete the others
+    while there is room."""
+    further = {id: post for id, post in further_uploads(apply, post_id).items() if post.author == owner}
+    lasting = [id for id, post in further.items() if not is_gone(post) and lasting_places(apply, id, owner)]
+    for other_id, other in further.items():
+        if not has_room(apply):
+            break
+        if other_id in lasting[:FURTHER_UPLOADS_MAX]:  # The links of all would not fit into one apply.
+            guest_links.forget_post(apply, owner, other_id)
+        else:
+            begin_deletion(apply, other_id, other)
+    return lasting[:FURTHER_UPLOADS_MAX]
+
+
+def _note_further(apply: Apply, uploads: list[int], owner: int) -> None:
+    """Albums that were handed over earlier get no other turn."""
+    for key in (key for post_id in uploads for key in lasting_places(apply, post_id, owner)):
+        photo = ALBUM_PHOTOS.get(apply, key)
+        if photo and photo.by == owner and photo.guest is not None and holder_of(apply, key.album):
+            remove_from_cards(apply, key.album, _note_passed(apply, key, photo))
+
+
+def pass_before_deletion(apply: Apply, post_id: int, post: Post) -> bool:
+    """Leave a guest's photo of a deleted account to the albums that were handed over without it. Returns
+    whether the caller must leave the account's posts alone for this apply."""
+    if apply.level < Level.VERSION_1_4 or guest_of(apply, post_id) is None:
+        return False
+    albums = [key.album for key in lasting_places(apply, post_id, post.author) if holder_of(apply, key.album)]
+    if not albums or not passing_medium(apply, post_id, post, further_uploads(apply, post_id)):
+        return False
+    if pass_guest_photos(apply, PassGuestPhotos(albums[0], post.author)) is None:
+        left = POSTS.get(apply, PostKey(post_id))
+        if left and left.author == post.author and not is_deleted(left) and has_room(apply):
+            begin_deletion(apply, post_id, left)
+    return True
 
 
 def empty_held_trash(apply: Apply, work: EmptyHeldTrash) -> EmptyHeldTrash | None:

@@ -1,15 +1,17 @@
 """Gives the uploads of guests to a custodian. They keep their ids, likes and comments."""
 
 from collections.abc import Iterable
-from typing import Any
+from typing import Any, Final
 
 from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
 from node.features.accounts.mention_rows import forget_mentions
 from node.features.album_access.reaction_rows import forget_reactions
+from node.features.album_access.rows import AlbumPhotoKey, stored_album
 from node.social import guest_links, legal_copies, media, publication, trash_rows
-from node.social.album_uses import guest_of
+from node.social.album_uses import ALBUM_USES, guest_of
+from node.social.audiences import group_of
 from node.social.checked_media import TO_CLASSIFY, ToClassifyKey
 from node.social.custody import MOVED, MovedKey, holder_of, is_elsewhere, put_custodian
 from node.social.keys import (
@@ -26,6 +28,7 @@ from node.social.keys import (
 )
 from node.social.legal_rows import CHANGED
 from node.social.library_rows import mark_media
+from node.social.media import RESERVED_ROWS
 from node.social.picture_vectors import (
     PICTURE_OPT_OUTS,
     PictureOptOutKey,
@@ -52,7 +55,11 @@ from node.social.records import (
 )
 from node.social.space_sums import outdate_sums
 from node.social.upload_marks import other_uploads
+from storage.ids import partition_of
 from storage.rows import PRESENT, Reader, Table
+
+ROWS_PER_UPLOAD: Final = 30  # changes that pass it on, with its row in one album
+FURTHER_UPLOADS_MAX: Final = 50  # that pass with a photo; they must fit into one apply
 
 
 def make_custodian(apply: Apply, album_id: int, former: int, holder: int) -> None:
@@ -68,8 +75,25 @@ def make_custodian(apply: Apply, album_id: int, former: int, holder: int) -> Non
     put_custodian(apply, album_id, holder, downloads)
 
 
-def spare_uploads(rows: Reader, post_id: int) -> dict[int, Post]:
-    """Return the uploads for further albums that alone keep a guest's photo from passing."""
+def lasting_places(rows: Reader, post_id: int, owner: int) -> list[AlbumPhotoKey]:
+    """Return where albums go on showing a guest's upload after its owner's account has ended: those of a
+    group, and those that the owner has handed over."""
+    keys = [AlbumPhotoKey(use.album, use.media) for use, _ in ALBUM_USES.scan(rows, post_id)]
+    return [
+        key for key in keys if partition_of(key.album) == partition_of(owner) and _lasts(rows, key, owner)
+    ]
+
+
+def _lasts(rows: Reader, key: AlbumPhotoKey, owner: int) -> bool:
+    if (album := stored_album(rows, key.album)) is None:
+        return False
+    if album.custody:
+        return bool(holder_of(rows, key.album)) and any(each.user == owner for each in album.custody.former)
+    return album.owner == owner and bool(group_of(album.audience)) and not (album.trashed or album.hidden)
+
+
+def further_uploads(rows: Reader, post_id: int) -> dict[int, Post]:
+    """Return the uploads for further albums that alone keep a guest's photo from passing in a hand-over."""
     others = {id: post for id, post in other_uploads(rows, post_id).items() if is_album_only(post)}
     post = POSTS.get(rows, PostKey(post_id))
     if post is None or any(map(why_hidden, others.values())):
@@ -77,33 +101,37 @@ def spare_uploads(rows: Reader, post_id: int) -> dict[int, Post]:
     return others if passing_medium(rows, post_id, post, others) else {}
 
 
-def passing_medium(rows: Reader, post_id: int, post: Post, spare: Iterable[int] = ()) -> Media | None:
+def room_for_passing(uploads: int) -> int:
+    return RESERVED_ROWS + uploads * ROWS_PER_UPLOAD
+
+
+def passing_medium(rows: Reader, post_id: int, post: Post, further: Iterable[int] = ()) -> Media | None:
     """Return the medium of a guest's upload, unless its owner has also posted it, or uses it otherwise. One
     that moderators hide stays with the account that their case is about."""
     if is_gone(post) or why_hidden(post) or not is_album_only(post) or len(post.media) != 1 or is_draft(post):
         return None
     medium = media.get(rows, post.author, post.media[0].media)
-    if medium is None or {*medium.posts} != {post_id, *spare} or medium.avatar:
+    if medium is None or {*medium.posts} != {post_id, *further} or medium.avatar:
         return None
     is_from_guest = kind_of(rows, post_id, post) == "upload" and guest_of(rows, post_id) is not None
     return medium if is_from_guest else None
 
 
-def pass_upload(apply: Apply, post_id: int, former: int, custodian: int) -> bool:
+def pass_upload(apply: Apply, post_id: int, former: int, custodian: int, further: Iterable[int] = ()) -> bool:
     """Return whether a custodian has the upload now; that may be the one of another album."""
     post = POSTS.get(apply, PostKey(post_id))
     if post is None or post.author != former:
         return post is not None
-    medium = passing_medium(apply, post_id, post)
+    medium = passing_medium(apply, post_id, post, further)
     if medium is None or post.more is None or IMPORTS.has(apply, ImportKey(custodian, post.more.imported)):
         return False
-    give_upload(apply, post_id, post, medium, custodian)
+    give_photo(apply, post, medium, custodian)
     return True
 
 
-def held_uploads(rows: Reader, custodian: int) -> list[int]:
-    """Return a custodian's posts, also hidden and trashed ones."""
-    return [medium.posts[0] for _, medium in MEDIA.scan(rows, custodian) if medium.posts]
+def held_uploads(rows: Reader, custodian: int) -> list[tuple[int, ...]]:
+    """Return the posts of each of a custodian's photos, also hidden and trashed ones."""
+    return [medium.posts for _, medium in MEDIA.scan(rows, custodian)]
 
 
 def find_held(rows: Reader, post_id: int, custodian: int) -> tuple[Post, Media] | None:
@@ -114,13 +142,22 @@ def find_held(rows: Reader, post_id: int, custodian: int) -> tuple[Post, Media] 
     return (post, medium) if medium else None
 
 
-def give_upload(apply: Apply, post_id: int, post: Post, medium: Media, custodian: int) -> None:
+def give_photo(apply: Apply, post: Post, medium: Media, custodian: int) -> None:
+    """Move the medium of this upload, with all its uploads."""
+    for key, upload in POSTS.get_many(apply, map(PostKey, medium.posts)).items():
+        _give_upload(apply, key.post, upload, custodian)
+    if not COUNTS.has(apply, CountsKey(post.author)):
+        medium = replace(medium, alt="")
+    _move_medium(apply, post.media[0].media, medium, post.author, custodian)
+
+
+def _give_upload(apply: Apply, post_id: int, post: Post, custodian: int) -> None:
     former = post.author
     legal_copies.keep_post(apply, post_id, post, CHANGED)
     forget_reactions(apply, post_id, former)
     guest_links.forget_post(apply, former, post_id)
     if not COUNTS.has(apply, CountsKey(former)):  # The account is being deleted.
-        post, medium = _without_texts(apply, post_id, post), replace(medium, alt="")
+        post = _without_texts(apply, post_id, post)
     if is_trashed(post):  # It is in no other list.
         assert post.more is not None
         POSTS.put(apply, PostKey(post_id), replace(post, author=custodian))
@@ -129,7 +166,6 @@ def give_upload(apply: Apply, post_id: int, post: Post, medium: Media, custodian
         trash_rows.move(apply, trash_stamp(post), former, custodian)
     else:
         publication.change_author(apply, post_id, post, custodian)
-    _move_medium(apply, post.media[0].media, medium, former, custodian)
 
 
 def _without_texts(apply: Apply, post_id: int, post: Post) -> Post:

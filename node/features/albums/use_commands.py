@@ -55,20 +55,13 @@ class AlbumPhotoUsedBy(AlbumPhotoUsed, frozen=True, tag=3261):
 
 def replace_album_upload(apply: Apply, command: ReplaceAlbumUpload) -> None:
     key = AlbumPhotoKey(command.album, command.media)
-    if not replace_upload(apply, key, command.user, command.before, command.after):
-        raise Refused("conflict", "this photo has changed meanwhile; try again")
-
-
-def replace_upload(apply: Apply, key: AlbumPhotoKey, author: int, before: int, after: int) -> bool:
-    """Return whether the album had the photo from the upload `before`."""
     album, photo = stored_album(apply, key.album), ALBUM_PHOTOS.get(apply, key)
-    if album is None or photo is None or (photo.post, photo.by) != (before, author):
-        return False
+    if album is None or photo is None or (photo.post, photo.by) != (command.before, command.user):
+        raise Refused("conflict", "this photo has changed meanwhile; try again")
     remove_from_cards(apply, key.album, {key: photo})
-    ALBUM_PHOTOS.put(apply, key, replaced := msgspec.structs.replace(photo, post=after))
+    ALBUM_PHOTOS.put(apply, key, replaced := msgspec.structs.replace(photo, post=command.after))
     tell_post(apply, key, photo, is_used=False)
     tell_post(apply, key, replaced, is_used=True)
-    return True
 
 
 def tell_post(

@@ -25,7 +25,7 @@ from node.features.accounts import (
     waiting_account_commands,
 )
 from node.features.album_access.rows import stored_album
-from node.features.albums.custody_commands import leave_albums_piece, lose_owner
+from node.features.albums.custody_commands import leave_albums_piece, lose_owner, pass_before_deletion
 from node.features.announcements import commands as announcements
 from node.features.archives import commands as archives
 from node.features.blocks.commands import BlockGone
@@ -274,7 +274,7 @@ def _posts(apply: Apply, user: int, limit: int) -> bool:
     """Albums come first, because those that stay keep the photos of guests."""
     if apply.level >= Level.VERSION_1_3 and not leave_albums_piece(apply, user):
         return False
-    return posts.delete_posts_piece(apply, user, limit)
+    return posts.delete_posts_piece(apply, user, limit, pass_before_deletion)
 
 
 def _media(apply: Apply, user: int, limit: int) -> bool:

@@ -35,7 +35,7 @@ from node.features.follows import reads as listings
 from node.features.guests.views import view_guest_photos
 from node.features.home.above_posts import FeedTop, read_feed_top, read_profile_top
 from node.features.home.home_feed import FEED_LIMIT, explained, people_to_follow, read_home
-from node.features.library.text_actions import find_post_in
+from node.features.library.text_actions import plan_writing
 from node.features.media.rights_commands import may_download
 from node.features.moderation import decision_commands, removal_commands
 from node.features.notifications.views import LIST, find_entries
@@ -72,6 +72,7 @@ from node.runtime.remote_lookup import RemoteOrigins
 from node.runtime.site_settings import OFF
 from node.social import people, visibility
 from node.social.album_uses import guest_of
+from node.social.custody import holder_of
 from node.social.entry_photos import entered_in
 from node.social.people import NOBODY, AvatarUrl, PeoplePage, UserView, rfc3339
 from node.social.picture_vectors import gets_vectors
@@ -168,7 +169,8 @@ def album_photo_page(
     row = cut_down(shown.post, {media_id}, is_full_size=shown.is_full_size)
     view = view_post(node, rows, viewer, post_pages.SeenPost(shown.post_id, row, slide.photo.liked_by_me))
     raw = msgspec.json.encode(msgspec.structs.replace(view, sensitive=slide.photo.sensitive))
-    values["is_shared"] = row.author == viewer and find_post_in(viewer, album_id, media_id, rows)[1]
+    if viewer in (row.author, holder_of(rows, row.author) or None):
+        values["writing"] = plan_writing(viewer, album_id, media_id, rows)
     return _show_post(
         node, web, request, rows, row, raw, "album_post.html", is_upload=is_upload(row), **values
     )

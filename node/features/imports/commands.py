@@ -345,7 +345,7 @@ def _album(
             raise Refused("invalid_field", f"focus: {focus}, want 0 to {PERCENT_MAX} percent")
         if file.media:
             medium = _uploaded(apply, command.author, file)
-            after = described(apply, medium, file.alt) if file.alt else medium
+            after = described(medium, file.alt) if file.alt else medium
             if focus and media_rows.is_photo(medium):
                 after = media_rows.with_more(after, focus=focus, settings=0)  # its thumbnail is outdated
             album[file.media] = (medium, _with_facts(after, facts.get(number)))

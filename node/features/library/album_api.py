@@ -80,7 +80,7 @@ async def upload_album_photo(
 
 @routes.add(
     "PATCH", f"{ALBUM}/photos/<id:media_id>/texts",
-    "Change the texts of your photo for this album. If other people see its upload elsewhere, the album gets "
+    "Change the texts of your photo for this album. If its upload is in other places too, the album may get "
     "a separate one, without likes, comments and tags. A post that is no upload changes everywhere",
     body=PhotoTexts, answers={200: AlbumPhotoView},
     problems=(*OWN, "invalid_field", "conflict", "edit_locked", *CHECKED), publishes=True,

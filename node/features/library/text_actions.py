@@ -5,10 +5,11 @@ a profile.
 """
 
 from contextlib import suppress
-from functools import partial
+from typing import Literal, NamedTuple
 
 from cluster.partition.commands import Refused
-from node.features.album_access.rows import album_not_found
+from node.features.album_access.reads import find_shown
+from node.features.album_access.rows import album_not_found, require_album
 from node.features.albums.actions import send_to_album
 from node.features.albums.use_commands import ReplaceAlbumUpload
 from node.features.library.commands import CopyUploads
@@ -18,34 +19,65 @@ from node.features.library.viewers import Uses
 from node.features.posts.actions import delete_post, edit_post
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
+from node.social.custody import with_held
 from node.social.feature_levels import Level
+from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey
+from node.social.post_kinds import is_album_only, is_upload
+from node.social.records import Post
 from storage.ids import partition_of
 from storage.rows import Reader
 
 
-def find_post_in(user: int, album_id: int, media_id: int, rows: Reader) -> tuple[int, bool]:
-    """Return the post through which the album shows the user's photo, or 0; and whether the album needs a
-    separate upload for texts of its own."""
-    photo = photos_among(rows, user, [media_id]).get(media_id)
-    if photo is None or album_id not in photo.albums:
-        return 0, False
-    return photo.albums[album_id], Uses(rows, user).reaches_further(photo, album_id)
+class Writing(NamedTuple):
+    """What a new text in one album does."""
+
+    post_id: int
+    post: Post
+    needs_copy: bool = False
+    notice: Literal["", "everywhere", "apart"] = ""  # Other places get the text, or keep the reactions.
+
+
+def plan_writing(user: int, album_id: int, media_id: int, rows: Reader) -> Writing | None:
+    """Return None unless the album shows this photo of the user's. Likes, comments and tags cannot follow a
+    copy, so an upload that has some stays shared if its texts reach nobody else."""
+    photos = (photos_among(rows, account, [media_id]).get(media_id) for account in with_held(rows, user))
+    if (photo := next((photo for photo in photos if photo and album_id in photo.albums), None)) is None:
+        return None
+    post_id, uses = photo.albums[album_id], Uses(rows, user)
+    post, tags = photo.posts[post_id], PEOPLE_TAGS.get(rows, PeopleTagsKey(post_id))
+    if is_album_only(post) and len(post.media) == 1 and [*photo.albums.values()].count(post_id) == 1:
+        return Writing(post_id, post)
+    # Those viewers see the upload only through its own audience, which a copy would lack.
+    needs_audience = not is_album_only(post) and uses.awaits_consent(photo, album_id)
+    if is_upload(post) and photo.owner == user and not needs_audience:
+        has_reactions = post.likes or post.comments or (tags and tags.tags)
+        if not has_reactions or uses.reaches_further(photo, album_id):
+            return Writing(post_id, post, needs_copy=True, notice="apart" if has_reactions else "")
+    return Writing(post_id, post, notice="everywhere")
 
 
 async def write_in_album(
     caller: Caller, album_id: int, media_id: int, *, caption: str | None, alt: str | None
 ) -> None:
-    """None leaves a text unchanged. A post that is no upload changes wherever it is shown."""
+    """None leaves a text unchanged."""
     database, alts = caller.node.database, {} if alt is None else {media_id: alt}
     if partition_of(album_id) >= caller.node.partitions:
         raise album_not_found(album_id)
     await database.require_current(caller.home, partition_of(album_id))
-    post_id, is_shared = await database.with_rows(partial(find_post_in, caller.user, album_id, media_id))
-    if not post_id:
+
+    def plan(rows: Reader) -> Writing | None:
+        listed = album_id, require_album(rows, album_id, caller.user)
+        if not find_shown(rows, listed, media_id, caller.user):
+            return None
+        return plan_writing(caller.user, album_id, media_id, rows)
+
+    if (writing := await database.with_rows(plan)) is None:
         raise Refused("not_found", f"the album has no photo {media_id} of yours")
-    if not is_shared or (caption, alt) == (None, None):
+    post_id, post = writing.post_id, writing.post
+    present_alt = next(entry.alt for entry in post.media if entry.media == media_id)
+    if not writing.needs_copy or (caption in (None, post.caption) and alt in (None, present_alt)):
         await edit_post(caller, post_id, caption=caption, alts=alts)
-        await database.require_visible(caller.home)
+        await database.require_visible(partition_of(post_id))
         return
     database.require_level(Level.VERSION_1_4)
     [copy] = (

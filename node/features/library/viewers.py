@@ -100,16 +100,22 @@ class Uses:
         return any(own.contains(circle, self.user) for own in circles)
 
     def reaches_further(self, photo: Photo, album_id: int) -> bool:
-        """Return whether the texts of the album's upload may reach people who do not see it there. A place
-        that nobody else sees may be shared or restored later."""
+        """Return whether the texts of the album's upload may reach people who do not see it there. An album
+        in the trash may be restored, and other photos of the upload may be anywhere."""
         post_id, anybody = photo.albums[album_id], Circle(self.user, EVERYONE)
         uses = {(use.kind, use.id): use for use in self.of(photo) if use.post_id == post_id}
-        if (here := uses.pop(("album", album_id), None)) is None or not is_upload(here.post):
-            return False
-        alone, own = Circle(self.user), self._certain(photo, here)
-        others = [anybody if alone.contains(use.circle, self.user) else use.circle for use in uses.values()]
+        here = uses.pop(("album", album_id))
+        others = [anybody if use.album and use.album.trashed else use.circle for use in uses.values()]
         others += [anybody] if len(here.post.media) > 1 else []
-        return not all(own.contains(other, self.user) for other in others)
+        return not all(self._certain(photo, here).contains(other, self.user) for other in others)
+
+    def awaits_consent(self, photo: Photo, album_id: int) -> bool:
+        """Return whether the album has viewers to whom the author has not agreed for this photo."""
+        album = self._album(album_id)
+        if album is None or not is_bound(album_id, album, photo.owner):
+            return False
+        consent = consent_for(self.rows, album_id, album, photo.id, photo.owner)
+        return is_narrower(self.rows, consent, album, self._reach(album_id, album))
 
     def _certain(self, photo: Photo, use: Use) -> Circle:
         """Return people who all see the photo in this use."""

@@ -165,7 +165,7 @@ def set_alt(apply: Apply, command: SetAlt) -> None:
     if media_rows.is_apart(medium):
         raise Refused("conflict", f"medium {command.media} belongs to a guest or a message")
     media_rows.check_text("alt", command.alt, media_rows.ALT_MAX)
-    media_rows.put(apply, command.owner, command.media, medium, described(apply, medium, command.alt))
+    media_rows.put(apply, command.owner, command.media, medium, described(medium, command.alt))
 
 
 _Functions = dict[type, Callable[..., Any]]

@@ -400,7 +400,7 @@ def edit_post(apply: Apply, command: EditPost, step: Step = "removes") -> None:
         album = _album(apply, post.author, new_media, post)
         for media_id, alt in command.alts:  # of new media; the others have theirs already
             if media_id not in media_ids:
-                album[media_id] = (album[media_id][0], described(apply, album[media_id][1], alt))
+                album[media_id] = (album[media_id][0], described(album[media_id][1], alt))
         edited = change_media(apply, user, command.post, edited, album)
         if apply.level < Level.VERSION_1_4:
             end_uses(apply, post.author, command.post, removed, "deletes")
@@ -457,7 +457,7 @@ def retract_post(apply: Apply, command: RetractPost) -> None:
         medium = media_rows.get(apply, post.author, entry.media)
         if medium is None or not medium.original:
             continue
-        marked = with_more(described(apply, medium, entry.alt), retracted=retracted)
+        marked = with_more(described(medium, entry.alt), retracted=retracted)
         if medium.posts != (command.post,):  # The library can still use it, for anybody.
             marked = shown_in(apply, post, marked, entry.alt)
         if medium.posts == (command.post,):
@@ -509,9 +509,11 @@ def end_post(apply: Apply, work: EndPost) -> EndPost | None:
 
 
 # --- the end of an account -----------------------------------------------------------------------------
-def delete_posts_piece(apply: Apply, owner: int, limit: int) -> bool:
+def delete_posts_piece(
+    apply: Apply, owner: int, limit: int, passes_on: Callable[[Apply, int, Post], bool]
+) -> bool:
     """Delete posts of a deleted account, oldest first, up to `limit` and MEDIA_PER_PIECE media in all; True
-    when none is left."""
+    when none is left. `passes_on` may keep a post for another account, which ends the piece."""
     room = MEDIA_PER_PIECE
     post_ids: list[int] = []
     for _, entry in TIMELINES.scan(apply, owner, reverse=True):
@@ -534,7 +536,7 @@ def delete_posts_piece(apply: Apply, owner: int, limit: int) -> bool:
         post = POSTS.get(apply, PostKey(post_id))
         if post is None:
             raise AssertionError(f"post {post_id} of author {owner} has a place and no row")
-        if (number and len(post.media) > room) or not has_room(apply):
+        if (number and len(post.media) > room) or not has_room(apply) or passes_on(apply, post_id, post):
             return False
         room -= len(post.media)
         begin_deletion(apply, post_id, post)

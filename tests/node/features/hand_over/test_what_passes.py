@@ -5,8 +5,8 @@ import pytest
 from node.features.album_access.rows import AlbumPhoto, AlbumPhotoMore
 from node.features.albums.commands import AlbumChoices, ChangeAlbum, CreateAlbum, RemoveAlbumPhoto
 from node.features.albums.custody_commands import RenewAlbumLink
+from node.features.albums.custody_uploads import FURTHER_UPLOADS_MAX
 from node.features.albums.upload_commands import DecideGuestUploads
-from node.features.albums.use_commands import ReplaceAlbumUpload
 from node.features.blocks.commands import BlockUser
 from node.features.deletion.commands import DeleteAccount
 from node.features.deletion.reads import photos_step
@@ -143,21 +143,27 @@ def test_a_guests_photo_with_further_uploads_outlasts_the_owners_account(network
     school.check()
 
 
-@pytest.mark.parametrize("is_older", [False, True])
-def test_a_guests_photo_outlasts_the_owners_account_in_all_albums_of_a_group(network, is_older):
+@pytest.mark.parametrize("is_handed_over", [False, True])
+def test_a_guests_photo_outlasts_the_owners_account_in_many_albums(network, is_handed_over):
     school = School(network)
-    teacher, (post, media) = school.teacher, school.guests
-    other = child(school, "Best", audience=school.audience)
-    [step] = network.run(teacher, CopyUploads(teacher, ((media, post),)), list[Step])
-    photo = AlbumPhoto(step.post, teacher, AlbumPhotoMore(guest="Eve", is_listed=True))
-    school.run(other, AddLibraryPhotos(teacher, other, ((media, photo),)))
-    if is_older:  # The album with the later upload passes first.
-        school.run(other, ReplaceAlbumUpload(teacher, other, media, step.post, post))
-        school.run(school.id, ReplaceAlbumUpload(teacher, school.id, media, post, step.post))
+    teacher, (post, media), albums = school.teacher, school.guests, [school.id]
+    for _ in range(FURTHER_UPLOADS_MAX):
+        albums.append(other := child(school, "Best", audience=school.audience))
+        [step] = network.run(teacher, CopyUploads(teacher, ((media, post),)), list[Step])
+        photo = AlbumPhoto(step.post, teacher, AlbumPhotoMore(guest="Eve", is_listed=True, batch="b"))
+        school.run(other, AddLibraryPhotos(teacher, other, ((media, photo),)))
+    for album in albums if is_handed_over else ():
+        school.hand_over(school.heir, shared_id=album)
+    [counted], _ = photos_step(network.rows, teacher, None, set() if is_handed_over else {*albums})
     school.run(teacher, DeleteAccount(teacher))
-    for album in (school.id, other):
+    school.check()
+    if is_handed_over:  # The custodian that has the photo passes on, without it in its own album.
+        school.run(school.id, RemoveAlbumPhoto(school.heir, school.id, media))
+        school.hand_over(school.pupil, shared_id=albums.pop(0))
+    for album in albums:
         school.id = album
         assert media in [shown for _, shown in school.seen(school.pupil)]
+    assert counted.staying == 1
     school.check()
 
 

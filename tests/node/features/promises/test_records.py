@@ -3,17 +3,18 @@
 import pytest
 
 from node.features.album_access.rows import AlbumPhotoMore
-from node.features.albums.alt_text_commands import FillAltAudiences
+from node.features.albums.alt_text_commands import ALT_TEXTS_FILL, FillAltAudiences
 from node.features.albums.commands import AlbumChoices, CreateAlbum, CreateAlbumPost
 from node.features.albums.upload_commands import AddAlbumUpload
 from node.features.library.commands import MakeDescribedUpload, Step, TakeUploads, texts_digest
-from node.features.media.edit_commands import SetAlt
 from node.features.posts.choices import Choices
 from node.features.posts.commands import Created, CreatePost, EditPost
+from node.social import media as media_rows
 from node.social.audiences import CLOSE, EVERYONE, ME
 from node.social.feature_levels import Level
 from node.social.index_fills import STEP_ROWS
 from node.social.upload_claims import LASTS_MS
+from storage.ids import partition_of
 from tests.node.social.media_fixture import JPEG, MediaNetwork
 
 
@@ -80,14 +81,20 @@ def test_an_alt_text_of_version_1_3_stays_with_its_readers(network, in_album, au
             network.run(album, AddAlbumUpload(ada, album, post, media, AlbumPhotoMore()))
         else:
             post_with(network, ada, media, audience)
+    for post in media_rows.get(network.rows, ada, uploads[1][1]).posts:
+        network.run(ada, EditPost(ada, post, None, (), None, ((uploads[1][1], ""),)))
     network.settle()
     network.level = Level.VERSION_1_4
-    shown, described_again, unused = [media for _, media in uploads]
-    network.run(ada, SetAlt(ada, described_again, "Water"))
+    shown, cleared, unused = [media for _, media in uploads]
     network.run(ada, FillAltAudiences())
     assert post_with(network, ada, shown, audience) == "Water"
-    alts = [post_with(network, ada, media, EVERYONE) for media in (shown, described_again, unused)]
-    assert alts == [alt, "Water", "Water"]
+    alts = [post_with(network, ada, media, EVERYONE) for media in (shown, cleared, unused)]
+    assert alts == [alt, "", "Water"]
+
+
+def test_a_new_site_needs_no_fill_of_alt_texts(network):
+    new_upload(network, ada := network.sign_up("ada"), "Water")
+    assert ALT_TEXTS_FILL.next_ms(network.rows, partition_of(ada)) is None
 
 
 def test_the_alt_texts_of_many_posts_get_their_audiences_in_steps(network):

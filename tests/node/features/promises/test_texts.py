@@ -89,48 +89,6 @@ async def test_two_requests_at_once_both_bring_the_photos_own_caption(node):
     assert post["caption"] == "Lake" and await texts_in(ben, album) == [("Lake", "")]
 
 
-async def test_a_text_for_one_album_leaves_a_shared_upload(node, monkeypatch):
-    monkeypatch.setattr("node.features.library.plans._shareable", lambda _uses, photo, _circle: photo.posts)
-    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
-    public, private = await new_album(ada), await new_album(ada, audience="me")
-    sent = await send(ada, public, 1, caption="Lake", alt="Water")
-    await by_library(ada, private, None, sent)
-    last = await send(ada, private, 2)
-    await ben.call("POST", f"/v1/posts/{sent['post_id']}/like")
-
-    async def write_in(album, **body):
-        return (await ada.call("PATCH", f"{album}/photos/{sent['id']}/texts", json=body))["post_id"]
-
-    async def is_announced(album):
-        async with Visitor(node) as browser:
-            await browser.sign_in("ada")
-            return "data-detail" in (await browser.get(f"/albums/{id_of(album)}/{sent['id']}")).text
-
-    assert [await is_announced(album) for album in (public, private)] == [False, True]
-    assert await write_in(public, caption="Shore") == sent["post_id"]
-    separate = await write_in(private, caption="Secret")
-    assert await write_in(private, alt="Secret") == separate != sent["post_id"]
-    assert [post["id"] for post in await posts_in(ada, private)] == [separate, last["post_id"]]
-    assert await texts_in(ada, private) == [("Secret", "Secret"), ("", "")]
-    assert [(texts(post), post["like_count"]) for post in await posts_in(ben, public)] == [
-        (("Shore", "Water"), 1)
-    ]
-    assert not await is_announced(private)
-    answer = await ben.ask("PATCH", f"{public}/photos/{sent['id']}/texts", json={"caption": "Mine"})
-    assert answer.status_code == 404
-
-
-async def test_a_text_for_an_album_leaves_an_upload_that_is_on_the_profile(node):
-    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
-    sent = await send(ada, album := await new_album(ada, audience="me"), 1, caption="Lake")
-    await ada.call("PATCH", path := f"/v1/posts/{sent['post_id']}", json={"audience": "everyone"})
-    await ada.call("PATCH", f"{album}/photos/{sent['id']}/texts", json={"caption": "Secret"})
-    assert await texts_in(ada, album) == [("Secret", "")] and texts(await ben.call("GET", path)) == (
-        "Lake",
-        "",
-    )
-
-
 async def test_a_later_caption_on_the_profile_does_not_reach_an_album(node):
     ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
     own = await upload(ada, 1)
