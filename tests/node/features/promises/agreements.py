@@ -3,6 +3,7 @@
 An author agrees to the people whom a form names for a photo. A text belongs to the album or post for which it
 was typed, and has the readers of its photo there. It gets into another place only by a step that brings the
 photo there (`bring`), so a leaked text never counts as agreed when that place is shared later.
+Texts are captions, alt texts, locations, keywords and the titles of entries.
 
 Sets of readers have names and circles. A circle stands for its present members, who come and go.
 """
@@ -13,14 +14,12 @@ from dataclasses import dataclass, field
 from tests.node.features.promises.sights import ANYWHERE, GUEST, VISITOR
 
 FOLLOWER = {"ann": "ben", "ben": "cat", "cat": "ann"}
-FOLLOWERS_OF = {name: f"followers of {name}" for name in FOLLOWER}
+NAMES = (*FOLLOWER, "moderator")
+FOLLOWERS_OF = {name: f"followers of {name}" for name in NAMES}
+FRIENDS_OF = {name: f"close friends of {name}" for name in NAMES}
 GROUP = "group"
-EVERYBODY = frozenset({*FOLLOWER, "moderator", GUEST, VISITOR, GROUP, *FOLLOWERS_OF.values()})
-
-
-def circle(owner, audience):
-    others = {"everyone": EVERYBODY, "followers": {FOLLOWERS_OF[owner]}, GROUP: {GROUP}, "me": ()}
-    return {owner, *others[audience]}
+MEMBERS = frozenset({*NAMES, GROUP, *FOLLOWERS_OF.values(), *FRIENDS_OF.values()})
+EVERYBODY = MEMBERS | {GUEST, VISITOR}
 
 
 @dataclass
@@ -33,6 +32,8 @@ class Place:
     photos: dict = field(default_factory=dict)  # by picture: who gave it, and to whom
     texts: dict = field(default_factory=lambda: defaultdict(set))  # by post and medium
     comments: set = field(default_factory=set)
+    choice: str | None = None  # the name by which the owner has chosen the audience
+    is_in_vote: bool = False  # A vote ignores blocks, as the manual says, because a gap would reveal authors.
 
     @property
     def readers(self):
@@ -42,8 +43,13 @@ class Place:
 class Agreements:
     def __init__(self):
         self.albums, self.posts, self.contests = {}, {}, {}
-        self.circles = {FOLLOWERS_OF[name]: {follower} for name, follower in FOLLOWER.items()}
-        self.circles[GROUP] = set()
+        self.circles = {circle: set() for circle in MEMBERS - {*NAMES}}
+        self.private = set()  # names
+        self.follow_requests = set()  # pairs of names, the follower first
+        self.drafts = {}  # by post: the audience that it gets when it is published
+        self.highlights = {}  # the stories of each
+        self.ended_stories = set()
+        self.public_entries = set()  # posts whose authors have agreed to visitors
         self.blocks = set()  # pairs of names, the blocker first
         self.deleted = set()  # names
         self.last_album = {}  # by upload
@@ -63,6 +69,26 @@ class Agreements:
 
     def is_blocked(self, name, other):
         return bool({(name, other), (other, name)} & self.blocks)
+
+    def is_highlighted(self, story_id: int) -> bool:
+        return any(story_id in stories for stories in self.highlights.values())
+
+    def choose_audience(self, place: Place, audience: str) -> None:
+        owner, place.choice = place.owner, audience
+        followers = {FOLLOWERS_OF[owner], FRIENDS_OF[owner]}
+        others = {
+            "everyone": followers if owner in self.private else EVERYBODY,
+            "followers": followers,
+            "close_friends": {FRIENDS_OF[owner]},
+            GROUP: {GROUP},
+            "me": (),
+        }
+        place.audience = {owner, *others[audience]}
+
+    def end_follow(self, follower: str, followed: str) -> None:
+        self.circles[FOLLOWERS_OF[followed]].discard(follower)
+        self.circles[FRIENDS_OF[followed]].discard(follower)
+        self.follow_requests.discard((follower, followed))
 
     # --- photos ------------------------------------------------------------------------------------------
     def give(self, place, giver, pictures):
@@ -92,6 +118,11 @@ class Agreements:
             earlier = [*place.texts] if place is self.posts.get(post_id) else []
             for key in (*earlier, *((post_id, media_id) for media_id in media)):
                 place.texts[key] |= {*texts}
+
+    def text_sets(self) -> list[set[str]]:
+        """Return all sets of texts that are meant for a place, or for the next one."""
+        of_places = (texts for place in self.places.values() for texts in place.texts.values())
+        return [self.library_texts, *of_places]
 
     def bring(self, place, sights, chosen, is_welcome=lambda _: True):
         """A step has brought photos to a place, where they have these sights. Each may have the chosen texts,
@@ -147,7 +178,14 @@ class Agreements:
             if not sight.is_upload:  # An album shows a post to no further members.
                 readers &= self.people(post.readers) | {GUEST}
         assert reader in readers, f"a photo reaches somebody whom its author did not choose: {sight}"
-        assert not self.is_blocked(reader, sight.author), f"a photo passes a block: {sight}"
+        assert sight.post not in self.drafts, f"a draft reaches somebody: {sight}"
+        if sight.post in self.ended_stories:
+            assert self.is_highlighted(sight.post), f"a story outlasts its day: {sight}"
+        contest = self.contests.get(sight.place)
+        if contest and reader == VISITOR:
+            assert sight.post in self.public_entries, f"an entry reaches visitors: {sight}"
+        if not (contest and contest.is_in_vote):
+            assert not self.is_blocked(reader, sight.author), f"a photo passes a block: {sight}"
         for text in texts | sight.comments:
             assert reader in self.people(self.texts[text]), (
                 f"a text reaches somebody whom its author did not choose: {sight}"

@@ -1,6 +1,8 @@
 """Takes random steps on a running node, and compares the site with the model after each one."""
 
 import random
+from collections import Counter
+from collections.abc import Callable
 from itertools import count
 
 import trio
@@ -8,19 +10,23 @@ from hypothesis import note
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, rule
 
+from node.features.media.job_runner import JobRunner
 from node.social.audiences import NAMES
 from tests.node.features.member_groups.groups import new_group
-from tests.node.features.promises.agreements import FOLLOWER, GROUP, Agreements, Place, circle
-from tests.node.features.promises.sights import ANYWHERE, FILES, GUEST, Site
+from tests.node.features.promises.agreements import FOLLOWER, FOLLOWERS_OF, GROUP, Agreements, Place
+from tests.node.features.promises.sights import ANYWHERE, FILES, GUEST, OwnPhoto, Site
+from tests.node.node_fixture import SETTLED_TIMEOUT_S
 
 OWN_PICTURES = {"ann": (0, 1, 2), "ben": (3, 4), "cat": (5, 6)}
 GUEST_PICTURES = (7, 8)
 ANY = range(840)  # picks one of the candidates
-AUDIENCE = ["everyone", "me", "followers"]
+AUDIENCE = ["everyone", "everyone", "me", "me", "followers", "close_friends"]
+ALBUM_AUDIENCE = [*AUDIENCE, GROUP, GROUP]
 MEMBER = ["ann", "ann", "ann", "ben", "ben", "cat"]
 YES = [False, True]
 NUMBERS = count()
 STEPS = []
+POLL_S = 0.001
 
 
 def step(weight=1, **choices):
@@ -46,12 +52,28 @@ def file_of(picture, edit="plain"):
     return {"photo": ("a.jpg", FILES[picture, edit])}
 
 
-class Machine(RuleBasedStateMachine):
-    """Runs in a thread. Each example has its own members. `done` counts the requests that have succeeded."""
+class Successes:
+    """Counts successful requests by their kind, and the steps that had one."""
 
-    def __init__(self, node, database, done):
+    def __init__(self) -> None:
+        self.requests, self.steps = Counter[str](), Counter[Callable[..., None]]()
+
+    def __str__(self) -> str:
+        return f"{self.requests.total()} requests of {len(+self.requests)} kinds"
+
+    def missing(self) -> set[str]:
+        """Return the steps that never succeeded, and the kinds of requests that were always refused."""
+        refused = {kind for kind, number in self.requests.items() if not number}
+        return refused | {method.__name__ for method, _ in STEPS if not self.steps[method]}
+
+
+class Machine(RuleBasedStateMachine):
+    """Runs in a thread. Each example has its own members. `pass_day` moves the node's clock beyond the end of
+    all stories."""
+
+    def __init__(self, node, services, done, pass_day):
         super().__init__()
-        self.node, self.database, self.done = node, database, done
+        self.node, self.services, self.done, self.pass_day = node, services, done, pass_day
         self.model, self.links, self.random = Agreements(), {}, random.Random(0)
         names, number = (*FOLLOWER, "moderator"), next(NUMBERS)
         self.users = {name: trio.from_thread.run(node.sign_up, f"{name}{number}") for name in names}
@@ -59,6 +81,7 @@ class Machine(RuleBasedStateMachine):
         trio.from_thread.run(lambda: node.admin.post(role, json={"role": "moderator"})).raise_for_status()
         for name, follower in FOLLOWER.items():
             trio.from_thread.run(self.users[follower].follow, self.users[name])
+            self.model.circles[FOLLOWERS_OF[name]].add(follower)
         self.model.circles[GROUP] = {"moderator", "ann", "cat"}
         members = [self.users[name] for name in ("moderator", "ann", "cat")]
         fields = {"name": f"Club {number}", "joining": "open"}
@@ -72,7 +95,9 @@ class Machine(RuleBasedStateMachine):
         method, choices = self.random.choice(STEPS)
         arguments = {name: self.random.choice(values) for name, values in choices.items()}
         note(f"{method.__name__}({arguments})")
+        before = self.done.requests.total()
         method(self, **arguments)
+        self.done.steps[method] += self.done.requests.total() > before
 
     def ask(self, name, step, method, path, **request):
         """Return the answer, or None if the request was refused, failed for its photo, or has no sender."""
@@ -84,10 +109,9 @@ class Machine(RuleBasedStateMachine):
         result = answer.json() if answer.content else {}
         body = request.get("json") or request.get("data") or ""
         note(f"    {name}: {method} {path} {body}: {answer.status_code} {result.get('id', '')}")
-        if answer.is_error or result.get("failed"):
-            return None
-        self.done[step] += 1
-        return result
+        is_done = not (answer.is_error or result.get("failed"))
+        self.done.requests[step] += is_done
+        return result if is_done else None
 
     def is_present(self, name):
         return name == GUEST or (name in self.users and name not in self.model.deleted)
@@ -97,16 +121,38 @@ class Machine(RuleBasedStateMachine):
         return self.ask(photo.owner, f"library {action}", "POST", "/v1/library/change", json=body)
 
     def look(self):
-        ids = {name: int(user.id) for name, user in self.users.items()}
-        model = self.model
-        trio.from_thread.run(self.node.settled)
-        self.site = trio.from_thread.run(
-            self.database.with_rows, lambda rows: Site(rows, ids, model.deleted, model.albums, model.contests)
-        )
+        self.site = trio.from_thread.run(self._settled_site)
         return self.site
+
+    async def _settled_site(self) -> Site:
+        """Polling the status through HTTP, as `Node.settled` does, would cost more CPU time."""
+        services, model = self.services, self.model
+        with trio.fail_after(SETTLED_TIMEOUT_S):
+            while True:
+                engine, jobs = services.engine.statistics(), services.get(JobRunner).statistics()
+                pending = engine.proposals, engine.messages_queued, engine.work, jobs.running, jobs.waiting
+                if not any(pending):
+                    break
+                await trio.sleep(POLL_S)
+        await services.database.visible(*range(services.partitions))
+        ids = {name: int(user.id) for name, user in self.users.items()}
+        return await services.database.with_rows(
+            lambda rows: Site(rows, ids, model.deleted, model.albums, model.contests)
+        )
 
     def check(self, destroyed=()):
         self.model.check(self.look(), destroyed)
+
+    def audience_fields(self, audience: str) -> dict[str, str]:
+        return {"group_id": self.group.id} if audience == GROUP else {"audience": audience, "group_id": ""}
+
+    @step(owner=MEMBER, audience=ALBUM_AUDIENCE)
+    def make_album(self, owner: str, audience: str) -> None:
+        body = {"title": "Walk", "open": True, **self.audience_fields(audience)}
+        if album := self.ask(owner, "make album", "POST", "/v1/albums", json=body):
+            place = self.model.albums[int(album["id"])] = Place(owner, set())
+            self.model.choose_audience(place, audience)
+        self.check()
 
     def album(self, number, giver=None):
         model = self.model
@@ -114,6 +160,11 @@ class Machine(RuleBasedStateMachine):
         fitting = (id for id, place in albums.items() if giver in {None, *model.people(place.readers)})
         album_id = pick(fitting, number)
         return album_id, albums.get(album_id)
+
+    def is_in_charge(self, place: Place) -> bool:
+        """Return whether an album's owner exists, and has not left its group."""
+        has_left = place.choice == GROUP and place.owner not in self.model.circles[GROUP]
+        return self.is_present(place.owner) and not has_left
 
     def post(self, number, fits=lambda _: True):
         return pick((post for post in self.site.posts.values() if not post.is_trashed and fits(post)), number)
@@ -125,9 +176,28 @@ class Machine(RuleBasedStateMachine):
     def chosen(self, post, audience):
         """Return the place of a post for whose photos the author has chosen this audience."""
         place = self.model.posts.setdefault(post.id, Place(post.owner, set()))
-        place.audience = circle(post.owner, audience)
+        if post.id in self.model.drafts:
+            self.model.drafts[post.id], audience = audience, "me"
+        self.model.choose_audience(place, audience)
         self.model.give(place, post.owner, post.pictures)
         return place
+
+    def publish(self, owner: str, media_ids: list[str], audience: str, *, draft: bool = False) -> int | None:
+        """Return the id of the new post, or None."""
+        texts = {"caption": new_text(), "location": new_text()}
+        body = {"media_ids": media_ids, "audience": audience, "draft": draft, **texts}
+        if not (answer := self.ask(owner, "draft" if draft else "post", "POST", "/v1/posts", json=body)):
+            self.check()
+            return None
+        post_id = int(answer["id"])
+        if draft:
+            self.model.drafts[post_id] = audience
+        self.posted(post_id, {*texts.values()}, audience)
+        return post_id
+
+    def copied(self, photo: OwnPhoto, copy_id: int) -> None:
+        if photo.id in self.model.cropped:
+            self.model.cropped.add(copy_id)
 
     def posted(self, post_id, typed, audience=None, media=None):
         """Check a post or story that has got media by their ids. By default, it keeps its audience."""
@@ -135,6 +205,6 @@ class Machine(RuleBasedStateMachine):
         place = self.chosen(post, audience or NAMES[post.audience])
         sights = [s for s in self.site.sights if s.place == post_id and s.media in (media or post.media)]
         arrived = model.bring(place, sights, typed | model.medium_texts)
-        if not post.is_upload:
+        if not (post.is_upload or post_id in model.drafts):
             model.medium_texts -= arrived
         model.check(self.site)

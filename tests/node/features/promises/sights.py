@@ -1,7 +1,8 @@
 """Reads what each reader gets of a small site, and what its members own."""
 
 import random
-from functools import partial
+from collections.abc import Iterable, Iterator
+from functools import cache, partial
 from io import BytesIO
 from itertools import product
 from typing import NamedTuple
@@ -15,14 +16,19 @@ from node.features.album_access.rows import album_links, may_see, stored_album
 from node.features.albums.reads import PHOTOS_READ_MAX, photos_page
 from node.features.contests.access import find_contest, shown_entries
 from node.features.contests.rows import all_entries
+from node.images.jpeg_texts import description, with_description
 from node.social.album_uses import ALBUM_USES
 from node.social.custody import with_held
 from node.social.entry_photos import is_locked
 from node.social.keys import PostKey
+from node.social.media import caption_in_file, keywords_of
 from node.social.post_kinds import is_album_only, is_upload
 from node.social.post_states import is_deleted, is_trashed
-from node.social.records import COMMENTS, MEDIA, POSTS
-from node.social.visibility import GUESTS, NOBODY, find_post, find_story, story_of
+from node.social.publication import published_keywords
+from node.social.records import COMMENTS, MEDIA, POSTS, Post, PostMedia
+from node.social.story_rows import highlights_of
+from node.social.visibility import GUESTS, NOBODY, find_post, find_story, published_stories, story_of
+from storage.rows import Reader
 
 SIZE = 96, 64
 EDITS = {
@@ -31,6 +37,7 @@ EDITS = {
     "mirrored": ImageOps.mirror,
 }
 PICTURES = 9
+FILE_CAPTIONS = [f"caption{picture}" for picture in range(PICTURES)]
 GUEST, VISITOR = "guest", "visitor"
 FORMER_MEMBER = "former member"  # owns what a deleted account has left to a group
 ANYWHERE = 0  # in place of an album or a post: the post's own page, which its albums open too
@@ -39,7 +46,18 @@ ANYWHERE = 0  # in place of an album or a post: the post's own page, which its a
 def drawn(picture, edit):
     blocks = Image.frombytes("L", (12, 8), random.Random(picture).randbytes(96))
     EDITS[edit](blocks.resize(SIZE)).save(file := BytesIO(), "JPEG")
-    return file.getvalue()
+    return with_description(file.getvalue(), description(FILE_CAPTIONS[picture], [f"keyword{picture}"]))
+
+
+def keyword_texts(media_id: int, keywords: Iterable[str]) -> frozenset[str]:
+    """Two media can have the same file, but each has its own keywords."""
+    return frozenset(f"{keyword} of {media_id}" for keyword in keywords)
+
+
+def texts_of(post: Post, *entries: PostMedia) -> frozenset[str]:
+    published = published_keywords(post)
+    keywords = (keyword_texts(entry.media, published.get(entry.media, ())) for entry in entries)
+    return frozenset({post.caption, post.location, *(entry.alt for entry in entries)}).union(*keywords) - {""}
 
 
 FILES = {(picture, edit): drawn(picture, edit) for picture in range(PICTURES) for edit in EDITS}
@@ -73,6 +91,7 @@ class OwnPost(NamedTuple):
     media: tuple[int, ...]
     originals: frozenset[bytes]
     caption: str
+    location: str
     texts: frozenset[str]
     audience: str
     is_upload: bool
@@ -90,17 +109,33 @@ class OwnPhoto(NamedTuple):
     owner: str
     original: bytes
     posts: tuple[OwnPost, ...]  # outside of the trash
+    keywords: frozenset[str]  # published or not
+    file_caption: str
 
     @property
     def picture(self):
         return PICTURE_OF[self.original]
 
 
+class CachedRows:
+    """Reads each row and range of a snapshot once, because all readers need the same ones."""
+
+    def __init__(self, rows: Reader) -> None:
+        self.get = cache(rows.get)
+        self._range = cache(lambda start, stop: [*rows.scan(start, stop)])
+
+    def get_many(self, keys: Iterable[bytes]) -> dict[bytes, bytes]:
+        return {key: value for key in keys if (value := self.get(key)) is not None}
+
+    def scan(self, start: bytes, stop: bytes, *, reverse: bool = False) -> Iterator[tuple[bytes, bytes]]:
+        yield from self._range(start, stop)[:: -1 if reverse else 1]
+
+
 class Site:
     """The state after a step. `users` has the members' ids by their names."""
 
     def __init__(self, rows, users, deleted, album_ids, contest_ids):
-        self._rows = rows
+        self._rows = rows = CachedRows(rows)
         self._readers = [*(item for item in users.items() if item[0] not in deleted), (VISITOR, NOBODY)]
         names = {user: name for name, user in users.items()}
         self.albums = {id: album for id in album_ids if (album := stored_album(rows, id))}
@@ -111,16 +146,21 @@ class Site:
         for account, name in accounts.items():
             for key, medium in MEDIA.scan(rows, account):
                 self._note(name, key.media, medium)
-        entries = {id: entry for contest in contest_ids for id, entry in all_entries(rows, contest).items()}
-        self.entries = {id: self.posts[entry.photo.post] for id, entry in entries.items()}
+        self.entries, self.contest_of = {}, {}
+        for contest_id in contest_ids:
+            for id, entry in all_entries(rows, contest_id).items():
+                self.entries[id], self.contest_of[id] = self.posts[entry.photo.post], contest_id
+        self._comments = cache(self._find_comments)
         self.sights = {*self._in_posts(), *self._in_albums(), *self._in_contests(contest_ids)}
+        self.sights.update(self._in_highlights(users))
 
     def _note(self, name, media_id, medium):
         posts = [own for post_id in medium.posts if (own := self._post(name, post_id))]
         if posts or medium.avatar:
             self.originals.add((name, medium.original))
         if live := tuple(post for post in posts if not post.is_trashed):
-            self.photos.append(OwnPhoto(media_id, name, medium.original, live))
+            texts = keyword_texts(media_id, keywords_of(medium)), caption_in_file(medium.more)
+            self.photos.append(OwnPhoto(media_id, name, medium.original, live, *texts))
 
     def _post(self, name, post_id):
         post = POSTS.get(self._rows, PostKey(post_id))
@@ -129,10 +169,9 @@ class Site:
         is_used = any(ALBUM_USES.scan(self._rows, post_id)) or is_locked(self._rows, post_id)
         self.posts[post_id] = OwnPost(
             post_id, name, tuple(entry.media for entry in post.media),
-            frozenset(entry.original for entry in post.media), post.caption,
-            frozenset({post.caption, *(entry.alt for entry in post.media)} - {""}),
-            post.more.audience if post.more else "", is_upload(post), story_of(post) is not None,
-            is_trashed(post), is_album_only(post) and not is_used,
+            frozenset(entry.original for entry in post.media), post.caption, post.location,
+            texts_of(post, *post.media), post.more.audience if post.more else "", is_upload(post),
+            story_of(post) is not None, is_trashed(post), is_album_only(post) and not is_used,
         )  # fmt: skip
         return self.posts[post_id]
 
@@ -145,6 +184,12 @@ class Site:
                     post = find(self._rows, post_id, user)
                     for position, entry in enumerate(post.media if post else ()):
                         yield self._sight(reader, user, place, position, post_id, post, entry)
+
+    def _in_highlights(self, users: dict[str, int]) -> Iterator[Sight]:
+        for author in users.values():
+            for (_, highlight), (reader, user) in product(highlights_of(self._rows, author), self._readers):
+                for id, story in published_stories(self._rows, author, highlight.stories, user, now_ms()):
+                    yield self._sight(reader, user, id, 0, id, story, story.media[0])
 
     def _in_contests(self, contest_ids):
         for contest_id, (reader, user) in product(contest_ids, self._readers):
@@ -166,12 +211,14 @@ class Site:
                         where = album_id, photo.position, shown.post_id, shown.post, shown.medium
                         yield self._sight(reader, user, *where)._replace(is_full_size=shown.is_full_size)
 
-    def _sight(self, reader, user, place, position, post_id, post, entry):
-        ids = [] if reader == GUEST else [key.comment for key, _ in COMMENTS.scan(self._rows, post_id)]
+    def _find_comments(self, post_id: int, user: int) -> frozenset[str]:
+        ids = [] if user == GUESTS else [key.comment for key, _ in COMMENTS.scan(self._rows, post_id)]
         comments = (open_comment(self._rows, post_id, comment_id, user) for comment_id in ids)
+        return frozenset(comment.text for comment in comments if comment)
+
+    def _sight(self, reader, user, place, position, post_id, post, entry):
         return Sight(
             reader, place, position, post_id, entry.media, PICTURE_OF[entry.original],
             self.posts[post_id].owner, is_upload(post), entry.variants[-1].width == SIZE[0], True,
-            frozenset({post.caption, entry.alt} - {""}),
-            frozenset(comment.text for comment in comments if comment),
+            texts_of(post, entry), self._comments(post_id, user),
         )  # fmt: skip

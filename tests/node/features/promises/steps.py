@@ -6,9 +6,11 @@ from hypothesis.stateful import initialize
 
 from node.social.audiences import NAMES
 from tests.node.features.guests.test_pages import shared
-from tests.node.features.promises.agreements import FOLLOWER, GROUP, Place, circle
-from tests.node.features.promises.copy_steps import CopySteps
+from tests.node.features.promises.agreements import FOLLOWER, GROUP
+from tests.node.features.promises.contest_steps import ContestSteps
+from tests.node.features.promises.keyword_steps import KeywordSteps
 from tests.node.features.promises.machine import (
+    ALBUM_AUDIENCE,
     ANY,
     AUDIENCE,
     GUEST_PICTURES,
@@ -20,39 +22,31 @@ from tests.node.features.promises.machine import (
     pick,
     step,
 )
-from tests.node.features.promises.people_steps import PeopleSteps
-from tests.node.features.promises.sights import EDITS, FILES, GUEST, VISITOR
+from tests.node.features.promises.owner_steps import OwnerSteps
+from tests.node.features.promises.sights import EDITS, FILE_CAPTIONS, FILES, GUEST, VISITOR
+from tests.node.features.promises.story_steps import StorySteps
 
-ALBUM_AUDIENCE = [*AUDIENCE, GROUP]
 WAY = ["upload", "upload", "import", "library"]
+RARELY = [False, False, False, True]
 
 
-class Steps(CopySteps, PeopleSteps):
+class Steps(ContestSteps, KeywordSteps, OwnerSteps, StorySteps):
     @initialize(audience=st.sampled_from(AUDIENCE), number=st.integers(0, 2**32))
     def begin(self, audience, number):
         self.random.seed(number)
         for owner, chosen in (("ann", "me"), ("ann", "everyone"), ("ben", audience), ("cat", GROUP)):
             self.make_album(owner, chosen)
+        self.change_close_friends("ben", 0)
         self.send_file("ann", 0, 0, "upload", has_caption=True, has_alt=True)
         self.send_file("ben", 0, 0, "upload", has_caption=False, has_alt=False)
         self.post_files("ann", audience)
 
     # --- albums ------------------------------------------------------------------------------------------
-    def audience_fields(self, audience):
-        return {"group_id": self.group.id} if audience == GROUP else {"audience": audience, "group_id": ""}
-
-    @step(owner=MEMBER, audience=ALBUM_AUDIENCE)
-    def make_album(self, owner, audience):
-        body = {"title": "Walk", "open": True, **self.audience_fields(audience)}
-        if album := self.ask(owner, "make album", "POST", "/v1/albums", json=body):
-            self.model.albums[int(album["id"])] = Place(owner, circle(owner, audience))
-        self.check()
-
     @step(2, where=ANY, audience=ALBUM_AUDIENCE)
     def choose_album_audience(self, where, audience):
         (album_id, place), body = self.album(where), self.audience_fields(audience)
         if place and self.ask(place.owner, "album audience", "PATCH", f"/v1/albums/{album_id}", json=body):
-            place.audience = circle(place.owner, audience)
+            self.model.choose_audience(place, audience)
             self.model.agree(place, place.owner)
         self.check()
 
@@ -76,11 +70,6 @@ class Steps(CopySteps, PeopleSteps):
             self.model.agree(place, member)
         self.check()
 
-    def is_in_charge(self, place):
-        """Return whether an album's owner exists, and has not left its group."""
-        has_left = place.audience == {place.owner, GROUP} and place.owner not in self.model.circles[GROUP]
-        return self.is_present(place.owner) and not has_left
-
     @step(2, where=ANY, which=ANY, do=["accept", "accept", "reject"])
     def take_from_guest(self, where, which, do):
         album_id, place = self.album(where)
@@ -102,60 +91,28 @@ class Steps(CopySteps, PeopleSteps):
         guests = (s for s in self.site.sights if s.place == album_id and s.picture in GUEST_PICTURES)
         self.model.last_album = {sight.post: place for sight in guests} | self.model.last_album
 
-    @step(2, where=ANY, other=ANY, to=ANY, is_accepted=[True, True, False])
-    def hand_over(self, where, other, to, is_accepted):
-        """Between the offer and the answer, the owner moves another album into the offered one."""
-        album_id, place = self.album(where)
-        members = self.model.people(place.readers) & {*FOLLOWER} - {place.owner} if place else ()
-        if (member := pick(members, to)) is None:
-            return
-        inner_id = pick((id for id, owner in self.site.owners.items() if owner == place.owner), other)
-        path, body = f"/v1/albums/{album_id}/hand-over", {"user_id": self.users[member].id}
-        if not self.ask(place.owner, "offer", "PUT", path, json=body):
-            return
-        named = [album_id]
-        for parent_id in named:
-            named += [id for id, album in self.site.albums.items() if album.parent == parent_id]
-        self.ask(
-            place.owner, "move album", "PATCH", f"/v1/albums/{inner_id}", json={"parent_id": str(album_id)}
-        )
-        former, passed = place.owner, set()
-        self.ask(member, "answer", *(("POST", f"{path}/accept") if is_accepted else ("DELETE", path)))
-        for passed_id in (id for id in named if is_accepted and self.look().owners[id] == member):
-            place = self.model.albums[passed_id]
-            self.model.agree(place, former, {member})
-            self.model.tell(place.comments, {member})
-            if place.audience == {former, GROUP}:
-                place.audience = {member, GROUP}
-            place.owner, place.invited = member, {former, *place.invited}
-            passed |= {picture for picture in place.photos if picture in GUEST_PICTURES}
-            self.links.pop(passed_id, None)
-        moved = {(former, photo.original) for photo in self.look().photos if photo.picture in passed}
-        moved |= {
-            (former, own)
-            for post in self.site.posts.values()
-            if post.pictures & passed
-            for own in post.originals
-        }
-        self.check(moved)
-
     # --- photos in albums --------------------------------------------------------------------------------
-    @step(6, giver=MEMBER, which=ANY, where=ANY, way=WAY, has_caption=YES, has_alt=YES)
-    def send_file(self, giver, which, where, way, has_caption, has_alt):
+    @step(8, giver=MEMBER, which=ANY, where=ANY, way=WAY, has_caption=YES, has_alt=YES, publishes=RARELY)
+    def send_file(self, giver, which, where, way, has_caption, has_alt, publishes=False):
+        """With `publishes`, the author ticks the box for the file's caption and the photo's keywords."""
         (album_id, place), picture = self.album(where, giver), pick(OWN_PICTURES[giver], which)
         fields = {} if way == "import" else {"caption": new_text(has_caption), "alt": new_text(has_alt)}
         path = "/v1/library" if way == "library" else f"/v1/albums/{album_id}/{way}s"
-        answer = place and self.ask(giver, way, "POST", path, files=file_of(picture), data=fields)
+        kind, data = ("file with texts", fields | {"file_texts": "true"}) if publishes else (way, fields)
+        answer = place and self.ask(giver, kind, "POST", path, files=file_of(picture), data=data)
         typed = {*fields.values()} - {""}
         if answer and way == "library":
             self.model.library_texts |= typed
             self.model.medium_texts |= {fields["alt"]} & typed
+            for photo in self.look().photos if publishes else ():
+                if photo.id == int(answer.get("media_id") or answer["id"]):
+                    self.model.library_texts |= {photo.file_caption, *photo.keywords}
         elif answer and answer.get("status", "added") == "added":
             media_id = int(answer.get("media_id") or answer["id"])
             # Of the texts that were typed in the library, a file may bring those that replace an album's.
             former = (post for post in self.site.posts.values() if post.id in self.model.last_album)
             waiting = self.model.library_texts & {text for post in former for text in post.texts}
-            return self.added(album_id, giver, [picture], media_id, typed, waiting)
+            return self.added(album_id, giver, [picture], media_id, typed, waiting, publishes)
         return self.check()
 
     @step(5, which=ANY, where=ANY, by_post=YES)
@@ -176,7 +133,9 @@ class Steps(CopySteps, PeopleSteps):
             return self.added(album_id, photo.owner, [photo.picture], photo.id, waiting=waiting)
         return self.check()
 
-    def added(self, album_id, giver, pictures, media_id, typed=frozenset(), waiting=frozenset()):
+    def added(
+        self, album_id, giver, pictures, media_id, typed=frozenset(), waiting=frozenset(), publishes=False
+    ):
         """Whatever the way, all who see the album get a new photo in all sizes, with the typed texts."""
         model, before = self.model, self.site
         place, present = model.albums[album_id], {s.media for s in before.sights if s.place == album_id}
@@ -189,13 +148,17 @@ class Steps(CopySteps, PeopleSteps):
             """That nobody else sees an album yet is no reason to copy private texts into it."""
             return place.readers != {giver} or text in unused or VISITOR in model.texts[text]
 
+        of_file = set()
+        if publishes:
+            photo = next(photo for photo in self.site.photos if photo.id == media_id)
+            typed, of_file = typed | photo.keywords, {photo.file_caption}
         model.give(place, giver, pictures)
-        arrived = model.bring(place, new, typed | waiting, is_welcome)
-        model.library_texts -= arrived
+        arrived = model.bring(place, new, typed | of_file | waiting, is_welcome)
+        model.library_texts -= arrived - {*FILE_CAPTIONS}  # Two media can have the same file.
         model.medium_texts -= arrived
         model.last_album |= {sight.post: place for sight in new}
         for post_id in {sight.post for sight in uploads if sight.media == media_id}:
-            model.write(typed, post_id, [media_id], [place])
+            model.write(typed | of_file, post_id, [media_id], [place])
         model.check(self.site)
         if media_id not in present:
             fits = (s for s in in_album if s.media == media_id and s.is_full_size and typed <= s.texts)
@@ -252,11 +215,18 @@ class Steps(CopySteps, PeopleSteps):
         if photo := pick(self.site.photos, which):
             self.publish(photo.owner, [str(photo.id)], audience)
 
-    def publish(self, owner, media_ids, audience):
-        body = {"media_ids": media_ids, "audience": audience, "caption": new_text()}
-        if answer := self.ask(owner, "post", "POST", "/v1/posts", json=body):
-            self.posted(int(answer["id"]), {body["caption"]}, audience)
-        else:
+    @step(2, which=ANY, audience=AUDIENCE, is_published=[True, False, False])
+    def save_draft(self, which: int, audience: str, is_published: bool) -> None:
+        photo = pick(self.site.photos, which)
+        if photo and self.publish(photo.owner, [str(photo.id)], audience, draft=True) and is_published:
+            self.publish_draft(which)
+
+    @step(which=ANY)
+    def publish_draft(self, which: int) -> None:
+        if draft := self.post(which, lambda post: post.id in self.model.drafts):
+            if self.ask(draft.owner, "publish", "PATCH", f"/v1/posts/{draft.id}", json={"draft": False}):
+                self.chosen(draft, self.model.drafts.pop(draft.id))
+                self.model.medium_texts -= draft.texts
             self.check()
 
     @step(which=ANY, audience=AUDIENCE, by_library=YES)
@@ -293,7 +263,7 @@ class Steps(CopySteps, PeopleSteps):
         photo = pick((photo for photo in self.site.photos if photo.owner == post.owner), number)
         is_done = photo and self.set_media(post, [*dict.fromkeys((photo.id, *post.media))])
         if is_done and photo.id not in post.media:
-            self.posted(post.id, {post.caption}, media=[photo.id])
+            self.posted(post.id, {post.caption, post.location}, media=[photo.id])
         else:
             self.check()
 
@@ -307,19 +277,19 @@ class Steps(CopySteps, PeopleSteps):
         body = {"media_ids": [*map(str, media)]}
         return self.ask(post.owner, "edit photos", "PATCH", f"/v1/posts/{post.id}", json=body)
 
-    @step(4, which=ANY, is_alt=YES, in_album=YES)
-    def write_text(self, which, is_alt, in_album):
+    @step(6, which=ANY, kind=["caption", "alt", "location"], in_album=YES)
+    def write_text(self, which: int, kind: str, in_album: bool) -> None:
         """The author edits the post that they get in one place. An upload's own page names its album."""
         albums = self.model.albums
         if sight := self.own_sight(which, lambda s: s.place in albums if in_album else s.place == s.post):
-            self.write(sight, is_alt)
+            self.write(sight, kind)
 
-    def write(self, sight, is_alt):
+    def write(self, sight, kind):
         model, post, text = self.model, self.site.posts[sight.post], new_text()
-        body = {"alts": {str(sight.media): text}} if is_alt else {"caption": text}
-        if self.ask(post.owner, "alt" if is_alt else "caption", "PATCH", f"/v1/posts/{post.id}", json=body):
+        body = {"alts": {str(sight.media): text}} if kind == "alt" else {kind: text}
+        if self.ask(post.owner, kind, "PATCH", f"/v1/posts/{post.id}", json=body):
             album = model.albums.get(sight.place) or model.last_album.get(post.id)
-            media = [sight.media] if is_alt else post.media
+            media = [sight.media] if kind == "alt" else post.media
             model.write([text], post.id, media, [album, model.posts.get(post.id)])
             if post.is_unused:
                 model.library_texts.add(text)
@@ -338,12 +308,15 @@ class Steps(CopySteps, PeopleSteps):
 
     @step(which=ANY)
     def describe_medium(self, which):
+        """The route says that the text is for the photo's drafts and its later posts."""
         photo, body = pick(self.site.photos, which), {"alt": new_text()}
         if photo and self.ask(photo.owner, "describe", "PATCH", f"/v1/media/{photo.id}", json=body):
             self.model.medium_texts.add(body["alt"])
+            for post in (post for post in photo.posts if post.id in self.model.drafts):
+                self.model.posts[post.id].texts[post.id, photo.id].add(body["alt"])
         self.check()
 
-    @step(which=ANY)
+    @step(3, which=ANY)
     def comment(self, which):
         places = self.model.albums | self.model.posts
         sights = (s for s in self.site.sights if s.reader in FOLLOWER and s.place in places)
@@ -420,7 +393,7 @@ class Steps(CopySteps, PeopleSteps):
             self.check()
             rest = then == "write" and self.own_sight(other, lambda s: s.place == sight.post)
             if rest:
-                self.write(rest, is_alt=False)
+                self.write(rest, pick(["caption", "location"], which))
             items = {"post_ids": trashed["post_ids"], "guest_links": True}
             self.ask(photo.owner, "undo", "POST", "/v1/trash/restore", json=items)
             if rest:

@@ -1,43 +1,68 @@
 """Random steps keep the three promises of `docs/users/README.md`, and the model notices known faults."""
 
-from collections import Counter
+from functools import partial
+from types import SimpleNamespace
 from unittest.mock import ANY
 
 import pytest
 import trio
 from hypothesis import HealthCheck, Phase, seed, settings
 from hypothesis.stateful import run_state_machine_as_test
+from msgspec.structs import replace
 
-from node.features.album_access.rows import stored_album
+from cluster.partition.apply import Apply
+from node.features.album_access import consent_rows
+from node.features.album_access.rows import Album, stored_album
 from node.features.albums import commands as album_commands
 from node.features.albums import use_commands
 from node.features.albums.commands import remove_photos
+from node.features.contests import access
+from node.features.contests.access import ContestAccess, _is_addressed
+from node.features.contests.rows import ContestEntry
+from node.features.hand_over import commands as hand_over_commands
+from node.features.hand_over.tree_commands import give_tree
 from node.features.library import album_actions, plans
+from node.features.media import text_commands
+from node.features.media.text_commands import FileTexts, posts_with_texts
 from node.features.replacements import actions as replacements
+from node.features.stories import commands as story_commands
 from node.features.trash import photo_commands
-from node.social import medium_uses, publication, upload_marks
-from node.social.records import PhotoEdit
+from node.social import medium_uses, publication, story_rows, upload_marks, visibility
+from node.social.custody import HandOver
+from node.social.records import Media, PhotoEdit, Post
+from storage.rows import Reader
 from tests import late
-from tests.node import node_fixture
+from tests.node.features.promises.machine import Successes
 from tests.node.features.promises.steps import Steps
+from tests.node.features.wall_clock import advance_clock
+from tests.node.node_fixture import running
 
 STEPS = 60
-LANDING_EXAMPLES, RELEASE_EXAMPLES = 10, 40
+LANDING_EXAMPLES, RELEASE_EXAMPLES = 9, 40
+DAY_S = 1800  # of a story: far longer than an example, but too short for the trash and the deadlines
+
+
+@pytest.fixture
+async def node(tmp_path):
+    """Access tokens outlast the days of stories."""
+    async with running(tmp_path / "node", f"accounts.access_token_s={2 * DAY_S * STEPS}") as node:
+        yield node
 
 
 @pytest.fixture
 def explore(started_nodes, node, monkeypatch):
     """Failures are not shrunk, because that would take hours. Hypothesis prints the steps."""
-    monkeypatch.setattr(node_fixture, "POLL_S", 0.002)
+    monkeypatch.setattr(story_rows, "STORY_MS", DAY_S * 1000)
+    pass_day = partial(advance_clock, monkeypatch, DAY_S)
     late.switch(False)
 
     async def run(examples, first):
-        done = Counter()
+        done = Successes()
         chosen = settings(
             max_examples=examples, stateful_step_count=STEPS, phases=[Phase.generate], database=None,
             suppress_health_check=list(HealthCheck), report_multiple_bugs=False,
         )  # fmt: skip
-        machine = seed(first)(lambda: Steps(node, started_nodes[0].database, done))
+        machine = seed(first)(lambda: Steps(node, started_nodes[0], done, pass_day))
         await trio.to_thread.run_sync(lambda: run_state_machine_as_test(machine, settings=chosen))
         return done
 
@@ -47,7 +72,8 @@ def explore(started_nodes, node, monkeypatch):
 @pytest.mark.slow
 async def test_the_promises_hold(explore, tell):
     done = await explore(LANDING_EXAMPLES, 1)
-    tell(f"{done.total()} requests of {len(done)} kinds")
+    tell(str(done))
+    assert not done.missing(), "these steps check nothing; give them more weight, or let them prepare more"
 
 
 @pytest.mark.release
@@ -55,7 +81,7 @@ async def test_the_promises_hold(explore, tell):
 @pytest.mark.parametrize("first", [2, 3])
 async def test_the_promises_hold_for_longer(explore, first, tell):
     done = await explore(RELEASE_EXAMPLES, first)
-    tell(f"{done.total()} requests of {len(done)} kinds")
+    tell(str(done))
 
 
 async def no_edit(*_):
@@ -68,6 +94,20 @@ def first_medium(post, *_):
 
 def remove_unless_trashed(apply, user, album_id, *photos):
     return [] if stored_album(apply, album_id).trashed else remove_photos(apply, user, album_id, *photos)
+
+
+def to_all_posts(
+    rows: Reader, media_id: int, medium: Media, texts: FileTexts | None, _only: int = 0
+) -> dict[int, tuple[Post, Post]]:
+    return posts_with_texts(rows, media_id, medium, texts)
+
+
+def for_visitors_too(contest: ContestAccess, entry: ContestEntry, competes: bool) -> bool:
+    return _is_addressed(contest, replace(entry, is_public=True), competes)
+
+
+def give_whole_tree(apply: Apply, album_id: int, album: Album, change: HandOver, _group: int) -> None:
+    give_tree(apply, album_id, album, change, 0)
 
 
 # What the model says about each fault, and the change that takes its fix out.
@@ -84,6 +124,13 @@ FAULTS = {
     "destroyed original": ("was destroyed", medium_uses, "needs_trash", lambda *_: False),
     "lost place": ("Undo has not", photo_commands, "_may_return", lambda *_: False),
     "upload as a post": ("depends on the way|a text reaches", album_actions, "is_upload", lambda _: False),
+    "entry for visitors": ("reaches somebody|reaches visitors", access, "_is_addressed", for_visitors_too),
+    "lost highlight": ("was destroyed", story_commands, "_keep", story_commands.end_story),
+    "published draft": ("reaches somebody", publication, "is_draft", lambda _: False),
+    "all are close": ("reaches somebody", visibility, "CLOSE_FRIENDS", SimpleNamespace(has=lambda *_: True)),
+    "opened account": ("reaches somebody", consent_rows, "is_public", lambda reach: not reach.audience),
+    "whole tree": ("an owner whom nobody chose", hand_over_commands, "give_tree", give_whole_tree),
+    "private keywords": ("a text reaches", text_commands, "posts_with_texts", to_all_posts),
 }
 
 
