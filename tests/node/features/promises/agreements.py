@@ -3,7 +3,7 @@
 An author agrees to the people whom a form names for a photo. A text belongs to the album or post for which it
 was typed, and has the readers of its photo there. It gets into another place only by a step that brings the
 photo there (`bring`), so a leaked text never counts as agreed when that place is shared later.
-Texts are captions, alt texts, locations, keywords and the titles of entries.
+Texts are captions, alt texts, locations, dates, camera details, keywords and the titles of entries.
 
 Sets of readers have names and circles. A circle stands for its present members, who come and go.
 """
@@ -11,7 +11,7 @@ Sets of readers have names and circles. A circle stands for its present members,
 from collections import defaultdict
 from dataclasses import dataclass, field
 
-from tests.node.features.promises.sights import ANYWHERE, GUEST, VISITOR
+from tests.node.features.promises.sights import ANYWHERE, GUEST, POST_GUEST, VISITOR
 
 FOLLOWER = {"ann": "ben", "ben": "cat", "cat": "ann"}
 NAMES = (*FOLLOWER, "moderator")
@@ -19,7 +19,7 @@ FOLLOWERS_OF = {name: f"followers of {name}" for name in NAMES}
 FRIENDS_OF = {name: f"close friends of {name}" for name in NAMES}
 GROUP = "group"
 MEMBERS = frozenset({*NAMES, GROUP, *FOLLOWERS_OF.values(), *FRIENDS_OF.values()})
-EVERYBODY = MEMBERS | {GUEST, VISITOR}
+EVERYBODY = MEMBERS | {GUEST, POST_GUEST, VISITOR}
 
 
 @dataclass
@@ -28,12 +28,13 @@ class Place:
 
     owner: str
     audience: set
-    invited: set = field(default_factory=set)  # contributors and guests
+    invited: set = field(default_factory=set)  # contributors, guests and judges
     photos: dict = field(default_factory=dict)  # by picture: who gave it, and to whom
     texts: dict = field(default_factory=lambda: defaultdict(set))  # by post and medium
     comments: set = field(default_factory=set)
     choice: str | None = None  # the name by which the owner has chosen the audience
-    is_in_vote: bool = False  # A vote ignores blocks, as the manual says, because a gap would reveal authors.
+    link: str | None = None  # the id of a post's link for guests
+    ignores_blocks: bool = False  # Voters and organisers get all entries, because a gap would reveal authors.
 
     @property
     def readers(self):
@@ -44,9 +45,11 @@ class Agreements:
     def __init__(self):
         self.albums, self.posts, self.contests = {}, {}, {}
         self.circles = {circle: set() for circle in MEMBERS - {*NAMES}}
-        self.private = set()  # names
+        self.private, self.members_only = set(), set()  # names
         self.follow_requests = set()  # pairs of names, the follower first
         self.drafts = {}  # by post: the audience that it gets when it is published
+        self.scheduled = set()  # drafts whose time comes before the end of the day
+        self.judges = {}  # by contest and link: the reader who has it
         self.highlights = {}  # the stories of each
         self.ended_stories = set()
         self.public_entries = set()  # posts whose authors have agreed to visitors
@@ -75,9 +78,10 @@ class Agreements:
 
     def choose_audience(self, place: Place, audience: str) -> None:
         owner, place.choice = place.owner, audience
-        followers = {FOLLOWERS_OF[owner], FRIENDS_OF[owner]}
+        followers = {FOLLOWERS_OF[owner], FRIENDS_OF[owner], *([POST_GUEST] if place.link else [])}
+        everybody = EVERYBODY - {VISITOR} if owner in self.members_only else EVERYBODY
         others = {
-            "everyone": followers if owner in self.private else EVERYBODY,
+            "everyone": followers if owner in self.private else everybody,
             "followers": followers,
             "close_friends": {FRIENDS_OF[owner]},
             GROUP: {GROUP},
@@ -179,12 +183,13 @@ class Agreements:
                 readers &= self.people(post.readers) | {GUEST}
         assert reader in readers, f"a photo reaches somebody whom its author did not choose: {sight}"
         assert sight.post not in self.drafts, f"a draft reaches somebody: {sight}"
+        assert reader != POST_GUEST or post.link, f"a revoked link works: {sight}"
         if sight.post in self.ended_stories:
             assert self.is_highlighted(sight.post), f"a story outlasts its day: {sight}"
         contest = self.contests.get(sight.place)
         if contest and reader == VISITOR:
             assert sight.post in self.public_entries, f"an entry reaches visitors: {sight}"
-        if not (contest and contest.is_in_vote):
+        if not (contest and contest.ignores_blocks):
             assert not self.is_blocked(reader, sight.author), f"a photo passes a block: {sight}"
         for text in texts | sight.comments:
             assert reader in self.people(self.texts[text]), (
@@ -192,4 +197,6 @@ class Agreements:
             )
         writers = {self.writers[comment] for comment in sight.comments}
         assert not writers & self.deleted, f"a comment outlasts its account: {sight}"
+        if reader == VISITOR:
+            assert not {sight.author, *writers} & self.members_only, f"an account reaches visitors: {sight}"
         assert not (sight.is_whole and sight.media in self.cropped), f"a crop is undone: {sight}"

@@ -3,9 +3,10 @@
 from collections.abc import Callable, Iterable
 
 from tests.node.features.contests.clubs import in_days
-from tests.node.features.promises.agreements import EVERYBODY, MEMBERS, Place
+from tests.node.features.promises.agreements import EVERYBODY, GROUP, MEMBERS, Place
 from tests.node.features.promises.machine import (
     ANY,
+    MEMBER,
     OWN_PICTURES,
     YES,
     Machine,
@@ -14,7 +15,7 @@ from tests.node.features.promises.machine import (
     pick,
     step,
 )
-from tests.node.features.promises.sights import OwnPost
+from tests.node.features.promises.sights import FORMER_JUDGE, JUDGE, OwnPost
 
 ORGANISER = "moderator"
 
@@ -25,9 +26,10 @@ class ContestSteps(Machine):
     def contest(self) -> int:
         """Return the id of the open contest, whose entries only their authors and the organiser see."""
         if self.open_contest is None:
-            body = {"theme": "Water", "deadline": in_days(30)}
+            choice = self.random.choice([None, None, GROUP])
+            body = {"theme": "Water", "deadline": in_days(30), "group_id": choice and self.group.id}
             self.open_contest = int(self.ask(ORGANISER, "contest", "POST", "/v1/contests", json=body)["id"])
-            self.model.contests[self.open_contest] = Place(ORGANISER, set())
+            self.model.contests[self.open_contest] = Place(ORGANISER, set(), choice=choice)
         return self.open_contest
 
     def entry(
@@ -66,9 +68,46 @@ class ContestSteps(Machine):
                 self.copied(photo, post.media[0])
         self.check()
 
+    @step(which=ANY, member=MEMBER)
+    def share_season(self, which: int, member: str) -> None:
+        """A member is an organiser for a while. Entrants have agreed to whoever organises."""
+        if self.open_entry(which) is None:
+            self.enter_contest(which, by_file=False, replaces=False)
+        contest_id = self.contest()
+        place = self.model.contests[contest_id]
+        season_id = self.ask(ORGANISER, "read contest", "GET", f"/v1/contests/{contest_id}")["season_id"]
+        path = f"/v1/contests/seasons/{season_id}"
+        for others in ([member], []):
+            body = {"organiser_ids": [self.users[name].id for name in (ORGANISER, *others)]}
+            if self.ask(ORGANISER, "organisers", "PATCH", path, json=body) is not None:
+                place.invited, place.ignores_blocks = {*others}, bool(others)
+                for author in OWN_PICTURES:
+                    self.model.agree(place, author)
+            self.check()
+
+    @step(which=ANY, then=["revoke", "replace"], is_closed=YES)
+    def add_judges(self, which: int, then: str, is_closed: bool) -> None:
+        """The organiser adds two judges, and ends the link of one."""
+        contest_id, judges = self.contest(), self.model.judges
+        path = f"/v1/contests/{contest_id}/judges"
+
+        def key(judge: dict[str, str]) -> tuple[int, int]:
+            return contest_id, int(judge["token"].partition("-")[0])
+
+        for _ in range(2):
+            if not (judge := self.ask(ORGANISER, "add judge", "POST", path, json={"name": new_text()})):
+                return
+            judges[key(judge)] = JUDGE
+        method = "POST" if then == "replace" else "DELETE"
+        renewed = self.ask(ORGANISER, f"{then} judge's link", method, f"{path}/{judge['id']}/link")
+        judges |= {key(judge): FORMER_JUDGE} | ({key(renewed): JUDGE} if renewed else {})
+        self.check()
+        if is_closed:
+            self.publish_results(which, "judges")
+
     @step(2, which=ANY, judging=["judges", "members"])
     def publish_results(self, which: int, judging: str) -> None:
-        """Entrants have agreed to the members: for a vote, and for the results."""
+        """Entrants have agreed to the judges, and to the site's or group's members for a vote and results."""
         if self.open_entry(which) is None:
             self.enter_contest(which, by_file=False, replaces=False)
         if self.open_entry(which) is None:
@@ -76,19 +115,19 @@ class ContestSteps(Machine):
         place, contest = self.model.contests[self.open_contest], f"/v1/contests/{self.open_contest}"
         self.ask(ORGANISER, "choose judging", "PATCH", contest, json={"judging": judging})
         assert self.ask(ORGANISER, "close contest", "POST", f"{contest}/close")
-        self.open_contest, place.is_in_vote = None, judging == "members"
-        if place.is_in_vote:
-            self.show_entries(place, MEMBERS)
+        self.open_contest, place.ignores_blocks = None, judging == "members"
+        voters, readers = ({GROUP}, {GROUP}) if place.choice == GROUP else (MEMBERS, EVERYBODY)
+        self.show_entries(place, {JUDGE, *(voters if judging == "members" else ())})
         self.check()
         assert self.ask(ORGANISER, "publish results", "POST", f"{contest}/publish") is not None
-        place.is_in_vote = False
-        self.show_entries(place, EVERYBODY)
+        place.ignores_blocks = False
+        self.show_entries(place, readers)
         self.check()
 
     def show_entries(self, place: Place, audience: Iterable[str]) -> None:
         place.audience = {*audience}
         for author in OWN_PICTURES:
-            self.model.agree(place, author, MEMBERS)
+            self.model.agree(place, author, MEMBERS | {JUDGE})
 
     @step(2, which=ANY, times=[1, 2])
     def switch_visitors(self, which: int, times: int) -> None:

@@ -3,6 +3,7 @@
 import random
 from collections import Counter
 from collections.abc import Callable
+from datetime import datetime, timedelta
 from itertools import count
 
 import trio
@@ -14,7 +15,7 @@ from node.features.media.job_runner import JobRunner
 from node.social.audiences import NAMES
 from tests.node.features.member_groups.groups import new_group
 from tests.node.features.promises.agreements import FOLLOWER, FOLLOWERS_OF, GROUP, Agreements, Place
-from tests.node.features.promises.sights import ANYWHERE, FILES, GUEST, OwnPhoto, Site
+from tests.node.features.promises.sights import ANYWHERE, FILES, GUEST, OwnPhoto, OwnPost, Site
 from tests.node.node_fixture import SETTLED_TIMEOUT_S
 
 OWN_PICTURES = {"ann": (0, 1, 2), "ben": (3, 4), "cat": (5, 6)}
@@ -48,6 +49,10 @@ def new_text(is_wanted=True):
     return f"text{next(NUMBERS)}" if is_wanted else ""
 
 
+def new_date() -> str:
+    return (datetime(1954, 1, 1) + timedelta(minutes=next(NUMBERS))).isoformat(timespec="minutes")
+
+
 def file_of(picture, edit="plain"):
     return {"photo": ("a.jpg", FILES[picture, edit])}
 
@@ -69,7 +74,7 @@ class Successes:
 
 class Machine(RuleBasedStateMachine):
     """Runs in a thread. Each example has its own members. `pass_day` moves the node's clock beyond the end of
-    all stories."""
+    all stories, and the time of all scheduled posts."""
 
     def __init__(self, node, services, done, pass_day):
         super().__init__()
@@ -137,7 +142,7 @@ class Machine(RuleBasedStateMachine):
         await services.database.visible(*range(services.partitions))
         ids = {name: int(user.id) for name, user in self.users.items()}
         return await services.database.with_rows(
-            lambda rows: Site(rows, ids, model.deleted, model.albums, model.contests)
+            lambda rows: Site(rows, ids, model.deleted, model.albums, model.contests, model.judges)
         )
 
     def check(self, destroyed=()):
@@ -172,6 +177,10 @@ class Machine(RuleBasedStateMachine):
     def own_sight(self, number, fits=lambda _: True):
         sights = (sight for sight in self.site.sights if sight.is_own and sight.place != ANYWHERE)
         return pick(filter(fits, sights), number)
+
+    def released(self, draft: OwnPost) -> None:
+        self.chosen(draft, self.model.drafts.pop(draft.id))
+        self.model.medium_texts -= draft.texts
 
     def chosen(self, post, audience):
         """Return the place of a post for whose photos the author has chosen this audience."""

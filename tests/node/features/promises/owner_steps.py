@@ -74,12 +74,13 @@ class OwnerSteps(PeopleSteps):
     def passed_on(self, album_ids: Iterable[int], former: str, member: str) -> None:
         """Check albums that have a new owner. Only the photos of guests may pass with them."""
         model, pictures = self.model, set()
+        is_closed = former in model.private | model.members_only
         for album_id in album_ids:
             place = model.albums[album_id]
             place.owner = member
-            if place.choice == GROUP or (place.choice == "everyone" and former not in model.private):
+            if place.choice == GROUP or (place.choice == "everyone" and not is_closed):
                 model.choose_audience(place, place.choice)
-            else:  # Nobody has chosen the new owner's followers.
+            else:  # Nobody has chosen the new owner's followers or visitors.
                 place.choice = None
             pictures |= {*place.photos} & {*GUEST_PICTURES}
             self.links.pop(album_id, None)

@@ -1,9 +1,9 @@
-"""The steps that change who belongs to an audience: follows, close friends, private accounts, blocks, the
-group's members and deleted accounts."""
+"""The steps that change who belongs to an audience: follows, close friends, private accounts, accounts for
+members only, blocks, the group's members and deleted accounts."""
 
-from tests.node.features.promises.agreements import FOLLOWER, FOLLOWERS_OF, FRIENDS_OF, GROUP
+from tests.node.features.promises.agreements import FOLLOWER, FOLLOWERS_OF, FRIENDS_OF, GROUP, MEMBERS
 from tests.node.features.promises.machine import ANY, MEMBER, YES, Machine, pick, step
-from tests.node.features.promises.sights import FORMER_MEMBER
+from tests.node.features.promises.sights import FORMER_MEMBER, VISITOR
 from tests.node.node_fixture import PASSWORD
 
 
@@ -64,14 +64,32 @@ class PeopleSteps(Machine):
         if not self.ask(member, kind, "PATCH", "/v1/users/me", json={"private": is_private}):
             return
         model.private ^= {member}
-        for place in model.places.values():
-            if place.owner == member and place.choice == "everyone":
-                model.choose_audience(place, "everyone")
-                if not is_private:
-                    model.agree(place, member)
+        self.account_changed(member, is_opened=not is_private)
         model.circles[FOLLOWERS_OF[member]] |= {follower for follower, _ in model.follow_requests}
         model.follow_requests.clear()
         self.check()
+
+    @step(2, member=MEMBER)
+    def switch_members_only(self, member: str) -> None:
+        """There is one such account at a time. Opening it is the owner's consent for their own photos and
+        comments, but nobody else's."""
+        model = self.model
+        member, is_on = min(model.members_only, default=member), not model.members_only
+        kind = "account for members" if is_on else "account for visitors"
+        if not self.ask(member, kind, "PATCH", "/v1/users/me", json={"members_only": is_on}):
+            return
+        model.members_only ^= {member}
+        self.account_changed(member, is_opened=not is_on)
+        own = (text for text, writer in model.writers.items() if writer == member and not is_on)
+        model.tell([text for text in own if model.texts[text] >= MEMBERS], {VISITOR})
+        self.check()
+
+    def account_changed(self, member: str, *, is_opened: bool) -> None:
+        for place in self.model.places.values():
+            if place.owner == member and place.choice == "everyone":
+                self.model.choose_audience(place, "everyone")
+                if is_opened:
+                    self.model.agree(place, member)
 
     @step(2, member=MEMBER, other=ANY, follows_again=YES)
     def block_or_unblock(self, member, other, follows_again):
@@ -115,6 +133,7 @@ class PeopleSteps(Machine):
         model.deleted.add(member)
         model.blocks = {pair for pair in model.blocks if member not in pair}
         model.private.discard(member)
+        model.members_only.discard(member)
         for other in self.users:
             model.end_follow(other, member)
             model.end_follow(member, other)

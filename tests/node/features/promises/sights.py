@@ -2,29 +2,32 @@
 
 import random
 from collections.abc import Iterable, Iterator
+from contextlib import suppress
 from functools import cache, partial
 from io import BytesIO
 from itertools import product
 from typing import NamedTuple
 
 from blake3 import blake3
-from PIL import Image, ImageEnhance, ImageOps
+from PIL import ExifTags, Image, ImageEnhance, ImageOps
 
 from cluster.clock import now_ms
+from cluster.partition.commands import Refused
 from node.features.album_access.reads import find_open_post, open_comment
 from node.features.album_access.rows import album_links, may_see, stored_album
 from node.features.albums.reads import PHOTOS_READ_MAX, photos_page
-from node.features.contests.access import find_contest, shown_entries
+from node.features.contests.access import ContestAccess, find_contest, require_judge, shown_entries
 from node.features.contests.rows import all_entries
 from node.images.jpeg_texts import description, with_description
 from node.social.album_uses import ALBUM_USES
 from node.social.custody import with_held
 from node.social.entry_photos import is_locked
+from node.social.guest_links import find_link, links_of
 from node.social.keys import PostKey
 from node.social.media import caption_in_file, keywords_of
 from node.social.post_kinds import is_album_only, is_upload
 from node.social.post_states import is_deleted, is_trashed
-from node.social.publication import published_keywords
+from node.social.publication import NO_POST_MORE, published_keywords
 from node.social.records import COMMENTS, MEDIA, POSTS, Post, PostMedia
 from node.social.story_rows import highlights_of
 from node.social.visibility import GUESTS, NOBODY, find_post, find_story, published_stories, story_of
@@ -39,13 +42,17 @@ EDITS = {
 PICTURES = 9
 FILE_CAPTIONS = [f"caption{picture}" for picture in range(PICTURES)]
 GUEST, VISITOR = "guest", "visitor"
+POST_GUEST = "guest of a post"  # has a link to a post, where GUEST has one to an album
+JUDGE, FORMER_JUDGE = "judge", "former judge"  # The second one's link was revoked or replaced.
 FORMER_MEMBER = "former member"  # owns what a deleted account has left to a group
 ANYWHERE = 0  # in place of an album or a post: the post's own page, which its albums open too
 
 
 def drawn(picture, edit):
     blocks = Image.frombytes("L", (12, 8), random.Random(picture).randbytes(96))
-    EDITS[edit](blocks.resize(SIZE)).save(file := BytesIO(), "JPEG")
+    exif = Image.Exif()
+    exif[ExifTags.Base.Model] = "Rolleiflex"
+    EDITS[edit](blocks.resize(SIZE)).save(file := BytesIO(), "JPEG", exif=exif)
     return with_description(file.getvalue(), description(FILE_CAPTIONS[picture], [f"keyword{picture}"]))
 
 
@@ -54,10 +61,24 @@ def keyword_texts(media_id: int, keywords: Iterable[str]) -> frozenset[str]:
     return frozenset(f"{keyword} of {media_id}" for keyword in keywords)
 
 
+def camera_text(media_id: int) -> str:
+    return f"camera of {media_id}"
+
+
+def details_of(post: Post, *entries: PostMedia) -> set[str]:
+    """Return the post's date, and the cameras that it shows."""
+    if post.more is None:
+        return set()
+    shown = zip(post.media, post.more.media, strict=False)
+    cameras = (camera_text(entry.media) for entry, more in shown if more.facts and entry in entries)
+    return {post.more.date, *cameras}
+
+
 def texts_of(post: Post, *entries: PostMedia) -> frozenset[str]:
     published = published_keywords(post)
     keywords = (keyword_texts(entry.media, published.get(entry.media, ())) for entry in entries)
-    return frozenset({post.caption, post.location, *(entry.alt for entry in entries)}).union(*keywords) - {""}
+    typed = frozenset({post.caption, post.location, *(entry.alt for entry in entries)})
+    return typed.union(*keywords, details_of(post, *entries)) - {""}
 
 
 FILES = {(picture, edit): drawn(picture, edit) for picture in range(PICTURES) for edit in EDITS}
@@ -92,6 +113,8 @@ class OwnPost(NamedTuple):
     originals: frozenset[bytes]
     caption: str
     location: str
+    date: str
+    shows_camera: bool
     texts: frozenset[str]
     audience: str
     is_upload: bool
@@ -132,9 +155,10 @@ class CachedRows:
 
 
 class Site:
-    """The state after a step. `users` has the members' ids by their names."""
+    """The state after a step. `users` has the members' ids by their names, and `judges` the readers by their
+    contests and links."""
 
-    def __init__(self, rows, users, deleted, album_ids, contest_ids):
+    def __init__(self, rows, users, deleted, album_ids, contest_ids, judges):
         self._rows = rows = CachedRows(rows)
         self._readers = [*(item for item in users.items() if item[0] not in deleted), (VISITOR, NOBODY)]
         names = {user: name for name, user in users.items()}
@@ -151,8 +175,8 @@ class Site:
             for id, entry in all_entries(rows, contest_id).items():
                 self.entries[id], self.contest_of[id] = self.posts[entry.photo.post], contest_id
         self._comments = cache(self._find_comments)
-        self.sights = {*self._in_posts(), *self._in_albums(), *self._in_contests(contest_ids)}
-        self.sights.update(self._in_highlights(users))
+        self.sights = {*self._in_posts(), *self._in_albums(), *self._in_contests(contest_ids, judges)}
+        self.sights.update(self._in_highlights(users), self._in_linked_posts(users))
 
     def _note(self, name, media_id, medium):
         posts = [own for post_id in medium.posts if (own := self._post(name, post_id))]
@@ -167,10 +191,11 @@ class Site:
         if is_deleted(post):
             return None
         is_used = any(ALBUM_USES.scan(self._rows, post_id)) or is_locked(self._rows, post_id)
+        more = post.more or NO_POST_MORE
         self.posts[post_id] = OwnPost(
             post_id, name, tuple(entry.media for entry in post.media),
-            frozenset(entry.original for entry in post.media), post.caption, post.location,
-            texts_of(post, *post.media), post.more.audience if post.more else "", is_upload(post),
+            frozenset(entry.original for entry in post.media), post.caption, post.location, more.date,
+            bool(more.shows), texts_of(post, *post.media), more.audience, is_upload(post),
             story_of(post) is not None, is_trashed(post), is_album_only(post) and not is_used,
         )  # fmt: skip
         return self.posts[post_id]
@@ -185,20 +210,33 @@ class Site:
                     for position, entry in enumerate(post.media if post else ()):
                         yield self._sight(reader, user, place, position, post_id, post, entry)
 
+    def _in_linked_posts(self, users: dict[str, int]) -> Iterator[Sight]:
+        for author in users.values():
+            for link, row in links_of(self._rows, author):
+                if row.post in self.posts and find_link(self._rows, author, link, now_ms()):
+                    post = find_post(self._rows, row.post, GUESTS)
+                    for position, entry in enumerate(post.media):
+                        yield self._sight(POST_GUEST, GUESTS, row.post, position, row.post, post, entry)
+
     def _in_highlights(self, users: dict[str, int]) -> Iterator[Sight]:
         for author in users.values():
             for (_, highlight), (reader, user) in product(highlights_of(self._rows, author), self._readers):
                 for id, story in published_stories(self._rows, author, highlight.stories, user, now_ms()):
                     yield self._sight(reader, user, id, 0, id, story, story.media[0])
 
-    def _in_contests(self, contest_ids):
+    def _in_contests(self, contest_ids, judges):
         for contest_id, (reader, user) in product(contest_ids, self._readers):
             if access := find_contest(self._rows, contest_id, user):
-                entries = all_entries(self._rows, contest_id)
-                for entry, *_ in shown_entries(self._rows, access, entries).values():
-                    post = POSTS.get(self._rows, PostKey(entry.photo.post))
-                    sight = self._sight(reader, user, contest_id, 0, entry.photo.post, post, post.media[0])
-                    yield sight._replace(texts=frozenset({entry.title}))
+                yield from self._in_contest(reader, access)
+        for (contest_id, link), reader in judges.items():
+            with suppress(Refused):
+                yield from self._in_contest(reader, require_judge(self._rows, contest_id, link))
+
+    def _in_contest(self, reader: str, access: ContestAccess) -> Iterator[Sight]:
+        for entry, *_ in shown_entries(self._rows, access, all_entries(self._rows, access.id)).values():
+            post = POSTS.get(self._rows, PostKey(entry.photo.post))
+            sight = self._sight(reader, access.user, access.id, 0, entry.photo.post, post, post.media[0])
+            yield sight._replace(texts=frozenset({entry.title}))
 
     def _in_albums(self):
         for listed in self.albums.items():

@@ -4,7 +4,11 @@ import trio
 from hypothesis import strategies as st
 from hypothesis.stateful import initialize
 
+from cluster.clock import now_ms
+from node.features.posts.draft_commands import PublishScheduled
+from node.social import story_rows
 from node.social.audiences import NAMES
+from node.social.people import rfc3339
 from tests.node.features.guests.test_pages import shared
 from tests.node.features.promises.agreements import FOLLOWER, GROUP
 from tests.node.features.promises.contest_steps import ContestSteps
@@ -18,12 +22,13 @@ from tests.node.features.promises.machine import (
     OWN_PICTURES,
     YES,
     file_of,
+    new_date,
     new_text,
     pick,
     step,
 )
 from tests.node.features.promises.owner_steps import OwnerSteps
-from tests.node.features.promises.sights import EDITS, FILE_CAPTIONS, FILES, GUEST, VISITOR
+from tests.node.features.promises.sights import EDITS, FILE_CAPTIONS, FILES, GUEST, VISITOR, camera_text
 from tests.node.features.promises.story_steps import StorySteps
 
 WAY = ["upload", "upload", "import", "library"]
@@ -163,6 +168,7 @@ class Steps(ContestSteps, KeywordSteps, OwnerSteps, StorySteps):
         if media_id not in present:
             fits = (s for s in in_album if s.media == media_id and s.is_full_size and typed <= s.texts)
             absent = {GUEST} if self.is_in_charge(place) else {GUEST, place.owner}
+            absent |= {VISITOR} if giver in model.members_only else set()
             readers = {s.reader for s in in_album if not model.is_blocked(s.reader, giver)} - absent | {giver}
             assert readers <= {sight.reader for sight in fits}, "the result depends on the way"
 
@@ -225,8 +231,42 @@ class Steps(ContestSteps, KeywordSteps, OwnerSteps, StorySteps):
     def publish_draft(self, which: int) -> None:
         if draft := self.post(which, lambda post: post.id in self.model.drafts):
             if self.ask(draft.owner, "publish", "PATCH", f"/v1/posts/{draft.id}", json={"draft": False}):
-                self.chosen(draft, self.model.drafts.pop(draft.id))
-                self.model.medium_texts -= draft.texts
+                self.released(draft)
+            self.check()
+
+    @step(2, which=ANY, audience=["everyone", "followers"], is_cancelled=RARELY, is_day_over=YES)
+    def schedule_draft(self, which: int, audience: str, is_cancelled: bool, is_day_over: bool) -> None:
+        model, photo = self.model, pick(self.site.photos, which)
+        if not (draft_id := photo and self.publish(photo.owner, [str(photo.id)], audience, draft=True)):
+            return
+        draft = self.site.posts[draft_id]
+        path, body = f"/v1/posts/{draft.id}", {"publish_at": rfc3339(now_ms() + story_rows.STORY_MS // 2)}
+        if self.ask(draft.owner, "schedule", "PATCH", path, json=body):
+            model.scheduled.add(draft.id)
+        if is_cancelled and self.ask(draft.owner, "unschedule", "PATCH", path, json={"publish_at": None}):
+            model.scheduled.discard(draft.id)
+        self.send_due(PublishScheduled(), [draft.id])  # It is too early.
+        self.check()
+        if is_day_over:
+            self.end_day()
+
+    @step(2, which=ANY, times=[1, 1, 2])
+    def switch_post_link(self, which: int, times: int) -> None:
+        """The author makes a link, which shows the post as their followers see it, or revokes that link."""
+        places = self.model.posts
+        if (post := self.post(which, lambda post: post.id in places and not post.is_story)) is None:
+            return
+        place, path = places[post.id], "/v1/guest-links"
+        for _ in range(times):
+            if (
+                place.link
+                and self.ask(post.owner, "revoke link", "DELETE", f"{path}/{place.link}") is not None
+            ):
+                place.link = None
+            elif link := self.ask(post.owner, "post's link", "POST", path, json={"post_id": str(post.id)}):
+                place.link = link["id"]
+            self.model.choose_audience(place, place.choice)
+            self.model.agree(place, post.owner)
             self.check()
 
     @step(which=ANY, audience=AUDIENCE, by_library=YES)
@@ -263,7 +303,8 @@ class Steps(ContestSteps, KeywordSteps, OwnerSteps, StorySteps):
         photo = pick((photo for photo in self.site.photos if photo.owner == post.owner), number)
         is_done = photo and self.set_media(post, [*dict.fromkeys((photo.id, *post.media))])
         if is_done and photo.id not in post.media:
-            self.posted(post.id, {post.caption, post.location}, media=[photo.id])
+            cameras = [camera_text(photo.id)] if post.shows_camera else []
+            self.posted(post.id, {post.caption, post.location, post.date, *cameras}, media=[photo.id])
         else:
             self.check()
 
@@ -277,7 +318,7 @@ class Steps(ContestSteps, KeywordSteps, OwnerSteps, StorySteps):
         body = {"media_ids": [*map(str, media)]}
         return self.ask(post.owner, "edit photos", "PATCH", f"/v1/posts/{post.id}", json=body)
 
-    @step(6, which=ANY, kind=["caption", "alt", "location"], in_album=YES)
+    @step(8, which=ANY, kind=["caption", "alt", "location", "details"], in_album=YES)
     def write_text(self, which: int, kind: str, in_album: bool) -> None:
         """The author edits the post that they get in one place. An upload's own page names its album."""
         albums = self.model.albums
@@ -287,12 +328,42 @@ class Steps(ContestSteps, KeywordSteps, OwnerSteps, StorySteps):
     def write(self, sight, kind):
         model, post, text = self.model, self.site.posts[sight.post], new_text()
         body = {"alts": {str(sight.media): text}} if kind == "alt" else {kind: text}
+        texts = {text}
+        if kind == "details":
+            body = {"date": new_date(), "show_facts": ["camera"]}
+            texts = {body["date"], *map(camera_text, post.media)}
         if self.ask(post.owner, kind, "PATCH", f"/v1/posts/{post.id}", json=body):
             album = model.albums.get(sight.place) or model.last_album.get(post.id)
             media = [sight.media] if kind == "alt" else post.media
-            model.write([text], post.id, media, [album, model.posts.get(post.id)])
+            model.write(texts, post.id, media, [album, model.posts.get(post.id)])
             if post.is_unused:
-                model.library_texts.add(text)
+                model.library_texts |= texts
+        self.check()
+
+    @step(4, which=ANY, kind=["caption", "alt"], audience=[None, None, "everyone", "followers"])
+    def write_in_album(self, which: int, kind: str, audience: str | None) -> None:
+        """The text is for this album alone, unless its photo is from a post or the dialog says otherwise.
+        With `audience`, the author first shows the album's upload on their profile too."""
+        model, text = self.model, new_text()
+        if (sight := self.own_sight(which, lambda sight: sight.place in model.albums)) is None:
+            return
+        post, album, path = self.site.posts[sight.post], model.albums[sight.place], f"/albums/{sight.place}"
+        body = {"audience": audience}
+        if audience and self.ask(post.owner, "audience", "PATCH", f"/v1/posts/{post.id}", json=body):
+            model.write(post.texts, post.id, post.media, [self.chosen(post, audience)])
+            self.check()
+        page = trio.from_thread.run(self.users[post.owner].ask, "GET", f"{path}/{sight.media}")
+        assert "data-texts" in page.raise_for_status().text, "the page has no dialog"
+        is_everywhere = "It changes there too" in page.text or not post.is_upload
+        path = f"/v1{path}/photos/{sight.media}/texts"
+        if answer := self.ask(post.owner, f"{kind} in album", "PATCH", path, json={kind: text}):
+            post_id, media = int(answer["post_id"]), [sight.media]
+            if post_id != post.id:
+                album.texts[post_id, sight.media] = {*album.texts[post.id, sight.media]}
+                model.last_album[post_id] = album
+            self.done.requests["separate upload"] += post_id != post.id
+            places = [*model.albums.values(), model.posts.get(post_id)] if is_everywhere else [album]
+            model.write([text], post_id, post.media if is_everywhere and kind == "caption" else media, places)
         self.check()
 
     @step(which=ANY)

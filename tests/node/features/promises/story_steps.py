@@ -1,7 +1,11 @@
-"""The steps of stories, which can get a copy of a photo, and of the highlights that keep them."""
+"""The steps of stories, which can get a copy of a photo, of the highlights that keep them, and the end of the
+day, which also publishes the scheduled posts."""
+
+from collections.abc import Iterable
 
 import trio
 
+from node.features.posts.draft_commands import PublishScheduled
 from node.features.stories.commands import EndStories
 from storage.ids import partition_of
 from tests.node.features.promises.machine import ANY, YES, Machine, new_text, pick, step
@@ -41,7 +45,7 @@ class StorySteps(Machine):
                 self.model.highlights[story.owner, int(highlight["id"])] = {story.id}
             self.check()
         if is_day_over:
-            self.end_stories()
+            self.end_day()
 
     @step(2, which=ANY, other=ANY, is_deleted=YES)
     def change_highlight(self, which: int, other: int, is_deleted: bool) -> None:
@@ -61,16 +65,27 @@ class StorySteps(Machine):
         self.check_stories()
 
     @step()
-    def end_stories(self) -> None:
-        """The step sends the leader's command, because the leader's timer would fire during a later step."""
-        if not (stories := {post.id for post in self.site.posts.values() if post.is_story}):
-            return
+    def end_day(self) -> None:
+        """The step sends the leader's commands, because the leader's timer would fire during a later step.
+        A post that misses its time in the trash stays a draft."""
+        model, posts = self.model, self.site.posts
+        stories = {post.id for post in posts.values() if post.is_story}
+        due = [posts[id] for id in model.scheduled & {*model.drafts} & {*posts} if not posts[id].is_trashed]
         self.pass_day()
-        for partition in sorted({*map(partition_of, stories)}):
-            trio.from_thread.run(self.services.database.do, partition, EndStories(), int)
-        self.model.ended_stories |= stories
-        self.done.requests["end stories"] += 1
+        self.send_due(EndStories(), stories)
+        self.send_due(PublishScheduled(), model.drafts)
+        model.ended_stories |= stories
+        model.scheduled.clear()
+        for draft in due:
+            self.released(draft)
+        self.done.requests["end stories"] += bool(stories)
         self.check_stories()
+        published = {sight.post for sight in self.site.sights if not sight.is_own}
+        self.done.requests["publish on time"] += any(draft.id in published for draft in due)
+
+    def send_due(self, command: EndStories | PublishScheduled, post_ids: Iterable[int]) -> None:
+        for partition in sorted({*map(partition_of, post_ids)}):
+            trio.from_thread.run(self.services.database.do, partition, command, int)
 
     def check_stories(self) -> None:
         """Authors know that a story is deleted when its day is over and no highlight has it."""

@@ -21,13 +21,14 @@ from node.features.contests.access import ContestAccess, _is_addressed
 from node.features.contests.rows import ContestEntry
 from node.features.hand_over import commands as hand_over_commands
 from node.features.hand_over.tree_commands import give_tree
-from node.features.library import album_actions, plans
+from node.features.library import album_actions, plans, text_actions
+from node.features.library.text_actions import Writing, plan_writing
 from node.features.media import text_commands
 from node.features.media.text_commands import FileTexts, posts_with_texts
 from node.features.replacements import actions as replacements
 from node.features.stories import commands as story_commands
 from node.features.trash import photo_commands
-from node.social import medium_uses, publication, story_rows, upload_marks, visibility
+from node.social import guest_links, medium_uses, publication, story_rows, upload_marks, visibility
 from node.social.custody import HandOver
 from node.social.records import Media, PhotoEdit, Post
 from storage.rows import Reader
@@ -38,7 +39,7 @@ from tests.node.features.wall_clock import advance_clock
 from tests.node.node_fixture import running
 
 STEPS = 60
-LANDING_EXAMPLES, RELEASE_EXAMPLES = 9, 40
+LANDING_EXAMPLES, RELEASE_EXAMPLES = 8, 40
 DAY_S = 1800  # of a story: far longer than an example, but too short for the trash and the deadlines
 
 
@@ -110,6 +111,11 @@ def give_whole_tree(apply: Apply, album_id: int, album: Album, change: HandOver,
     give_tree(apply, album_id, album, change, 0)
 
 
+def without_copy(user: int, album_id: int, media_id: int, rows: Reader) -> Writing | None:
+    writing = plan_writing(user, album_id, media_id, rows)
+    return writing and writing._replace(needs_copy=False)
+
+
 # What the model says about each fault, and the change that takes its fix out.
 FAULTS = {
     "another photo": ("nobody put it|depends on the way", upload_marks, "marked_medium", first_medium),
@@ -131,6 +137,9 @@ FAULTS = {
     "opened account": ("reaches somebody", consent_rows, "is_public", lambda reach: not reach.audience),
     "whole tree": ("an owner whom nobody chose", hand_over_commands, "give_tree", give_whole_tree),
     "private keywords": ("a text reaches", text_commands, "posts_with_texts", to_all_posts),
+    "shared caption": ("a text reaches", text_actions, "plan_writing", without_copy),
+    "revoked link": ("reaches somebody|revoked link", guest_links, "_delete", lambda *_: None),
+    "no hiding": ("reaches (somebody|visitors)", visibility, "_is_hidden_from", lambda *_: False),
 }
 
 
