@@ -90,6 +90,7 @@ class App(ReadApp):
         self.starts: list[Task] = []  # tasks that report to `task_status` before clients are served
         self.tasks: list[Task] = []
         self.closers: list[Task] = []  # called when the node stops
+        self._fills: list[tuple[NextTime, msgspec.Struct]] = []
         faults = node.get(Catalogue).faults
         for fault in faults[:FAULTS_LOGGED_MAX]:
             log.warning("translation_broken", fault=fault, faults=len(faults))
@@ -110,26 +111,28 @@ class App(ReadApp):
     ) -> None:  # fmt: skip
         """Let the leader of each partition send the command when the time has come that `next_ms` reads from
         its rows. `event` is for the log."""
+        self._propose([(next_ms, command)], every_s, event, grows=grows, is_migration=is_migration)
+
+    def fill(self, next_ms: NextTime, command: msgspec.Struct) -> None:
+        """Let the leader of each partition with earlier rows begin to fill an index. All fills share a task,
+        because each task wakes an idle node."""
+        if not self._fills:
+            self._propose(self._fills, CHECK_INTERVAL_S, "index_fill_begun", grows=True, is_migration=True)
+        self._fills.append((next_ms, command))
+
+    def _propose(
+        self, commands: list[tuple[NextTime, msgspec.Struct]], every_s: float, event: str, *, grows: bool,
+        is_migration: bool,
+    ) -> None:  # fmt: skip
         database = self.node.database
 
         async def propose() -> None:
-            times = DueTimes(database, self.partitions, next_ms)
+            timed = [(DueTimes(database, self.partitions, next_ms), command) for next_ms, command in commands]
             await propose_when_due(
-                database,
-                times,
-                command,
-                interval_s=every_s,
-                grows=grows,
-                is_migration=is_migration,
-                done=event,
+                database, timed, interval_s=every_s, grows=grows, is_migration=is_migration, done=event
             )
 
         self.run(propose)
-
-    def fill(self, next_ms: NextTime, command: msgspec.Struct) -> None:
-        """Let the leader of each partition with earlier rows begin to fill an index."""
-        event = "index_fill_begun"
-        self.when_due(next_ms, command, every_s=CHECK_INTERVAL_S, event=event, grows=True, is_migration=True)
 
     def expire(self, is_due: IsDue, command: msgspec.Struct) -> None:
         """Like `when_due`, for work that can wait for the garbage collector's next round."""

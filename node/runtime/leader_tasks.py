@@ -3,7 +3,7 @@
 `propose_when_due` sends a command when its time has come. A `LeaderTask` wakes when rows of one kind change.
 """
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 from typing import ClassVar, Final
 
 import msgspec
@@ -85,26 +85,24 @@ async def sleep_until_check(database: Database, interval_s: float, idle_s: float
 
 async def propose_when_due(
     database: Database,
-    times: DueTimes,
-    command: msgspec.Struct,
+    commands: Sequence[tuple[DueTimes, msgspec.Struct]],
     *,
     interval_s: float,
     grows: bool = False,
     is_migration: bool = False,
     done: str,
 ) -> None:
-    """Propose a command in each partition whose time has come, until cancelled. If a node stops, the next
+    """Propose each command in the partitions whose time has come, until cancelled. If a node stops, the next
     leader does it. `done` is the event in the log. A migration is due only after an upgrade, so its checks
     become rarer while they find nothing."""
     pause_s = interval_s
     while True:
-        await sleep_until_check(database, pause_s, times.idle_s)
-        if database.level < level_of("command", type(command)):
-            pause_s = interval_s
-            continue
-        due = times.due()
-        pause_s = min(2 * pause_s, IDLE_S_MAX) if is_migration and not due else interval_s
-        for partition in due:
+        await sleep_until_check(database, pause_s, min(times.idle_s for times, _ in commands))
+        known = [entry for entry in commands if database.level >= level_of("command", type(entry[1]))]
+        due = [(partition, command) for times, command in known for partition in times.due()]
+        is_idle = is_migration and len(known) == len(commands) and not due
+        pause_s = min(2 * pause_s, IDLE_S_MAX) if is_idle else interval_s
+        for partition, command in due:
             try:
                 result = (await database.do(partition, command, int | None, grows=grows)).result
                 log.info(done, partition=partition, count=result)

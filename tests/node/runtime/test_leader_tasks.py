@@ -33,6 +33,6 @@ async def test_only_the_checks_of_a_migration_become_rarer_after_an_upgrade(
         nursery.start_soon(upgrade)
         with trio.move_on_after(200):
             await propose_when_due(
-                database, times, FillLibraries(), interval_s=2, is_migration=is_migration, done="filled"
+                database, [(times, FillLibraries())], interval_s=2, is_migration=is_migration, done="filled"
             )
     assert checks[:6] == expected
