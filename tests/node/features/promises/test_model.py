@@ -74,7 +74,6 @@ def explore(started_nodes, node, monkeypatch):
 async def test_the_promises_hold(explore, tell):
     done = await explore(LANDING_EXAMPLES, 1)
     tell(str(done))
-    assert not done.missing(), "these steps check nothing; give them more weight, or let them prepare more"
 
 
 @pytest.mark.release
@@ -83,6 +82,7 @@ async def test_the_promises_hold(explore, tell):
 async def test_the_promises_hold_for_longer(explore, first, tell):
     done = await explore(RELEASE_EXAMPLES, first)
     tell(str(done))
+    assert not done.missing(), "these steps check nothing; give them more weight, or let them prepare more"
 
 
 async def no_edit(*_):
