@@ -148,7 +148,7 @@ class Deliveries:
         await self.sender.start()
         async with trio.open_nursery() as self._nursery:
             self._nursery.start_soon(supervised, self._statuses.run)
-            self._nursery.start_soon(chores, node.database, due, DoChores())
+            self._nursery.start_soon(chores, node.database, [(due, DoChores())])
             yield
 
     async def _follow(self, partition: int) -> None:
