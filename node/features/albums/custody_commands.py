@@ -14,7 +14,6 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.accounts.mention_rows import forget_mentions
 from node.features.album_access.consent_rows import AGREED, AgreedKey, Consent, reach_of
-from node.features.album_access.reads import has_full_size, is_listed
 from node.features.album_access.rows import (
     ALBUM_PHOTOS,
     ALBUMS,
@@ -38,8 +37,6 @@ from node.features.album_access.rows import (
     stored_album,
 )
 from node.features.album_access.tree_rows import has_children
-from node.features.albums.batch_rows import join_batch, leave_batch
-from node.features.albums.card_commands import day_of, remove_from_cards
 from node.features.albums.commands import (
     CONTRIBUTORS_MAX,
     AlbumJoined,
@@ -50,17 +47,12 @@ from node.features.albums.commands import (
     keep_earlier_consent,
     without_declaration,
 )
+from node.features.albums.custody_places import pass_photos
 from node.features.albums.custody_uploads import (
-    FURTHER_UPLOADS_MAX,
     find_held,
-    further_uploads,
     give_photo,
     held_uploads,
-    lasting_places,
     make_custodian,
-    pass_upload,
-    passing_medium,
-    room_for_passing,
 )
 from node.features.albums.shelf_commands import send_label
 from node.features.albums.tree_commands import leave_to_work, release_children, relist
@@ -69,7 +61,7 @@ from node.features.member_groups.rows import is_member
 from node.features.member_groups.sharing_commands import LeftGroup
 from node.features.posts.commands import begin_deletion
 from node.social import absences, guest_links, trash_rows
-from node.social.album_uses import AlbumKey, guest_of
+from node.social.album_uses import AlbumKey
 from node.social.audiences import EVERYONE, group_of
 from node.social.custody import (
     OWN_EVENTS,
@@ -82,10 +74,9 @@ from node.social.custody import (
 )
 from node.social.feature_levels import Level
 from node.social.guest_links import GUEST_LINKS, GuestLinkKey
-from node.social.keys import CountsKey, PostKey
+from node.social.keys import PostKey
 from node.social.media import MEDIA_PER_PIECE, has_room
-from node.social.post_states import is_deleted, is_gone
-from node.social.records import COUNTS, POSTS, Post
+from node.social.records import POSTS
 from node.social.state_machine import encode
 from node.social.stored_notifications import notify, withdraw
 from storage.ids import partition_of
@@ -210,7 +201,7 @@ def _set_removed_apart(
 def keep_removed_photos(apply: Apply, work: KeepRemovedPhotos) -> KeepRemovedPhotos | None:
     for number, post_id in enumerate(work.posts):
         held = find_held(apply, post_id, work.custodian)
-        if not apply.has_room(max(GIVEN_ROWS, room_for_passing(len(held[1].posts) if held else 0))):
+        if not apply.has_room(GIVEN_ROWS):
             return replace(work, posts=work.posts[number:])
         if held and holder_of(apply, work.keeper):
             give_photo(apply, *held, work.keeper)
@@ -232,79 +223,11 @@ def _all_photos(rows: Reader, album_id: int) -> Iterator[tuple[AlbumPhotoKey | W
 
 
 def pass_guest_photos(apply: Apply, work: PassGuestPhotos) -> PassGuestPhotos | None:
-    album_id, passed, rest = work.album, dict[AlbumPhotoKey, AlbumPhoto](), None
-    if not holder_of(apply, album_id):  # The custodian was deleted meanwhile.
+    if not holder_of(apply, work.album):  # The custodian was deleted meanwhile.
         return None
-    is_deleting = apply.level >= Level.VERSION_1_4 and not COUNTS.has(apply, CountsKey(work.first_owner))
-    for key, photo in list(_all_photos(apply, album_id)):
-        if photo.by != work.first_owner or photo.guest is None:
-            continue
-        further = _lasting_uploads(apply, photo.post, work.first_owner) if is_deleting else []
-        if not (has_room(apply) and apply.has_room(room_for_passing(len(further)))):
-            rest = work
-            break
-        if pass_upload(apply, photo.post, work.first_owner, album_id, further):
-            passed |= _note_passed(apply, key, photo)
-            _note_further(apply, further, work.first_owner)
-    remove_from_cards(apply, album_id, passed)
-    return rest
-
-
-def _note_passed(
-    apply: Apply, key: AlbumPhotoKey | WaitingPhotoKey, photo: AlbumPhoto
-) -> dict[AlbumPhotoKey, AlbumPhoto]:
-    """List the photo as that of the album's custodian. Returns what must leave the cards."""
-    album_id = key.album
-    if isinstance(key, WaitingPhotoKey):
-        WAITING_PHOTOS.put(apply, key, replace(photo, by=album_id))
-        return {}
-    assert photo.more is not None
-    more = replace(
-        photo.more, is_full_size=has_full_size(apply, album_id, photo),
-        is_listed=is_listed(apply, album_id, photo), day=day_of(apply, album_id, photo),
-    )  # fmt: skip
-    leave_batch(apply, key, photo)
-    ALBUM_PHOTOS.put(apply, key, after := AlbumPhoto(photo.post, album_id, more))
-    join_batch(apply, key, after)
-    return {key: photo}
-
-
-def _lasting_uploads(apply: Apply, post_id: int, owner: int) -> list[int]:
-    """Return the further uploads of a deleted account that pass with a guest's photo, and delete the others
-    while there is room."""
-    further = {id: post for id, post in further_uploads(apply, post_id).items() if post.author == owner}
-    lasting = [id for id, post in further.items() if not is_gone(post) and lasting_places(apply, id, owner)]
-    for other_id, other in further.items():
-        if not has_room(apply):
-            break
-        if other_id in lasting[:FURTHER_UPLOADS_MAX]:  # The links of all would not fit into one apply.
-            guest_links.forget_post(apply, owner, other_id)
-        else:
-            begin_deletion(apply, other_id, other)
-    return lasting[:FURTHER_UPLOADS_MAX]
-
-
-def _note_further(apply: Apply, uploads: list[int], owner: int) -> None:
-    """Albums that were handed over earlier get no other turn."""
-    for key in (key for post_id in uploads for key in lasting_places(apply, post_id, owner)):
-        photo = ALBUM_PHOTOS.get(apply, key)
-        if photo and photo.by == owner and photo.guest is not None and holder_of(apply, key.album):
-            remove_from_cards(apply, key.album, _note_passed(apply, key, photo))
-
-
-def pass_before_deletion(apply: Apply, post_id: int, post: Post) -> bool:
-    """Leave a guest's photo of a deleted account to the albums that were handed over without it. Returns
-    whether the caller must leave the account's posts alone for this apply."""
-    if apply.level < Level.VERSION_1_4 or guest_of(apply, post_id) is None:
-        return False
-    albums = [key.album for key in lasting_places(apply, post_id, post.author) if holder_of(apply, key.album)]
-    if not albums or not passing_medium(apply, post_id, post, further_uploads(apply, post_id)):
-        return False
-    if pass_guest_photos(apply, PassGuestPhotos(albums[0], post.author)) is None:
-        left = POSTS.get(apply, PostKey(post_id))
-        if left and left.author == post.author and not is_deleted(left) and has_room(apply):
-            begin_deletion(apply, post_id, left)
-    return True
+    photos = _all_photos(apply, work.album)
+    own = {key: photo for key, photo in photos if photo.by == work.first_owner and photo.guest is not None}
+    return None if pass_photos(apply, work.album, own) else work
 
 
 def empty_held_trash(apply: Apply, work: EmptyHeldTrash) -> EmptyHeldTrash | None:

@@ -1,19 +1,23 @@
-"""Gives the uploads of guests to a custodian. They keep their ids, likes and comments."""
+"""Gives the uploads of guests to a custodian. They keep their ids, likes and comments.
 
-from collections.abc import Iterable
+Invariant: a custodian has a medium of its own for each photo, so that its holder decides about no other album.
+"""
+
 from typing import Any, Final
 
 from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
 from node.features.accounts.mention_rows import forget_mentions
+from node.features.album_access.consent_rows import GIVEN, GivenKey
 from node.features.album_access.reaction_rows import forget_reactions
-from node.features.album_access.rows import AlbumPhotoKey, stored_album
+from node.features.album_access.rows import ALBUM_PHOTOS, AlbumPhoto, AlbumPhotoKey
+from node.features.albums.custody_copies import copy_upload, separate_upload
 from node.social import guest_links, legal_copies, media, publication, trash_rows
 from node.social.album_uses import ALBUM_USES, guest_of
-from node.social.audiences import group_of
 from node.social.checked_media import TO_CLASSIFY, ToClassifyKey
 from node.social.custody import MOVED, MovedKey, holder_of, is_elsewhere, put_custodian
+from node.social.feature_levels import Level
 from node.social.keys import (
     CountsKey,
     EncodingKey,
@@ -35,7 +39,7 @@ from node.social.picture_vectors import (
     allows_picture_search,
     delete_vector,
 )
-from node.social.post_kinds import is_album_only, kind_of
+from node.social.post_kinds import is_album_only
 from node.social.post_states import is_deleted, is_draft, is_gone, is_trashed, trash_stamp, why_hidden
 from node.social.records import (
     COUNTS,
@@ -54,12 +58,10 @@ from node.social.records import (
     UserMore,
 )
 from node.social.space_sums import outdate_sums
-from node.social.upload_marks import other_uploads
 from storage.ids import partition_of
 from storage.rows import PRESENT, Reader, Table
 
-ROWS_PER_UPLOAD: Final = 30  # changes that pass it on, with its row in one album
-FURTHER_UPLOADS_MAX: Final = 50  # that pass with a photo; they must fit into one apply
+PASSING_ROWS: Final = 2 * RESERVED_ROWS  # A copy must refer to its blobs at once, before they can be dropped.
 
 
 def make_custodian(apply: Apply, album_id: int, former: int, holder: int) -> None:
@@ -75,58 +77,65 @@ def make_custodian(apply: Apply, album_id: int, former: int, holder: int) -> Non
     put_custodian(apply, album_id, holder, downloads)
 
 
-def lasting_places(rows: Reader, post_id: int, owner: int) -> list[AlbumPhotoKey]:
-    """Return where albums go on showing a guest's upload after its owner's account has ended: those of a
-    group, and those that the owner has handed over."""
-    keys = [AlbumPhotoKey(use.album, use.media) for use, _ in ALBUM_USES.scan(rows, post_id)]
-    return [
-        key for key in keys if partition_of(key.album) == partition_of(owner) and _lasts(rows, key, owner)
-    ]
-
-
-def _lasts(rows: Reader, key: AlbumPhotoKey, owner: int) -> bool:
-    if (album := stored_album(rows, key.album)) is None:
-        return False
-    if album.custody:
-        return bool(holder_of(rows, key.album)) and any(each.user == owner for each in album.custody.former)
-    return album.owner == owner and bool(group_of(album.audience)) and not (album.trashed or album.hidden)
-
-
-def further_uploads(rows: Reader, post_id: int) -> dict[int, Post]:
-    """Return the uploads for further albums that alone keep a guest's photo from passing in a hand-over."""
-    others = {id: post for id, post in other_uploads(rows, post_id).items() if is_album_only(post)}
-    post = POSTS.get(rows, PostKey(post_id))
-    if post is None or any(map(why_hidden, others.values())):
-        return {}
-    return others if passing_medium(rows, post_id, post, others) else {}
-
-
-def room_for_passing(uploads: int) -> int:
-    return RESERVED_ROWS + uploads * ROWS_PER_UPLOAD
-
-
-def passing_medium(rows: Reader, post_id: int, post: Post, further: Iterable[int] = ()) -> Media | None:
-    """Return the medium of a guest's upload, unless its owner has also posted it, or uses it otherwise. One
-    that moderators hide stays with the account that their case is about."""
-    if is_gone(post) or why_hidden(post) or not is_album_only(post) or len(post.media) != 1 or is_draft(post):
+def passing_medium(rows: Reader, post_id: int, post: Post) -> Media | None:
+    """Return the medium of a guest's upload. One that moderators hide stays with the account that their case
+    is about. So does one that shares an upload with other photos, because it may be the owner's."""
+    if is_gone(post) or is_draft(post) or guest_of(rows, post_id) is None or len(post.media) != 1:
         return None
     medium = media.get(rows, post.author, post.media[0].media)
-    if medium is None or {*medium.posts} != {post_id, *further} or medium.avatar:
+    for key, other in POSTS.get_many(rows, map(PostKey, medium.posts if medium else ())).items():
+        is_mixed = len(other.media) > 1 and guest_of(rows, key.post) is not None
+        if why_hidden(other) or is_mixed:
+            return None
+    return medium
+
+
+def held_places(rows: Reader, post_id: int, post: Post) -> dict[AlbumPhotoKey, AlbumPhoto]:
+    """Return where albums still show a guest's upload that did not pass when they were handed over."""
+    places = {}
+    for use, _ in ALBUM_USES.scan(rows, post_id):
+        key = AlbumPhotoKey(use.album, use.media)
+        if partition_of(key.album) != partition_of(post_id) or key.album == post.author:
+            continue
+        photo = ALBUM_PHOTOS.get(rows, key) if holder_of(rows, key.album) else None
+        was_added_later = GIVEN.has(rows, GivenKey(key.album, key.media))
+        if photo and photo.post == post_id and photo.guest is not None and not was_added_later:
+            places[key] = photo
+    return places
+
+
+def pass_upload(apply: Apply, album_id: int, media_id: int, photo: AlbumPhoto) -> tuple[int, int] | None:
+    """Give a guest's photo to the album's custodian. Returns the post and the medium that the album must show
+    then; None if the photo stays with its account."""
+    post_id, post = photo.post, POSTS.get(apply, PostKey(photo.post))
+    if post is None or post.more is None:
         return None
-    is_from_guest = kind_of(rows, post_id, post) == "upload" and guest_of(rows, post_id) is not None
-    return medium if is_from_guest else None
+    can_copy = apply.level >= Level.VERSION_1_4
+    unmoved = None if post.author == photo.by else (post_id, media_id)  # Another custodian has it.
+    medium = passing_medium(apply, post_id, post)
+    if medium is None or IMPORTS.has(apply, ImportKey(album_id, post.more.imported)):
+        return unmoved
+    is_alone = medium.posts == (post_id,) and not medium.avatar
+    if not can_copy and (unmoved or not (is_alone and is_album_only(post))):
+        return unmoved
+    if can_copy and _is_shared(apply, album_id, post_id, post, keeps_medium=is_alone):
+        if (post.likes or post.comments) and COUNTS.has(apply, CountsKey(photo.by)):
+            return unmoved  # They could not follow a copy.
+        return copy_upload(apply, post_id, _passing_texts(apply, post), medium, album_id)
+    if is_alone:
+        give_photo(apply, post, medium, album_id)
+        return post_id, media_id
+    _give_upload(apply, post_id, post, album_id)
+    return post_id, separate_upload(apply, post_id, post.author, medium)
 
 
-def pass_upload(apply: Apply, post_id: int, former: int, custodian: int, further: Iterable[int] = ()) -> bool:
-    """Return whether a custodian has the upload now; that may be the one of another album."""
-    post = POSTS.get(apply, PostKey(post_id))
-    if post is None or post.author != former:
-        return post is not None
-    medium = passing_medium(apply, post_id, post, further)
-    if medium is None or post.more is None or IMPORTS.has(apply, ImportKey(custodian, post.more.imported)):
-        return False
-    give_photo(apply, post, medium, custodian)
-    return True
+def _is_shared(rows: Reader, album_id: int, post_id: int, post: Post, *, keeps_medium: bool) -> bool:
+    """Return whether anything else needs the upload. If it keeps its medium and its account is deleted, the
+    albums of groups can copy it from its new custodian."""
+    albums = {use.album for use, _ in ALBUM_USES.scan(rows, post_id)}
+    if keeps_medium and not COUNTS.has(rows, CountsKey(post.author)):
+        albums = {key.album for key in held_places(rows, post_id, post)}
+    return not (is_album_only(post) and albums <= {album_id})
 
 
 def held_uploads(rows: Reader, custodian: int) -> list[tuple[int, ...]]:
@@ -156,8 +165,9 @@ def _give_upload(apply: Apply, post_id: int, post: Post, custodian: int) -> None
     legal_copies.keep_post(apply, post_id, post, CHANGED)
     forget_reactions(apply, post_id, former)
     guest_links.forget_post(apply, former, post_id)
-    if not COUNTS.has(apply, CountsKey(former)):  # The account is being deleted.
-        post = _without_texts(apply, post_id, post)
+    if not COUNTS.has(apply, CountsKey(former)):
+        forget_mentions(apply, post_id)
+    post = _passing_texts(apply, post)
     if is_trashed(post):  # It is in no other list.
         assert post.more is not None
         POSTS.put(apply, PostKey(post_id), replace(post, author=custodian))
@@ -168,8 +178,10 @@ def _give_upload(apply: Apply, post_id: int, post: Post, custodian: int) -> None
         publication.change_author(apply, post_id, post, custodian)
 
 
-def _without_texts(apply: Apply, post_id: int, post: Post) -> Post:
-    forget_mentions(apply, post_id)
+def _passing_texts(rows: Reader, post: Post) -> Post:
+    """The texts of an account that is being deleted go with it."""
+    if COUNTS.has(rows, CountsKey(post.author)):
+        return post
     entries = tuple(replace(entry, alt="") for entry in post.media)
     return replace(post, caption="", location="", hashtags=(), media=entries)
 

@@ -25,7 +25,8 @@ from node.features.accounts import (
     waiting_account_commands,
 )
 from node.features.album_access.rows import stored_album
-from node.features.albums.custody_commands import leave_albums_piece, lose_owner, pass_before_deletion
+from node.features.albums.custody_commands import leave_albums_piece, lose_owner
+from node.features.albums.custody_places import pass_before_deletion
 from node.features.announcements import commands as announcements
 from node.features.archives import commands as archives
 from node.features.blocks.commands import BlockGone

@@ -16,11 +16,11 @@ from node.features.album_access.rows import (
     WaitingPhotoKey,
     outlasts_owner,
 )
-from node.features.albums.custody_uploads import further_uploads, lasting_places, passing_medium
+from node.features.albums.custody_uploads import held_places, passing_medium
 from node.features.booking.rows import BOOKING_EVENTS, EventKey, outlasts_organiser
 from node.features.hand_over.reads import Shared
 from node.social import media
-from node.social.album_uses import AlbumKey, guest_of
+from node.social.album_uses import ALBUM_USES, AlbumKey, guest_of
 from node.social.custody import OWN_EVENTS, OwnEventKey
 from node.social.keys import MediaKey, PostKey
 from node.social.records import MEDIA, POSTS
@@ -74,7 +74,7 @@ def photos_step(
         if not post_id or guest_of(rows, post_id) is None:
             of_guests += bool(media.album_of(medium))
             own += bool(post_id)
-        elif _stays_in(rows, account, key.media, staying) or _passes_on(rows, account, medium.posts):
+        elif _stays_in(rows, account, key.media, staying) or _passes_on(rows, medium.posts, staying):
             kept += 1
         else:
             of_guests += 1
@@ -89,10 +89,9 @@ def _stays_in(rows: Reader, custodian: int, media_id: int, staying: set[int]) ->
     )
 
 
-def _passes_on(rows: Reader, account: int, post_ids: tuple[int, ...]) -> bool:
-    posts = POSTS.get_many(rows, map(PostKey, post_ids))
-    return any(
-        lasting_places(rows, key.post, account)
-        and passing_medium(rows, key.post, post, further_uploads(rows, key.post))
-        for key, post in posts.items()
-    )
+def _passes_on(rows: Reader, post_ids: tuple[int, ...], staying: set[int]) -> bool:
+    for key, post in POSTS.get_many(rows, map(PostKey, post_ids)).items():
+        albums = {use.album for use, _ in ALBUM_USES.scan(rows, key.post)} - {post.author}
+        if (albums & staying or held_places(rows, key.post, post)) and passing_medium(rows, key.post, post):
+            return True
+    return False

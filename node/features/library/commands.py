@@ -16,7 +16,6 @@ from msgspec.structs import replace
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
-from node.features.accounts.mention_rows import mention_times, put_mention_times
 from node.features.album_access.rows import ALBUM_PHOTOS, AlbumPhoto, AlbumPhotoKey, require_open_album
 from node.features.albums.upload_commands import add_many
 from node.features.library.reads import (
@@ -31,8 +30,7 @@ from node.features.library.reads import (
 from node.features.media.fact_commands import write_facts
 from node.features.posts.choices import Choices, changed_more
 from node.features.posts.commands import CAPTION_MAX, EditPost, edit_post
-from node.features.posts.switch_rows import put_switches, switches_of
-from node.features.posts.warning_rows import COVERS, CoverKey, is_covered_by_moderators
+from node.features.posts.copy_rows import copy_choices
 from node.social import grids, medium_uses, mentions, newcomers, publication
 from node.social import media as media_rows
 from node.social.album_uses import ALBUM_USES, UPLOAD_GUESTS, AlbumUseKey, UploadGuestKey, is_unused
@@ -50,7 +48,6 @@ from node.social.media import (
     READY,
     check_text,
 )
-from node.social.mentions import POST_MENTIONS, PostMentions, PostMentionsKey
 from node.social.post_kinds import is_album_only
 from node.social.publication import published_keywords
 from node.social.published_texts import PublishedProse
@@ -287,19 +284,12 @@ def texts_digest(upload: Post) -> bytes:
 
 
 def _copy_upload(apply: Apply, user: int, media_id: int, model_id: int) -> int:
-    """Mentions keep their meaning, and notify nobody again."""
     photo = _require_photo(apply, user, media_id, may_be_unfinished=True)
     if (model := photo.posts.get(model_id)) is None:
         raise Refused("conflict", "its post has changed meanwhile; try again")
     alt = next(entry.alt for entry in model.media if entry.media == media_id)
     post_id = _make_upload(apply, user, media_id, alt, model.caption, model.hashtags, model)
-    put_mention_times(apply, post_id, mention_times(apply, model_id))
-    if named := POST_MENTIONS.get(apply, PostMentionsKey(model_id)):
-        POST_MENTIONS.put(apply, PostMentionsKey(post_id), PostMentions((), named.notified + named.waiting))
-    put_switches(apply, post_id, switches_of(apply, model_id))
-    if cover := COVERS.get(apply, CoverKey(model_id)):
-        by_moderators = any(is_covered_by_moderators(apply, other) for other in photo.posts)
-        COVERS.put(apply, CoverKey(post_id), replace(cover, by_moderators=by_moderators))
+    copy_choices(apply, model_id, post_id, photo.posts)
     return post_id
 
 

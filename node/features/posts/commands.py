@@ -380,6 +380,8 @@ def edit_post(apply: Apply, command: EditPost, step: Step = "removes") -> None:
     new_media = media_ids if command.media is None else command.media
     removed = [media_id for media_id in media_ids if media_id not in new_media]
     added = [media_id for media_id in new_media if media_id not in media_ids]
+    if added and apply.level >= Level.VERSION_1_4 and album_uses.guest_of(apply, command.post) is not None:
+        raise Refused("conflict", "a guest's upload can get no other photos; make a post with them instead")
     if edited != post or new_media != media_ids:
         legal_copies.keep_post(apply, command.post, post, CHANGED)
         if apply.level >= Level.VERSION_1_4:

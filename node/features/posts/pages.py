@@ -19,7 +19,7 @@ from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
-from node.social.album_uses import is_unused
+from node.social.album_uses import guest_of, is_unused
 from node.social.feature_levels import Level
 from node.social.post_kinds import is_upload
 from node.social.post_states import is_gone
@@ -62,7 +62,7 @@ def edit_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int,
     return web.page(
         request, "edit.html", rows=rows, view=view, chosen=chosen, abroad=abroad, **_limits(node),
         albums=viewers_in_albums(rows, post_id, seen.post, now_ms()), is_upload=is_upload(seen.post),
-        has_other_uses=has_other_uses,
+        has_other_uses=has_other_uses, is_from_guest=guest_of(rows, post_id) is not None,
     )  # fmt: skip
 
 

@@ -365,7 +365,8 @@ class MediaNetwork(SocialNetwork):
         rows, t = self.rows, tables
         for author in {post.author for post in all_posts.values()}:
             listed = [post for _, post in grids.places(rows, author, grids.TOP, own=True)]
-            own = {i for i, p in all_posts.items() if p.author == author and not is_draft(p)}
+            accounts = with_held(rows, author)
+            own = {i for i, p in all_posts.items() if p.author in accounts and not is_draft(p)}
             assert sorted(listed) == sorted(own)
             places = [place for place, _ in grids.places(rows, author, grids.TOP, own=False)]
             assert places == sorted(places, reverse=True)

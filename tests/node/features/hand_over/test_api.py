@@ -103,16 +103,18 @@ async def test_the_photos_of_guests_are_the_new_owners_in_every_way(node, monkey
     used = (await ada.call("GET", "/v1/users/me/storage"))["used_bytes"]
     await hand_over(ada, heir, album)
 
-    reader, download = await node.sign_up("reader"), f"{album}/photos/{sent[0]['id']}/download"
+    copy = (await heir.call("GET", f"{album}/photos"))["photos"][0]
+    reader, download = await node.sign_up("reader"), f"{album}/photos/{copy['id']}/download"
     assert [(await user.ask("GET", download)).status_code for user in (reader, heir)] == [403, 200]
     await heir.call("PATCH", album, json={"audience": "everyone"})
     assert (await reader.ask("GET", download)).status_code == 200
-    post = f"/v1/posts/{sent[0]['post_id']}"
+    post = f"/v1/posts/{copy['post_id']}"
     assert (await heir.call("PATCH", post, json={"caption": "By Eve"}))["caption"] == "By Eve"
     assert await code_of(heir, "PATCH", post, audience="everyone") == "forbidden"
     spaces = [await user.call("GET", "/v1/users/me/storage") for user in (ada, heir)]
-    assert [space["bytes_by_use"]["album_uploads"] for space in spaces] == [0, used]
-    assert await ids(ada, other) == [sent[0]["id"]]
+    kept, passed = (space["bytes_by_use"]["album_uploads"] for space in spaces)
+    assert 0 < kept < passed == used and await ids(ada, other) == [sent[0]["id"]]
+    assert (await ada.call("GET", f"/v1/posts/{sent[0]['post_id']}"))["caption"] == ""
     assert await code_of(heir, "GET", f"/v1/users/{album.rpartition('/')[2]}") == "not_found"
     uploads = (await heir.call("GET", "/v1/album-uploads"))["posts"]
     assert [post["user"]["id"] for post in uploads] == [heir.id] * 3
@@ -124,7 +126,7 @@ async def test_the_photos_of_guests_are_the_new_owners_in_every_way(node, monkey
     await heir.call("DELETE", f"/v1/posts/{sent[1]['post_id']}")
     await heir.call("POST", "/v1/album-uploads/delete", json={"post_ids": [sent[2]["post_id"]]})
     await node.settled()
-    assert await ids(heir, album) == [sent[0]["id"]]
+    assert await ids(heir, album) == [copy["id"]]
     assert (await node.admin.post(f"/v1/admin/accounts/{heir.id}/quota", json={"bytes": 1})).is_success
     (stopped,) = (await heir.call("GET", "/v1/guest-links"))["links"]
     await heir.call("POST", f"/v1/guest-links/{stopped['id']}/renew")

@@ -2,17 +2,14 @@
 
 import pytest
 
-from node.features.album_access.rows import AlbumPhoto, AlbumPhotoMore
 from node.features.albums.commands import AlbumChoices, ChangeAlbum, CreateAlbum, RemoveAlbumPhoto
 from node.features.albums.custody_commands import RenewAlbumLink
-from node.features.albums.custody_uploads import FURTHER_UPLOADS_MAX
 from node.features.albums.upload_commands import DecideGuestUploads
 from node.features.blocks.commands import BlockUser
 from node.features.deletion.commands import DeleteAccount
 from node.features.deletion.reads import photos_step
 from node.features.hand_over.commands import EndOffer
 from node.features.hand_over.reads import find_shared
-from node.features.library.commands import AddLibraryPhotos, CopyUploads, MakeUploads, Step
 from node.features.member_groups.commands import RemoveFromMemberGroup
 from node.social.audiences import ME
 from node.social.custody import acting_author, holder_of
@@ -124,46 +121,6 @@ def test_a_removed_photo_goes_with_its_owners_account_although_the_album_stays(n
     school.run(school.id, RemoveAlbumPhoto(school.heir, school.id, school.guests[1]))
     school.run(school.heir, DeleteAccount(school.heir))
     assert school.row.owner == school.id and network.row(school.guests[0]) is None
-    school.check()
-
-
-def test_a_guests_photo_with_a_further_upload_stays_in_a_hand_over(network, school):
-    school.run(school.teacher, MakeUploads(school.teacher, (school.guests[1],), is_shared=True))
-    school.hand_over(school.heir)
-    assert network.row(school.guests[0]).author == school.teacher
-    assert school.guests in school.seen(school.pupil)
-
-
-def test_a_guests_photo_with_further_uploads_outlasts_the_owners_account(network, school):
-    for _ in range(60):
-        school.run(school.teacher, MakeUploads(school.teacher, (school.guests[1],), is_shared=True))
-    counted, _ = photos_step(network.rows, school.teacher, None, {school.id})
-    school.run(school.teacher, DeleteAccount(school.teacher))
-    assert school.guests in school.seen(school.pupil) and sum(each.staying for each in counted) == 1
-    school.check()
-
-
-@pytest.mark.parametrize("is_handed_over", [False, True])
-def test_a_guests_photo_outlasts_the_owners_account_in_many_albums(network, is_handed_over):
-    school = School(network)
-    teacher, (post, media), albums = school.teacher, school.guests, [school.id]
-    for _ in range(FURTHER_UPLOADS_MAX):
-        albums.append(other := child(school, "Best", audience=school.audience))
-        [step] = network.run(teacher, CopyUploads(teacher, ((media, post),)), list[Step])
-        photo = AlbumPhoto(step.post, teacher, AlbumPhotoMore(guest="Eve", is_listed=True, batch="b"))
-        school.run(other, AddLibraryPhotos(teacher, other, ((media, photo),)))
-    for album in albums if is_handed_over else ():
-        school.hand_over(school.heir, shared_id=album)
-    [counted], _ = photos_step(network.rows, teacher, None, set() if is_handed_over else {*albums})
-    school.run(teacher, DeleteAccount(teacher))
-    school.check()
-    if is_handed_over:  # The custodian that has the photo passes on, without it in its own album.
-        school.run(school.id, RemoveAlbumPhoto(school.heir, school.id, media))
-        school.hand_over(school.pupil, shared_id=albums.pop(0))
-    for album in albums:
-        school.id = album
-        assert media in [shown for _, shown in school.seen(school.pupil)]
-    assert counted.staying == 1
     school.check()
 
 
