@@ -241,6 +241,18 @@ async def store_photos(
     )
 
 
+async def _import_post(caller: Caller, command: msgspec.Struct, checked: ImportPost) -> imports.Imported:
+    """An unprocessed photo has room for few albums, so the upload for a further one waits for it."""
+    imported = await caller.do(caller.home, command, imports.ImportedOrNot, checked=checked, retry=None)
+    if imported.unfinished:
+        await caller.node.database.visible(caller.home)
+        await wait_for_variants(caller.node, imported.unfinished, PICTURE_TIMEOUT_S)
+        imported = await caller.do(caller.home, command, imports.ImportedOrNot, checked=checked, retry=None)
+    if imported.unfinished:
+        raise Refused("conflict", "its photo is still being processed for other albums; import it again")
+    return imported
+
+
 async def create_post(caller: Caller, post: ImportedPost) -> imports.Imported:
     """Create an imported post whose files are stored, unless it exists. Raises Problem, Refused."""
     node, user = caller.node, caller.user
@@ -264,9 +276,7 @@ async def create_post(caller: Caller, post: ImportedPost) -> imports.Imported:
         await _edit_uploads(caller, command)
         command = await _with_facts_of_uploads(caller, command)
     quota, has_switches = node.get(UploadReceiver).quota, node.database.level >= Level.CONSENT
-    imported = await caller.do(
-        caller.home, quota.limited(user, command), imports.Imported, checked=checked, retry=None
-    )
+    imported = await _import_post(caller, quota.limited(user, command), checked)
     if (command.comments_off or command.reposts_off) and not has_switches:
         await set_switches(
             caller, imported.post, comments_off=command.comments_off, reposts_off=command.reposts_off

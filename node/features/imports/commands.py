@@ -193,6 +193,10 @@ class Imported(msgspec.Struct, array_like=True, frozen=True):
     is_new: bool
 
 
+class ImportedOrNot(Imported, frozen=True):
+    unfinished: int = 0  # In place of a post: its medium, which has room for it once it is processed.
+
+
 class StartImported(msgspec.Struct, array_like=True, frozen=True, tag=401):
     """Creates the jobs of up to STARTED_AT_ONCE_MAX waiting media. Returns how many."""
 
@@ -209,6 +213,10 @@ def import_post(apply: Apply, command: ImportPost) -> Imported:
         return Imported(known.post, False)
     new = _new(apply, command)
     same = _same_photo(apply, command, new)
+    for media_id, (_, medium) in same.items():
+        if not media_rows.has_room_for_post(medium):
+            start_imported(apply, StartImported((media_id,)))
+            return ImportedOrNot(0, False, unfinished=media_id)
     album, provisional, captions = (dict(same), {}, {}) if same else _album(apply, command)
     if command.texts and apply.level >= Level.VERSION_1_3:
         new = _with_texts(new, same or album, command.texts)
@@ -281,7 +289,8 @@ def _same_photo(apply: Apply, command: ImportPost, new: Post) -> Album:
         if medium is None or replace(media_rows.edit_of(medium) or PhotoEdit(), credits=False) != edit:
             continue
         others = POSTS.get_many(apply, map(PostKey, medium.posts)).values()
-        if media_rows.has_room_for_post(medium) and not any(map(why_hidden, others)):
+        is_usable = medium.state == media_rows.STORED or media_rows.has_room_for_post(medium)
+        if is_usable and not any(map(why_hidden, others)):
             return {media_id: (medium, replace(medium, alt=file.alt))}
     return {}
 
