@@ -41,6 +41,7 @@ class AddedPosts(Body, frozen=True):
 class PhotoTexts(Body, frozen=True):
     caption: Caption | None = None
     alt: Alt | None = None
+    everywhere: Annotated[bool, Meta(description="Accept that other places get the texts too")] = False
 
 
 @routes.add(
@@ -81,14 +82,16 @@ async def upload_album_photo(
 @routes.add(
     "PATCH", f"{ALBUM}/photos/<id:media_id>/texts",
     "Change the texts of your photo for this album. If its upload is in other places too, the album may get "
-    "a separate one, without likes, comments and tags. A post that is no upload changes everywhere",
+    "a separate one, without likes, comments and tags. Otherwise that needs `everywhere`, as a post does",
     body=PhotoTexts, answers={200: AlbumPhotoView},
     problems=(*OWN, "invalid_field", "conflict", "edit_locked", *CHECKED), publishes=True,
 )  # fmt: skip
 async def change_album_photo_texts(
     caller: Caller, body: PhotoTexts, album_id: int, media_id: int
 ) -> Response:
-    await write_in_album(caller, album_id, media_id, caption=body.caption, alt=body.alt)
+    await write_in_album(
+        caller, album_id, media_id, caption=body.caption, alt=body.alt, everywhere=body.everywhere
+    )
     return render(_photo_view(caller, album_id, media_id))
 
 

@@ -5,7 +5,7 @@ a profile.
 """
 
 from contextlib import suppress
-from typing import Literal, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from cluster.partition.commands import Refused
 from node.features.album_access.reads import find_shown
@@ -27,14 +27,16 @@ from node.social.records import Post
 from storage.ids import partition_of
 from storage.rows import Reader
 
+IS_SHARED: Final = "a post or another album has the same texts; set everywhere to change them there too"
+
 
 class Writing(NamedTuple):
-    """What a new text in one album does."""
+    """The upload or post through which an album shows a photo, and the effect of a new text there."""
 
     post_id: int
     post: Post
-    needs_copy: bool = False
-    notice: Literal["", "everywhere", "apart"] = ""  # Other places get the text, or keep the reactions.
+    # It reaches only this album; a copy for this album, which lacks the reactions; or all places of the post.
+    effect: Literal["alone", "copy", "copy_without_reactions", "everywhere"]
 
 
 def plan_writing(user: int, album_id: int, media_id: int, rows: Reader) -> Writing | None:
@@ -46,20 +48,20 @@ def plan_writing(user: int, album_id: int, media_id: int, rows: Reader) -> Writi
     post_id, uses = photo.albums[album_id], Uses(rows, user)
     post, tags = photo.posts[post_id], PEOPLE_TAGS.get(rows, PeopleTagsKey(post_id))
     if is_album_only(post) and len(post.media) == 1 and [*photo.albums.values()].count(post_id) == 1:
-        return Writing(post_id, post)
+        return Writing(post_id, post, "alone")
     # Those viewers see the upload only through its own audience, which a copy would lack.
     needs_audience = not is_album_only(post) and uses.awaits_consent(photo, album_id)
     if is_upload(post) and photo.owner == user and not needs_audience:
         has_reactions = post.likes or post.comments or (tags and tags.tags)
         if not has_reactions or uses.reaches_further(photo, album_id):
-            return Writing(post_id, post, needs_copy=True, notice="apart" if has_reactions else "")
-    return Writing(post_id, post, notice="everywhere")
+            return Writing(post_id, post, "copy_without_reactions" if has_reactions else "copy")
+    return Writing(post_id, post, "everywhere")
 
 
 async def write_in_album(
-    caller: Caller, album_id: int, media_id: int, *, caption: str | None, alt: str | None
+    caller: Caller, album_id: int, media_id: int, *, caption: str | None, alt: str | None, everywhere: bool
 ) -> None:
-    """None leaves a text unchanged."""
+    """None leaves a text unchanged. `everywhere`: the caller accepts that other places get the texts too."""
     database, alts = caller.node.database, {} if alt is None else {media_id: alt}
     if partition_of(album_id) >= caller.node.partitions:
         raise album_not_found(album_id)
@@ -75,7 +77,10 @@ async def write_in_album(
         raise Refused("not_found", f"the album has no photo {media_id} of yours")
     post_id, post = writing.post_id, writing.post
     present_alt = next(entry.alt for entry in post.media if entry.media == media_id)
-    if not writing.needs_copy or (caption in (None, post.caption) and alt in (None, present_alt)):
+    is_unchanged = caption in (None, post.caption) and alt in (None, present_alt)
+    if writing.effect == "everywhere" and not (everywhere or is_unchanged):
+        raise Refused("conflict", IS_SHARED)
+    if writing.effect in ("alone", "everywhere") or is_unchanged:
         await edit_post(caller, post_id, caption=caption, alts=alts)
         await database.require_visible(partition_of(post_id))
         return

@@ -44,7 +44,7 @@ document.querySelector("[data-caption]")?.addEventListener("click", async (event
   event.preventDefault();
   const { dataset, textContent: title } = event.currentTarget;
   const field = h("textarea", { rows: 3, dir: "auto", "aria-label": title }, dataset.caption);
-  const act = () => call("PATCH", dataset.texts, { body: { caption: field.value } });
+  const act = () => call("PATCH", dataset.texts, { body: { caption: field.value, everywhere: "everywhere" in dataset } });
   if (await ask({ title, detail: dataset.detail, confirm: t("save"), fields: [field], act })) location.reload();
 });
 

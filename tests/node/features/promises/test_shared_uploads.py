@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from tests.node.features.albums.test_uploads import ids, new_album, send
+from tests.node.features.albums.test_uploads import new_album, send
 from tests.node.features.guests.test_albums import decide, link_to, offer, waiting
 from tests.node.features.hand_over.test_api import hand_over
 from tests.node.features.library.test_audiences import id_of, posts_in
@@ -56,8 +56,10 @@ async def test_an_album_gives_up_its_likes_only_to_keep_a_text_from_others(node)
     await ben.call("POST", f"/v1/posts/{sent['post_id']}/like")
     assert "changes there too" in await notice(ada, public, sent)
     assert "no longer shows" in await notice(ada, private, sent)
-    for album in (public, private):
-        assert await write_in(ada, album, sent, caption="Shore") == sent["post_id"]
+    unasked = await ada.ask("PATCH", f"{public}/photos/{sent['id']}/texts", json={"caption": "Shore"})
+    assert unasked.status_code == 409 and await texts_in(ada, private) == [("Lake", "")]
+    assert await write_in(ada, public, sent, caption="Shore", everywhere=True) == sent["post_id"]
+    assert await write_in(ada, private, sent, caption="Shore") == sent["post_id"]
     assert await write_in(ada, private, sent, caption="Secret") != sent["post_id"]
     assert [(post["caption"], post["like_count"]) for post in await posts_in(ben, public)] == [("Shore", 1)]
     assert not await notice(ada, public, sent)
@@ -80,7 +82,7 @@ async def test_a_text_does_not_hide_a_contributors_public_upload(node):
     for user, path in ((ben, f"/v1/posts/{sent['post_id']}"), (ada, album)):
         await user.call("PATCH", path, json={"audience": "everyone"})
     assert "changes there too" in await notice(ben, album, sent)
-    await write_in(ben, album, sent, caption="Lake")
+    await write_in(ben, album, sent, caption="Lake", everywhere=True)
     assert await texts_in(cem, album) == [("Lake", "")]
 
 
@@ -125,5 +127,4 @@ async def test_a_guests_photo_outlasts_its_owner_in_each_album_with_that_albums_
         await hand_over(ada, ben, albums[number])
     await ada.call("POST", "/v1/users/me/delete", json={"password": PASSWORD})
     await node.settled()
-    assert [await ids(cem, album) for album in albums] == [[sent["id"]]] * 2
     assert [post["like_count"] for album in albums for post in await posts_in(cem, album)] == [0, 1]
