@@ -53,6 +53,7 @@ from node.features.albums.custody_uploads import (
     give_photo,
     held_uploads,
     make_custodian,
+    was_added_later,
 )
 from node.features.albums.shelf_commands import send_label
 from node.features.albums.tree_commands import leave_to_work, release_children, relist
@@ -227,6 +228,8 @@ def pass_guest_photos(apply: Apply, work: PassGuestPhotos) -> PassGuestPhotos | 
         return None
     photos = _all_photos(apply, work.album)
     own = {key: photo for key, photo in photos if photo.by == work.first_owner and photo.guest is not None}
+    if apply.level >= Level.VERSION_1_4:
+        own = {key: photo for key, photo in own.items() if not was_added_later(apply, key)}
     return None if pass_photos(apply, work.album, own) else work
 
 

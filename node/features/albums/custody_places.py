@@ -37,7 +37,7 @@ type PlaceKey = AlbumPhotoKey | WaitingPhotoKey
 
 
 def pass_photos(apply: Apply, album_id: int, photos: Mapping[PlaceKey, AlbumPhoto]) -> bool:
-    """Give the photos to the album's custodian, as far as they can pass. Returns False if the apply is full."""
+    """Give the album's custodian those photos that can pass. Returns False if the apply is full."""
     room = PASSING_ROWS if apply.level >= Level.VERSION_1_4 else RESERVED_ROWS
     passed, copies, is_done = dict[AlbumPhotoKey, AlbumPhoto](), dict[int, int](), True
     for key, photo in photos.items():

@@ -1,6 +1,6 @@
 """Gives the uploads of guests to a custodian. They keep their ids, likes and comments.
 
-Invariant: a custodian has a medium of its own for each photo, so that its holder decides about no other album.
+Invariant: a custodian shares no medium, so that its holder decides about no other album.
 """
 
 from typing import Any, Final
@@ -11,7 +11,7 @@ from cluster.partition.apply import Apply
 from node.features.accounts.mention_rows import forget_mentions
 from node.features.album_access.consent_rows import GIVEN, GivenKey
 from node.features.album_access.reaction_rows import forget_reactions
-from node.features.album_access.rows import ALBUM_PHOTOS, AlbumPhoto, AlbumPhotoKey
+from node.features.album_access.rows import ALBUM_PHOTOS, AlbumPhoto, AlbumPhotoKey, WaitingPhotoKey
 from node.features.albums.custody_copies import copy_upload, separate_upload
 from node.social import guest_links, legal_copies, media, publication, trash_rows
 from node.social.album_uses import ALBUM_USES, guest_of
@@ -90,6 +90,11 @@ def passing_medium(rows: Reader, post_id: int, post: Post) -> Media | None:
     return medium
 
 
+def was_added_later(rows: Reader, key: AlbumPhotoKey | WaitingPhotoKey) -> bool:
+    """Return whether a former owner has added the photo as a contributor, for its viewers at that time."""
+    return GIVEN.has(rows, GivenKey(key.album, key.media))
+
+
 def held_places(rows: Reader, post_id: int, post: Post) -> dict[AlbumPhotoKey, AlbumPhoto]:
     """Return where albums still show a guest's upload that did not pass when they were handed over."""
     places = {}
@@ -98,8 +103,7 @@ def held_places(rows: Reader, post_id: int, post: Post) -> dict[AlbumPhotoKey, A
         if partition_of(key.album) != partition_of(post_id) or key.album == post.author:
             continue
         photo = ALBUM_PHOTOS.get(rows, key) if holder_of(rows, key.album) else None
-        was_added_later = GIVEN.has(rows, GivenKey(key.album, key.media))
-        if photo and photo.post == post_id and photo.guest is not None and not was_added_later:
+        if photo and photo.post == post_id and photo.guest is not None and not was_added_later(rows, key):
             places[key] = photo
     return places
 

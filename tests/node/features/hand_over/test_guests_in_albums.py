@@ -143,6 +143,20 @@ def test_a_shared_upload_is_copied_unless_it_has_reactions(network, school, has_
     check(school)
 
 
+def test_a_guests_photo_that_the_former_owner_adds_later_stays_theirs(network, school):
+    teacher, other = school.teacher, further_album(school)
+    trash(network, teacher, trashed := last_photo(school, other)[0])
+    school.run(other, ChangeAlbum(teacher, other, AlbumChoices(is_open=True)))
+    school.run(school.id, DecideGuestUploads(teacher, school.id, ((later := school.send(teacher))[1],), True))
+    school.hand_over(school.heir, shared_id=other)
+    photo = AlbumPhoto(later[0], teacher, AlbumPhotoMore(guest="Eve"))
+    school.run(other, AddLibraryPhotos(teacher, other, ((later[1], photo),)))
+    restore(network, teacher, trashed)
+    assert network.row(trashed).author == other and last_photo(school, other) == later
+    assert network.row(later[0]).author == teacher
+    check(school)
+
+
 def test_an_upload_that_passed_in_version_1_3_stays_in_the_other_album(network, school):
     other = further_album(school, is_shared=True)
     comment(school, school.guests[0])
