@@ -1,7 +1,7 @@
 """Keeps an unused upload for the request that has chosen it, until its album or its audience has arrived.
 
-Otherwise two requests at once could both take it, and their albums would share its texts. Only from level 14
-on.
+Otherwise two requests at once could both take it, and their albums would share its texts; or both could make
+one for the same album. Only from level 14 on.
 """
 
 from typing import Final
@@ -33,14 +33,18 @@ UPLOAD_CLAIMS: Final = Table(UploadClaimKey, Codec(UploadClaim))
 
 
 def claim_upload(apply: Apply, post_id: int, album_id: int | None) -> bool:
-    """Return whether the album has the claim now. A new upload is claimed for no album, so that only the
-    request that has made it can use it."""
+    """Return whether the album has the claim now. With None, no other request can take the upload."""
     key, album = UploadClaimKey(post_id), digest(str(album_id))
     other = UPLOAD_CLAIMS.get(apply, key)
     if apply.level < Level.VERSION_1_4 or (other and other.album != album and apply.now < other.until_ms):
         return False
     UPLOAD_CLAIMS.put(apply, key, UploadClaim(album, apply.now + LASTS_MS))
     return True
+
+
+def is_claimed(apply: Apply, post_id: int, album_id: int) -> bool:
+    claim = UPLOAD_CLAIMS.get(apply, UploadClaimKey(post_id))
+    return claim is not None and claim.album == digest(str(album_id)) and apply.now < claim.until_ms
 
 
 def end_claim(apply: Apply, post_id: int) -> None:

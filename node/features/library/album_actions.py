@@ -77,10 +77,11 @@ async def plan_adding(
 async def own_uploads(caller: Caller, album_id: int, planned: Planned) -> dict[int, int]:
     """Take the unused uploads of the plans and make the new ones, for an album or the PROFILE. Returns them
     by their media; 0 for a failure."""
+    can_claim = caller.node.database.level >= Level.VERSION_1_4
     unused = {
         id: (id, post_id, texts_digest(post))
         for id, plan in planned.plans.items()
-        if plan.takes_upload and caller.node.database.level >= Level.VERSION_1_4
+        if plan.takes_upload and can_claim
         for post_id, post in plan.posts.items()
     }
     steps = await send_items(caller, TakeUploads(caller.user, (), album_id), unused)
@@ -88,11 +89,15 @@ async def own_uploads(caller: Caller, album_id: int, planned: Planned) -> dict[i
     lacking = {id: plan for id, plan in planned.plans.items() if plan.needs_upload or id in edited}
     copies = {id: (id, plan.model) for id, plan in lacking.items() if plan.model}
     typed = {id: plan.texts for id, plan in lacking.items() if plan.texts and plan.texts.is_typed}
-    uploads = {id: await _describe(caller, id, texts) for id, texts in typed.items() if id not in copies}
+    uploads = {
+        id: await _describe(caller, album_id, id, texts) for id, texts in typed.items() if id not in copies
+    }
     bare = {id: id for id in lacking if id not in uploads and id not in copies}
     steps = {id: step for id, step in steps.items() if id not in edited}
-    steps |= await send_items(caller, CopyUploads(caller.user, ()), copies)
-    steps |= await send_items(caller, MakeUploads(caller.user, (), True), bare)
+    steps |= await send_items(caller, CopyUploads(caller.user, (), album_id), copies)
+    steps |= await send_items(
+        caller, MakeUploads(caller.user, (), True, album_id if can_claim else None), bare
+    )
     for media_id, step in steps.items():
         fail(planned, media_id, [step])
         uploads[media_id] = step.post
@@ -110,10 +115,10 @@ async def choose_posts(caller: Caller, album_id: int, planned: Planned) -> dict[
     return photos
 
 
-async def _describe(caller: Caller, media_id: int, texts: Texts) -> int:
+async def _describe(caller: Caller, album_id: int, media_id: int, texts: Texts) -> int:
     """Return a new upload of the medium with the texts that came with its file."""
     command = MakeDescribedUpload(
-        caller.user, media_id, texts.alt, texts.caption, hashtags(texts.caption), ()
+        caller.user, media_id, texts.alt, texts.caption, hashtags(texts.caption), (), album_id
     )
     command = await caller.check(command)
     await resolve_mentions(caller, texts.caption)

@@ -48,14 +48,15 @@ from node.social.media import (
     READY,
     check_text,
 )
-from node.social.post_kinds import is_album_only
+from node.social.post_kinds import is_album_only, is_upload
 from node.social.publication import published_keywords
 from node.social.published_texts import PublishedProse
 from node.social.records import FIRST_YEAR, IMPORTS, Post, PostMore, PostOf
-from node.social.upload_claims import PROFILE, claim_upload, end_claim
+from node.social.upload_claims import PROFILE, claim_upload, end_claim, is_claimed
 from node.social.upload_marks import MARK_BYTES, further_mark, upload_mark
 from node.social.visibility import require_active_user, require_own_post
 from storage.ids import partition_of
+from storage.rows import Reader
 
 ITEMS_MAX: Final = 100  # of one command
 ITEM_CHANGES: Final = 1000  # for which an item needs room: a photo that 100 posts show with its time
@@ -104,12 +105,14 @@ class SetTimesTaken(msgspec.Struct, array_like=True, frozen=True, tag=3103):
     shift_s: int
 
 
-class MakeUploads(msgspec.Struct, array_like=True, frozen=True, tag=3104):
+class MakeUploads(msgspec.Struct, array_like=True, frozen=True, omit_defaults=True, tag=3104):
     """Gives each medium a further post: a private upload with its licence, cover and guest's name."""
 
     user: int
     items: tuple[int, ...]
     is_shared: bool = False  # It is for an album, so it gets no alt text, which fewer people may have seen.
+    # Or PROFILE. If another request has just made an upload for it, the step has that. Only from level 14 on.
+    album: int | None = None
 
 
 class CopyUploads(msgspec.Struct, array_like=True, frozen=True, tag=3263):
@@ -117,6 +120,7 @@ class CopyUploads(msgspec.Struct, array_like=True, frozen=True, tag=3263):
 
     user: int
     items: tuple[tuple[int, int], ...]  # medium and post
+    album: int | None = None
 
 
 class TakeUploads(msgspec.Struct, array_like=True, frozen=True, tag=3264):
@@ -137,6 +141,7 @@ class MakeDescribedUpload(msgspec.Struct, array_like=True, frozen=True, tag=3202
     caption: PublishedProse
     hashtags: tuple[str, ...]
     mentions: tuple[int, ...]
+    album: int | None = None
 
     COUNTS_AS: ClassVar[str] = newcomers.POSTS
 
@@ -252,12 +257,15 @@ def shifted(taken: str, shift_s: int) -> str:
 
 
 def make_uploads(apply: Apply, command: MakeUploads) -> list[Step]:
-    make = partial(_make_upload, apply, command.user, alt="" if command.is_shared else None)
+    make = partial(
+        _make_upload, apply, command.user, album_id=command.album, alt="" if command.is_shared else None
+    )
     return _pass(apply, command.user, command.items, make)
 
 
 def copy_uploads(apply: Apply, command: CopyUploads) -> list[Step]:
-    return _pass(apply, command.user, command.items, lambda item: _copy_upload(apply, command.user, *item))
+    copy = partial(_copy_upload, apply, command.user, command.album)
+    return _pass(apply, command.user, command.items, lambda item: copy(*item))
 
 
 def take_uploads(apply: Apply, command: TakeUploads) -> list[Step]:
@@ -265,17 +273,33 @@ def take_uploads(apply: Apply, command: TakeUploads) -> list[Step]:
         media_id, post_id, texts = item
         _require_here(apply, post_id)
         upload, album_id = require_own_post(apply, post_id, command.user), command.album
-        if is_unused(apply, post_id, upload):
-            is_ours = claim_upload(apply, post_id, album_id)
-        elif album_id == PROFILE:
-            is_ours = not is_album_only(upload)
-        else:
-            is_ours = ALBUM_USES.has(apply, AlbumUseKey(post_id, album_id, media_id))
-        if is_ours:
+        is_free = is_unused(apply, post_id, upload) and claim_upload(apply, post_id, album_id)
+        if is_free or _is_in(apply, album_id, media_id, post_id, upload):
             return post_id
-        return _copy_upload(apply, command.user, media_id, post_id) if texts_digest(upload) == texts else 0
+        is_unchanged = texts_digest(upload) == texts
+        return _copy_upload(apply, command.user, album_id, media_id, post_id) if is_unchanged else 0
 
     return _pass(apply, command.user, command.items, take)
+
+
+def _is_in(rows: Reader, album_id: int, media_id: int, post_id: int, post: Post) -> bool:
+    if album_id == PROFILE:
+        return is_upload(post) and not is_album_only(post)
+    return ALBUM_USES.has(rows, AlbumUseKey(post_id, album_id, media_id))
+
+
+def _upload_for(apply: Apply, photo: Photo, album_id: int, new: Post) -> int:
+    """Return the upload that another request has got for the same album, or 0. One that has not arrived there
+    must equal the new one, because its request may have failed."""
+    for post_id, post in photo.posts.items() if apply.level >= Level.VERSION_1_4 else ():
+        is_same = is_claimed(apply, post_id, album_id) and _choices_of(post) == _choices_of(new)
+        if is_same or _is_in(apply, album_id, photo.id, post_id, post):
+            return post_id
+    return 0
+
+
+def _choices_of(upload: Post) -> tuple[bytes, PostMore]:
+    return texts_digest(upload), replace(upload.more or PostMore(), imported=b"", media=())
 
 
 def texts_digest(upload: Post) -> bytes:
@@ -283,21 +307,24 @@ def texts_digest(upload: Post) -> bytes:
     return digest(upload.caption, upload.location, upload.media[0].alt, *keywords)
 
 
-def _copy_upload(apply: Apply, user: int, media_id: int, model_id: int) -> int:
+def _copy_upload(apply: Apply, user: int, album_id: int | None, media_id: int, model_id: int) -> int:
     photo = _require_photo(apply, user, media_id, may_be_unfinished=True)
     if (model := photo.posts.get(model_id)) is None:
         raise Refused("conflict", "its post has changed meanwhile; try again")
     alt = next(entry.alt for entry in model.media if entry.media == media_id)
-    post_id = _make_upload(apply, user, media_id, alt, model.caption, model.hashtags, model)
-    copy_choices(apply, model_id, post_id, photo.posts)
+    post_id = _make_upload(apply, user, media_id, album_id, alt, model.caption, model.hashtags, model)
+    if post_id not in photo.posts:
+        copy_choices(apply, model_id, post_id, photo.posts)
     return post_id
 
 
 def make_described_upload(apply: Apply, command: MakeDescribedUpload) -> int:
     check_text("caption", command.caption, CAPTION_MAX)
     check_text("alt", command.alt, ALT_MAX)
-    post_id = _make_upload(apply, command.user, command.media, command.alt, command.caption, command.hashtags)
-    mentions.set_mentions(apply, post_id, command.mentions)
+    texts = command.alt, command.caption, command.hashtags
+    known = _require_photo(apply, command.user, command.media, may_be_unfinished=True).posts
+    if (post_id := _make_upload(apply, command.user, command.media, command.album, *texts)) not in known:
+        mentions.set_mentions(apply, post_id, command.mentions)
     return post_id
 
 
@@ -311,6 +338,7 @@ def _make_upload(
     apply: Apply,
     user: int,
     media_id: int,
+    album_id: int | None,
     alt: str | None,
     caption: str = "",
     hashtags: tuple[str, ...] = (),
@@ -336,18 +364,21 @@ def _make_upload(
         )  # fmt: skip
     alts = (entry.alt for post in posts for entry in post.media if entry.media == media_id)
     described = replace(photo.medium, alt=max(alts, key=len) if alt is None else alt)
+    new = publication.pending_post(
+        author=user, caption=caption, hashtags=hashtags, created_ms=apply.now, more=more,
+        location=model.location if model else "",
+    )  # fmt: skip
+    shown = replace(new, media=(media_rows.embedded(media_id, described, described.alt),))
+    if album_id is not None and (post_id := _upload_for(apply, photo, album_id, shown)):
+        return post_id
     media: publication.Album = {media_id: (photo.medium, described)}
     grids.start(apply)
     post_id = apply.mint()
     IMPORTS.put(apply, ImportKey(user, mark), PostOf(post_id))
     if (guest := guest_name(apply, photo)) is not None:
         UPLOAD_GUESTS.put(apply, UploadGuestKey(post_id), guest)
-    new = publication.pending_post(
-        author=user, caption=caption, hashtags=hashtags, created_ms=apply.now, more=more,
-        location=model.location if model else "",
-    )  # fmt: skip
     publication.add_post(apply, require_active_user(apply, user), post_id, new, media)
-    claim_upload(apply, post_id, None)
+    claim_upload(apply, post_id, album_id)
     if caption or alt or model:  # If it stays unused, its texts must not pass for the photo's own.
         note_readers(apply, post_id, new)
     media_rows.put(apply, user, media_id, photo.medium, replace(media[media_id][1], alt=photo.medium.alt))

@@ -64,6 +64,16 @@ def test_a_new_upload_is_kept_for_its_request_until_that_has_surely_failed(netwo
     assert take(network, ada, album, *planned) == post
 
 
+def test_an_album_gets_the_upload_of_a_failed_request_only_with_the_same_texts(network):
+    ada = network.sign_up("ada")
+    album, (_, media) = new_album(network, ada), new_upload(network, ada)
+    first, same, other = (
+        network.run(ada, MakeDescribedUpload(ada, media, "", caption, (), (), album), int)
+        for caption in ("Secret", "Secret", "Lake")
+    )
+    assert first == same != other
+
+
 def post_with(network, user, media, audience):
     command = CreatePost(user, "", "", (), (media,), Choices(audience=audience))
     return network.row(network.run(user, command, Created).post).media[0].alt

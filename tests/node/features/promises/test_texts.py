@@ -89,6 +89,21 @@ async def test_two_requests_at_once_both_bring_the_photos_own_caption(node):
     assert post["caption"] == "Lake" and await texts_in(ben, album) == [("Lake", "")]
 
 
+@pytest.mark.parametrize("caption", ["", "Lake"])
+async def test_equal_requests_at_once_make_one_upload(node, caption):
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    sent, album = await send(ada, await new_album(ada), 1, caption=caption), await new_album(ada)
+    captioned = await new_album(ada)
+    async with trio.open_nursery() as nursery:
+        for _ in range(3):
+            nursery.start_soon(by_library, ada, album, None, sent)
+            nursery.start_soon(partial(send, ada, captioned, 1, caption="Shore"))
+            nursery.start_soon(partial(change, ada, [sent["id"]], "audience", audience="everyone"))
+    await node.settled()
+    assert len((await ben.call("GET", f"/v1/users/{ada.id}/photos"))["photos"]) == 1
+    assert len((await ada.call("GET", "/v1/album-uploads"))["posts"]) == 3
+
+
 async def test_a_later_caption_on_the_profile_does_not_reach_an_album(node):
     ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
     own = await upload(ada, 1)
@@ -332,12 +347,12 @@ async def test_a_restored_photo_does_not_show_the_later_caption_of_its_upload(no
 async def test_an_imported_photo_of_several_albums_is_stored_once(node, tmp_path, monkeypatch):
     monkeypatch.setattr("node.features.imports.restore_actions.MINTED_WITHIN_MS", 0)  # The archive is new.
     ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
-    for title in ("One", "Two", "Three"):
+    for title in (titles := "ABCDEFG"):  # more than an unprocessed photo can be in
         await send(ada, await new_album(ada, title=title), 1, caption=title, alt=title)
     await archive_of(ada, tmp_path / "ada")
     await typed(await at_terminal(ben, tmp_path / "ben"), "import", tmp_path / "ada" / "archive.zip")
     albums = (await ben.call("GET", f"/v1/users/{ben.id}/albums"))["albums"]
-    assert len(albums) == 3
+    assert len(albums) == len(titles)
     for album in albums:
         assert await texts_in(ben, f"/v1/albums/{album['id']}") == [(album["title"], album["title"])]
     assert len(await found(ben)) == 1
