@@ -11,6 +11,7 @@ from node.social.album_uses import ALBUM_USES, AlbumKey
 from node.social.audiences import COMMENT_AUDIENCES, InAlbum
 from node.social.feature_levels import Level
 from node.social.keys import USER_ROWS, CommentAudienceKey, CommentKey, PostKey
+from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey
 from node.social.post_kinds import is_upload
 from node.social.records import COMMENTS, POSTS, Comment, Post
 from node.social.visibility import addressed_comment
@@ -75,6 +76,12 @@ def comment_for(
         return addressed_comment(rows, post_id, comment_id, user)
     written = album_of_comment(rows, post_id, comment_id)
     return COMMENTS.get(rows, CommentKey(post_id, comment_id)) if written and written.id == album.id else None
+
+
+def has_reactions(rows: Reader, post_id: int, post: Post) -> bool:
+    """Return whether an upload has likes, comments or tags of people, which cannot follow a copy."""
+    people = PEOPLE_TAGS.get(rows, PeopleTagsKey(post_id))
+    return bool(post.likes or post.comments or (people and people.tags))
 
 
 def note_reaction(apply: Apply, post_id: int, post: Post, reaction_id: int) -> None:

@@ -319,6 +319,7 @@ def lose_owner(apply: Apply, album_id: int, album: Album) -> None:
             make_custodian(apply, album_id, owner, album_id)
             if pass_guest_photos(apply, PassGuestPhotos(album_id, owner)) or not apply.has_room(GIVEN_ROWS):
                 return
+            album = stored_album(apply, album_id) or album  # A copy may be its cover now.
         forget_mentions(apply, album_id)
         give_album(apply, album_id, replace(album, text=""), without_owner(album_id), stays_invited=False)
     if not album.trashed:

@@ -56,12 +56,10 @@ def copy_upload(apply: Apply, model_id: int, model: Post, medium: Media, custodi
 
 
 def _copy_medium(apply: Apply, media_id: int, medium: Media, custodian: int) -> tuple[int, Media]:
-    """The texts that the former account has kept for its other uses stay behind."""
     copy_id, video = apply.mint(), (medium.more or NO_MORE).video
     copy = media.with_more(
-        replace(medium, alt="", avatar=False, avatar_public=False, shown=False),
-        alt_for=None, keywords=None, caption="", source=0, copies=(), retracted=None,
-        video=video and replace(video, early=None),
+        replace(medium, avatar=False, avatar_public=False, shown=False),
+        source=0, copies=(), retracted=None, video=video and replace(video, early=None),
     )  # fmt: skip
     media.put(apply, custodian, copy_id, None, copy)
     media.add_bytes(apply, custodian, copy.size)

@@ -10,14 +10,16 @@ from msgspec.structs import replace
 from cluster.partition.apply import Apply
 from node.features.accounts.mention_rows import forget_mentions
 from node.features.album_access.consent_rows import GIVEN, GivenKey
-from node.features.album_access.reaction_rows import forget_reactions
+from node.features.album_access.reaction_rows import forget_reactions, has_reactions
 from node.features.album_access.rows import ALBUM_PHOTOS, AlbumPhoto, AlbumPhotoKey, WaitingPhotoKey
 from node.features.albums.custody_copies import copy_upload, separate_upload
-from node.social import guest_links, legal_copies, media, publication, trash_rows
+from node.social import grids, guest_links, legal_copies, media, publication, trash_rows
 from node.social.album_uses import ALBUM_USES, guest_of
+from node.social.audiences import ME
 from node.social.checked_media import TO_CLASSIFY, ToClassifyKey
 from node.social.custody import MOVED, MovedKey, holder_of, is_elsewhere, put_custodian
 from node.social.feature_levels import Level
+from node.social.guest_photos import photos_of
 from node.social.keys import (
     CountsKey,
     EncodingKey,
@@ -32,7 +34,7 @@ from node.social.keys import (
 )
 from node.social.legal_rows import CHANGED
 from node.social.library_rows import mark_media
-from node.social.media import RESERVED_ROWS
+from node.social.media import NO_MORE, RESERVED_ROWS
 from node.social.picture_vectors import (
     PICTURE_OPT_OUTS,
     PictureOptOutKey,
@@ -53,6 +55,7 @@ from node.social.records import (
     USERS,
     WAITING_MEDIA,
     Media,
+    PhotoFacts,
     Post,
     PostOf,
     UserMore,
@@ -122,24 +125,47 @@ def pass_upload(apply: Apply, album_id: int, media_id: int, photo: AlbumPhoto) -
     is_alone = medium.posts == (post_id,) and not medium.avatar
     if not can_copy and (unmoved or not (is_alone and is_album_only(post))):
         return unmoved
-    if can_copy and _is_shared(apply, album_id, post_id, post, keeps_medium=is_alone):
-        if (post.likes or post.comments) and COUNTS.has(apply, CountsKey(photo.by)):
-            return unmoved  # They could not follow a copy.
-        return copy_upload(apply, post_id, _passing_texts(apply, post), medium, album_id)
+    if can_copy and _is_shared(apply, album_id, post_id, post):
+        if has_reactions(apply, post_id, post) and COUNTS.has(apply, CountsKey(photo.by)):
+            return unmoved
+        return copy_upload(apply, post_id, _passing_texts(apply, post), _as_shown(medium, post), album_id)
+    if not is_album_only(post):
+        post = _leave_profile(apply, post_id, post)
+        medium = media.get(apply, post.author, post.media[0].media) or medium
     if is_alone:
-        give_photo(apply, post, medium, album_id)
-        return post_id, media_id
+        give_photo(apply, post, _as_shown(medium, post) if can_copy else medium, album_id)
+        return post_id, post.media[0].media
     _give_upload(apply, post_id, post, album_id)
-    return post_id, separate_upload(apply, post_id, post.author, medium)
+    return post_id, separate_upload(apply, post_id, post.author, _as_shown(medium, post))
 
 
-def _is_shared(rows: Reader, album_id: int, post_id: int, post: Post, *, keeps_medium: bool) -> bool:
-    """Return whether anything else needs the upload. If it keeps its medium and its account is deleted, the
-    albums of groups can copy it from its new custodian."""
-    albums = {use.album for use, _ in ALBUM_USES.scan(rows, post_id)}
-    if keeps_medium and not COUNTS.has(rows, CountsKey(post.author)):
-        albums = {key.album for key in held_places(rows, post_id, post)}
-    return not (is_album_only(post) and albums <= {album_id})
+def _is_shared(rows: Reader, album_id: int, post_id: int, post: Post) -> bool:
+    """Return whether anything else needs the upload. The profile and the albums of a deleted account end, and
+    those of its groups can copy the upload from its new custodian."""
+    if photos_of(rows, post_id):  # Guests have added them to the post itself.
+        return True
+    if not COUNTS.has(rows, CountsKey(post.author)):
+        return any(key.album != album_id for key in held_places(rows, post_id, post))
+    return not is_album_only(post) or any(use.album != album_id for use, _ in ALBUM_USES.scan(rows, post_id))
+
+
+def _leave_profile(apply: Apply, post_id: int, post: Post) -> Post:
+    assert post.more is not None
+    after = replace(post, more=replace(post.more, audience=ME))
+    grids.move(apply, post_id, post, after)
+    POSTS.put(apply, PostKey(post_id), after)
+    if post.published:
+        publication.change_audience(apply, post_id, post, after)
+    return after
+
+
+def _as_shown(medium: Media, upload: Post) -> Media:
+    """Return the medium without what its owner has typed, unless the upload shows that."""
+    facts, shown = (medium.more or NO_MORE).facts, upload.more.shows if upload.more else ()
+    if facts:
+        private = {name: getattr(PhotoFacts(), name) for name in facts.typed if name not in shown}
+        facts = replace(facts, **private, typed=tuple(name for name in facts.typed if name in shown))
+    return media.with_more(replace(medium, alt=""), alt_for=None, keywords=None, caption="", facts=facts)
 
 
 def held_uploads(rows: Reader, custodian: int) -> list[tuple[int, ...]]:

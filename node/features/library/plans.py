@@ -7,6 +7,7 @@ from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
 from node.features.album_access.consent_rows import album_readers
+from node.features.album_access.reaction_rows import has_reactions
 from node.features.album_access.rows import ALBUM_PHOTOS, Album, AlbumPhotoKey, AlbumPhotoMore
 from node.features.albums.reads import require_room_in_albums
 from node.features.library.commands import IS_HELD, shifted
@@ -27,7 +28,6 @@ from node.social.entry_photos import is_locked, require_unlocked_medium
 from node.social.former_readers import FormerReaders, digest, former_of
 from node.social.hiding import REVIEW
 from node.social.media import NO_MORE
-from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey
 from node.social.post_kinds import is_album_only, is_upload
 from node.social.post_states import why_hidden
 from node.social.publication import NO_POST_MORE, published_keywords
@@ -282,8 +282,8 @@ def _circle_of(former: FormerReaders, user: int) -> Circle:
 def _has_nothing_to_hide(rows: Reader, photo: Photo, post_id: int, upload: Post, sent: Texts | None) -> bool:
     """A file brings only the texts that were sent with it. Otherwise, the texts and facts of a photo that has
     been used nowhere are its own, and come along."""
-    more, people = upload.more or NO_POST_MORE, PEOPLE_TAGS.get(rows, PeopleTagsKey(post_id))
-    if upload.likes or upload.comments or upload.location or (people and people.tags):
+    more = upload.more or NO_POST_MORE
+    if upload.location or has_reactions(rows, post_id, upload):
         return False
     is_nowhere = len(photo.posts) == 1 and former_of(rows, post_id) is None
     if is_nowhere and sent is None:

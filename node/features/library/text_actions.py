@@ -8,6 +8,7 @@ from contextlib import suppress
 from typing import Final, Literal, NamedTuple
 
 from cluster.partition.commands import Refused
+from node.features.album_access.reaction_rows import has_reactions
 from node.features.album_access.reads import find_shown
 from node.features.album_access.rows import album_not_found, require_album
 from node.features.albums.actions import send_to_album
@@ -21,7 +22,6 @@ from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.social.custody import with_held
 from node.social.feature_levels import Level
-from node.social.mentions import PEOPLE_TAGS, PeopleTagsKey
 from node.social.post_kinds import is_album_only, is_upload
 from node.social.records import Post
 from storage.ids import partition_of
@@ -46,15 +46,16 @@ def plan_writing(user: int, album_id: int, media_id: int, rows: Reader) -> Writi
     if (photo := next((photo for photo in photos if photo and album_id in photo.albums), None)) is None:
         return None
     post_id, uses = photo.albums[album_id], Uses(rows, user)
-    post, tags = photo.posts[post_id], PEOPLE_TAGS.get(rows, PeopleTagsKey(post_id))
+    post = photo.posts[post_id]
     if is_album_only(post) and len(post.media) == 1 and [*photo.albums.values()].count(post_id) == 1:
         return Writing(post_id, post, "alone")
     # Those viewers see the upload only through its own audience, which a copy would lack.
     needs_audience = not is_album_only(post) and uses.awaits_consent(photo, album_id)
     if is_upload(post) and photo.owner == user and not needs_audience:
-        has_reactions = post.likes or post.comments or (tags and tags.tags)
-        if not has_reactions or uses.reaches_further(photo, album_id):
-            return Writing(post_id, post, "copy_without_reactions" if has_reactions else "copy")
+        if not has_reactions(rows, post_id, post):
+            return Writing(post_id, post, "copy")
+        if uses.reaches_further(photo, album_id):
+            return Writing(post_id, post, "copy_without_reactions")
     return Writing(post_id, post, "everywhere")
 
 

@@ -51,7 +51,7 @@ export class NewPost extends PieceList {
     });
     for (const name of ["beforeunload", "heliograph-ended"]) addEventListener(name, this.leave);
     this.restore();
-    this.uploader.handTo(this);
+    this.uploader?.handTo(this); // A guest's upload gets no other photos.
   }
 
   leave = (event) => {
@@ -130,7 +130,7 @@ export class NewPost extends PieceList {
     for (const button of this.form.querySelectorAll(SUBMITS)) hold(button, is);
     if (document.activeElement === this.stop) this.submit.focus();
     this.stop.hidden = !is;
-    this.uploader.disabled = is;
+    if (this.uploader) this.uploader.disabled = is;
     if (!is) this.lock(false);
     this.form.setAttribute("aria-busy", String(is));
   }

@@ -9,16 +9,18 @@ from node.features.deletion.commands import DeleteAccount
 from node.features.deletion.reads import photos_step
 from node.features.library.commands import AddLibraryPhotos, CopyUploads, Step
 from node.features.library.reads import photos_among
+from node.features.posts.choices import Choices
 from node.features.posts.commands import CreatePost, DeleteHeldPost, EditPost
 from node.features.posts.comment_commands import AddComment
 from node.social import blob_references
 from node.social.album_uses import AlbumKey
-from node.social.audiences import ME, InAlbum
+from node.social.audiences import EVERYONE, ME, InAlbum
 from node.social.custody import acting_author
 from node.social.encodings import encoding
 from node.social.feature_levels import Level
 from node.social.media import blob_visibility
 from node.social.media import get as get_medium
+from node.social.post_kinds import is_album_only
 from tests.node.features.hand_over.test_commands import School, school
 from tests.node.features.hand_over.test_what_passes import child
 from tests.node.features.trash.test_commands import restore, trash
@@ -98,6 +100,33 @@ def test_a_copy_has_the_place_of_the_photo_and_is_the_cover(network, school):
     assert stored_order(network.rows, school.id) == [school.own[1], school.pupils[1], copy, last[1]]
     assert copy != media and school.row.cover == copy
     assert ALBUMS.get(network.rows, AlbumKey(parent)).inner_cover == (school.id, copy)
+    check(school)
+
+
+def test_a_copy_is_the_cover_after_the_owners_deletion(network, school):
+    teacher, (post, media) = school.teacher, school.guests
+    school.run(school.id, ChangeAlbum(teacher, school.id, AlbumChoices(cover=media)))
+    network.run(teacher, CreatePost(teacher, "", "", (), (media,)))
+    school.run(teacher, DeleteAccount(teacher))
+    assert (post, school.row.cover) == last_photo(school, school.id)
+
+
+@pytest.mark.parametrize("is_posted", [False, True])
+@pytest.mark.parametrize("also_in", ["profile", "album"])
+def test_the_comments_stay_when_the_other_places_of_their_upload_end(network, school, also_in, is_posted):
+    teacher, (post, media) = school.teacher, school.guests
+    comment(school, post)
+    if also_in == "profile":
+        school.run(teacher, EditPost(teacher, post, None, (), None, (), choices=Choices(audience=EVERYONE)))
+    else:
+        private = further_album(school, is_shared=True)
+        school.run(private, ChangeAlbum(teacher, private, AlbumChoices(audience=ME)))
+    if is_posted:
+        network.run(teacher, CreatePost(teacher, "", "", (), (media,)))
+    school.run(teacher, DeleteAccount(teacher))
+    shown, media = last_photo(school, school.id)
+    assert network.row(shown).comments == 1 and is_album_only(network.row(shown))
+    assert not network.medium(school.id, media).shown
     check(school)
 
 

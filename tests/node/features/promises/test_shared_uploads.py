@@ -4,9 +4,11 @@ import re
 
 import pytest
 
-from tests.node.features.albums.test_uploads import new_album, send
+from tests.node.features.albums.test_uploads import ids, new_album, send
+from tests.node.features.archives.test_api import made, opened
 from tests.node.features.guests.test_albums import decide, link_to, offer, waiting
 from tests.node.features.hand_over.test_api import hand_over
+from tests.node.features.library.test_api import change
 from tests.node.features.library.test_audiences import id_of, posts_in
 from tests.node.features.member_groups.groups import new_group, page_of
 from tests.node.features.promises.test_audiences import by_library
@@ -128,3 +130,39 @@ async def test_a_guests_photo_outlasts_its_owner_in_each_album_with_that_albums_
     await ada.call("POST", "/v1/users/me/delete", json={"password": PASSWORD})
     await node.settled()
     assert [post["like_count"] for album in albums for post in await posts_in(cem, album)] == [0, 1]
+
+
+@pytest.mark.parametrize("is_posted", [False, True])
+async def test_a_new_owner_gets_nothing_that_was_typed_and_not_shown(node, is_posted):
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    sent = await from_guest(ada, album := await new_album(ada))
+    facts = {"camera": "Secret camera", "film": "Shown film", "taken": "1998-07-12"}
+    await ada.call("PATCH", f"/v1/media/{sent['id']}", json={"facts": facts})
+    await ada.call("PATCH", f"/v1/posts/{sent['post_id']}", json={"show_facts": ["film"]})
+    await change(ada, [sent["id"]], "keywords", keywords=["Secret"])
+    if is_posted:
+        await ada.call("POST", "/v1/posts", json={"media_ids": [sent["id"]], "audience": "me"})
+    await hand_over(ada, ben, album)
+    archive = await opened(ben.ask, await made(ben.ask, "/v1/archives"))
+    known = "".join(archive.read(name).decode() for name in archive.namelist() if name.endswith(".json"))
+    known += (await ben.ask("GET", f"/v1/library/{(await ids(ben, album))[0]}")).raise_for_status().text
+    assert "Shown film" in known and "Secret" not in known and "1998-07-12" not in known
+
+
+async def test_a_hand_over_keeps_the_tags_of_an_upload_that_is_on_the_profile_too(node):
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    sent = await from_guest(ada, album := await new_album(ada))
+    await ada.call("PATCH", post := f"/v1/posts/{sent['post_id']}", json={"audience": "everyone"})
+    tag = {"user_id": ada.id, "media_id": sent["id"], "x": 1, "y": 1}
+    await ada.call("PUT", f"{post}/people", json={"people": [tag]})
+    await hand_over(ada, ben, album)
+    [shown] = await posts_in(ben, album)
+    assert len((await ben.call("GET", f"/v1/posts/{shown['id']}/people"))["people"]) == 1
+
+
+async def test_the_form_of_a_guests_upload_offers_no_files(node):
+    ada = await node.sign_up("ada")
+    album = await new_album(ada)
+    for sent, is_own in ((await from_guest(ada, album), False), (await send(ada, album, 2), True)):
+        form = (await page_of(ada, f"/p/{sent['post_id']}/edit")).text
+        assert ("<photo-uploader" in form, "/replace" in form) == (is_own, is_own)
