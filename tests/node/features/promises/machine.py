@@ -16,7 +16,7 @@ from node.social.audiences import NAMES
 from tests.node.features.member_groups.groups import new_group
 from tests.node.features.promises.agreements import FOLLOWER, FOLLOWERS_OF, GROUP, Agreements, Place
 from tests.node.features.promises.sights import ANYWHERE, FILES, GUEST, OwnPhoto, OwnPost, Site
-from tests.node.node_fixture import SETTLED_TIMEOUT_S
+from tests.node.node_fixture import SETTLED_TIMEOUT_S, User
 
 OWN_PICTURES = {"ann": (0, 1, 2), "ben": (3, 4), "cat": (5, 6)}
 GUEST_PICTURES = (7, 8)
@@ -28,6 +28,7 @@ YES = [False, True]
 NUMBERS = count()
 STEPS = []
 POLL_S = 0.001
+HOMES = {"ann": 1, "ben": 2, "cat": 2, "moderator": 3}  # partitions; some rules differ within one
 
 
 def step(weight=1, **choices):
@@ -80,8 +81,8 @@ class Machine(RuleBasedStateMachine):
         super().__init__()
         self.node, self.services, self.done, self.pass_day = node, services, done, pass_day
         self.model, self.links, self.random = Agreements(), {}, random.Random(0)
-        names, number = (*FOLLOWER, "moderator"), next(NUMBERS)
-        self.users = {name: trio.from_thread.run(node.sign_up, f"{name}{number}") for name in names}
+        number = next(NUMBERS)
+        self.users = {name: self.sign_up(name, number) for name in HOMES}
         role = f"/v1/admin/accounts/{self.users['moderator'].id}/role"
         trio.from_thread.run(lambda: node.admin.post(role, json={"role": "moderator"})).raise_for_status()
         for name, follower in FOLLOWER.items():
@@ -91,6 +92,12 @@ class Machine(RuleBasedStateMachine):
         members = [self.users[name] for name in ("moderator", "ann", "cat")]
         fields = {"name": f"Club {number}", "joining": "open"}
         self.group = trio.from_thread.run(lambda: new_group(node, *members, **fields))
+
+    def sign_up(self, name: str, number: int) -> User:
+        """The node's random secret maps usernames to partitions, so a fixed name would not repeat a run."""
+        usernames = (f"{name}{number}_{attempt}" for attempt in count())
+        username = next(each for each in usernames if self.services.partition_of_name(each) == HOMES[name])
+        return trio.from_thread.run(self.node.sign_up, username)
 
     @rule(number=st.integers(0, 2**32))
     def take_step(self, number):
