@@ -10,16 +10,30 @@ Sets of readers have names and circles. A circle stands for its present members,
 
 from collections import defaultdict
 from dataclasses import dataclass, field
+from typing import NamedTuple
 
-from tests.node.features.promises.sights import ANYWHERE, GUEST, POST_GUEST, VISITOR
+from tests.node.features.promises.sights import ANYWHERE, GUEST, POST_GUEST, PROFILE_GUEST, VISITOR
 
 FOLLOWER = {"ann": "ben", "ben": "cat", "cat": "ann"}
 NAMES = (*FOLLOWER, "moderator")
 FOLLOWERS_OF = {name: f"followers of {name}" for name in NAMES}
 FRIENDS_OF = {name: f"close friends of {name}" for name in NAMES}
+GUESTS_OF = {name: f"profile guests of {name}" for name in NAMES}  # empty without a link
 GROUP = "group"
 MEMBERS = frozenset({*NAMES, GROUP, *FOLLOWERS_OF.values(), *FRIENDS_OF.values()})
-EVERYBODY = MEMBERS | {GUEST, POST_GUEST, VISITOR}
+EVERYBODY = MEMBERS | {GUEST, POST_GUEST, VISITOR, *GUESTS_OF.values()}
+
+
+def followers_of(name: str) -> set[str]:
+    """A link shows a profile as its followers see it."""
+    return {FOLLOWERS_OF[name], FRIENDS_OF[name], GUESTS_OF[name]}
+
+
+class Link(NamedTuple):
+    """A link for guests."""
+
+    id: str
+    path: str
 
 
 @dataclass
@@ -33,7 +47,7 @@ class Place:
     texts: dict = field(default_factory=lambda: defaultdict(set))  # by post and medium
     comments: set = field(default_factory=set)
     choice: str | None = None  # the name by which the owner has chosen the audience
-    link: str | None = None  # the id of a post's link for guests
+    link: Link | None = None  # of a post
     ignores_blocks: bool = False  # Voters and organisers get all entries, because a gap would reveal authors.
 
     @property
@@ -44,7 +58,8 @@ class Place:
 class Agreements:
     def __init__(self):
         self.albums, self.posts, self.contests = {}, {}, {}
-        self.circles = {circle: set() for circle in MEMBERS - {*NAMES}}
+        self.circles = {circle: set() for circle in (*MEMBERS - {*NAMES}, *GUESTS_OF.values())}
+        self.profile_links = {}  # by name
         self.private, self.members_only = set(), set()  # names
         self.follow_requests = set()  # pairs of names, the follower first
         self.drafts = {}  # by post: the audience that it gets when it is published
@@ -78,7 +93,7 @@ class Agreements:
 
     def choose_audience(self, place: Place, audience: str) -> None:
         owner, place.choice = place.owner, audience
-        followers = {FOLLOWERS_OF[owner], FRIENDS_OF[owner], *([POST_GUEST] if place.link else [])}
+        followers = followers_of(owner) | ({POST_GUEST} if place.link else set())
         everybody = EVERYBODY - {VISITOR} if owner in self.members_only else EVERYBODY
         others = {
             "everyone": followers if owner in self.private else everybody,
@@ -89,16 +104,20 @@ class Agreements:
         }
         place.audience = {owner, *others[audience]}
 
+    def link_profile(self, name: str, link: Link | None) -> None:
+        self.profile_links[name] = link
+        self.circles[GUESTS_OF[name]] = {PROFILE_GUEST.format(name)} if link else set()
+
     def end_follow(self, follower: str, followed: str) -> None:
         self.circles[FOLLOWERS_OF[followed]].discard(follower)
         self.circles[FRIENDS_OF[followed]].discard(follower)
         self.follow_requests.discard((follower, followed))
 
     # --- photos ------------------------------------------------------------------------------------------
-    def give(self, place, giver, pictures):
+    def give(self, place, giver, pictures, readers=None):
         for picture in pictures:
             earlier = place.photos.get(picture, (giver, set()))[1]
-            place.photos[picture] = giver, earlier | place.readers
+            place.photos[picture] = giver, earlier | (readers or place.readers)
 
     def agree(self, place, giver, readers=None):
         """Let the giver's photos follow the place. Guests leave that to its owner."""

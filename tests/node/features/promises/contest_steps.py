@@ -46,8 +46,9 @@ class ContestSteps(Machine):
         )
 
     @step(2, which=ANY, by_file=YES, replaces=YES)
-    def enter_contest(self, which: int, by_file: bool, replaces: bool) -> None:
-        if (photo := pick(self.site.photos, which)) is None or photo.owner not in OWN_PICTURES:
+    def enter_contest(self, which: int, by_file: bool, replaces: bool, author: str | None = None) -> None:
+        photo = pick((photo for photo in self.site.photos if author in (None, photo.owner)), which)
+        if photo is None or photo.owner not in OWN_PICTURES:
             return
         contest_id, title = self.contest(), new_text()
         entry_id, contest = replaces and self.open_entry(which, photo.owner), f"/v1/contests/{contest_id}"
@@ -89,17 +90,17 @@ class ContestSteps(Machine):
     def add_judges(self, which: int, then: str, is_closed: bool) -> None:
         """The organiser adds two judges, and ends the link of one."""
         contest_id, judges = self.contest(), self.model.judges
-        path = f"/v1/contests/{contest_id}/judges"
+        path, organiser = f"/v1/contests/{contest_id}/judges", self.model.contests[contest_id].owner
 
         def key(judge: dict[str, str]) -> tuple[int, int]:
             return contest_id, int(judge["token"].partition("-")[0])
 
         for _ in range(2):
-            if not (judge := self.ask(ORGANISER, "add judge", "POST", path, json={"name": new_text()})):
+            if not (judge := self.ask(organiser, "add judge", "POST", path, json={"name": new_text()})):
                 return
             judges[key(judge)] = JUDGE
         method = "POST" if then == "replace" else "DELETE"
-        renewed = self.ask(ORGANISER, f"{then} judge's link", method, f"{path}/{judge['id']}/link")
+        renewed = self.ask(organiser, f"{then} judge's link", method, f"{path}/{judge['id']}/link")
         judges |= {key(judge): FORMER_JUDGE} | ({key(renewed): JUDGE} if renewed else {})
         self.check()
         if is_closed:
@@ -113,13 +114,13 @@ class ContestSteps(Machine):
         if self.open_entry(which) is None:
             return
         place, contest = self.model.contests[self.open_contest], f"/v1/contests/{self.open_contest}"
-        self.ask(ORGANISER, "choose judging", "PATCH", contest, json={"judging": judging})
-        assert self.ask(ORGANISER, "close contest", "POST", f"{contest}/close")
+        self.ask(place.owner, "choose judging", "PATCH", contest, json={"judging": judging})
+        assert self.ask(place.owner, "close contest", "POST", f"{contest}/close")
         self.open_contest, place.ignores_blocks = None, judging == "members"
         voters, readers = ({GROUP}, {GROUP}) if place.choice == GROUP else (MEMBERS, EVERYBODY)
         self.show_entries(place, {JUDGE, *(voters if judging == "members" else ())})
         self.check()
-        assert self.ask(ORGANISER, "publish results", "POST", f"{contest}/publish") is not None
+        assert self.ask(place.owner, "publish results", "POST", f"{contest}/publish") is not None
         place.ignores_blocks = False
         self.show_entries(place, readers)
         self.check()
@@ -131,15 +132,13 @@ class ContestSteps(Machine):
 
     @step(2, which=ANY, times=[1, 2])
     def switch_visitors(self, which: int, times: int) -> None:
-        for _ in range(times):
-            self.switch_entry(which)
+        if entry_id := self.entry(which, lambda id, _: self.site.contest_of[id] != self.open_contest):
+            for _ in range(times):
+                self.switch_entry(entry_id)
 
-    def switch_entry(self, which: int) -> None:
+    def switch_entry(self, entry_id: int) -> None:
         """The author agrees that visitors see an entry in the results, or withdraws that."""
-        model, contest_of = self.model, self.site.contest_of
-        if (entry_id := self.entry(which, lambda id, _: contest_of[id] != self.open_contest)) is None:
-            return
-        post, contest_id = self.site.entries[entry_id], contest_of[entry_id]
+        model, post, contest_id = self.model, self.site.entries[entry_id], self.site.contest_of[entry_id]
         path, is_public = f"/v1/contests/{contest_id}/entries/{entry_id}", post.id not in model.public_entries
         kind = "public entry" if is_public else "entry for members"
         if self.ask(post.owner, kind, "PATCH", path, json={"public": is_public}):

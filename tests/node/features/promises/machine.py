@@ -19,7 +19,8 @@ from tests.node.features.promises.sights import ANYWHERE, FILES, GUEST, OwnPhoto
 from tests.node.node_fixture import SETTLED_TIMEOUT_S, User
 
 OWN_PICTURES = {"ann": (0, 1, 2), "ben": (3, 4), "cat": (5, 6)}
-GUEST_PICTURES = (7, 8)
+GUEST_PICTURES, POST_GUEST_PICTURES = (7, 8), (9, 10)
+ADMIN = "admin"
 ANY = range(840)  # picks one of the candidates
 AUDIENCE = ["everyone", "everyone", "me", "me", "followers", "close_friends"]
 ALBUM_AUDIENCE = [*AUDIENCE, GROUP, GROUP]
@@ -115,7 +116,8 @@ class Machine(RuleBasedStateMachine):
         """Return the answer, or None if the request was refused, failed for its photo, or has no sender."""
         if not self.is_present(name):
             return None
-        send = self.node.http.request if name == GUEST else self.users[name].ask
+        client = {GUEST: self.node.http, ADMIN: self.node.admin}.get(name)
+        send = client.request if client else self.users[name].ask
         answer = trio.from_thread.run(lambda: send(method, path, **request))
         assert answer.status_code < 300 or answer.status_code in (403, 404, 409, 422), answer.text
         result = answer.json() if answer.content else {}
@@ -126,7 +128,7 @@ class Machine(RuleBasedStateMachine):
         return result if is_done else None
 
     def is_present(self, name):
-        return name == GUEST or (name in self.users and name not in self.model.deleted)
+        return name in (GUEST, ADMIN) or (name in self.users and name not in self.model.deleted)
 
     def change(self, photo, action, **values):
         body = {"media_ids": [str(photo.id)], "action": action, **values}
@@ -149,7 +151,7 @@ class Machine(RuleBasedStateMachine):
         await services.database.visible(*range(services.partitions))
         ids = {name: int(user.id) for name, user in self.users.items()}
         return await services.database.with_rows(
-            lambda rows: Site(rows, ids, model.deleted, model.albums, model.contests, model.judges)
+            lambda rows: Site(services, rows, ids, model.deleted, model.albums, model.contests, model.judges)
         )
 
     def check(self, destroyed=()):
@@ -197,6 +199,12 @@ class Machine(RuleBasedStateMachine):
         self.model.choose_audience(place, audience)
         self.model.give(place, post.owner, post.pictures)
         return place
+
+    def address(self, post: OwnPost, audience: str) -> None:
+        """The author chooses another audience in the post's form, which shows its texts."""
+        if self.ask(post.owner, "audience", "PATCH", f"/v1/posts/{post.id}", json={"audience": audience}):
+            self.model.write(post.texts, post.id, post.media, [self.chosen(post, audience)])
+            self.check()
 
     def publish(self, owner: str, media_ids: list[str], audience: str, *, draft: bool = False) -> int | None:
         """Return the id of the new post, or None."""

@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from tests.node.features.promises.agreements import FOLLOWER, GROUP
 from tests.node.features.promises.machine import ANY, GUEST_PICTURES, YES, pick, step
 from tests.node.features.promises.people_steps import PeopleSteps
+from tests.node.features.promises.sights import PICTURE_OF
 
 LEADER = "moderator"
 
@@ -84,5 +85,4 @@ class OwnerSteps(PeopleSteps):
                 place.choice = None
             pictures |= {*place.photos} & {*GUEST_PICTURES}
             self.links.pop(album_id, None)
-        posts = (post for post in self.site.posts.values() if post.pictures & pictures)
-        model.check(self.site, {(former, original) for post in posts for original in post.originals})
+        model.check(self.site, {(former, blob) for blob in PICTURE_OF if PICTURE_OF[blob] in pictures})

@@ -18,11 +18,14 @@ from node.features.album_access.rows import album_links, may_see, stored_album
 from node.features.albums.reads import PHOTOS_READ_MAX, photos_page
 from node.features.contests.access import ContestAccess, find_contest, require_judge, shown_entries
 from node.features.contests.rows import all_entries
+from node.features.guests.views import view_guest_photos
+from node.features.posts.reads import LIMIT_MAX, grid_page
 from node.images.jpeg_texts import description, with_description
 from node.social.album_uses import ALBUM_USES
 from node.social.custody import with_held
 from node.social.entry_photos import is_locked
 from node.social.guest_links import find_link, links_of
+from node.social.guest_photos import photos_of
 from node.social.keys import PostKey
 from node.social.media import caption_in_file, keywords_of
 from node.social.post_kinds import is_album_only, is_upload
@@ -39,10 +42,11 @@ EDITS = {
     "brighter": lambda image: ImageEnhance.Brightness(image).enhance(1.2),
     "mirrored": ImageOps.mirror,
 }
-PICTURES = 9
+PICTURES = 11
 FILE_CAPTIONS = [f"caption{picture}" for picture in range(PICTURES)]
 GUEST, VISITOR = "guest", "visitor"
 POST_GUEST = "guest of a post"  # has a link to a post, where GUEST has one to an album
+PROFILE_GUEST = "guest of {}'s profile"
 JUDGE, FORMER_JUDGE = "judge", "former judge"  # The second one's link was revoked or replaced.
 FORMER_MEMBER = "former member"  # owns what a deleted account has left to a group
 ANYWHERE = 0  # in place of an album or a post: the post's own page, which its albums open too
@@ -158,7 +162,8 @@ class Site:
     """The state after a step. `users` has the members' ids by their names, and `judges` the readers by their
     contests and links."""
 
-    def __init__(self, rows, users, deleted, album_ids, contest_ids, judges):
+    def __init__(self, node, rows, users, deleted, album_ids, contest_ids, judges):
+        self._node = node
         self._rows = rows = CachedRows(rows)
         self._readers = [*(item for item in users.items() if item[0] not in deleted), (VISITOR, NOBODY)]
         names = {user: name for name, user in users.items()}
@@ -176,7 +181,7 @@ class Site:
                 self.entries[id], self.contest_of[id] = self.posts[entry.photo.post], contest_id
         self._comments = cache(self._find_comments)
         self.sights = {*self._in_posts(), *self._in_albums(), *self._in_contests(contest_ids, judges)}
-        self.sights.update(self._in_highlights(users), self._in_linked_posts(users))
+        self.sights.update(self._in_highlights(users), self._through_links(users))
 
     def _note(self, name, media_id, medium):
         posts = [own for post_id in medium.posts if (own := self._post(name, post_id))]
@@ -209,14 +214,37 @@ class Site:
                     post = find(self._rows, post_id, user)
                     for position, entry in enumerate(post.media if post else ()):
                         yield self._sight(reader, user, place, position, post_id, post, entry)
+                    if post and place == post_id and reader != own.owner:
+                        yield from self._from_guests(reader, user, post_id, post)
 
-    def _in_linked_posts(self, users: dict[str, int]) -> Iterator[Sight]:
-        for author in users.values():
+    def _through_links(self, users: dict[str, int]) -> Iterator[Sight]:
+        for name, author in users.items():
             for link, row in links_of(self._rows, author):
-                if row.post in self.posts and find_link(self._rows, author, link, now_ms()):
-                    post = find_post(self._rows, row.post, GUESTS)
+                if row.post in self.albums or not find_link(self._rows, author, link, now_ms()):
+                    continue
+                reader = POST_GUEST if row.post else PROFILE_GUEST.format(name)
+                for post_id, post in self._linked_posts(name, author, row.post):
                     for position, entry in enumerate(post.media):
-                        yield self._sight(POST_GUEST, GUESTS, row.post, position, row.post, post, entry)
+                        yield self._sight(reader, GUESTS, post_id, position, post_id, post, entry)
+                    yield from self._from_guests(reader, GUESTS, post_id, post)
+
+    def _linked_posts(self, name: str, author: int, post_id: int) -> Iterator[tuple[int, Post]]:
+        """A link to a profile has a grid, and pages for all ids of the author's posts."""
+        for id in [post_id] if post_id else (id for id, own in self.posts.items() if own.owner == name):
+            if post := find_open_post(self._rows, id, GUESTS):
+                yield id, post
+        if not post_id:
+            yield from (seen[:2] for seen in grid_page(self._rows, author, GUESTS, None, LIMIT_MAX).posts)
+
+    def _from_guests(self, reader: str, user: int, post_id: int, post: Post) -> Iterator[Sight]:
+        """Yield the photos that guests have added to a post."""
+        photos, author = dict(photos_of(self._rows, post_id)), self.posts[post_id].owner
+        for view in view_guest_photos(self._node, self._rows, post_id, post.author, user) if photos else ():
+            media_id, picture = int(view.id), PICTURE_OF[photos[int(view.id)].original]
+            yield Sight(
+                reader, post_id, 0, post_id, media_id, picture, author, is_upload(post), is_whole=True,
+                is_full_size=True, texts=frozenset(), comments=frozenset(),
+            )  # fmt: skip
 
     def _in_highlights(self, users: dict[str, int]) -> Iterator[Sight]:
         for author in users.values():

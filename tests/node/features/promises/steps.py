@@ -9,9 +9,8 @@ from node.features.posts.draft_commands import PublishScheduled
 from node.social import story_rows
 from node.social.audiences import NAMES
 from node.social.people import rfc3339
-from tests.node.features.guests.test_pages import shared
 from tests.node.features.promises.agreements import FOLLOWER, GROUP
-from tests.node.features.promises.contest_steps import ContestSteps
+from tests.node.features.promises.guest_steps import GuestSteps
 from tests.node.features.promises.keyword_steps import KeywordSteps
 from tests.node.features.promises.machine import (
     ALBUM_AUDIENCE,
@@ -28,17 +27,26 @@ from tests.node.features.promises.machine import (
     step,
 )
 from tests.node.features.promises.owner_steps import OwnerSteps
-from tests.node.features.promises.sights import EDITS, FILE_CAPTIONS, FILES, GUEST, VISITOR, camera_text
-from tests.node.features.promises.story_steps import StorySteps
+from tests.node.features.promises.season_steps import SeasonSteps
+from tests.node.features.promises.sights import (
+    EDITS,
+    FILE_CAPTIONS,
+    FILES,
+    GUEST,
+    VISITOR,
+    Sight,
+    camera_text,
+)
 
 WAY = ["upload", "upload", "import", "library"]
+GUEST_USE = ["edit", "post", "put into post", "extend"]
 RARELY = [False, False, False, True]
 
 
-class Steps(ContestSteps, KeywordSteps, OwnerSteps, StorySteps):
+class Steps(GuestSteps, KeywordSteps, OwnerSteps, SeasonSteps):
     @initialize(audience=st.sampled_from(AUDIENCE), number=st.integers(0, 2**32))
     def begin(self, audience, number):
-        self.random.seed(number)
+        self.random.seed(f"{audience} {number}")
         for owner, chosen in (("ann", "me"), ("ann", "everyone"), ("ben", audience), ("cat", GROUP)):
             self.make_album(owner, chosen)
         self.change_close_friends("ben", 0)
@@ -74,27 +82,6 @@ class Steps(ContestSteps, KeywordSteps, OwnerSteps, StorySteps):
         ):
             self.model.agree(place, member)
         self.check()
-
-    @step(2, where=ANY, which=ANY, do=["accept", "accept", "reject"])
-    def take_from_guest(self, where, which, do):
-        album_id, place = self.album(where)
-        if place is None or not self.is_in_charge(place):
-            return
-        if album_id not in self.links:
-            link = trio.from_thread.run(
-                lambda: shared(self.users[place.owner], album_id=str(album_id), may_add=True)
-            )
-            self.links[album_id] = link
-            place.invited.add(GUEST)
-            self.model.agree(place, place.owner)
-        picture, album = pick(GUEST_PICTURES, which), f"/v1/albums/{album_id}"
-        self.ask(GUEST, "guest's file", "POST", f"{self.links[album_id]}/uploads", files=file_of(picture))
-        ids = [photo["id"] for photo in self.ask(place.owner, "list", "GET", f"{album}/waiting")["photos"]]
-        if ids and self.ask(place.owner, do, "POST", f"{album}/{do}", json={"photo_ids": ids}) is not None:
-            self.model.give(place, GUEST, [picture] if do == "accept" else [])
-        self.check()
-        guests = (s for s in self.site.sights if s.place == album_id and s.picture in GUEST_PICTURES)
-        self.model.last_album = {sight.post: place for sight in guests} | self.model.last_album
 
     # --- photos in albums --------------------------------------------------------------------------------
     @step(8, giver=MEMBER, which=ANY, where=ANY, way=WAY, has_caption=YES, has_alt=YES, publishes=RARELY)
@@ -250,25 +237,6 @@ class Steps(ContestSteps, KeywordSteps, OwnerSteps, StorySteps):
         if is_day_over:
             self.end_day()
 
-    @step(2, which=ANY, times=[1, 1, 2])
-    def switch_post_link(self, which: int, times: int) -> None:
-        """The author makes a link, which shows the post as their followers see it, or revokes that link."""
-        places = self.model.posts
-        if (post := self.post(which, lambda post: post.id in places and not post.is_story)) is None:
-            return
-        place, path = places[post.id], "/v1/guest-links"
-        for _ in range(times):
-            if (
-                place.link
-                and self.ask(post.owner, "revoke link", "DELETE", f"{path}/{place.link}") is not None
-            ):
-                place.link = None
-            elif link := self.ask(post.owner, "post's link", "POST", path, json={"post_id": str(post.id)}):
-                place.link = link["id"]
-            self.model.choose_audience(place, place.choice)
-            self.model.agree(place, post.owner)
-            self.check()
-
     @step(which=ANY, audience=AUDIENCE, by_library=YES)
     def choose_audience(self, which, audience, by_library):
         """The author agrees to the texts that the posts had before. The library does not show those of an
@@ -299,8 +267,8 @@ class Steps(ContestSteps, KeywordSteps, OwnerSteps, StorySteps):
         if post := self.post(which):
             self.put_into(post, other)
 
-    def put_into(self, post, number):
-        photo = pick((photo for photo in self.site.photos if photo.owner == post.owner), number)
+    def put_into(self, post, number, fits=lambda _: True):
+        photo = pick(filter(fits, (photo for photo in self.site.photos if photo.owner == post.owner)), number)
         is_done = photo and self.set_media(post, [*dict.fromkeys((photo.id, *post.media))])
         if is_done and photo.id not in post.media:
             cameras = [camera_text(photo.id)] if post.shows_camera else []
@@ -313,6 +281,33 @@ class Steps(ContestSteps, KeywordSteps, OwnerSteps, StorySteps):
         if post := self.post(which, lambda post: len(post.media) > 1):
             self.set_media(post, [media for media in post.media if media != pick(post.media, other)])
         self.check()
+
+    @step(2, where=ANY, which=ANY, use=GUEST_USE, audience=AUDIENCE, then=[None, "send", "remove and send"])
+    def use_guest_upload(self, where: int, which: int, use: str, audience: str, then: str | None) -> None:
+        """A guest leaves the photo to the album's owner. Single steps would rarely pick it. Then the guest
+        may send the file again, also after the photo was removed from the album."""
+
+        def is_sent(sight: Sight) -> bool:
+            return sight.picture in GUEST_PICTURES and sight.is_upload and sight.place in self.site.albums
+
+        if self.own_sight(which, is_sent) is None:
+            self.take_from_guest(where, which, "accept")
+        if (sight := self.own_sight(which, is_sent)) is None:
+            return
+        upload, before = self.site.posts[sight.post], self.site.posts
+        if use == "edit":
+            self.write(sight, pick(["caption", "alt", "location", "details"], where))
+        elif use == "post":
+            self.publish(upload.owner, [str(sight.media)], audience)
+        elif use == "extend":
+            self.put_into(upload, where, lambda photo: photo.picture not in GUEST_PICTURES)
+        elif post := self.post(where, lambda post: post.owner == upload.owner and post != upload):
+            self.put_into(post, 0, lambda photo: photo.id == sight.media)
+        self.done.requests[f"guest's upload: {use}"] += self.site.posts != before
+        if then == "remove and send" and self.is_removable(sight):
+            self.remove(sight, while_trashed=False)
+        if then:
+            self.send_as_guest(sight.place, sight.picture, "accept")
 
     def set_media(self, post, media):
         body = {"media_ids": [*map(str, media)]}
@@ -348,10 +343,8 @@ class Steps(ContestSteps, KeywordSteps, OwnerSteps, StorySteps):
         if (sight := self.own_sight(which, lambda sight: sight.place in model.albums)) is None:
             return
         post, album, path = self.site.posts[sight.post], model.albums[sight.place], f"/albums/{sight.place}"
-        body = {"audience": audience}
-        if audience and self.ask(post.owner, "audience", "PATCH", f"/v1/posts/{post.id}", json=body):
-            model.write(post.texts, post.id, post.media, [self.chosen(post, audience)])
-            self.check()
+        if audience:
+            self.address(post, audience)
         page = trio.from_thread.run(self.users[post.owner].ask, "GET", f"{path}/{sight.media}")
         assert "data-texts" in page.raise_for_status().text, "the page has no dialog"
         is_everywhere = "It changes there too" in page.text or not post.is_upload

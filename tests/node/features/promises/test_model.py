@@ -16,9 +16,12 @@ from node.features.album_access.rows import Album, stored_album
 from node.features.albums import commands as album_commands
 from node.features.albums import use_commands
 from node.features.albums.commands import remove_photos
-from node.features.contests import access
+from node.features.contests import access, deletion_commands
 from node.features.contests.access import ContestAccess, _is_addressed
 from node.features.contests.rows import ContestEntry
+from node.features.guests import links
+from node.features.guests import pages as guest_pages
+from node.features.guests import views as guest_views
 from node.features.hand_over import commands as hand_over_commands
 from node.features.hand_over.tree_commands import give_tree
 from node.features.library import album_actions, plans, text_actions
@@ -30,6 +33,7 @@ from node.features.stories import commands as story_commands
 from node.features.trash import photo_commands
 from node.social import guest_links, medium_uses, publication, story_rows, upload_marks, visibility
 from node.social.custody import HandOver
+from node.social.guest_links import GuestLink, _delete
 from node.social.records import Media, PhotoEdit, Post
 from storage.rows import Reader
 from tests import late
@@ -116,6 +120,10 @@ def without_copy(user: int, album_id: int, media_id: int, rows: Reader) -> Writi
     return writing and writing._replace(needs_copy=False)
 
 
+def keep_profile_links(apply: Apply, user: int, ended: list[tuple[int, GuestLink]]) -> None:
+    _delete(apply, user, [(link, row) for link, row in ended if row.post])
+
+
 # What the model says about each fault, and the change that takes its fix out.
 FAULTS = {
     "another photo": ("nobody put it|depends on the way", upload_marks, "marked_medium", first_medium),
@@ -139,6 +147,12 @@ FAULTS = {
     "private keywords": ("a text reaches", text_commands, "posts_with_texts", to_all_posts),
     "shared caption": ("a text reaches", text_actions, "plan_writing", without_copy),
     "revoked link": ("reaches somebody|revoked link", guest_links, "_delete", lambda *_: None),
+    "profile link": ("reaches somebody.*'s profile", guest_links, "_delete", keep_profile_links),
+    "guest's reach": ("a photo reaches somebody", guest_views, "is_given_for", lambda *_: True),
+    "no password": ("without its password", guest_pages, "is_open", lambda *_: True),
+    "no expiry": ("expired link", links, "now_ms", lambda: 0),
+    "opened season": ("reaches somebody", deletion_commands, "restricted", lambda _, season, _r: season),
+    "lost season": ("entry was destroyed", deletion_commands, "ends_with", lambda *_: True),
     "no hiding": ("reaches (somebody|visitors)", visibility, "_is_hidden_from", lambda *_: False),
 }
 
