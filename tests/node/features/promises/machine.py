@@ -15,7 +15,7 @@ from node.features.media.job_runner import JobRunner
 from node.social.audiences import NAMES
 from tests.node.features.member_groups.groups import new_group
 from tests.node.features.promises.agreements import FOLLOWER, FOLLOWERS_OF, GROUP, Agreements, Place
-from tests.node.features.promises.sights import ANYWHERE, FILES, GUEST, OwnPhoto, OwnPost, Site
+from tests.node.features.promises.sights import ANYWHERE, FILES, GUEST, OwnPhoto, OwnPost, Site, camera_text
 from tests.node.node_fixture import SETTLED_TIMEOUT_S, User
 
 OWN_PICTURES = {"ann": (0, 1, 2), "ben": (3, 4), "cat": (5, 6)}
@@ -222,6 +222,21 @@ class Machine(RuleBasedStateMachine):
     def copied(self, photo: OwnPhoto, copy_id: int) -> None:
         if photo.id in self.model.cropped:
             self.model.cropped.add(copy_id)
+
+    def follow_copies(self, before: Site) -> None:
+        """A guest's photo may get other ids when its album passes on. It keeps its texts and crop there."""
+        model, earlier = self.model, {photo.id: photo for photo in before.photos}
+        for sight in self.look().sights:
+            place = model.albums.get(sight.place)
+            if place is None or sight.media in earlier or sight.picture not in GUEST_PICTURES:
+                continue
+            model.last_album[sight.post] = place
+            for shown in (s for s in before.sights if (s.place, s.picture) == (sight.place, sight.picture)):
+                texts = place.texts[shown.post, shown.media]
+                cameras = {camera_text(sight.media)} if camera_text(shown.media) in texts else set()
+                place.texts[sight.post, sight.media] |= texts | cameras
+                if shown.position == sight.position:
+                    self.copied(earlier[shown.media], sight.media)
 
     def posted(self, post_id, typed, audience=None, media=None):
         """Check a post or story that has got media by their ids. By default, it keeps its audience."""

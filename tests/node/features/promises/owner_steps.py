@@ -23,8 +23,10 @@ class OwnerSteps(PeopleSteps):
             return
         former, named = place.owner, self.tree(album_id)
         self.move_into(album_id, other)
+        before = self.site
         self.ask(member, "answer", *(("POST", f"{path}/accept") if is_accepted else ("DELETE", path)))
-        owners = self.look().owners
+        self.follow_copies(before)
+        owners = self.site.owners
         passed = [id for id in named if is_accepted and owners[id] == member]
         for place in map(model.albums.get, passed):
             model.agree(place, former, {member})
@@ -42,12 +44,14 @@ class OwnerSteps(PeopleSteps):
             return
         former = self.site.owners[album_id]
         self.move_into(album_id, other)
+        before = self.site
         if former in members:
             self.join_or_leave(former)
         if self.ask(LEADER, "take over", "POST", f"/v1/albums/{album_id}/take-over") is None:
             return
         named = [id for id in self.tree(album_id) if model.albums[id].choice == GROUP]
-        owners = self.look().owners
+        self.follow_copies(before)
+        owners = self.site.owners
         passed = {album_id, *(id for id in named if owners[id] == LEADER)}
         for place in map(model.albums.get, passed):
             place.invited.discard(former)

@@ -140,5 +140,6 @@ class PeopleSteps(Machine):
         for place in model.albums.values():
             if place.owner == member and place.choice == GROUP:
                 place.owner = FORMER_MEMBER
-        self.check({(name, original) for name, original in model.originals if name == member})
+        self.follow_copies(self.site)
+        model.check(self.site, {(name, original) for name, original in model.originals if name == member})
         assert member not in self.site.owners.values(), "an album outlasts its account"

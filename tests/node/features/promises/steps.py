@@ -303,7 +303,8 @@ class Steps(GuestSteps, KeywordSteps, OwnerSteps, SeasonSteps):
             self.put_into(upload, where, lambda photo: photo.picture not in GUEST_PICTURES)
         elif post := self.post(where, lambda post: post.owner == upload.owner and post != upload):
             self.put_into(post, 0, lambda photo: photo.id == sight.media)
-        self.done.requests[f"guest's upload: {use}"] += self.site.posts != before
+        if use != "extend":  # The site refuses that.
+            self.done.requests[f"guest's upload: {use}"] += self.site.posts != before
         if then == "remove and send" and self.is_removable(sight):
             self.remove(sight, while_trashed=False)
         if then:
@@ -348,8 +349,8 @@ class Steps(GuestSteps, KeywordSteps, OwnerSteps, SeasonSteps):
         page = trio.from_thread.run(self.users[post.owner].ask, "GET", f"{path}/{sight.media}")
         assert "data-texts" in page.raise_for_status().text, "the page has no dialog"
         is_everywhere = "It changes there too" in page.text or not post.is_upload
-        path = f"/v1{path}/photos/{sight.media}/texts"
-        if answer := self.ask(post.owner, f"{kind} in album", "PATCH", path, json={kind: text}):
+        path, body = f"/v1{path}/photos/{sight.media}/texts", {kind: text, "everywhere": is_everywhere}
+        if answer := self.ask(post.owner, f"{kind} in album", "PATCH", path, json=body):
             post_id, media = int(answer["post_id"]), [sight.media]
             if post_id != post.id:
                 album.texts[post_id, sight.media] = {*album.texts[post.id, sight.media]}

@@ -117,7 +117,7 @@ def give_whole_tree(apply: Apply, album_id: int, album: Album, change: HandOver,
 
 def without_copy(user: int, album_id: int, media_id: int, rows: Reader) -> Writing | None:
     writing = plan_writing(user, album_id, media_id, rows)
-    return writing and writing._replace(needs_copy=False)
+    return writing._replace(effect="alone") if writing and "copy" in writing.effect else writing
 
 
 def keep_profile_links(apply: Apply, user: int, ended: list[tuple[int, GuestLink]]) -> None:
