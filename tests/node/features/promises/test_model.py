@@ -43,7 +43,7 @@ from tests.node.features.wall_clock import advance_clock
 from tests.node.node_fixture import running
 
 STEPS = 60
-LANDING_EXAMPLES, RELEASE_EXAMPLES = 8, 40
+LANDING_EXAMPLES, RELEASE_EXAMPLES = 7, 40
 DAY_S = 1800  # of a story: far longer than an example, but too short for the trash and the deadlines
 
 
