@@ -9,7 +9,7 @@ from node.features.posts.draft_commands import PublishScheduled
 from node.social import story_rows
 from node.social.audiences import NAMES
 from node.social.people import rfc3339
-from tests.node.features.promises.agreements import FOLLOWER, GROUP
+from tests.node.features.promises.agreements import FOLLOWER, FOLLOWERS_OF, GROUP
 from tests.node.features.promises.guest_steps import GuestSteps
 from tests.node.features.promises.keyword_steps import KeywordSteps
 from tests.node.features.promises.machine import (
@@ -106,6 +106,17 @@ class Steps(GuestSteps, KeywordSteps, OwnerSteps, SeasonSteps):
             waiting = self.model.library_texts & {text for post in former for text in post.texts}
             return self.added(album_id, giver, [picture], media_id, typed, waiting, publishes)
         return self.check()
+
+    @step(member=MEMBER, other=ANY, which=ANY)
+    def contribute_before_opening(self, member: str, other: int, which: int) -> None:
+        """A follower adds a photo to a private account's album for everyone. Then that account opens."""
+        if not self.model.private:
+            self.switch_privacy(member)
+        for owner in list(self.model.private):
+            if follower := pick(self.model.circles[FOLLOWERS_OF[owner]] & {*MEMBER}, other):
+                self.make_album(owner, "everyone")
+                self.send_file(follower, which, -1, "upload", has_caption=True, has_alt=False)
+            self.switch_privacy(owner)
 
     @step(5, which=ANY, where=ANY, by_post=YES)
     def add_photo(self, which, where, by_post):
