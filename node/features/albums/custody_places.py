@@ -28,9 +28,10 @@ from node.features.albums.card_commands import day_of, remove_from_cards
 from node.features.albums.custody_uploads import PASSING_ROWS, held_places, pass_upload
 from node.social.album_uses import ALBUM_USES, AlbumUseKey, guest_of
 from node.social.feature_levels import Level
-from node.social.keys import PostKey
+from node.social.guest_photos import end_photos
+from node.social.keys import CountsKey, PostKey
 from node.social.media import RESERVED_ROWS
-from node.social.records import POSTS, Post
+from node.social.records import COUNTS, POSTS, Post
 from storage.rows import PRESENT
 
 type PlaceKey = AlbumPhotoKey | WaitingPhotoKey
@@ -41,7 +42,7 @@ def pass_photos(apply: Apply, album_id: int, photos: Mapping[PlaceKey, AlbumPhot
     room = PASSING_ROWS if apply.level >= Level.VERSION_1_4 else RESERVED_ROWS
     passed, copies, is_done = dict[AlbumPhotoKey, AlbumPhoto](), dict[int, int](), True
     for key, photo in photos.items():
-        if not (is_done := apply.has_room(room)):
+        if not (is_done := apply.has_room(room) and _end_added_photos(apply, photo.post)):
             break
         if shown := pass_upload(apply, album_id, key.media, photo):
             _note_passed(apply, key, photo, *shown)
@@ -53,6 +54,13 @@ def pass_photos(apply: Apply, album_id: int, photos: Mapping[PlaceKey, AlbumPhot
     if copies:
         _show_copies(apply, album_id, copies)
     return is_done
+
+
+def _end_added_photos(apply: Apply, post_id: int) -> bool:
+    """Delete the photos that guests have added to a deleted account's upload, so that it can pass.
+    Returns whether there were none."""
+    post = POSTS.get(apply, PostKey(post_id)) if apply.level >= Level.VERSION_1_4 else None
+    return not post or COUNTS.has(apply, CountsKey(post.author)) or end_photos(apply, post_id, post.author)
 
 
 def _note_passed(apply: Apply, key: PlaceKey, photo: AlbumPhoto, post_id: int, media_id: int) -> None:

@@ -453,9 +453,9 @@ def _pack_section(rows: Reader, owner: int, section: Section) -> Packed:
     return _pack_list(section.collect(rows, owner))
 
 
-def _pack_comments(rows: Reader, owner: int, post_id: int) -> Packed:
+def _pack_comments(rows: Reader, _owner: int, post_id: int) -> Packed:
     """Return all comments of a post, the newest first."""
-    return _pack_list(documents.comments_of(rows, post_id, owner))
+    return _pack_list(documents.comments_of(rows, post_id))
 
 
 def _pack_list(values: Iterable[Any]) -> Packed:

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 import msgspec
 from blake3 import blake3
 
+from node.features.album_access.reads import closed_comments
 from node.features.album_access.rows import ALBUMS, may_see
 from node.features.albums.reads import upload_details
 from node.features.messages.reads import kept_messages
@@ -21,16 +22,28 @@ from node.features.posts.reads import visible_users
 from node.features.posts.switch_rows import switches_of
 from node.features.posts.warning_rows import split_caption
 from node.images.probe import HEIC, JXL, RAW_TYPES, TIFF_RAW_TYPES
-from node.social import grids, guest_photos
+from node.social import blob_references, grids, guest_photos
 from node.social.album_uses import ALBUM_USES, AlbumKey
 from node.social.audiences import COMMENT_AUDIENCES, NAMES, AudienceName, audience_of
+from node.social.custody import holder_of
 from node.social.former_readers import former_of
 from node.social.grids import Place
 from node.social.held_uploads import is_held_upload
 from node.social.keys import CommentAudienceKey, CommentKey, MediaKey, PostKey, UserKey
-from node.social.media import NO_MORE, edit_of, focus_of, is_photo, message_of, typed_facts_of
+from node.social.media import (
+    NO_MORE,
+    ORIGINAL,
+    derived_blobs,
+    edit_of,
+    focus_of,
+    is_photo,
+    message_of,
+    typed_facts_of,
+    with_more,
+)
 from node.social.media import get as get_medium
 from node.social.people import rfc3339, usernames
+from node.social.photo_sizes import LARGER
 from node.social.post_kinds import is_album_only
 from node.social.post_states import is_gone, is_trashed, why_hidden
 from node.social.publication import is_imported, published_keywords
@@ -39,6 +52,7 @@ from node.social.records import (
     LATER_FACTS,
     MEDIA,
     POSTS,
+    UNCROPPED,
     USERS,
     Media,
     PhotoEdit,
@@ -264,7 +278,8 @@ def _archived(
     for entry in post.media:
         medium = get_medium(rows, post.author, entry.media)
         if medium is not None:
-            file = archived_medium(entry.media, medium, entry.alt, files, folder)
+            kept = _as_cropped(rows, medium) if holder_of(rows, post.author) else medium
+            file = archived_medium(entry.media, kept, entry.alt, files, folder)
             name = upload.name if (upload := upload_details(rows, post_id, entry.media)) else ""
             own = medium.more or NO_MORE
             file = msgspec.structs.replace(
@@ -273,7 +288,7 @@ def _archived(
             )  # fmt: skip
             media.append(file)
             guarded.update(typed_facts_of(medium))
-    newest_comments = list(islice(comments_of(rows, post_id, post.author), COMMENTS_MAX))
+    newest_comments = list(islice(comments_of(rows, post_id), COMMENTS_MAX))
     texts = next(filter(None, (find(rows, post.author, post_id) for find in POST_TEXTS)), None)
     archived = ArchivedPost(
         key=key_of(post_id, post),
@@ -334,6 +349,22 @@ def _facts(medium: Media) -> PhotoFacts | None:
     if facts is not None:
         return msgspec.structs.replace(facts, typed=(), exact_time=None)
     return PhotoFacts() if is_photo(medium) and medium.variants else None
+
+
+def _as_cropped(rows: Reader, medium: Media) -> Media:
+    """Return a guest's photo without what a former owner has cropped away: as it was made for a download, or
+    else in the largest size that exists."""
+    edit = edit_of(medium)
+    if edit is None or (edit.crop == UNCROPPED and not edit.angle):
+        return medium
+    derived = derived_blobs(medium)
+    sizes = (derived.get(f"{size}.jpeg") for size in reversed(LARGER))
+    variant = medium.variants[-1].jpeg if medium.variants else b""
+    file = next(filter(None, (derived.get(ORIGINAL), *sizes)), variant)
+    blob = blob_references.served(rows, file) if file else None
+    return with_more(
+        msgspec.structs.replace(medium, original=file, type=blob.type if blob else "image/jpeg"), edit=None
+    )
 
 
 def archived_medium(
@@ -405,10 +436,17 @@ def _guarded(comment: ArchivedComment) -> ArchivedComment:
     return msgspec.structs.replace(comment, text="", restricted_text=comment.text)
 
 
-def comments_of(rows: Reader, post_id: int, author: int) -> Iterator[ArchivedComment]:
-    """Yield the comments of a post that its author sees, the newest first."""
+def comments_of(rows: Reader, post_id: int) -> Iterator[ArchivedComment]:
+    """Yield the comments of a post that its author sees, the newest first. In place of a custodian, that is
+    its holder, for whom not all were written."""
+    if (post := POSTS.get(rows, PostKey(post_id))) is None:
+        return
+    author = holder_of(rows, post.author) or post.author
     scan = COMMENTS.scan(rows, post_id, beyond=CommentKey(post_id, ID_MAX))
     while batch := list(islice(scan, NAMES_AT_ONCE)):
+        if author != post.author:
+            closed = closed_comments(rows, post_id, [key.comment for key, _ in batch], author)
+            batch = [(key, comment) for key, comment in batch if key.comment not in closed]
         names = usernames(
             rows, {author, *visible_users(rows, author, {comment.author for _, comment in batch}, author)}
         )

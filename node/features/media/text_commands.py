@@ -102,6 +102,16 @@ def publishing_posts(rows: Reader, media_id: int, medium: Media) -> dict[int, Po
     return {id: post for id, post in _posts_of(rows, medium).items() if media_id in published_keywords(post)}
 
 
+def is_from_guest(rows: Reader, medium: Media) -> bool:
+    return any(guest_of(rows, post_id) is not None for post_id in medium.posts)
+
+
+def own_files(rows: Reader, post: Post) -> list[int]:
+    """Return the media of a post whose files' texts its author may publish."""
+    media = {entry.media: media_rows.get(rows, post.author, entry.media) for entry in post.media}
+    return [media_id for media_id, medium in media.items() if medium and not is_from_guest(rows, medium)]
+
+
 def posts_with_texts(
     rows: Reader, media_id: int, medium: Media, texts: FileTexts | None, only: int = 0
 ) -> dict[int, tuple[Post, Post]]:
@@ -109,7 +119,7 @@ def posts_with_texts(
     posts = {id: post for id, post in _posts_of(rows, medium).items() if only in (0, id)}
     if texts is not None:
         posts = {id: post for id, post in posts.items() if not is_gone(post) and story_of(post) is None}
-        if not posts or any(guest_of(rows, id) is not None for id in medium.posts):
+        if not posts or is_from_guest(rows, medium):
             raise Refused("conflict", "only your own posts and uploads can publish the texts of a file")
     pairs = {id: (post, _with_texts(post, media_id, texts)) for id, post in posts.items()}
     return {id: (before, after) for id, (before, after) in pairs.items() if before != after}

@@ -4,6 +4,7 @@ comment."""
 from typing import Any
 
 from cluster.clock import now_ms
+from node.features.media.text_commands import own_files
 from node.features.posts import reads
 from node.features.posts.album_reads import viewers_in_albums
 from node.features.posts.choices import ALL_RIGHTS_RESERVED
@@ -53,6 +54,7 @@ def edit_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int,
         raise Problem("not_found")
     view = view_post(node, rows, viewer, seen)
     chosen = _choices_of(view) | {"local_only": switches_of(rows, post_id).stays_local}
+    chosen["has_only_guests_files"] = not own_files(rows, seen.post)
     abroad = {
         "has_left": may_have_left(rows, post_id, seen.post),
         "can_resend": node.database.level >= Level.VERSION_1_1,

@@ -24,6 +24,7 @@ from node.features.media.text_commands import (
     PublishFileTexts,
     SetKeywords,
     described_medium,
+    own_files,
     posts_with_texts,
     publishing_posts,
 )
@@ -128,10 +129,12 @@ async def publish_with_upload(caller: Caller, post: int, media_ids: Sequence[int
 
 
 async def choose_file_texts(caller: Caller, post: int, publishes: bool) -> None:
-    """Publish or withdraw the texts of all files of a post. Raises the first refusal; the others count."""
+    """Publish or withdraw the texts of a post's files, without guests' files among the author's. Raises the
+    first refusal; the others count."""
     await caller.node.database.require_current(caller.home)
     with caller.node.database.read() as rows:
-        media_ids = [entry.media for entry in require_own_post(rows, post, caller.user).media]
+        row = require_own_post(rows, post, caller.user)
+        media_ids = (publishes and own_files(rows, row)) or [entry.media for entry in row.media]
     for refusal in (await publish_file_texts(caller, media_ids, publishes, post=post)).values():
         raise refusal
 

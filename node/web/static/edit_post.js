@@ -40,6 +40,10 @@ class EditPost extends NewPost {
     return false; // a post has a page for that
   }
 
+  get keepsPhotos() {
+    return !this.uploader; // a guest's upload has its one photo
+  }
+
   get unsent() {
     if (this.saved || this.loaded === undefined) return false;
     return JSON.stringify(this.wanted) !== this.loaded || this.pieces.some(({ captions }) => captions?.isChanged);

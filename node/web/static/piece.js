@@ -87,7 +87,7 @@ export class Piece {
         h("label", { for: number }, t("alt")),
         this.alt,
         this.offers,
-        h("div", { class: "row" }, this.up, this.down, button("close", "remove", () => form.drop(this), "remove"), this.label),
+        h("div", { class: "row" }, this.up, this.down, !form.keepsPhotos && button("close", "remove", () => form.drop(this), "remove"), this.label),
         file && file.size > bytes && h("p", { class: "hint" }, t("made_smaller")),
         this.bar,
         this.pace,

@@ -57,6 +57,16 @@ def test_a_guest_sends_photos_and_the_owner_accepts_most(visit, people):
         owner.wait_for_url("**done=accept")
         assert order(ada, album) == "1245678"
 
+        upload = ada.call("GET", f"/v1{album}/photos")["photos"][0]["post_id"]
+        owner.goto(f"{desk.url}/p/{upload}/edit")
+        expect(owner.locator(".chosen li")).to_have_count(1)
+        expect(owner.locator(".chosen").get_by_role("button", name="Remove")).to_have_count(0)
+        expect(owner.get_by_label("Publish captions and keywords")).to_be_hidden()
+        owner.fill("#caption", "By the lake")
+        owner.get_by_role("button", name="Save").click()
+        owner.wait_for_url(f"**/p/{upload}")
+        expect(owner.get_by_text("By the lake").first).to_be_visible()
+
 
 def test_photos_for_an_album_that_is_shared_with_guests_are_in_a_later_link(visit, people):
     ada, ben = people("ada"), people("ben")

@@ -1,14 +1,17 @@
 """A text that is written in one album stays there, also if other places have the same upload."""
 
 import re
+from io import BytesIO
 
 import pytest
+from PIL import Image
 
 from tests.node.features.albums.test_uploads import ids, new_album, send
 from tests.node.features.archives.test_api import made, opened
 from tests.node.features.guests.test_albums import decide, link_to, offer, waiting
+from tests.node.features.guests.test_pages import shared
 from tests.node.features.hand_over.test_api import hand_over
-from tests.node.features.library.test_api import change
+from tests.node.features.library.test_api import change, photo
 from tests.node.features.library.test_audiences import id_of, posts_in
 from tests.node.features.member_groups.groups import new_group, page_of
 from tests.node.features.promises.test_audiences import by_library
@@ -166,3 +169,50 @@ async def test_the_form_of_a_guests_upload_offers_no_files(node):
     for sent, is_own in ((await from_guest(ada, album), False), (await send(ada, album, 2), True)):
         form = (await page_of(ada, f"/p/{sent['post_id']}/edit")).text
         assert ("<photo-uploader" in form, "/replace" in form) == (is_own, is_own)
+        assert ('hidden><input type="checkbox" name="file_texts"' in form) != is_own
+
+
+async def test_a_new_owners_archive_has_no_comment_for_others_and_nothing_that_was_cropped_away(node):
+    ada, ben, fan = [await node.sign_up(name) for name in ("ada", "ben", "fan")]
+    group = await new_group(node, ben, ada)
+    await fan.follow(ada)
+    sent = await from_guest(ada, album := await new_album(ada, audience="followers"))
+    comments, in_album = f"/v1/posts/{sent['post_id']}/comments", {"album_id": id_of(album)}
+    await fan.call("POST", comments, json={"text": "Secret", **in_album})
+    await ada.call("PATCH", album, json={"group_id": group.id})
+    await node.settled()
+    await ben.call("POST", comments, json={"text": "Lovely", **in_album})
+    whole = (await posts_in(ada, album))[0]["media"][0]["width"]
+    half = {"x": 0, "y": 0, "width": 0.5, "height": 1}
+    await ada.call("PUT", f"/v1/media/{sent['id']}/edit", json={"crop": half})
+    await hand_over(ada, ben, album)
+    archive = await opened(ben.ask, await made(ben.ask, "/v1/archives"))
+    files = {name: archive.read(name) for name in archive.namelist()}
+    assert b"Lovely" in files["posts/0001.json"] and not any(b"Secret" in file for file in files.values())
+    widths = {Image.open(BytesIO(file)).width for name, file in files.items() if name.startswith("media/")}
+    assert widths == {whole // 2} and b'"crop"' not in files["posts/0001.json"]
+
+
+async def test_a_post_with_a_guests_photo_publishes_the_texts_of_its_other_files(node):
+    ada = await node.sign_up("ada")
+    album = await new_album(ada)
+    media = [(await from_guest(ada, album))["id"], (await send(ada, album, 2))["id"]]
+    await change(ada, media, "keywords", keywords=["Lake"])
+    post = await ada.call("POST", "/v1/posts", json={"media_ids": media})
+    post = await ada.call("PATCH", f"/v1/posts/{post['id']}", json={"file_texts": True})
+    assert [medium.get("keywords") for medium in post["media"]] == [None, ["Lake"]]
+
+
+async def test_an_upload_to_which_guests_have_added_photos_keeps_its_likes_in_a_groups_album(node):
+    ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
+    group = await new_group(node, ben, ada)
+    await node.settled()
+    sent = await from_guest(ada, album := await new_album(ada, group_id=group.id))
+    await ben.call("POST", f"/v1/posts/{sent['post_id']}/like")
+    await ada.call("PATCH", f"/v1/posts/{sent['post_id']}", json={"audience": "everyone"})
+    link = await shared(ada, post_id=sent["post_id"], may_add=True)
+    files = [("name", (None, "Gus")), ("photo", ("lake.jpg", photo(5), "image/jpeg"))]
+    assert not (await node.http.post(f"{link}/photos", files=files)).is_error
+    await ada.call("POST", "/v1/users/me/delete", json={"password": PASSWORD})
+    await node.settled()
+    assert [post["like_count"] for post in await posts_in(ben, album)] == [1]
