@@ -46,8 +46,9 @@ MARGIN_S: Final = Fraction(1, 4)  # seen by the filters before and after the pie
 # Key frames are found by the time at which they are decoded, which is earlier than that at which they are
 # shown.
 SEEK_MARGIN_S: Final = Fraction(1)
-# No other key frames than those at the beginning of segments, and the same head for all pieces.
-X264: Final = "scenecut=0:keyint=100000:min-keyint=1:open-gop=0:stitchable=1"
+# No other key frames than those at the beginning of segments, and the same head for all pieces. Without
+# `cpu-independent`, processors with AVX-512 give other results in each run, and more visible joins.
+X264: Final = "scenecut=0:keyint=100000:min-keyint=1:open-gop=0:stitchable=1:cpu-independent=1"
 TV_RANGE: Final = 1
 # Frames that are further apart are not reordered: players expect that a frame is shown soon after its
 # decoding.
