@@ -57,6 +57,7 @@ class Requests:
             "new": "another good one", "user_id": cem.id, "followed_id": bob.id, "text": "Well seen",
             "caption": "#sun", "location": "Here", "alt": "Hills", "content_type": "image/jpeg", "size": 9,
             "focus": {"x": 50, "y": 50}, "passkey_after_password": False, "passkey_id": "7",
+            "everywhere": True,
             "user_ids": [bob.id, cem.id], "read_receipts": False, "muted": True, "name": "Some",
             "records": [{"value": 1}], "path": ["Club", "2004"], "paths": [["Club"]],
         }  # fmt: skip

@@ -32,7 +32,7 @@ def test_nothing_names_somebody_who_is_hidden_from_the_owner(why):
     def archived():
         modules_named("export")
         content = {one.name: list(one.collect(network.rows, ann)) for one in SECTIONS}
-        content["posts"] = [one.username for one in documents.comments_of(network.rows, own, ann)]
+        content["posts"] = [one.username for one in documents.comments_of(network.rows, own)]
         return {name for name, entries in content.items() if "bobby" in json.dumps(entries)}
 
     assert archived() == {"posts", "messages", "comments", "likes", "muted", "followers", "following"}
