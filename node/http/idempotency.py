@@ -2,11 +2,16 @@
 
 The commands of the request get ids that follow from the key. The state machine remembers their results under
 these ids (`cluster/partition/dedup.py`), on whichever node the retry arrives.
+
+Forms that create something have their key in a field. A page that got no response repeats its request as a
+probe, which gets the first response if there was one, and otherwise makes sure that there will be none.
 """
 
 import re
+from collections.abc import Mapping
 from typing import Final
 
+import msgspec
 from blake3 import blake3
 
 from node.http.request import Request
@@ -16,6 +21,8 @@ from node.runtime.problems import Problem
 KEY_CHARACTERS_MAX: Final = 255
 FINGERPRINT_BYTES: Final = 16
 VALID_KEY: Final = re.compile(f"[!-~]{{1,{KEY_CHARACTERS_MAX}}}")  # visible ASCII characters
+KEY_FIELD: Final = "attempt"  # of forms
+PROBE_HEADER: Final = "heliograph-probe"
 
 
 def checked_key(request: Request) -> str | None:
@@ -26,6 +33,20 @@ def checked_key(request: Request) -> str | None:
             "malformed_request", f"Idempotency-Key: 1 to {KEY_CHARACTERS_MAX} visible ASCII characters"
         )
     return key
+
+
+def _retry(secret: bytes, request: Request, sender: str, key: str, body: bytes, *, is_form: bool) -> Retry:
+    base = blake3("\0".join((request.method, request.path, sender, key)).encode(), key=secret).digest()
+    fingerprint = blake3(body, key=base).digest(length=FINGERPRINT_BYTES)
+    return Retry(base, fingerprint, is_probe=request.header(PROBE_HEADER) is not None, is_form=is_form)
+
+
+def form_retry(secret: bytes, request: Request, fields: Mapping[str, str], file: bytes = b"") -> Retry | None:
+    """Return what makes a form take effect once, or None if it has no key. `file` is the hash of its file."""
+    if not (key := fields.get(KEY_FIELD)):
+        return None
+    body = msgspec.msgpack.encode([file, sorted(item for item in fields.items() if item[0] != "csrf")])
+    return _retry(secret, request, str(request.viewer), key, body, is_form=True)
 
 
 class IdempotencyKeys:
@@ -46,9 +67,7 @@ class IdempotencyKeys:
         if key is None:
             return _Once(self._running, None)
         sender = str(request.viewer) if scope is None else scope
-        place = "\0".join((request.method, request.path, sender, key))
-        base = blake3(place.encode(), key=self._secret).digest()
-        return _Once(self._running, Retry(base, blake3(body, key=base).digest(length=FINGERPRINT_BYTES)))
+        return _Once(self._running, _retry(self._secret, request, sender, key, body, is_form=False))
 
 
 class _Once:

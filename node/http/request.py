@@ -46,6 +46,7 @@ class Request:
     """A request, and what the checks before the handler found out about its sender."""
 
     is_socket = False  # whether it is the handshake of a WebSocket, which the response may accept
+    form: Mapping[str, str] = _NO_PARAMETERS  # the fields of a form with a key, once it has been read
 
     def __init__(
         self,
@@ -106,6 +107,12 @@ class Request:
         """The session, for routes that require one."""
         assert self.signed is not None
         return self.signed
+
+    @property
+    def is_form_of_script(self) -> bool:
+        """Whether a script has sent a page's form (`plain_forms.js`). It follows redirects itself, and
+        explains problems in the form."""
+        return self.header("heliograph-form") is not None
 
     def header(self, name: str) -> str | None:
         """Return the header with this name (in lower case), its lines joined (RFC 9110 §5.3); None if

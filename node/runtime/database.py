@@ -22,8 +22,10 @@ from cluster.routing.router import Router, SpaceBeingFreed, Unavailable
 from cluster.row_cache.cache import RowCache
 from cluster.row_cache.snapshot import WatchedSnapshot
 from node.runtime.activity import Activity
+from node.runtime.problems import CodedError
 from node.social.feature_levels import level_of
 from node.social.keys import TimelineHeadKey
+from node.social.repeated_commands import NoteRequest
 from node.social.state_machine import encode
 from storage.ids import PARTITIONS_MAX, SEQUENCE_BITS
 from storage.shard import Snapshot
@@ -43,6 +45,7 @@ ALL_DESTINATIONS: Final = -1  # for `delivered_to`: all partitions to which the 
 NOT_UPGRADED = "all nodes must be upgraded first"
 BEHIND: Final = "this node may not have the newest data yet; try again, or ask another node"
 _COMMAND_ID_BYTES: Final = 16
+_PROBE_FINGERPRINT: Final = b"probe"  # no request has it
 
 
 class Behind(Unavailable):
@@ -64,10 +67,18 @@ class Retry(msgspec.Struct, frozen=True):
 
     base: bytes
     fingerprint: bytes
+    is_probe: bool = False  # the client only wants the results of commands that have arrived before
+    is_form: bool = False
 
     def command_id(self, name: str) -> bytes:
         """Return the id of one of the request's commands. It is the same for every retry of the request."""
         return blake3(name.encode(), key=self.base).digest(length=_COMMAND_ID_BYTES)
+
+
+class RepeatedForm(CodedError):
+    """A form was sent again with other values. It is no `Refused`, which pages take for a wrong value."""
+
+    code = "idempotency_key_reused"
 
 
 class CommandResult[T](msgspec.Struct, frozen=True):
@@ -197,16 +208,23 @@ class Database:
         if partition not in self._partitions:
             raise Refused("not_found", "there is no such id")
         self.require_level(level_of("command", type(command)))
-        executed = await self.router.execute(
-            partition,
-            encode(command),
-            scope=dedup_scope(by, partition) if retry else 0,
-            command_id=retry.command_id(step or type(command).__name__) if retry else b"",
-            fingerprint=retry.fingerprint if retry else b"",
-            grows=grows,
-            early=early,
-            awaits=delivered_to if early else None,
-        )
+        if retry and retry.is_probe:
+            await self._require_arrived(partition, by, retry, step or type(command).__name__)
+        try:
+            executed = await self.router.execute(
+                partition,
+                encode(command),
+                scope=dedup_scope(by, partition) if retry else 0,
+                command_id=retry.command_id(step or type(command).__name__) if retry else b"",
+                fingerprint=retry.fingerprint if retry else b"",
+                grows=grows,
+                early=early,
+                awaits=delivered_to if early else None,
+            )
+        except Refused as refusal:
+            if retry and retry.is_form and refusal.code == RepeatedForm.code:
+                raise RepeatedForm from None
+            raise
         undelivered: tuple[MessageId, ...] = ()
         if delivered_to == ALL_DESTINATIONS:
             undelivered = await self.router.delivered(executed)
@@ -217,6 +235,17 @@ class Database:
         kind: Any = type(None) if result is None else result
         decoded: Any = msgspec.msgpack.decode(executed.result, type=kind)
         return CommandResult(decoded, executed.partition, executed.index, undelivered, executed.messages)
+
+    async def _require_arrived(self, partition: int, by: int, retry: Retry, step: str) -> None:
+        """Raises Refused `conflict` unless a command has used this id. Then none can use it later."""
+        marker = Retry(retry.base, _PROBE_FINGERPRINT)
+        try:
+            await self.do(partition, NoteRequest(by), by=by, retry=marker, step=step, grows=False)
+        except Refused as refusal:
+            if refusal.code == "idempotency_key_reused":
+                return
+            raise
+        raise Refused("conflict", "no request with this Idempotency-Key has arrived; use a new key")
 
     @property
     def is_single_node(self) -> bool:

@@ -49,7 +49,10 @@ class Endpoint(msgspec.Struct, frozen=True):
         try:
             await self.check(self.route, request)
             footprint.has_written = False  # renewing a session's cookie is not what the client asked for
-            return await self.handle(request)
+            response = await self.handle(request)
+            if response.status == 303 and request.is_form_of_script:
+                response.status = 204  # browsers hide redirects from scripts
+            return response
         except ForMainProcess:
             raise
         except Exception as error:

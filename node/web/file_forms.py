@@ -4,8 +4,7 @@ from collections.abc import Collection
 
 from node.http.bodies import FORM_PARTS_MAX, Field, FileChunk, FileStart, form
 from node.http.request import Request
-from node.runtime.problems import Problem
-from node.web.shell import StaleForm, Web
+from node.web.shell import Web
 
 
 async def session_upload(
@@ -28,8 +27,5 @@ async def session_upload(
                 chunks.append(event.data)
             case _:
                 received[name] = b"".join(chunks)
-    try:
-        web.cookies.check(request, f"session:{request.session.session}", fields.get("csrf", ""))
-    except Problem:
-        raise StaleForm(back, action) from None
+    web.check_form(request, fields, back, action)
     return fields, received

@@ -9,6 +9,7 @@ import re
 from collections.abc import Callable, Iterable, Mapping, MutableMapping, Sequence
 from functools import cache, partial
 from pathlib import Path
+from secrets import token_hex
 from typing import Any, Final
 
 import msgspec
@@ -17,6 +18,7 @@ from jinja2.runtime import Context
 from markupsafe import Markup, escape
 
 from cluster.row_cache.exactness import exactness
+from node.http.idempotency import KEY_FIELD
 from node.runtime.byte_cache import ByteCache
 from node.social.audiences import BY_NAME
 from node.web import dates
@@ -113,7 +115,7 @@ class Pages:
         environment.globals.update(
             href=self.href, asset=cache(lambda name: self.href(assets.url(name))), modules=MODULES,
             bare=False, asking_counted=REQUESTS_COUNTED_MAX, audience_names=BY_NAME,
-            photo_accept=PHOTO_ACCEPT, assets_path=self.href(PREFIX + assets.version),
+            photo_accept=PHOTO_ACCEPT, assets_path=self.href(PREFIX + assets.version), form_key=_form_key,
         )  # fmt: skip
         self.environment = environment  # features add their filters and globals
         # Parts that all pages of a language share are rendered once: they are half of a template's work.
@@ -213,6 +215,11 @@ class Pages:
             kept = [Piece(part.encode()) for part in text.split(_OWN_NAME)]
             self._headers.keep(place, kept, ENTRY_BYTES + len(place) + 2 * len(text))
         return (kept[0], escape(me.username).encode(), kept[1]) if me else kept
+
+
+def _form_key() -> Markup:
+    """Return the field with which a form takes effect once (`Web.session_form`)."""
+    return Markup(f'<input type="hidden" name="{KEY_FIELD}" value="{token_hex(16)}">')
 
 
 @cache

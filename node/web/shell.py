@@ -13,10 +13,11 @@ from urllib.parse import parse_qsl, quote, urlsplit
 from cluster.row_cache.exactness import exactness
 from node.http.bodies import VISITOR_BYTES_MAX, read_whole
 from node.http.conditions import SAFE
-from node.http.cookies import Cookies
-from node.http.problems import STORAGE_PAGE
+from node.http.cookies import CSRF_HEADER, Cookies
+from node.http.idempotency import KEY_FIELD, form_retry
+from node.http.problems import STORAGE_PAGE, answer
 from node.http.request import Request, Response, empty
-from node.runtime.caller import is_admin, is_moderator
+from node.runtime.caller import Caller, is_admin, is_moderator
 from node.runtime.node import ReadNode
 from node.runtime.problems import Problem, Restoring
 from node.runtime.site_settings import APPROVAL, INVITATION, OPEN, SiteView
@@ -265,6 +266,8 @@ class Web:
 
     def problem(self, request: Request, problem: Problem) -> Response:
         """Render an error as a page, or redirect to the sign-in form if the session has ended."""
+        if request.is_form_of_script:
+            return answer(problem)
         if problem.code == "unauthenticated":
             return self.redirect(f"/sign-in?next={quote(return_path(request), safe='')}")
         t = self.words(request)
@@ -303,6 +306,9 @@ class Web:
                 heading, detail = t("restoring"), t("restoring_more")
             case "outcome_unknown" if request.method not in SAFE:
                 heading, detail = t("problem"), t("problem_outcome_unknown")
+            case "idempotency_key_reused":
+                fields = {name: text for name, text in request.form.items() if name != KEY_FIELD}
+                return private_page(self, request, "repeated_form.html", problem.status, fields=fields)
             case "text_not_allowed" if "not allowed on this site" not in problem.detail:
                 heading, detail = t("problem"), problem.detail  # the admins' own message
             case "texts_not_accepted" | "text_not_allowed":
@@ -329,16 +335,27 @@ class Web:
         *,
         bytes_max: int = VISITOR_BYTES_MAX,
         fields_max: int = FIELDS_MAX,
+        once: Caller | None = None,
     ) -> dict[str, str]:
-        """Return the fields of a form that a page of this session sent. Raises StaleForm for any other."""
+        """Return the fields of a form that a page of this session sent. Raises StaleForm for any other.
+
+        The commands of the caller `once` take effect once, however often the form is sent. Its template
+        needs `form_key()`."""
         fields = await form_fields(request, bytes_max, fields_max)
+        self.check_form(request, fields, back, action)
+        if once is not None:
+            once.retry, request.form = form_retry(once.node.retry_key, request, fields), fields
+        return fields
+
+    def check_form(self, request: Request, fields: Mapping[str, str], back: str, action: str) -> None:
+        """Raises StaleForm unless a page of this session sent the form."""
         if request.signed is None:  # on routes that visitors may use, too
             raise Problem("unauthenticated", "sign in first")
+        token = request.header(CSRF_HEADER.lower()) or fields.get("csrf", "")  # scripts renew theirs
         try:
-            self.cookies.check(request, f"session:{request.session.session}", fields.get("csrf", ""))
+            self.cookies.check(request, f"session:{request.session.session}", token)
         except Problem:
             raise StaleForm(back, action) from None
-        return fields
 
 
 def _html(

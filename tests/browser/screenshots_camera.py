@@ -27,11 +27,12 @@ PICTURES_LOADED = """() => [...document.images].every((image) => {
 
 @contextmanager
 def demo(folder, *options):
-    """Run the demo, and yield its addresses and people."""
+    """Run the demo, and yield its addresses, its people and its process."""
     words, variables = [*HELIOGRAPH, "demo", "--json", *options], environment(TMPDIR=str(folder))
     with subprocess.Popen(words, stdout=subprocess.PIPE, text=True, env=variables) as process:
         try:
-            yield json.loads("".join(takewhile(lambda line: line != "}\n", process.stdout)) + "}")
+            printed = "".join(takewhile(lambda line: line != "}\n", process.stdout))
+            yield {**json.loads(printed + "}"), "process": process}
         finally:
             process.send_signal(signal.SIGINT)
 

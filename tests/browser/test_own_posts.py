@@ -85,6 +85,11 @@ def test_a_draft_can_be_published_before_its_time_or_deleted(visit, people, url)
         expect(page.get_by_text("No drafts")).to_be_visible()
 
 
+def save_post(page):
+    page.get_by_role("button", name="Save", exact=True).click()
+    page.wait_for_url(lambda address: not address.endswith("/edit"))
+
+
 @pytest.mark.release
 def test_the_focal_point_is_chosen_with_the_keyboard_or_a_finger(visit, people, url):
     ada = people("ada")
@@ -98,6 +103,7 @@ def test_the_focal_point_is_chosen_with_the_keyboard_or_a_finger(visit, people, 
         area.press("ArrowRight")
         page.get_by_role("dialog").get_by_role("button", name="Save").click()
         expect(page.get_by_role("dialog")).to_have_count(0)
+        save_post(page)
         focus = ada.call("GET", f"/v1/posts/{post['id']}")["media"][0]["focus"]
         assert focus["x"] >= 5 > focus["y"]
         page.goto(url)
@@ -187,6 +193,9 @@ def test_an_album_with_a_cropped_photo_and_a_tagged_friend(visit, people, url):
         expect(page.get_by_label("Straighten")).to_have_value("2")
         page.get_by_role("button", name="Reset").click()
         save(page)
+        expect(page.get_by_text("Not saved yet.")).to_be_visible()
+        assert ada.feed()[0]["media"][1]["width"] == cropped["width"]
+        save_post(page)
         assert ada.feed()[0]["media"][1]["width"] == 600
 
 
@@ -267,13 +276,11 @@ def test_an_author_is_warned_before_a_crop_and_can_post_again(visit, open_site):
         page.get_by_role("button", name="Lower right corner").press("Shift+ArrowUp")
         assert serious_findings(page) == []
         take(page, "crop-warning")
+        save(page)
+        expect(page.get_by_label(offer)).to_be_checked()
         with page.expect_response("**/resend") as resent:
-            save(page)
+            save_post(page)
         assert resent.value.status == 204
-        page.get_by_label(offer).check()
-        with page.expect_request("**/resend"):
-            page.get_by_role("button", name="Save").click()
-        page.wait_for_url(f"{url}/p/{post['id']}")
 
 
 @pytest.mark.release

@@ -16,6 +16,7 @@ from tests.browser.menus import open_menu, unfold
 
 pytestmark = pytest.mark.no_service_worker
 POSTS = "**/v1/posts"
+UNKNOWN = "It isn’t known yet whether this has arrived."
 NO_PICTURE = {"name": "no.jpg", "mimeType": "image/jpeg", "buffer": b"no picture at all"}
 
 
@@ -62,14 +63,15 @@ def test_a_lost_response_creates_no_second_post(visit, people, url, change):
         page = composing(browser, ada, small(1), small(2))
         page.route(POSTS, lose)
         publish(page)
-        expect(page.get_by_text("No internet connection.")).to_be_visible()
+        expect(page.get_by_text(UNKNOWN)).to_be_visible()
         assert len(grid(ada)) == 1
-        page.unroute(POSTS)
         if change == "words":
             page.fill("#caption", "Better")
         elif change == "photos":
             page.get_by_role("button", name="Remove: photo1.jpg").click()
-        publish(page)
+        page.unroute(POSTS)
+        if change != "nothing":  # Otherwise the page finds out, and goes on.
+            publish(page)
         page.wait_for_url(f"{url}/")
         [post] = grid(ada)
         assert post["caption"] == ("Better" if change == "words" else "Kept")
@@ -90,10 +92,10 @@ def test_a_draft_whose_response_was_lost_is_published_once(visit, people, url):
         page.fill("#date", "1954")
         page.route(POSTS, lose)
         save_draft(page)
-        expect(page.get_by_text("No internet connection.")).to_be_visible()
-        page.unroute(POSTS)
+        expect(page.get_by_text(UNKNOWN)).to_be_visible()
         page.fill("#caption", "Better")
         page.fill("#date", "")
+        page.unroute(POSTS)
         publish(page)
         page.wait_for_url(f"{url}/")
         [post] = grid(ada)
@@ -109,7 +111,8 @@ def test_a_post_whose_response_was_lost_can_become_a_draft(visit, people, url):
         page = composing(browser, ada, small(32))
         page.route(POSTS, lose)
         publish(page)
-        expect(page.get_by_text("No internet connection.")).to_be_visible()
+        expect(page.get_by_text(UNKNOWN)).to_be_visible()
+        page.fill("#caption", "Not yet")
         page.unroute(POSTS)
         save_draft(page)
         page.wait_for_url(f"{url}/drafts")
@@ -185,7 +188,7 @@ def test_a_failed_change_of_a_description_creates_no_second_post(visit, people, 
         publish(page)
         page.get_by_label("Alt text").fill("Written meanwhile")
         held[0].continue_()
-        expect(page.get_by_text("No internet connection.")).to_be_visible()
+        expect(page.get_by_text(UNKNOWN)).to_be_visible()
         page.unroute_all()
         publish(page)
         page.wait_for_url(f"{url}/")
@@ -283,12 +286,14 @@ def test_a_comment_with_a_lost_response_is_created_once(visit, people, url):
         page.fill("#say", "Lovely")
         page.get_by_role("button", name="Send").click()
         expect(page.locator("#say")).to_have_value("Lovely")
-        expect(page.get_by_role("alert")).to_contain_text("No internet connection.")
+        expect(page.get_by_role("alert")).to_have_text(re.compile(f"^{UNKNOWN}"))
+        page.fill("#say", "Lovely!")
         page.unroute(comments)
         page.get_by_role("button", name="Send").click()
         expect(page.locator(".comment:not(.sending)")).to_have_count(1)
+        expect(page.locator(".talk .count")).to_have_text("1")
         said = ada.call("GET", f"/v1/posts/{post['id']}/comments")["comments"]
-        assert [comment["text"] for comment in said] == ["Lovely"]
+        assert [comment["text"] for comment in said] == ["Lovely!"]
 
 
 @pytest.mark.release
@@ -313,7 +318,7 @@ def test_an_unsent_comment_is_kept_after_leaving_the_page(visit, people, url):
         expect(page.locator(".comment")).to_have_text(re.compile("Half a thought"))
         expect(page.locator(".talk .count")).to_have_text("1")
         expect(page.locator("#say")).to_have_value("")
-        assert page.evaluate("Object.keys(sessionStorage).filter((name) => name.includes('comment'))") == []
+        assert page.evaluate("Object.keys(localStorage).filter((name) => name.includes('comment'))") == []
         assert len(ada.call("GET", f"/v1/posts/{post['id']}/comments")["comments"]) == 1
 
 
@@ -327,7 +332,7 @@ def test_an_incomplete_response_is_reported_as_missing(visit, people, url):
         page.route(f"**/v1/posts/{post['id']}/comments", lambda route: route.fulfill(**half))
         page.fill("#say", "Lovely")
         page.get_by_role("button", name="Send").click()
-        expect(page.get_by_role("alert")).to_contain_text("No internet connection.")
+        expect(page.get_by_role("alert")).to_contain_text(UNKNOWN)
         expect(page.locator("#say")).to_have_value("Lovely")
 
 
@@ -337,7 +342,7 @@ def test_a_failed_comment_does_not_replace_text_typed_since(visit, people, url):
     post = ada.post(speck(10))
     comments = f"**/v1/posts/{post['id']}/comments"
     with visit() as browser:
-        browser.expected = ["ERR_FAILED"]
+        browser.expected = ["ERR_FAILED", "409"]
         page = browser.sign_in(ada, f"/p/{post['id']}")
         held = []
         page.route(comments, lambda route: held.append(route))
@@ -346,11 +351,10 @@ def test_a_failed_comment_does_not_replace_text_typed_since(visit, people, url):
             page.get_by_role("button", name="Send").click()
         page.fill("#say", "Second")
         held[0].abort()
-        again = page.locator(".comment", has_text="First").get_by_role("button", name="Try again")
-        expect(again).to_be_visible()
-        expect(page.locator("#say")).to_have_value("Second")
+        expect(page.locator("#say")).to_have_value("First\nSecond")
         page.unroute(comments)
-        again.click()
+        expect(page.get_by_role("alert")).to_contain_text("This hasn’t arrived.")
+        page.get_by_role("button", name="Send").click()
         expect(page.locator(".comment").get_by_role("button", name="Delete")).to_have_count(1)
         expect(page.locator(".comment", has_text="First")).to_have_count(1)
 
@@ -520,7 +524,7 @@ def test_a_failed_edit_keeps_the_typed_text(visit, people, url):
         page.get_by_label("Caption", exact=True).fill("After")
         page.route(f"**/v1/posts/{post['id']}", lambda route: route.abort())
         page.get_by_role("button", name="Save").click()
-        expect(page.locator(".posting > .wrong")).to_have_text("No internet connection.")
+        expect(page.locator(".posting > .wrong")).to_contain_text(UNKNOWN)
         expect(page.get_by_role("button", name="Save")).to_be_focused()
         expect(page.get_by_label("Caption", exact=True)).to_have_value("After")
         page.unroute_all()
@@ -663,11 +667,5 @@ def test_changing_the_theme_keeps_typed_text(visit, people, url):
         page.get_by_label("Dark").check()
         page.get_by_label("Deutsch").check()
         page.locator("form.looks").get_by_role("button", name="Save").click()
-        expect(page.get_by_text("Saved. The language changes on the next page.")).to_be_visible()
-        expect(page.get_by_label("Bio")).to_have_value("Long thought about")
-        assert page.evaluate("getComputedStyle(document.body).backgroundColor") == "rgb(20, 18, 16)"
-        page.locator("profile-form").get_by_role("button", name="Save").click()
-        expect(page.get_by_text("Saved.", exact=True)).to_be_visible()
-        # the text was saved before, so nothing can be lost
-        page.locator("form.looks").get_by_role("button", name="Save").click()
         expect(page.get_by_label("Steckbrief")).to_have_value("Long thought about")
+        assert page.evaluate("getComputedStyle(document.body).backgroundColor") == "rgb(20, 18, 16)"

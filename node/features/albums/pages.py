@@ -66,7 +66,9 @@ def _new_page(node: Node, web: Web, request: Request, fields: dict[str, str], er
 
 @routes.add("POST", f"{ALBUMS}/new", "Make an album", publishes=True)
 async def new_album(caller: Caller, web: Web, request: Request) -> Response:
-    fields = await web.session_form(request, f"{ALBUMS}/new", "albums_new", bytes_max=FORM_BYTES_MAX)
+    fields = await web.session_form(
+        request, f"{ALBUMS}/new", "albums_new", bytes_max=FORM_BYTES_MAX, once=caller
+    )
     try:
         album_id = await actions.create_album(caller, _choices(fields), group_of(fields.get("audience", "")))
     except (Refused, Problem) as refusal:

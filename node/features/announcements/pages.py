@@ -36,7 +36,7 @@ def _page(node: Node, web: Web, request: Request, fields: dict[str, str], error:
 
 @routes.add("POST", PAGE, "Make an announcement", admins_only=True)
 async def make_announcement(node: Node, caller: Caller, web: Web, request: Request) -> Response:
-    fields = await web.session_form(request, PAGE, "announcements")
+    fields = await web.session_form(request, PAGE, "announcements", once=caller)
     text = fields.get("text", "").replace("\r\n", "\n").strip()
     try:
         await actions.announce(caller, fields.get("title", "").strip(), text)

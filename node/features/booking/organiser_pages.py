@@ -111,7 +111,7 @@ def form_page(
 
 @routes.add("POST", NEW, "Create an event", publishes=True)
 async def create_event(node: Node, web: Web, request: Request, caller: Caller) -> Response:
-    fields = await web.session_form(request, NEW, "booking_new")
+    fields = await web.session_form(request, NEW, "booking_new", once=caller)
     try:
         body = msgspec.convert(read_form(fields), NewEvent)
         event_id = await actions.create_event(caller, *parse_new_event(body))

@@ -65,7 +65,7 @@ async def use_allowance(
     node, viewer = caller.node, caller.user
     settings = node.settings.moderation
     new_ms = int(settings.new_account_days * DAY_MS)
-    if not new_ms:
+    if not new_ms or (caller.retry and caller.retry.is_probe):
         return
     with node.database.read() as rows:
         account = USERS.get(rows, UserKey(viewer))

@@ -25,6 +25,7 @@ from node.features.library.forms import chosen_ids
 from node.features.moderation.report_commands import USER_CATEGORIES
 from node.features.posts.commands import ALBUM_MAX
 from node.features.reuse.views import Picked, view_chosen
+from node.http.idempotency import KEY_FIELD, form_retry
 from node.http.problems import checked_id
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
@@ -34,12 +35,12 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.feature_levels import Level
 from node.social.findings import TEXT_MAX
-from node.web.shell import StaleForm, Web, form_fields
+from node.web.shell import Web, form_fields
 from storage.rows import Reader
 
 ENTRY_PAGE: Final = f"{CONTEST_PAGE}/entries/<id:entry_id>"
 # Browsers send a line break as two characters. `EntryChanges` has the exact limits.
-TEXTS_MAX: Final = dict.fromkeys(("csrf", *EntryChanges.__struct_fields__), 2 * NOTE_MAX)
+TEXTS_MAX: Final = dict.fromkeys(("csrf", KEY_FIELD, *EntryChanges.__struct_fields__), 2 * NOTE_MAX)
 
 routes = Routes(WEB)
 
@@ -105,11 +106,11 @@ async def _submit(
     try:
         with admitted(caller):
             async with entry_form(node, request, TEXTS_MAX, fields) as upload:
-                try:
-                    web.cookies.check(request, f"session:{request.session.session}", fields.get("csrf", ""))
-                except Problem:
-                    raise StaleForm(back, "go_back") from None
+                web.check_form(request, fields, back, "go_back")
                 chosen = upload if upload and (upload.name or upload.file.size) else None
+                caller.retry = form_retry(
+                    node.retry_key, request, fields, chosen.file.hash if chosen else b""
+                )
                 changes = changes_in_form({"public": "false", **fields})
                 photo = chosen or changes.source()
                 await entry_actions.save_entry(caller, contest_id, entry_id, changes.fields(), photo)

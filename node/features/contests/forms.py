@@ -24,6 +24,7 @@ from node.features.contests.rows import (
 from node.http.moments import read_time
 from node.http.problems import Body, of_validation
 from node.http.request import Request
+from node.runtime.caller import Caller
 from node.social.audiences import GROUP
 from node.social.people import rfc3339
 from node.social.validation import plain_lines
@@ -36,8 +37,8 @@ LIMITS: Final = {
 }  # fmt: skip
 
 
-async def organiser_form(web: Web, request: Request, back: str) -> dict[str, str]:
-    return await web.session_form(request, back, "contests", bytes_max=FORM_BYTES_MAX)
+async def organiser_form(web: Web, request: Request, back: str, once: Caller | None = None) -> dict[str, str]:
+    return await web.session_form(request, back, "contests", bytes_max=FORM_BYTES_MAX, once=once)
 
 
 def body_of[FormBody: Body](kind: type[FormBody], form: Mapping[str, str]) -> FormBody:

@@ -85,7 +85,7 @@ def _season_choices(rows: Reader, viewer: int, chosen: str) -> dict[str, tuple[s
 
 @routes.add("POST", NEW, "Organise a contest", publishes=True)
 async def send_new_contest(caller: Caller, web: Web, request: Request) -> Response:
-    form = await organiser_form(web, request, NEW)
+    form = await organiser_form(web, request, NEW, once=caller)
     try:
         # The form hides these fields while a season is chosen, but browsers still send them.
         body = body_of(NewContest, form | {"classes": "", "audience": ""} if form.get("season_id") else form)

@@ -82,7 +82,7 @@ def _form_page(
 
 @routes.add("POST", NEW_SEASON, "Start a season", publishes=True)
 async def send_new_season(caller: Caller, web: Web, request: Request) -> Response:
-    form = await organiser_form(web, request, NEW_SEASON)
+    form = await organiser_form(web, request, NEW_SEASON, once=caller)
     try:
         body = body_of(NewSeason, form)
         group_id = parse_group_id(body.group_id)

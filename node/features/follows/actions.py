@@ -9,7 +9,6 @@ from node.features.checks.publishing import use_allowance
 from node.features.follows.close_friend_commands import AddCloseFriend, RemoveCloseFriend
 from node.features.follows.commands import Accept, Follow, Followed, Reject, RemoveFollower, Unfollow
 from node.features.follows.mute_commands import MuteUser, UnmuteUser
-from node.features.follows.repeated_commands import NoteRequest
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.runtime.remote_lookup import require_opt_in
@@ -18,6 +17,7 @@ from node.social.keys import CountsKey
 from node.social.newcomers import FOLLOWS
 from node.social.people import FOLLOWS_MAX
 from node.social.records import COUNTS
+from node.social.repeated_commands import NoteRequest
 from storage.ids import partition_of
 from storage.rows import Reader
 

@@ -96,7 +96,9 @@ def new_group_form(caller: Caller, web: Web, request: Request, rows: Reader) -> 
 
 @routes.add("POST", "/groups/new", "Make a group", publishes=True)
 async def new_group(caller: Caller, web: Web, request: Request) -> Response:
-    fields = await web.session_form(request, "/groups/new", "groups_new", bytes_max=FORM_BYTES_MAX)
+    fields = await web.session_form(
+        request, "/groups/new", "groups_new", bytes_max=FORM_BYTES_MAX, once=caller
+    )
     try:
         group_id = await actions.create_group(caller, _choices(fields))
     except (Refused, Problem) as refusal:

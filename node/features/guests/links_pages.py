@@ -69,7 +69,7 @@ def show_links(
 
 @routes.add("POST", PAGE, "Make a link", publishes=True)
 async def make_link(node: Node, web: Web, request: Request, caller: Caller) -> Response:
-    fields = await web.session_form(request, *STALE)
+    fields = await web.session_form(request, *STALE, once=caller)
     t, post = web.words(request), fields.get("post", "")
     days = int(fields["days"]) if fields.get("days", "") in map(str, DAYS) else 0
     password = fields.get("password")

@@ -66,7 +66,8 @@ async def create_group(caller: Caller, choices: GroupChoices, *, leads: bool = T
     choices = _with_name(choices, choices.name or "")
     _require_admin_if_provided(caller, choices.name or "")
     command = CreateMemberGroup(leader, maker_of(caller), choices)
-    group_id = await caller.do(SITE_PARTITION, command, int, step=f"group {choices.folded_name}")
+    step = "" if leads else f"group {choices.folded_name}"  # a list of members makes several
+    group_id = await caller.do(SITE_PARTITION, command, int, step=step)
     await caller.node.database.require_visible(SITE_PARTITION)
     if leader == ADMIN:
         await caller.audit("create_member_group", choices.name or "")

@@ -17,6 +17,7 @@ from node.runtime.caller import Caller
 from node.runtime.node import ReadNode
 from node.runtime.problems import Problem
 from node.social.conversation_rows import PHOTOS_MAX, POST, STORY, TEXT_MAX, Attachment
+from storage.ids import partition_of
 from storage.rows import Reader
 
 PATH: Final = "/v1/conversations/<id:conversation_id>/messages"
@@ -31,6 +32,10 @@ class NewMessage(Body, frozen=True):
     media_ids: Annotated[list[str], Meta(max_length=PHOTOS_MAX)] = []
     post_id: str | None = None
     story_id: str | None = None
+
+
+class MessageChange(Body, frozen=True):
+    text: Annotated[str, Meta(max_length=TEXT_MAX)]
 
 
 class Messages(msgspec.Struct, frozen=True):
@@ -100,6 +105,19 @@ async def send_to_user(caller: Caller, body: NewMessage, user_id: int) -> Respon
     return _render_sent(caller, *await actions.send_to_user(caller, user_id, _content(body)))
 
 
+@routes.add(
+    "PATCH", f"{PATH}/<id:message_id>", "Edit the text of your message", body=MessageChange,
+    answers={200: MessageView}, problems=("not_found", "forbidden", "invalid_field", "text_not_allowed"),
+    publishes=True,
+)  # fmt: skip
+async def edit_message(
+    caller: Caller, body: MessageChange, conversation_id: int, message_id: int
+) -> Response:
+    await actions.edit_message(caller, conversation_id, message_id, body.text)
+    await caller.node.database.require_visible(partition_of(conversation_id))
+    return _render_sent(caller, conversation_id, message_id, 200)
+
+
 def _content(body: NewMessage) -> Content:
     """Raises Problem invalid_field."""
     attachment = None
@@ -112,9 +130,9 @@ def _content(body: NewMessage) -> Content:
     return Content(body.text, tuple(checked_id("media_ids", text) for text in body.media_ids), attachment)
 
 
-def _render_sent(caller: Caller, conversation_id: int, message_id: int) -> Response:
+def _render_sent(caller: Caller, conversation_id: int, message_id: int, status: int = 201) -> Response:
     with caller.node.database.read() as rows:
-        return render(read_message(caller.node, rows, caller.user, conversation_id, message_id), 201)
+        return render(read_message(caller.node, rows, caller.user, conversation_id, message_id), status)
 
 
 # --- deleting ------------------------------------------------------------------------------------------

@@ -116,7 +116,7 @@ async def post_message(
     node: Node, caller: Caller, web: Web, request: Request, conversation_id: int
 ) -> Response:
     place = f"{HOME}/{conversation_id}"
-    fields = await web.session_form(request, place, "messages", bytes_max=FORM_BYTES_MAX)
+    fields = await web.session_form(request, place, "messages", bytes_max=FORM_BYTES_MAX, once=caller)
     try:
         if "do" in fields:
             return web.redirect(await press(caller, conversation_id, fields["do"]))
@@ -212,7 +212,7 @@ def write_page(
 @routes.add("POST", f"{HOME}/to/<username>", "Send the first message to a user")
 async def write_to(node: Node, caller: Caller, web: Web, request: Request, username: str) -> Response:
     place = f"{HOME}/to/{username}"
-    fields = await web.session_form(request, place, "messages", bytes_max=FORM_BYTES_MAX)
+    fields = await web.session_form(request, place, "messages", bytes_max=FORM_BYTES_MAX, once=caller)
     with node.database.read() as rows:
         user = user_named(node, rows, request.viewer, username)
     try:
@@ -262,7 +262,7 @@ def group_form(node: ReadNode, web: Web, request: Request, rows: Reader, viewer:
 
 @routes.add("POST", f"{HOME}/new", "Start a group chat")
 async def new_group(node: Node, caller: Caller, web: Web, request: Request) -> Response:
-    fields = await web.session_form(request, f"{HOME}/new", "messages")
+    fields = await web.session_form(request, f"{HOME}/new", "messages", once=caller)
     typed, t = fields.get("people", ""), web.words(request)
     user_ids, error = await typed_people(node, caller.user, typed, t, most=MEMBERS_MAX)
     try:

@@ -74,7 +74,7 @@ def _post_page(
 @routes.add("POST", "/new", "Post photos of your library", limit="uploads", publishes=True)
 async def post_library_photos(caller: Caller, web: Web, request: Request) -> Response:
     fields = await web.session_form(
-        request, "/new", "new_post", bytes_max=FORM_BYTES_MAX, fields_max=FORM_FIELDS_MAX
+        request, "/new", "new_post", bytes_max=FORM_BYTES_MAX, fields_max=FORM_FIELDS_MAX, once=caller
     )
     typed = {name: value.replace("\r\n", "\n").strip() for name, value in fields.items()}
     media_ids = [checked_id("media", value) for name, value in typed.items() if name.startswith("media_")]

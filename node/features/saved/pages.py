@@ -84,7 +84,7 @@ def _choice(node: Node, web: Web, request: Request, post_id: int, error: str = "
 @routes.add("POST", "/p/<id:post_id>/save", "Save a post, move it to a collection, or remove it")
 async def save(caller: Caller, web: Web, request: Request, post_id: int) -> Response:
     page = f"/p/{post_id}/save"
-    fields = await web.session_form(request, page, "save_post")
+    fields = await web.session_form(request, page, "save_post", once=caller)
     if "remove" in fields:
         await actions.unsave_post(caller, post_id)
         return web.redirect(f"/p/{post_id}")

@@ -151,7 +151,7 @@ async def end_session(
 async def make_api_key(
     node: Node, web: Web, request: Request, caller: Caller, viewer: int, security: AccountSecurity
 ) -> Response:
-    fields = await web.session_form(request, *STALE)
+    fields = await web.session_form(request, *STALE, once=caller)
     name, scope = fields.get("name", "").strip(), ALL if "all" in fields else TOPICS
     try:
         key = await security.make_api_key(caller, name, scope)

@@ -52,7 +52,7 @@ def _offers_group(node: Node, request: Request, fields: dict[str, str]) -> bool:
 
 @routes.add("POST", INVITE, "Invite somebody")
 async def invite(node: Node, web: Web, request: Request, caller: Caller) -> Response:
-    fields = await web.session_form(request, INVITE, "own_invitations")
+    fields = await web.session_form(request, INVITE, "own_invitations", once=caller)
     if not _offers_group(node, request, fields):
         return own_page(node, web, request, web.words(request)("invitation_group_refused"))
     try:
@@ -91,7 +91,7 @@ def invitations_page(
 
 @routes.add("POST", INVITATIONS, "Make an invitation", admins_only=True)
 async def make_invitation(node: Node, web: Web, request: Request, caller: Caller) -> Response:
-    fields = await web.session_form(request, *STALE)
+    fields = await web.session_form(request, *STALE, once=caller)
     uses, days, note = fields.get("uses", ""), fields.get("days", ""), fields.get("note", "").strip()
     if not _offers_group(node, request, fields):
         return invitations_page(node, web, request, fields, web.words(request)("invitation_group_refused"))

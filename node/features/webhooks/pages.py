@@ -53,7 +53,7 @@ def _list(node: Node, web: Web, request: Request, fields: dict[str, str], error:
 
 @routes.add("POST", PAGE, "Make a webhook")
 async def make_webhook(node: Node, web: Web, request: Request, caller: Caller) -> Response:
-    fields, t = await web.session_form(request, *STALE), web.words(request)
+    fields, t = await web.session_form(request, *STALE, once=caller), web.words(request)
     values = {
         "url": fields.get("url", "").strip(),
         "topic": fields.get("topic", "").strip() or NETWORK,
@@ -62,7 +62,7 @@ async def make_webhook(node: Node, web: Web, request: Request, caller: Caller) -
     try:
         new = msgspec.convert(values, NewWebhook)
         hook = await actions.create_webhook(caller, new.url, new.topic, types=new.types)
-    except (msgspec.ValidationError, Problem):
+    except msgspec.ValidationError, Problem:
         return _list(node, web, request, fields, t("webhook_wrong"))
     except Refused as refusal:
         if refusal.code not in PROBLEMS:

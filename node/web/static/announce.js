@@ -2,7 +2,7 @@
 
 import { h, hold, isHeld } from "./dom.js";
 import { notices } from "./in_sight.js";
-import { problemText, tellProblem } from "./problems.js";
+import { outcomeOf, problemText, tellProblem } from "./problems.js";
 import { t } from "./words.js";
 
 const SHOWN_MS = 4000;
@@ -34,8 +34,8 @@ export function ask({ title, detail, confirm, danger = false, fields = [], read 
       await act(answer);
       dialog.close("yes");
     } catch (error) {
-      if (dialog.open) tellProblem(wrong, error);
-      else announce(problemText(error), { wrong: true });
+      if (dialog.open) tellProblem(wrong, outcomeOf(error));
+      else announce(problemText(outcomeOf(error)), { wrong: true });
     } finally {
       hold(sure, false);
     }

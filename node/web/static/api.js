@@ -6,6 +6,7 @@ import { me } from "./dom.js";
 export const ENDED = ["unauthenticated", "suspended"]; // codes that mean that the session is over
 let csrf = document.querySelector('meta[name="csrf"]')?.content ?? "";
 export const UPGRADE = "upgraded"; // in the `detail` of a 503 if some nodes of the cluster are still older
+const UNKNOWN = ["outcome_unknown", "request_in_progress", "internal"];
 const MARKS = "heliograph-marks"; // a cookie, so that the next page shows the latest write
 const MARKS_S = 30;
 const WAIT_MS = 20000;
@@ -41,11 +42,15 @@ export class Refused extends Error {
     super(problem.detail ?? `status ${status}`);
     this.status = status;
     this.code = problem.code ?? "";
+    // Whether a write may have taken effect. A proxy's error has no code.
+    this.isUnknown = UNKNOWN.includes(this.code) || (status >= 500 && !this.code);
   }
 }
 
 /** There was no response: the network or the server is unreachable. */
-export class Unreachable extends Error {}
+export class Unreachable extends Error {
+  isUnknown = true;
+}
 
 /** A new idempotency key. */
 export function attempt() {
@@ -58,9 +63,9 @@ export function attempt() {
  *
  * If the session is over, the page leads to the sign-in, unless a listener prevents the event `heliograph-ended`.
  */
-export async function call(method, path, { body, key, signal } = {}) {
-  let answer = await ask(method, path, body, key, signal);
-  if (answer.status === 403 && method !== "GET" && (await renewed(signal))) answer = await ask(method, path, body, key, signal);
+export async function call(method, path, options = {}) {
+  let answer = await ask(method, path, options);
+  if (answer.status === 403 && method !== "GET" && (await renewed(options.signal))) answer = await ask(method, path, options);
   for (let again = 0; ; again += 1) {
     if (answer.ok) return answer.said;
     const refused = new Refused(answer.status, answer.said);
@@ -68,12 +73,12 @@ export async function call(method, path, { body, key, signal } = {}) {
     if (stale) dispatchEvent(new Event("heliograph-stale")); // newcomer.js
     if (refused.code !== "request_in_progress" || again >= AGAIN_MAX) throw refused;
     await pause(AGAIN_MS);
-    answer = await ask(method, path, body, key, signal);
+    answer = await ask(method, path, options);
   }
 }
 
-async function ask(method, path, body, key, signal) {
-  const headers = {};
+async function ask(method, path, { body, key, signal, isProbe }) {
+  const headers = isProbe ? { "Heliograph-Probe": "true" } : {};
   if (method !== "GET") headers["Heliograph-CSRF"] = csrf;
   if (body !== undefined) headers["Content-Type"] = "application/json";
   if (key) headers["Idempotency-Key"] = key;
@@ -145,9 +150,9 @@ export async function put(url, file, { onprogress, signal }) {
 
 /**
  * Send a body, and return the finished XMLHttpRequest: `fetch` does not tell how much was sent. `onprogress` gets the number
- * of bytes. Rejects like `put`; with `isForPage`, the response is a document, and may have any status.
+ * of bytes. Rejects like `put`, but not if the response is a page of this site. `answerMs` is how long the response may take.
  */
-export function transfer(method, url, body, { headers = {}, onprogress, signal, isForPage } = {}) {
+export function transfer(method, url, body, { headers = {}, onprogress, signal, answerMs = COPY_MS } = {}) {
   const address = new URL(url, location.href);
   return new Promise((resolve, reject) => {
     const stopped = () => new DOMException("stopped", "AbortError");
@@ -167,13 +172,12 @@ export function transfer(method, url, body, { headers = {}, onprogress, signal, 
     };
     const stop = () => request.abort();
     request.open(method, address.pathname + address.search);
-    if (isForPage) request.responseType = "document";
     for (const [name, value] of Object.entries(headers)) request.setRequestHeader(name, value);
     request.upload.onprogress = (event) => {
       moved();
       if (event.lengthComputable) onprogress?.(event.loaded);
     };
-    request.upload.onload = () => moved(COPY_MS);
+    request.upload.onload = () => moved(answerMs);
     request.onerror = () => reject(new Unreachable("the upload was cut"));
     request.onabort = () => reject(stalled ? new Unreachable("the upload stood still") : stopped());
     request.onloadend = () => {
@@ -181,7 +185,7 @@ export function transfer(method, url, body, { headers = {}, onprogress, signal, 
       signal?.removeEventListener("abort", stop);
     };
     request.onload = () => {
-      if (request.status < 300 || isForPage) {
+      if (request.status < 300 || request.responseText.includes('<main id="main"')) {
         remember(request.getResponseHeader("Heliograph-Token"));
         resolve(request);
         return;

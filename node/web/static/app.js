@@ -32,6 +32,7 @@ const TAKES_OVER = {
   "new-passkey": "./security.js",
   "print-button": "./security.js",
 };
+const FIELDS = "form[method]:not([method=get], [data-unkept]) :is(input, select, textarea):not([type=hidden])";
 const LOOK_MS = 2000;
 const page = document.documentElement.dataset; // `kept` is set if the service worker shows a saved copy
 const kept = "kept" in page;
@@ -103,8 +104,10 @@ function afterPhotos() {
 // Photos come first; these scripts can wait.
 const loaded = new Promise((resolve) => (document.readyState === "complete" ? resolve() : addEventListener("load", resolve)));
 loaded.then(afterPhotos);
-const wanted = Object.keys(TAKES_OVER).filter((name) => document.querySelector(name)).map((name) => TAKES_OVER[name]);
-Promise.all(wanted.map((module) => import(module)))
+const loadModules = () => Promise.all(Object.keys(TAKES_OVER).filter((name) => document.querySelector(name)).map((name) => import(TAKES_OVER[name])));
+const parsed = new Promise((resolve) => addEventListener("DOMContentLoaded", resolve)); // The page's own scripts have run.
+Promise.all([loadModules(), parsed])
+  .then(() => document.querySelector(FIELDS) && import("./plain_forms.js").then(({ watchForms }) => watchForms(loadModules)))
   .then(() => CSS.supports("field-sizing", "content") || import("./grow.js")) // after drafts have been restored
   .then(() => document.querySelector(".feed-page video-player") && loaded.then(() => import("./video_player.js")))
   .then(() => (page.ready = ""));

@@ -8,6 +8,7 @@ import { Refused, Unreachable, call, pause, transferSigned } from "./api.js";
 import { href } from "./addresses.js";
 import { component, conceal, h, hold, isHeld } from "./dom.js";
 import { readPlan } from "./import_plan.js";
+import { keeperOf } from "./form_keeper.js";
 import { Told, problemText, tellProblem } from "./problems.js";
 import { forgetUploads, uploadResumable } from "./resumable.js";
 import { t } from "./words.js";
@@ -322,6 +323,7 @@ class ArchiveImport extends HTMLElement {
       this.tellProfile(await fillProfile(plan, run.picture));
       this.tellPeople(plan.people);
       removeEventListener("beforeunload", stay);
+      keeperOf(this.form)?.forget();
       await run.fetched((count) => (this.status.textContent = t("archives_fetching", { count })));
     } catch (error) {
       const told = error instanceof Damaged ? new Told(t("archives_damaged")) : error;

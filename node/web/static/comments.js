@@ -1,22 +1,13 @@
 // <post-comments>: the comments of a post.
 
-import { STORED } from "./addresses.js";
 import { announce, ask } from "./announce.js";
-import { attempt, call } from "./api.js";
-import { recall, retain } from "./device.js";
+import { call } from "./api.js";
 import { component, conceal, h, me } from "./dom.js";
+import { Keeper } from "./form_keeper.js";
 import { commentView, threadView } from "./post_view.js";
-import { problemLine, tellProblem } from "./problems.js";
+import { Unsure, outcomeOf, tellProblem } from "./problems.js";
 import { tellTimes } from "./times.js";
 import { t } from "./words.js";
-
-const KNOWN_MS = 24 * 3600 * 1000; // how long the server remembers idempotency keys
-
-const LEAVING_MS = 3000; // in which a page is usually replaced; links to downloads leave it open
-
-// The errors of cancelled requests may arrive before the page is hidden.
-let leftAt = 0;
-addEventListener("beforeunload", () => (leftAt = Date.now()));
 
 class PostComments extends HTMLElement {
   connectedCallback() {
@@ -30,7 +21,7 @@ class PostComments extends HTMLElement {
     this.list.addEventListener("click", (event) => {
       const row = event.target.closest(".comment");
       if (event.target.closest('[data-act="delete"]')) this.remove_(row);
-      if (event.target.closest('[data-act="reply"]')) this.answer(row);
+      if (event.target.closest('[data-act="reply"]')) this.reply(row);
       if (event.target.closest('[data-act="like"]')) import("./comment_actions.js").then(({ toggleLike }) => toggleLike(row));
       if (event.target.closest('[data-act="edit"]')) this.edit(row);
     });
@@ -45,14 +36,18 @@ class PostComments extends HTMLElement {
     this.answered = h("p", { class: "hint answered", hidden: true });
     form.before(this.answered);
     form.after(this.wrong);
-    this.place = `${STORED}comment-${this.dataset.post}-${me.id}`; // in session storage
-    const { at = 0, typed = "", unsent = null, sent = [] } = recall(sessionStorage, this.place) ?? {};
-    const known = Date.now() - at < KNOWN_MS;
-    this.unsent = known ? unsent : null;
-    this.field.value ||= typed || (known ? "" : sent.map(([, said]) => [].concat(said)[0]).join("\n"));
-    this.sent = new Map(); // key → text and the comment that it answers, until the server has confirmed it
-    if (known) for (const [key, said] of sent) this.send(...[said, null].flat().slice(0, 2), key);
-    this.field.addEventListener("input", () => this.keep());
+    this.keeper = new Keeper(form, `comment ${this.dataset.post} ${this.dataset.album ?? ""}`, {
+      creates: true,
+      isQuiet: true,
+      extra: () => ({ ...(this.to && { to: this.to }), ...(this.sending && { sending: this.sending }) }),
+      restore: ({ to, sending }) => this.putBack(sending?.typed, sending?.to ?? to),
+      tell: (error) => tellProblem(this.wrong, error),
+      arrived: ({ body, result }) => {
+        this.keeper.forget();
+        this.answer(null);
+        this.arrived(result, body.reply_to);
+      },
+    }).start();
     form.addEventListener("submit", (event) => {
       event.preventDefault();
       this.say();
@@ -60,17 +55,6 @@ class PostComments extends HTMLElement {
     this.field.addEventListener("keydown", (event) => {
       if (event.key === "Enter" && (event.ctrlKey || event.metaKey)) form.requestSubmit();
     });
-    addEventListener("heliograph-ended", (event) => {
-      if (this.field.value.trim() || this.list.querySelector(".sending, .unsent")) event.preventDefault();
-    });
-  }
-
-  /** Keep comments that the server has not confirmed, even if the page is closed. */
-  keep() {
-    const typed = this.field.value;
-    const kept = { at: Date.now(), typed, unsent: this.unsent, sent: [...this.sent] };
-    if (typed || this.sent.size) retain(sessionStorage, this.place, kept);
-    else sessionStorage.removeItem(this.place);
   }
 
   async earlier() {
@@ -89,19 +73,26 @@ class PostComments extends HTMLElement {
     }
   }
 
-  /** Choose the comment that the next one answers; null: none. */
-  answer(row) {
-    this.to = row?.dataset.comment ?? null;
-    this.answered.hidden = !row;
-    if (!row) return;
-    const stop = h("button", { type: "button", class: "link", onclick: () => this.answer(null) }, t("cancel"));
-    this.answered.replaceChildren(t("replying_to", { name: row.querySelector(".by").textContent }), " ", stop);
+  /** Choose the comment that the next one answers, by its id and the name of its author; null: none. */
+  answer(to) {
+    this.to = to ?? undefined;
+    this.answered.hidden = !to;
+    const stop = () => {
+      this.answer(null);
+      this.keeper.save();
+    };
+    if (to) this.answered.replaceChildren(t("replying_to", to), " ", h("button", { type: "button", class: "link", onclick: stop }, t("cancel")));
+  }
+
+  reply(row) {
+    this.answer({ id: row.dataset.comment, name: row.querySelector(".by").textContent });
+    this.keeper.save();
     this.field.focus();
   }
 
   /** Put a new comment on top, or below the one that it answers. */
   place_(view, to) {
-    const answered = to && document.getElementById(`comment-${to}`);
+    const answered = to && this.querySelector(`#comment-${to}`);
     if (!answered) {
       this.list.prepend(view);
       return;
@@ -112,73 +103,86 @@ class PostComments extends HTMLElement {
     [...this.list.querySelectorAll(`[data-first="${first}"]`)].at(-1).after(view);
   }
 
-  /** Show the comment at once. A retry with the same text uses the same key, because only the response may have been lost. */
-  say() {
-    const text = this.field.value.trim();
-    if (!text) return;
-    const to = this.to ?? null;
-    const key = this.unsent?.text === text && this.unsent.to === to ? this.unsent.key : attempt();
-    this.unsent = null;
-    this.field.form.reset();
-    this.answer(null);
-    this.send(text, to, key);
+  /** Send the text, after the comment that is under way. */
+  async say() {
+    if (this.sent && !(await this.sent)) return;
+    if (this.sent || !this.field.value.trim()) return;
+    this.sent = this.send().finally(() => (this.sent = null));
   }
 
-  async send(text, to, key) {
-    this.sent.set(key, [text, to]);
-    this.keep();
-    const user = { id: me.id, username: me.username, display_name: "", avatar_url: null };
-    const draft = commentView({ id: "0", user, text, created_at: new Date().toISOString() }, "");
-    draft.classList.add("sending");
-    draft.querySelector(".meta button").remove(); // it cannot be deleted before it exists
-    this.place_(draft, to);
-    this.count(1);
+  /** Resolves with whether the comment has arrived. If an earlier attempt has, that one gets the text. */
+  async send() {
+    const [typed, { to, keeper }] = [this.field.value, this];
+    const text = typed.trim();
+    let draft;
     tellProblem(this.wrong, null);
     try {
-      const made = await call("POST", `/v1/posts/${this.dataset.post}/comments`, { body: to ? { text, reply_to: to } : { text, album_id: this.dataset.album }, key });
-      this.sent.delete(key);
-      this.keep();
-      if (made.in_review) {
-        this.count(-1);
-        draft.remove();
-        announce(t("text_in_review"));
-        return;
-      }
-      const before = document.getElementById(`comment-${made.id}`);
-      if (before) this.count(-1); // it had already arrived
-      before?.remove();
-      draft.replaceWith(commentView(made, this.dataset.author));
-      tellTimes(this);
+      const earlier = keeper.request && (await keeper.settle());
+      const body = to ? { text, reply_to: to.id } : { text, album_id: this.dataset.album };
+      let sending = earlier ? earlier.result : keeper.send(`/v1/posts/${this.dataset.post}/comments`, body);
+      if (earlier && earlier.body.text !== text) sending = call("PATCH", `/v1/comments/${earlier.result.id}`, { body: { text } });
+      draft = this.showDraft(typed, to);
+      const comment = await sending;
+      const { value } = this.field; // the next comment
+      this.sending = undefined;
+      keeper.forget();
+      this.field.value = value;
+      this.arrived(comment, to?.id, draft);
+      return true;
     } catch (error) {
-      this.count(-1);
-      this.fail(draft, text, to, key, error);
+      if (draft) {
+        draft.remove();
+        this.count(-1);
+        this.putBack(typed, to);
+      }
+      this.fail(outcomeOf(error));
+      return false;
+    } finally {
+      keeper.save();
     }
   }
 
-  /** Put the text back into its field. If something else was typed meanwhile, the comment stays in the list with a retry. */
-  fail(draft, text, to, key, error) {
-    if (!this.field.value) {
-      draft.remove();
-      this.unsent = { text, to, key };
-      this.answer(to && document.getElementById(`comment-${to}`));
-      this.field.value = text;
-      this.sent.delete(key);
-      if (!document.hidden && Date.now() - leftAt > LEAVING_MS) this.keep(); // leaving the page cancels requests; the next page sends the comment again
-      if (this.contains(document.activeElement)) this.field.focus();
-      this.wrong.hidden = false;
-      this.wrong.replaceChildren(`${t("comment_failed")} `, ...problemLine(error));
-    } else {
-      const again = () => {
-        draft.remove();
-        this.send(text, to, key);
-      };
-      draft.classList.replace("sending", "unsent");
-      draft.querySelector(".meta").replaceChildren(
-        h("span", { role: "alert" }, `${t("comment_failed")} `, ...problemLine(error)),
-        h("button", { type: "button", class: "link", onclick: again }, t("retry")),
-      );
+  /** Show the comment at once, and free the field for the next one. */
+  showDraft(typed, to) {
+    const user = { id: me.id, username: me.username, display_name: "", avatar_url: null };
+    const draft = commentView({ id: "0", user, text: typed.trim(), created_at: new Date().toISOString() }, "");
+    draft.classList.add("sending");
+    draft.querySelector(".meta button").remove(); // it cannot be deleted before it exists
+    this.place_(draft, to?.id);
+    this.count(1);
+    [this.sending, this.field.value] = [{ typed, to }, this.field.value.replace(typed, "")];
+    this.answer(null);
+    this.keeper.save();
+    return draft;
+  }
+
+  /** Put a text back into the field, before what was typed since. */
+  putBack(typed, to) {
+    this.sending = undefined;
+    this.field.value = [typed, this.field.value].filter(Boolean).join("\n");
+    this.answer(to ?? this.to);
+  }
+
+  arrived(comment, to, draft) {
+    const known = this.querySelector(`#comment-${comment.id}`);
+    for (const row of [draft, known].filter(Boolean)) {
+      row.remove();
+      this.count(-1);
     }
-    this.querySelector(".empty-line").hidden ||= this.list.children.length > 0;
+    tellProblem(this.wrong, null);
+    if (comment.in_review) {
+      announce(t("text_in_review"));
+      return;
+    }
+    this.place_(commentView(comment, this.dataset.author), to);
+    this.count(1);
+    tellTimes(this);
+  }
+
+  fail(error) {
+    if (this.contains(document.activeElement)) this.field.focus();
+    tellProblem(this.wrong, error);
+    if (!(error instanceof Unsure)) this.wrong.prepend(`${t("comment_failed")} `);
   }
 
   async edit(row) {

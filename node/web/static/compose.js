@@ -1,18 +1,19 @@
 // <new-post>: select, edit, sort and describe photos, and post them.
 //
 // Each photo has its own upload URL, so photos that have arrived are not sent again after a failure or a stop. Only
-// success clears the form, and the texts survive a reload (draft.js). Retries never create a second post.
+// success clears the form (form_keeper.js). Retries never create a second post.
 
 import { href } from "./addresses.js";
 import { announce } from "./announce.js";
-import { ENDED, Unreachable, attempt, call, pause } from "./api.js";
+import { ENDED, Unreachable, call, pause } from "./api.js";
 import { component, hold } from "./dom.js";
-import * as draft from "./draft.js";
+import { Keeper } from "./form_keeper.js";
+import { KeptPieces } from "./kept_pieces.js";
 import { saveTags } from "./people_tags.js";
 import { isVideo } from "./photo_types.js";
 import { PieceList, SUBMITS } from "./piece_list.js";
 import { changedOptions, chosenOptions } from "./post_options.js";
-import { Told, failureText, problemText } from "./problems.js";
+import { Told, Unsure, failureText, outcomeOf, problemText } from "./problems.js";
 import { forgetUploads } from "./resumable.js";
 import { showLocalTime } from "./time_fields.js";
 import "./uploader.js";
@@ -21,7 +22,7 @@ import { t } from "./words.js";
 const LOOK_MS = 400;
 const CHECKED_BYTES = 8 * 1024 * 1024; // a post of so many bytes is created only after its files were processed
 const PROCESSING_MS = 120000;
-const REFUSED = ["not_found", "conflict", "invalid_field", "invalid_media", "idempotency_key_reused"]; // there is no post
+const REFUSED = ["not_found", "conflict", "invalid_field", "invalid_media"]; // there is no post
 
 const AWAY_LOOK_MS = 2000; // between retries while the server does not respond
 const isAway = (error) => error instanceof Unreachable || error.status === 503;
@@ -43,7 +44,7 @@ export class NewPost extends PieceList {
       event.preventDefault();
       this.publish();
     });
-    this.form.addEventListener("input", () => this.keep());
+    this.form.addEventListener("input", () => this.nameSubmit());
     this.stop.addEventListener("click", (event) => {
       if (event.detail > 1) return; // the second half of a double click on "Post", whose place the button took
       this.under?.abort();
@@ -51,9 +52,11 @@ export class NewPost extends PieceList {
     });
     for (const name of ["beforeunload", "heliograph-ended"]) addEventListener(name, this.leave);
     this.restore();
+    this.nameSubmit();
     this.uploader?.handTo(this); // A guest's upload gets no other photos.
   }
 
+  /** Files cannot be kept. */
   leave = (event) => {
     if (this.unsent) event.preventDefault();
   };
@@ -63,34 +66,56 @@ export class NewPost extends PieceList {
   }
 
   get unsent() {
-    const { caption, location: place } = this.form.elements;
-    return this.pieces.length > 0 || caption.value.trim() !== "" || place.value.trim() !== "";
+    return this.pieces.length > 0;
   }
 
-  // --- the draft
-  keep() {
-    const { caption, location: place } = this.form.elements;
-    const alts = { ...draft.kept().alts, ...Object.fromEntries(this.pieces.map((piece) => [piece.mark, piece.alt.value])) };
-    draft.keep({ caption: caption.value, location: place.value, alts });
-    this.nameSubmit();
+  // --- what is kept
+  restore() {
+    this.keeper = new Keeper(this.form, "post", {
+      ...this.keeping,
+      creates: true,
+      arrived: ({ body, result }, isRestored) => (isRestored ? this.offer(body, result) : this.resume(body)),
+    }).start();
+  }
+
+  get keeping() {
+    return {
+      files: () => this.pieces.filter(({ medium }) => !medium).map(({ name }) => name),
+      extra: () => this.kept.of(this.pieces),
+      restore: (extra) => (this.kept = new KeptPieces(extra)),
+      tell: (error) => this.tell(error),
+    };
   }
 
   nameSubmit() {
     this.submit.textContent = t(this.form.elements.publish_at.value ? "schedule" : "publish");
   }
 
-  restore() {
-    const words = draft.kept();
-    for (const name of ["caption", "location"]) this.form.elements[name].value ||= words[name] ?? "";
-    this.nameSubmit(); // some browsers restore the fields of a reloaded page
+  /** The response was lost, but the post has arrived. */
+  resume(body) {
+    if (!this.isStopped) return this.publish(body);
+    return this.work(async () => {
+      await this.settle();
+      await this.withdraw();
+      throw new Told(t("upload_cancelled"));
+    });
+  }
+
+  /** The post of an earlier page has arrived, perhaps without its tags. */
+  async offer({ media_ids: media }, post) {
+    const tags = Object.values(this.kept.states).filter((state) => state.tags && media.includes(state.media));
+    const failure = tags.length && (await saveTags(post.id, tags.map((state) => [state.media, state.tags])).then(() => null, (error) => error));
+    forgetUploads(media);
+    this.clear();
+    this.keeper.offer(post.draft ? "/drafts" : `/p/${post.id}`);
+    if (failure) this.tell(new Told(t("compose_not_tagged", { why: problemText(failure) })));
   }
 
   clear() {
     this.pieces.forEach((piece) => piece.release(false));
-    this.pieces = [];
-    this.last = null;
-    this.form.reset();
-    draft.drop();
+    [this.pieces, this.last, this.kept] = [[], null, new KeptPieces()];
+    this.keeper.forget();
+    this.nameSubmit();
     this.draw();
   }
 
@@ -175,7 +200,7 @@ export class NewPost extends PieceList {
   async check() {
     const until = Date.now() + PROCESSING_MS;
     if (this.pieces.reduce((sum, { file }) => sum + (file?.size ?? 0), 0) < CHECKED_BYTES) return;
-    if (this.isDraft && !this.wanted.publish_at) return; // the page of a draft shows which photos failed
+    if (this.isDraft) return; // the page of a draft shows which photos failed
     if (this.pieces.length === 1 && !isVideo(this.pieces[0].file)) return;
     const whys = new Map();
     this.status.textContent = t("processing");
@@ -224,45 +249,35 @@ export class NewPost extends PieceList {
       media_ids: this.pieces.map((piece) => piece.media),
       audience: this.form.elements.audience.value, // The preferences may have changed since the page was loaded.
       ...changedOptions(this.form),
-      ...(this.isDraft ? { draft: true } : {}),
+      ...(this.isDraft ? { draft: true, publish_at: undefined } : {}), // With a time, it would be published.
     };
   }
 
   /**
-   * An earlier attempt may have created a post although its response was lost. An unchanged retry has the same key. If
-   * something has changed since, that post is edited; or deleted, if its photos have changed or it must become a draft again.
+   * An earlier attempt may have created a post although its response was lost. If something has changed since, that post is
+   * edited; or deleted, if its photos have changed or it must become a draft again.
    */
   async settle() {
+    const earlier = await this.keeper.settle();
+    this.last = earlier && (this.last ?? { text: JSON.stringify(earlier.body), media: earlier.body.media_ids, post: earlier.result });
     const { last, wanted } = this;
     if (!last || last.text === JSON.stringify(wanted)) return;
     this.status.textContent = t("processing");
     try {
-      last.post ??= await this.created(last);
       const isHeld = Boolean(wanted.draft || wanted.publish_at);
-      if (!last.post) this.last = null;
-      else if (last.media.join() !== wanted.media_ids.join() || (isHeld && !last.post.draft)) await this.withdraw();
+      if (last.media.join() !== wanted.media_ids.join() || (isHeld && !last.post.draft)) await this.withdraw();
       else {
         const before = JSON.parse(last.text);
         const reset = Object.entries(chosenOptions(this.form)).filter(([name]) => name in before);
         const { media_ids: _, ...changes } = { ...Object.fromEntries(reset), ...wanted };
+        if (wanted.draft && before.publish_at) changes.publish_at = null;
         if (last.post.draft && !isHeld) changes.draft = false;
         last.post = await call("PATCH", `/v1/posts/${last.post.id}`, { body: changes });
         last.text = JSON.stringify(wanted);
       }
     } catch (error) {
-      throw this.failed(error);
+      throw this.failed(outcomeOf(error));
     }
-  }
-
-  /** The post that an earlier request has created, or null. Then the request has no effect any more, even if it arrives late. */
-  async created({ text, key }) {
-    try {
-      await call("POST", "/v1/posts", { body: { media_ids: [] }, key }); // invalid, but uses the key if it is still unused
-    } catch (error) {
-      if (error.code === "idempotency_key_reused") return call("POST", "/v1/posts", { body: JSON.parse(text), key });
-      if (error.code !== "invalid_field") throw error;
-    }
-    return null;
   }
 
   /** Delete the created post. Returns false if the server is unreachable. */
@@ -286,6 +301,7 @@ export class NewPost extends PieceList {
       await pause(AWAY_LOOK_MS);
     }
     this.last = null;
+    this.keeper.drop();
     this.pieces.forEach((piece) => piece.forget());
   }
 
@@ -294,6 +310,7 @@ export class NewPost extends PieceList {
     if (this.last?.post ? error.code === "not_found" : REFUSED.includes(error.code)) {
       const named = this.pieces.filter((piece) => piece.media && error.message.includes(piece.media));
       this.last = null;
+      this.keeper.drop();
       const isOfMedia = error.code !== "invalid_field" || error.message.startsWith("media_ids"); // not of an invalid date
       if (isOfMedia) (named.length ? named : this.pieces).forEach((piece) => piece.forget());
       named.forEach((piece) => piece.blame(t("photo_unusable")));
@@ -310,10 +327,9 @@ export class NewPost extends PieceList {
     signal.throwIfAborted();
     this.status.textContent = t("processing");
     this.lock(true);
-    if (this.last?.text !== text) this.last = { text, media: wanted.media_ids, key: attempt(), post: null };
     try {
       // Stopping does not cancel this request: its result is needed to delete the post.
-      this.last.post ??= await call("POST", "/v1/posts", { body: wanted, key: this.last.key });
+      this.last ??= { text, media: wanted.media_ids, post: await this.keeper.send("/v1/posts", wanted) };
       forgetUploads(wanted.media_ids);
       const alts = Object.fromEntries(
         this.last.post.media
@@ -322,8 +338,9 @@ export class NewPost extends PieceList {
       );
       if (Object.keys(alts).length) this.last.post = await call("PATCH", `/v1/posts/${this.last.post.id}`, { body: { alts } });
     } catch (error) {
-      const told = this.failed(error);
-      signal.throwIfAborted();
+      this.isStopped = signal.aborted;
+      const told = this.failed(outcomeOf(error));
+      if (!(told instanceof Unsure)) signal.throwIfAborted();
       throw told;
     }
     await this.sendTags();

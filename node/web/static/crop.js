@@ -26,20 +26,35 @@ export async function loaded(src) {
 
 const frameOf = ({ naturalWidth: width, naturalHeight: height }, rotate) => (rotate % 180 ? [height, width] : [width, height]);
 
-/** Draw what remains of the image after the edit. */
-function paint(canvas, image, { rotate, straighten, crop }) {
-  const [width, height] = frameOf(image, rotate);
-  const part = crop ?? WHOLE;
-  const scale = EDGE_PX / Math.max(width * part.width, height * part.height);
+/** Takes pixels from the centre of the image to shares of what remains after the edit. */
+function matrixOf(image, edit) {
+  const { rotate = 0, straighten = 0 } = edit ?? {};
+  const [[width, height], part] = [frameOf(image, rotate), edit?.crop ?? WHOLE];
   const angle = (Math.abs(straighten) * Math.PI) / 180;
   const cover = Math.cos(angle) + (Math.sin(angle) * Math.max(width, height)) / Math.min(width, height);
+  const shares = new DOMMatrix().scale(1 / part.width, 1 / part.height).translate(0.5 - part.x, 0.5 - part.y);
+  return shares.scale(1 / width, 1 / height).rotate(rotate + straighten).scale(cover);
+}
+
+/** Draw what remains of the image after the edit. */
+function paint(canvas, image, edit) {
+  const [[width, height], part] = [frameOf(image, edit.rotate), edit.crop ?? WHOLE];
+  const scale = EDGE_PX / Math.max(width * part.width, height * part.height);
   [canvas.width, canvas.height] = [width * part.width, height * part.height].map((edge) => Math.max(1, Math.round(edge * scale)));
   const pen = canvas.getContext("2d");
-  pen.translate((0.5 - part.x) * width * scale, (0.5 - part.y) * height * scale);
-  pen.rotate(((rotate + straighten) * Math.PI) / 180);
-  pen.scale(scale * cover, scale * cover);
+  pen.setTransform(new DOMMatrix().scale(canvas.width, canvas.height).multiply(matrixOf(image, edit)));
   pen.drawImage(image, -image.naturalWidth / 2, -image.naturalHeight / 2);
   return canvas;
+}
+
+/** Things with `x` and `y` in percent, on the same spots after another edit. Those that it cuts away are left out. */
+export function movedSpots(spots, image, before, after) {
+  const matrix = matrixOf(image, after).multiply(matrixOf(image, before).inverse());
+  return spots.flatMap((spot) => {
+    const point = matrix.transformPoint({ x: spot.x / 100, y: spot.y / 100 });
+    const [x, y] = [point.x, point.y].map((share) => Math.round(100 * share));
+    return x === within(x, 0, 100) && y === within(y, 0, 100) ? { ...spot, x, y } : [];
+  });
 }
 
 /** The edited picture, as a blob. */
@@ -61,8 +76,8 @@ function resized(crop, [across, down], [right, lower], ratio) {
 
 const moved = (crop, [right, lower]) => ({ ...crop, x: within(crop.x + right, 0, 1 - crop.width), y: within(crop.y + lower, 0, 1 - crop.height) });
 
-/** Show the whole image in a dialog. Resolves with the new edit after `act`, or with null. */
-export function chooseEdit(image, before, act, warning = null) {
+/** Show the whole image in a dialog. Resolves with the new edit, or with null. */
+export function chooseEdit(image, before, warning = null) {
   let rotate = before?.rotate ?? 0;
   let crop = before?.crop ?? WHOLE;
   const canvas = h("canvas", { "aria-hidden": "true" });
@@ -135,5 +150,5 @@ export function chooseEdit(image, before, act, warning = null) {
   place(crop);
   draw();
   const read = () => ({ rotate, straighten: angle.valueAsNumber, crop });
-  return ask({ title: t("compose_crop"), detail: !warning && t("compose_crop_hint"), confirm: t("save"), fields: [warning, stage, tools, said], read, act });
+  return ask({ title: t("compose_crop"), detail: !warning && t("compose_crop_hint"), confirm: t("save"), fields: [warning, stage, tools, said], read });
 }

@@ -1,18 +1,19 @@
 // <edit-post>: change the photos, texts and options of a post or a draft.
 //
-// It works like the form of a new post. Photos that the post has are rows without a file; their crops and focal points are
-// saved at once.
+// It works like the form of a new post. Photos that the post has are rows without a file. Nothing changes before the
+// form is saved.
 
 import { href } from "./addresses.js";
 import { announce } from "./announce.js";
 import { call, pause } from "./api.js";
 import { NewPost } from "./compose.js";
-import { component, me } from "./dom.js";
-import { chooseFocus, saveFocus } from "./focus.js";
+import { component } from "./dom.js";
+import { Keeper } from "./form_keeper.js";
+import { saveTags } from "./people_tags.js";
 import { Piece } from "./piece.js";
 import { forgetUploads } from "./resumable.js";
 import { changedOptions } from "./post_options.js";
-import { Told, failureText, problemText } from "./problems.js";
+import { Told, failureText, outcomeOf, problemText } from "./problems.js";
 import { t } from "./words.js";
 
 const LOOK_MS = 700;
@@ -32,12 +33,15 @@ class EditPost extends NewPost {
     this.load();
   }
 
-  // The texts are in the page already, and nothing is kept in the browser.
-  restore() {}
-  keep() {}
+  restore() {} // only when the photos are known
+
+  nameSubmit() {
+    const { publish_at: at } = this.form.elements;
+    this.submit.textContent = t(at?.value && !at.defaultValue ? "schedule" : "save");
+  }
 
   get tagsPeople() {
-    return false; // a post has a page for that
+    return "draft" in this.dataset; // a post has a page for that
   }
 
   get keepsPhotos() {
@@ -45,16 +49,41 @@ class EditPost extends NewPost {
   }
 
   get unsent() {
-    if (this.saved || this.loaded === undefined) return false;
-    return JSON.stringify(this.wanted) !== this.loaded || this.pieces.some(({ captions }) => captions?.isChanged);
+    return !this.saved && (this.keeper?.isEmpty === false || this.pieces.some(({ captions }) => captions?.isChanged));
+  }
+
+  /** The dialogs of photos have a button "Save", too. */
+  changed() {
+    super.changed();
+    if (this.keeper && !this.under) this.status.textContent = this.unsent ? t("compose_unsaved") : "";
+  }
+
+  get order() {
+    return this.pieces.filter(({ medium }) => medium).map(({ media }) => media);
+  }
+
+  /** Keep the changes. Those of the order count only while the post has the same photos. */
+  keep() {
+    const { listed, keeping } = this;
+    const extra = () => ({ ...keeping.extra(), ...(this.order.join() !== listed && { arranged: { listed, order: this.order } }) });
+    const restore = ({ arranged, ...states }) => {
+      keeping.restore(states);
+      if (arranged?.listed === listed) this.pieces = [...arranged.order.map((id) => this.pieces.find(({ media }) => media === id)), ...this.pieces.filter(({ medium }) => !medium)];
+      for (const piece of this.pieces) this.kept.restore(piece);
+      this.draw();
+    };
+    this.keeper = new Keeper(this.form, `post ${this.dataset.post}`, { ...keeping, extra, restore }).start();
   }
 
   async load() {
     try {
-      const post = await call("GET", `/v1/posts/${this.dataset.post}`);
+      const path = `/v1/posts/${this.dataset.post}`;
+      const [post, { people }] = await Promise.all([call("GET", path), this.tagsPeople ? call("GET", `${path}/people`) : { people: [] }]);
       const pieces = post.media.map((medium, at) => {
         const piece = new Piece(this, null, 0, medium, numbered(medium, at, post.media.length));
-        piece.alt.value = piece.before = medium.alt;
+        piece.alt.defaultValue = piece.before = medium.alt;
+        piece.savedTags = people.filter(({ media_id: id }) => id === medium.id);
+        piece.setTags(piece.savedTags);
         if (post.failure?.includes(`medium ${medium.id}:`)) {
           piece.refuse(failureText(post.failure, medium.id)); // it can only be replaced
         } else if (!medium.urls) piece.processing();
@@ -62,8 +91,8 @@ class EditPost extends NewPost {
       });
       this.pieces = [...pieces, ...this.pieces];
       this.draw();
-      this.loaded = JSON.stringify(this.wanted);
-      this.listed = this.wanted.media_ids.join();
+      this.listed = this.order.join();
+      this.keep();
     } catch (error) {
       this.tell(new Told(`${t("load_failed")} ${problemText(error)}`));
     }
@@ -76,18 +105,6 @@ class EditPost extends NewPost {
     this.pieces.forEach((piece, at) => piece.medium && piece.rename(numbered(piece.medium, at, count)));
   }
 
-  async focus_(piece) {
-    const { medium } = piece;
-    if (!medium) {
-      await super.focus_(piece);
-      return;
-    }
-    const chosen = await chooseFocus({ src: piece.preview, alt: medium.alt }, medium.focus, (point) => saveFocus(medium.id, point));
-    if (!chosen) return;
-    medium.focus = chosen;
-    announce(t("saved"));
-  }
-
   /** The warning about other servers, if they may have the post. A crop is meant to hide something, so its offer is ticked. */
   cropWarning() {
     const warning = this.querySelector(".abroad")?.cloneNode(true) ?? null;
@@ -96,9 +113,9 @@ class EditPost extends NewPost {
     return warning;
   }
 
-  async resendIfChosen(warning) {
-    if (!warning?.querySelector("input")?.checked) return;
-    await call("POST", `/v1/posts/${this.dataset.post}/resend`);
+  heed(warning) {
+    const offer = this.querySelector(".abroad input");
+    if (offer) offer.checked = warning.querySelector("input").checked;
   }
 
   get wanted() {
@@ -122,17 +139,31 @@ class EditPost extends NewPost {
   }
 
   publish(more = {}) {
-    if (this.under || this.loaded === undefined || !this.form.reportValidity()) return null;
+    if (this.under || !this.keeper || !this.form.reportValidity()) return null;
     return this.work(async () => {
+      await this.narrow();
       await this.uploadAll();
       this.status.textContent = t("processing");
-      const post = await this.save(this.changes(more));
-      await this.resendIfChosen(this.querySelector(".abroad"));
+      // Tags need the photos, and a draft is published with them.
+      const hasTags = this.pieces.some(({ tags, savedTags = [] }) => JSON.stringify(tags) !== JSON.stringify(savedTags));
+      const { draft, ...changes } = this.changes(more);
+      let post = await this.save(hasTags ? changes : { ...changes, draft });
+      if (hasTags) await saveTags(post.id, this.pieces.map(({ media, tags }) => [media, tags]));
+      if (hasTags && draft === false) post = await this.save({ draft });
+      if (this.querySelector(".abroad input")?.checked) await call("POST", `/v1/posts/${post.id}/resend`);
       this.saved = true;
+      this.keeper.forget();
       forgetUploads(this.pieces.map((piece) => piece.media));
       announce(t("saved"));
       location.assign(href(post.draft ? "/drafts" : `/p/${post.id}`));
     });
+  }
+
+  /** A narrower audience comes first, because crops and details may be meant only for it. */
+  async narrow() {
+    const { audience } = this.form.elements;
+    const isNarrower = audience.selectedIndex > audience.querySelector("[selected]")?.index;
+    if (isNarrower && this.pieces.some(({ medium, edit, facts }) => medium && (edit || Object.keys(facts).length))) await this.save({ audience: audience.value });
   }
 
   /** Send the changes, again while a new photo is being processed. */
@@ -153,7 +184,7 @@ class EditPost extends NewPost {
   /** The error, in words about the new photo or video that caused it. The next attempt uploads this file again. */
   blamed(error) {
     const piece = this.pieces.find((one) => one.file && error.message.includes(`medium ${one.media} `));
-    if (!piece) return error;
+    if (!piece) return outcomeOf(error);
     const why = t("photo_failed", { name: piece.name, why: failureText(error.message, piece.media) });
     piece.forget();
     piece.refuse(why);

@@ -12,8 +12,8 @@ const within = (value) => Math.max(0, Math.min(100, Math.round(value)));
 /** Save the focal point of a processed photo. */
 export const saveFocus = (medium, focus) => call("PATCH", `/v1/media/${medium}`, { body: { focus } });
 
-/** Show a photo in a dialog. `image` has the attributes of its element. Resolves with the new point after `act`, or with null. */
-export async function chooseFocus(image, focus, act) {
+/** Show a photo in a dialog. `image` has the attributes of its element. Resolves with the new point, or with null. */
+export async function chooseFocus(image, focus) {
   let { x, y } = focus ?? { x: 50, y: 50 };
   const mark = h("i", { class: "mark" });
   const show = () => {
@@ -54,6 +54,5 @@ export async function chooseFocus(image, focus, act) {
     confirm: t("save"),
     fields: [area],
     read: () => ({ x, y }),
-    act,
   });
 }

@@ -17,7 +17,7 @@ export class LibraryPiece extends Piece {
     this.original = id;
     this.isCopied = isCopied;
     this.mark = `library ${id}`;
-    this.alt.value = alt;
+    this.alt.defaultValue = alt;
     for (const tool of [this.focal, this.detailer, (!isCopied || kind === "video") && this.cropper, kind === "video" && this.tagger]) if (tool) tool.remove();
     this.medium = /** @type {any} */ (null);
     this.forget();
@@ -35,9 +35,9 @@ export class LibraryPiece extends Piece {
     this.stored = true;
   }
 
-  async changeEdit() {
+  async whole() {
     await (this.storing ?? this.begin());
-    await super.changeEdit();
+    return super.whole();
   }
 
   /**

@@ -1,15 +1,16 @@
 // <message-thread> and <talk-list>: a conversation and the list next to it. New messages arrive through the event stream
 // that all tabs share.
 
-import { STORED, href } from "./addresses.js";
+import { href } from "./addresses.js";
 import { announce, ask } from "./announce.js";
 import { attempt, call, pause, put } from "./api.js";
-import { recall, retain } from "./device.js";
 import { component, h, hold, icon, isHeld, me } from "./dom.js";
+import { Keeper } from "./form_keeper.js";
 import { lookAtMessages, tellMessages } from "./message_news.js";
+import { sendMessage } from "./message_sending.js";
 import { entryView, messageView, namesOf } from "./message_view.js";
 import { fitting, look, notTaken, typeOf } from "./photo_types.js";
-import { Told, tellProblem } from "./problems.js";
+import { Told, Unsure, tellProblem } from "./problems.js";
 import { tellTimes } from "./times.js";
 import { t } from "./words.js";
 
@@ -32,9 +33,14 @@ class MessageThread extends HTMLElement {
     this.field = this.form.elements.text;
     this.chosen = this.querySelector(".added-photos");
     this.photos = new Map(); // row → file, or its medium once it is stored
-    this.place = `${STORED}message-${this.talk || this.dataset.to}-${me.id}`; // in session storage
-    this.unsent = recall(sessionStorage, this.place) ?? {};
-    this.field.value ||= this.unsent.text ?? "";
+    // A pair's first message is written on another page than the later ones.
+    this.keeper = new Keeper(this.form, `message ${this.dataset.to || this.talk} ${this.form.elements.post?.value ?? ""}`, {
+      creates: true,
+      isQuiet: true,
+      files: () => [...this.photos.values()].map(({ file }) => file.name),
+      tell: (error) => tellProblem(this.wrong, error),
+      arrived: ({ result }) => this.sent(result, this.field.value, [...this.photos.keys()]),
+    }).start();
     this.listen();
     tellTimes(this);
     this.scroller.scrollTop = this.scroller.scrollHeight;
@@ -52,7 +58,6 @@ class MessageThread extends HTMLElement {
       event.preventDefault();
       this.form.requestSubmit();
     });
-    this.field.addEventListener("input", () => this.keep());
     this.field.addEventListener("paste", (event) => this.take(event, event.clipboardData));
     this.addEventListener("dragover", (event) => event.dataTransfer.types.includes("Files") && event.preventDefault());
     this.addEventListener("drop", (event) => this.take(event, event.dataTransfer));
@@ -69,14 +74,6 @@ class MessageThread extends HTMLElement {
       if (event.target.closest('[data-act="delete"]')) this.delete_(event.target.closest(".message"));
     });
     document.addEventListener("visibilitychange", () => this.read());
-  }
-
-  /** Keep what was typed, with the key of a message whose response was lost. */
-  keep(key = this.unsent.key) {
-    const text = this.field.value;
-    this.unsent = { text, key: key && this.unsent.of === text ? key : undefined, of: this.unsent.of };
-    if (text) retain(sessionStorage, this.place, this.unsent);
-    else sessionStorage.removeItem(this.place);
   }
 
   // --- photos
@@ -100,17 +97,19 @@ class MessageThread extends HTMLElement {
         URL.revokeObjectURL(url);
         this.photos.delete(row);
         row.remove();
+        this.keeper.save();
         this.field.focus();
       };
       row.append(h("button", { type: "button", "aria-label": `${t("remove")}: ${file.name}`, onclick: drop }, icon("close")));
       this.photos.set(row, { file });
       this.chosen.append(row);
     }
+    this.keeper.save();
     this.field.focus();
   }
 
-  async upload(photo) {
-    if (photo.media) return photo.media;
+  async upload(photo, isAgain) {
+    if (photo.media && !isAgain) return photo.media;
     const file = await fitting(photo.file, Number(this.dataset.bytes));
     const promise = await call("POST", "/v1/media/upload", { body: { content_type: typeOf(file) || file.type, size: file.size }, key: attempt() });
     await put(promise.upload_url, file, { onprogress: () => {} });
@@ -119,37 +118,40 @@ class MessageThread extends HTMLElement {
   }
 
   // --- sending
-  /** A retry with the same content uses the same key, because only the response may have been lost. */
   async send() {
-    const text = this.field.value.trim();
+    const [typed, photos] = [this.field.value, [...this.photos]];
     const button = this.form.querySelector("button:not([type])");
     const post = this.form.elements.post?.value; // that somebody shares
-    if (isHeld(button) || !(text || this.photos.size || post)) return;
+    if (isHeld(button) || !(typed.trim() || photos.length || post)) return;
     hold(button, true);
     tellProblem(this.wrong, null);
     try {
-      const body = post ? { text, post_id: post } : { text };
-      if (this.photos.size) body.media_ids = await Promise.all([...this.photos.values()].map((photo) => this.upload(photo)));
-      const whole = JSON.stringify(body);
-      if (this.unsent.of !== whole || !this.unsent.key) this.unsent = { text: this.field.value, key: attempt(), of: whole };
-      retain(sessionStorage, this.place, this.unsent);
       const path = this.talk ? `/v1/conversations/${this.talk}/messages` : `/v1/users/${this.dataset.to}/messages`;
-      const sent = await call("POST", path, { body, key: this.unsent.key });
-      this.unsent = {};
-      sessionStorage.removeItem(this.place);
-      this.field.value = "";
-      this.photos.clear();
-      this.chosen.replaceChildren();
-      // An answer accepts a request, which changes the rest of the page. A shared post is in the page's address.
-      if (!this.talk || post || this.dataset.request === "true") location.replace(href(`/messages/${sent.conversation_id}`));
-      else this.show([sent], true);
+      const upload = (isAgain) => Promise.all(photos.map(([, photo]) => this.upload(photo, isAgain)));
+      this.sent(await sendMessage(this.keeper, path, { text: typed.trim(), post_id: post }, upload), typed, photos.map(([row]) => row));
     } catch (error) {
       tellProblem(this.wrong, error.code === "forbidden" || error.code === "new_account_limit" ? new Told(t("messages_only_followers")) : error);
-      this.wrong.prepend(`${t("messages_failed")} `);
+      if (!(error instanceof Unsure)) this.wrong.prepend(`${t("messages_failed")} `);
     } finally {
       hold(button, false);
       this.field.focus();
     }
+  }
+
+  /** Take the text and the rows of a message out of the form. What was added meanwhile stays. */
+  sent(message, typed, rows) {
+    const { value } = this.field;
+    this.keeper.forget();
+    this.field.value = value.startsWith(typed) ? value.slice(typed.length).trimStart() : value;
+    for (const row of rows) {
+      this.photos.delete(row);
+      row.remove();
+    }
+    this.keeper.save();
+    tellProblem(this.wrong, null);
+    // An answer accepts a request, which changes the rest of the page. A shared post is in the page's address.
+    if (!this.talk || this.form.elements.post || this.dataset.request === "true") location.replace(href(`/messages/${message.conversation_id}`));
+    else this.show([message], true);
   }
 
   // --- messages
@@ -269,7 +271,7 @@ function listenToMenu(menu, talk) {
   menu.addEventListener("click", async ({ target }) => {
     const button = target.closest("[data-act]");
     if (button?.dataset.act === "rename") {
-      const field = h("input", { name: "name", required: true, maxlength: 100, dir: "auto", "aria-label": t("messages_group_name") });
+      const field = h("input", { name: "name", value: button.dataset.name, required: true, maxlength: 100, dir: "auto", "aria-label": t("messages_group_name") });
       asked(t("messages_group_name"), field, () => call("PATCH", path, { body: { name: field.value.trim() } }));
     }
     if (button?.dataset.act === "add") {

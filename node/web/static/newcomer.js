@@ -13,9 +13,9 @@ const TELL_MS = 10000;
 let asking = false;
 
 /** Whether the page has input that was not sent. */
-export function unsaved(within = document) {
+function unsaved() {
   if (document.querySelector("dialog[open], new-post .piece")) return true;
-  return [...within.querySelectorAll("textarea, input:not([type=hidden])")].some((field) => {
+  return [...document.querySelectorAll("textarea, input:not([type=hidden])")].some((field) => {
     if (field.type === "file") return field.files.length > 0;
     if (["checkbox", "radio"].includes(field.type)) return field.checked !== field.defaultChecked;
     return field.value !== field.defaultValue;

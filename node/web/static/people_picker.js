@@ -182,11 +182,18 @@ class PeoplePicker extends HTMLElement {
     // Typing another name in a field for one person replaces the choice.
     field.addEventListener("input", () => field.type !== "textarea" && field.value && this.draw([]));
     field.form?.addEventListener("formdata", ({ formData }) => field.name && formData.set(field.name, this.value));
-    if (PREFILLED.test(field.value) && field.type === "textarea") this.showFaces(field.value);
+    field.form?.addEventListener("reset", () => this.draw([]));
+    this.value = field.value;
   }
 
   get value() {
     return [...this.chosen.map(({ username }) => `@${username}`), this.field.value].filter(Boolean).join(", ");
+  }
+
+  set value(names) {
+    this.draw([]);
+    this.field.value = names;
+    if (PREFILLED.test(names) && this.field.type === "textarea") this.showFaces(names);
   }
 
   /** @param {string} names */
@@ -203,6 +210,7 @@ class PeoplePicker extends HTMLElement {
     if (!this.dispatchEvent(new CustomEvent("picked", { detail: user, cancelable: true }))) return;
     if (this.dataset.opens) location.assign(href(this.dataset.opens.replace("*", encodeURIComponent(user.username))));
     else this.draw(this.field.type === "textarea" ? [...this.chosen.filter(({ id }) => id !== user.id), user] : [user]);
+    this.dispatchEvent(new Event("change", { bubbles: true }));
   }
 
   /** @param {User[]} chosen */
@@ -212,6 +220,7 @@ class PeoplePicker extends HTMLElement {
       const onclick = () => {
         this.draw(chosen.filter((other) => other !== user));
         this.field.focus();
+        this.dispatchEvent(new Event("change", { bubbles: true }));
       };
       return h("li", {}, portrait(user), h("button", { type: "button", "aria-label": `${t("remove")} ${nameOf(user)}`, onclick }, icon("close")));
     };

@@ -11,15 +11,24 @@ const WRITERS = { focal_length: (mm) => `${mm} mm`, aperture: (stop) => `f/${sto
 
 const written = (facts, name) => (facts?.[name] ? (WRITERS[name] ?? String)(facts[name]) : "");
 
-export const saveFacts = (media, facts, signal) => call("PATCH", `/v1/media/${media}`, { body: { facts }, signal });
+/** Throws Told, with the `fact`, for a value that the server cannot read. `boxes` are the post's checkboxes. */
+export async function saveFacts(media, facts, boxes, signal) {
+  try {
+    await call("PATCH", `/v1/media/${media}`, { body: { facts }, signal });
+  } catch (error) {
+    const box = boxes.find(({ value }) => EXAMPLES[value] && error.message.startsWith(`facts.${value}:`));
+    if (!box) throw error;
+    throw Object.assign(new Told(t("compose_facts_wrong", { field: box.labels[0].textContent, example: EXAMPLES[box.value] })), { fact: box.value });
+  }
+}
 
 /** The field of the detail that the post's checkbox `box` shows. */
-function fieldOf(box, facts) {
+function fieldOf(box, facts, unsaved) {
   const [name, label] = [box.value, box.labels[0].textContent];
-  const input = h("input", { id: `fact-${name}`, value: written(facts, name), maxlength: 100, dir: "auto" });
+  const input = h("input", { id: `fact-${name}`, value: unsaved?.[name] ?? written(facts, name), maxlength: 100, dir: "auto" });
   const shown = h("input", { type: "checkbox", checked: box.checked, "aria-label": `${t("compose_facts_show")}: ${label}` });
   const nodes = [h("label", { for: input.id }, label), input, h("label", { class: "shown" }, shown)];
-  return { name, label, input, shown, box, nodes };
+  return { name, input, shown, box, nodes };
 }
 
 /** A button that fills the fields with what the file says. */
@@ -42,17 +51,19 @@ function fromFile(media, fields) {
   return h("p", {}, h("button", { type: "button", class: "link", onclick: fill }, t("compose_facts_file")), " ", status);
 }
 
-/** Let the author change the details of a medium, and the post's checkboxes. Resolves with the saved changes, or null. */
-export function chooseFacts({ id, facts }, title, boxes) {
-  const fields = boxes.map((box) => fieldOf(box, facts));
+/**
+ * Let the author change the details of a medium, and the post's checkboxes. Resolves with the changes, or null. They are
+ * saved, unless the caller collects them in `unsaved`.
+ */
+export function chooseFacts({ id, facts }, title, boxes, unsaved) {
+  const fields = boxes.map((box) => fieldOf(box, facts, unsaved));
   const read = () => Object.fromEntries(fields.filter(({ input }) => input.value !== input.defaultValue).map(({ name, input }) => [name, input.value]));
   const act = async (changes) => {
     try {
-      if (Object.keys(changes).length) await saveFacts(id, changes);
+      if (Object.keys(changes).length && !unsaved) await saveFacts(id, changes, boxes);
     } catch (error) {
-      const field = fields.find(({ name }) => EXAMPLES[name] && error.message.startsWith(`facts.${name}:`));
-      field?.input.focus();
-      throw field ? new Told(t("compose_facts_wrong", { field: field.label, example: EXAMPLES[field.name] })) : error;
+      fields.find(({ name }) => name === error.fact)?.input.focus();
+      throw error;
     }
     for (const { box, shown } of fields) box.checked = shown.checked;
   };

@@ -3,8 +3,7 @@
 import { href } from "./addresses.js";
 import { announce } from "./announce.js";
 import { attempt, call, put } from "./api.js";
-import { chooseEdit, edited, loaded } from "./crop.js";
-import { markOf } from "./draft.js";
+import { chooseEdit, edited, loaded, movedSpots } from "./crop.js";
 import { h, hold, icon, isHeld } from "./dom.js";
 import { saveFocus } from "./focus.js";
 import { chooseFacts, saveFacts } from "./photo_facts.js";
@@ -41,7 +40,7 @@ export class Piece {
     this.detailed = null; // the medium for which they are saved
     this.tags = []; // of people
     this.early = new AbortController(); // of the upload before the author posts
-    this.mark = file ? markOf(file) : ""; // identifies its alt text in the draft
+    this.mark = file ? `${file.name} ${file.size}` : medium.id; // identifies it after a reload (kept_pieces.js)
     const number = `alt-${attempt().slice(0, 8)}`;
     const button = (name, text, act, kind) => h("button", { type: "button", class: kind, "aria-label": `${t(text)}: ${this.name}`, onclick: act }, icon(name));
     this.alt = h("textarea", { id: number, rows: 1, maxlength: 5000, dir: "auto" });
@@ -144,7 +143,8 @@ export class Piece {
     this.isUnseen = false;
     try {
       await this.fetchSource();
-      this.show(this.source);
+      if (this.edit) await this.showEdit();
+      else this.show(this.source);
       this.showTools(true);
     } catch (error) {
       this.note.textContent = error.message; // it can be posted anyway
@@ -163,24 +163,38 @@ export class Piece {
     }
   }
 
-  /** Let the author edit the photo. That of a post is saved at once, a new one before its post is created. */
-  async changeEdit() {
-    const { medium } = this;
-    const warning = medium && this.form.cropWarning();
-    const save = async (body) => {
-      await call("PUT", `/v1/media/${this.media}/edit`, { body });
-      await this.form.resendIfChosen(warning);
-    };
+  /** Resolves with the whole photo. */
+  async whole() {
     if (!this.source) {
-      this.edit = (await call("GET", `/v1/media/${this.media}`)).edit;
+      const { edit } = await call("GET", `/v1/media/${this.media}`);
+      this.savedEdit = edit;
       await this.fetchSource();
     }
-    const image = await loaded(this.source);
-    const edit = await chooseEdit(image, this.edit, medium ? save : undefined, warning);
+    return loaded(this.source);
+  }
+
+  /** Let the author edit the photo. The edit is saved with the form. */
+  async changeEdit() {
+    const warning = this.medium && this.form.cropWarning();
+    const image = await this.whole();
+    const before = this.edit ?? this.savedEdit;
+    const edit = await chooseEdit(image, before, warning);
     if (!edit) return;
-    [this.edit, this.edited, this.point] = [edit, medium?.id, null];
-    if (medium) medium.focus = null;
-    this.show(URL.createObjectURL(await edited(image, edit)));
+    if (warning) this.form.heed(warning);
+    if (this.medium) this.medium.focus = null;
+    [this.edit, this.edited, this.point] = [edit, null, null];
+    this.setTags(movedSpots(this.tags, image, before, edit));
+    await this.showEdit();
+  }
+
+  async showEdit() {
+    this.show(URL.createObjectURL(await edited(await this.whole(), this.edit)));
+  }
+
+  setTags(tags) {
+    if (tags.length || this.tags.length) this.note.textContent = tags.map(({ user }) => `@${user.username}`).join(" ");
+    this.tags = tags;
+    this.form.changed();
   }
 
   /** Let the author edit the details, once the server has read those in the file. */
@@ -189,12 +203,14 @@ export class Piece {
     hold(this.detailer, true);
     try {
       await (this.storing ?? this.begin());
-      await this.sendFacts(this.early.signal);
+      if (!this.medium) await this.sendFacts(this.early.signal);
       const medium = await processed(this.media, this.early.signal);
       if (medium.state !== "ready") throw new Told(t(medium.state === "failed" ? "photo_unusable" : "processing"));
       if (this.form.under) return;
-      Object.assign(this.facts, await chooseFacts(medium, `${t("compose_facts")}: ${this.name}`, this.factBoxes));
-      this.detailed = medium.id;
+      const unsaved = this.medium && this.facts; // Readers of a post see its details, so they are saved with the form.
+      Object.assign(this.facts, await chooseFacts(medium, `${t("compose_facts")}: ${this.name}`, this.factBoxes, unsaved));
+      this.detailed = unsaved ? null : medium.id;
+      this.form.changed();
     } catch (error) {
       if (error.name !== "AbortError") announce(problemText(error), { wrong: true });
     } finally {
@@ -202,10 +218,10 @@ export class Piece {
     }
   }
 
-  /** Save the changed details for a file that was uploaded again. */
+  /** Save the changed details, unless the medium has them. */
   async sendFacts(signal) {
     if (!Object.keys(this.facts).length || this.detailed === this.media || !(await isProcessed(this.media, signal))) return;
-    await saveFacts(this.media, this.facts, signal);
+    await saveFacts(this.media, this.facts, this.factBoxes, signal);
     this.detailed = this.media;
   }
 

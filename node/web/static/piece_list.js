@@ -3,8 +3,8 @@
 import { href } from "./addresses.js";
 import { announce } from "./announce.js";
 import { h } from "./dom.js";
-import * as draft from "./draft.js";
 import { chooseFocus } from "./focus.js";
+import { KeptPieces } from "./kept_pieces.js";
 import { LibraryPiece } from "./library_piece.js";
 import { choosePeople } from "./people_tags.js";
 import { isVideo, look, notTaken, tooLarge, typeOf } from "./photo_types.js";
@@ -16,6 +16,13 @@ export const SUBMITS = 'button:not([type]), [data-act="draft"], [data-act="relea
 const SHOWN = ["image/jpeg", "image/png", "image/gif"]; // formats that every browser can show
 
 export class PieceList extends HTMLElement {
+  kept = new KeptPieces();
+
+  /** Something has changed that is in no field of the form. */
+  changed() {
+    this.keeper?.save();
+  }
+
   get room() {
     return Number(this.dataset.most) - this.pieces.length;
   }
@@ -23,12 +30,7 @@ export class PieceList extends HTMLElement {
   /** Add photos of the library. Their details may have been meant for fewer people, so the author has to tick them again. */
   reuse(photos) {
     const added = photos.filter(({ id }) => !this.pieces.some(({ media }) => media === id)).slice(0, this.room);
-    const { alts = {} } = draft.kept();
-    for (const photo of added) {
-      const piece = new LibraryPiece(this, photo);
-      piece.alt.value = alts[piece.mark] ?? piece.alt.value;
-      this.pieces.push(piece);
-    }
+    for (const photo of added) this.pieces.push(this.kept.restore(new LibraryPiece(this, photo)));
     const facts = added.length ? this.form.querySelectorAll(':is([name="fact"], [name="file_texts"]):checked') : [];
     for (const box of facts) box.checked = false;
     if (facts.length) this.pieces.at(-1).note.textContent = t("uploader_facts_hidden");
@@ -41,7 +43,6 @@ export class PieceList extends HTMLElement {
       announce(t("add_later"), { wrong: true });
       return;
     }
-    const { alts = {} } = draft.kept();
     const most = Number(this.dataset.most);
     const bytes = Number(this.dataset.bytes);
     const refused = [];
@@ -54,8 +55,7 @@ export class PieceList extends HTMLElement {
       if (!(typeOf(file) || videoBytes) || !file.size) refused.push(notTaken(file, Number(this.dataset.videoBytes) > 0));
       else if (videoBytes && file.size > videoBytes) refused.push(tooLarge(file.name, videoBytes).message);
       else {
-        const piece = new Piece(this, file, videoBytes || bytes);
-        piece.alt.value = alts[piece.mark] ?? "";
+        const piece = this.kept.restore(new Piece(this, file, videoBytes || bytes));
         this.pieces.push(piece);
         this.uploads = this.uploads.then(() => this.uploadEarly(piece));
       }
@@ -84,8 +84,7 @@ export class PieceList extends HTMLElement {
 
   async tag(piece) {
     if (this.under) return;
-    piece.tags = (await choosePeople(piece.preview, piece.tags)) ?? piece.tags;
-    piece.note.textContent = piece.tags.map(({ user }) => `@${user.username}`).join(" ");
+    piece.setTags((await choosePeople(piece.preview, piece.tags)) ?? piece.tags);
   }
 
   /** This browser cannot show the photo, so it cannot resize it either. */
@@ -99,7 +98,7 @@ export class PieceList extends HTMLElement {
   }
 
   remove_(piece) {
-    piece.release(!this.last);
+    piece.release(!this.keeper?.request);
     this.pieces = this.pieces.filter((one) => one !== piece);
     this.draw();
   }
@@ -123,11 +122,12 @@ export class PieceList extends HTMLElement {
     announce(t("moved", { name, number: to + 1 }));
   }
 
-  /** Let the author choose the focal point of a new photo; it is saved after the upload. */
+  /** Let the author choose the focal point of a photo; it is saved with the form. */
   async focus_(piece) {
     if (this.under) return;
-    const chosen = await chooseFocus({ src: piece.preview, alt: piece.alt.value }, piece.point);
+    const chosen = await chooseFocus({ src: piece.preview, alt: piece.alt.value }, piece.point ?? piece.medium?.focus);
     if (chosen) [piece.point, piece.pointed] = [chosen, null];
+    this.changed();
   }
 
   drag(piece) {
@@ -156,6 +156,7 @@ export class PieceList extends HTMLElement {
       piece.down.disabled = at === this.pieces.length - 1;
     });
     for (const button of this.form.querySelectorAll(SUBMITS)) button.disabled = this.pieces.length === 0;
+    this.changed();
   }
 
   tell(error) {

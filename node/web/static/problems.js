@@ -30,6 +30,7 @@ const TEXTS = {
   storage_full: "problem_full",
   quota_reached: "problem_quota",
   texts_not_accepted: "texts_not_accepted",
+  link_ended: "link_ended",
   in_review: "text_in_review",
   edit_locked: "problem_edit_locked",
   new_account_limit: "problem_new_account",
@@ -67,6 +68,12 @@ const FAILURES = [
 /** An error whose message is already translated. */
 export class Told extends Error {}
 
+/** It is not known whether a request has taken effect, which is no failure. */
+export class Unsure extends Told {}
+
+/** The error of a write that may be repeated, as `Unsure` if it may have taken effect. */
+export const outcomeOf = (error) => (error.isUnknown && navigator.onLine ? new Unsure(t("form_unknown_again")) : error);
+
 export function problemText(error) {
   if (error instanceof Told) return error.message;
   if (error instanceof Unreachable) return t("no_network");
@@ -78,6 +85,7 @@ export function problemText(error) {
   const [name] = error.message.split(/[:.[]/);
   if (error.code === "invalid_field" && RULES[name]) return t(RULES[name]);
   if (error.code === "invalid_field" && FIELDS[name]) return t("problem_field", { field: t(FIELDS[name]) });
+  if (error.status === 413) return t("problem_too_large"); // A proxy sends no code.
   if (error.status === 503 && error.message.includes(UPGRADE)) return t("problem_upgrade");
   if (error.code === "outcome_unknown") return t("problem_outcome_unknown");
   if (error.status >= 500 || error.code === "request_in_progress") return t("problem_more");
@@ -103,5 +111,6 @@ export function problemLine(error) {
 /** Show an error, or null for none, in its element. */
 export function tellProblem(place, error) {
   place.hidden = !error;
+  place.classList.toggle("unsure", error instanceof Unsure);
   place.replaceChildren(...(error ? problemLine(error) : []));
 }

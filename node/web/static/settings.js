@@ -6,12 +6,13 @@ import { attempt, call, pause, put } from "./api.js";
 import { hasUnsentChanges } from "./contest_queue.js";
 import { forget } from "./device.js";
 import { avatar, component, h, hold, isHeld } from "./dom.js";
+import { keeperOf } from "./form_keeper.js";
+import { valuesOf } from "./form_values.js";
 import { help } from "./keys.js";
-import { unsaved } from "./newcomer.js";
 import { fitting, look, notTaken, typeOf } from "./photo_types.js";
 import { chosenPreferences } from "./post_options.js";
-import { Told, problemText, tellProblem } from "./problems.js";
-import { language, t } from "./words.js";
+import { Told, outcomeOf, problemText, tellProblem } from "./problems.js";
+import { t } from "./words.js";
 
 const LOOK_MS = 400;
 const PROCESSING_MS = 60000;
@@ -35,9 +36,11 @@ function submits(form, act) {
     hold(button, true);
     tell(form, null);
     try {
+      const sent = valuesOf(form);
       await act();
+      keeperOf(form)?.saved(sent);
     } catch (error) {
-      tell(form, error);
+      tell(form, outcomeOf(error));
     } finally {
       hold(button, false);
     }
@@ -114,21 +117,6 @@ class ProfileForm extends HTMLElement {
   }
 }
 
-/** Saving preferences reloads the page, as without scripts, unless the profile has unsaved changes. */
-async function keepLooks(event) {
-  if (!unsaved(document.querySelector("profile-form"))) return;
-  event.preventDefault();
-  const form = event.target;
-  const { theme, language: chosen } = form.elements;
-  const answer = await fetch(form.action, { method: "POST", body: new URLSearchParams(new FormData(form)) }).catch(() => null);
-  if (!answer?.url.endsWith("/settings")) {
-    announce(t(answer?.ok ? "session_ended" : answer ? "problem_more" : "no_network"), { wrong: true }); // a redirect to the sign-in page is also `ok`
-    return;
-  }
-  document.documentElement.dataset.theme = theme.value;
-  announce(t(chosen.value === language ? "saved" : "saved_language"));
-}
-
 class PasswordForm extends HTMLElement {
   connectedCallback() {
     const form = this.querySelector("form");
@@ -143,7 +131,6 @@ class PasswordForm extends HTMLElement {
   }
 }
 
-document.querySelector("form.looks").addEventListener("submit", keepLooks);
 document.querySelector('[data-act="keys"]').addEventListener("click", help);
 document.querySelector(`form[action="${href("/sign-out")}"]`).addEventListener("submit", async (event) => {
   if (!hasUnsentChanges()) return forget();

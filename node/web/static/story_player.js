@@ -5,8 +5,10 @@
 
 import { href } from "./addresses.js";
 import { announce, ask } from "./announce.js";
-import { attempt, call } from "./api.js";
+import { call } from "./api.js";
 import { component, h, hold, icon, isHeld } from "./dom.js";
+import { Keeper, keeperOf } from "./form_keeper.js";
+import { sendMessage } from "./message_sending.js";
 import { problemText } from "./problems.js";
 import { tellTimes } from "./times.js";
 import { forward, language, t } from "./words.js";
@@ -40,6 +42,7 @@ class StoryPlayer extends HTMLElement {
     this.addEventListener("focusin", ({ target }) => target.matches("textarea, input") && this.pause(true));
     this.addEventListener("focusout", ({ target }) => target.matches("textarea, input") && this.pause(false));
     document.addEventListener("keydown", (event) => this.pressed(event));
+    for (const form of this.querySelectorAll("form.say")) this.keepReply(form);
     tellTimes(this);
     const wanted = this.slides.findIndex((slide) => `#${slide.id}` === location.hash);
     const unseen = this.slides.findIndex((slide) => slide.dataset.seen === "false");
@@ -158,16 +161,24 @@ class StoryPlayer extends HTMLElement {
     const button = form.querySelector("button");
     if (isHeld(button)) return;
     hold(button, true);
+    const keeper = keeperOf(form);
     try {
-      const body = { text: form.elements.text.value.trim(), story_id: post };
-      await call("POST", `/v1/users/${author}/messages`, { body, key: attempt() });
-      form.reset();
+      await sendMessage(keeper, `/v1/users/${author}/messages`, { text: form.elements.text.value.trim(), story_id: post });
       document.activeElement.blur();
-      announce(t("story_sent"));
+      keeper.options.arrived();
     } catch (error) {
-      announce(problemText(error), { wrong: true });
+      keeper.options.tell(error);
     }
     hold(button, false);
+  }
+
+  keepReply(form) {
+    const tell = (error) => error && announce(problemText(error), { wrong: true });
+    const arrived = () => {
+      keeper.forget();
+      announce(t("story_sent"));
+    };
+    const keeper = new Keeper(form, `reply ${form.closest(".slide").dataset.post}`, { creates: true, isQuiet: true, tell, arrived }).start();
   }
 
   delete_() {

@@ -2,9 +2,9 @@
 // Keeps the photos of an uploader until their form is submitted, and sends the form with its progress. After a failure,
 // the photos and the texts are still there, and can be sent again.
 
-import { transfer } from "./api.js";
 import { h, hold, icon } from "./dom.js";
-import { Told, problemText } from "./problems.js";
+import { follow, sendForm } from "./plain_forms.js";
+import { problemText } from "./problems.js";
 import { showThumbnail } from "./upload_thumbnail.js";
 import { t } from "./words.js";
 
@@ -67,6 +67,7 @@ export class UploadForm {
       this.input.focus();
     };
     photo.item.append(h("button", { type: "button", "aria-label": `${t("remove")}: ${name}`, onclick }, icon("close")));
+    photo.item.dataset.file = name; // for the keeper of the form
     this.chosen.push(photo);
     this.input.required = false;
   }
@@ -82,6 +83,7 @@ export class UploadForm {
   tell(error, offersRetry = false) {
     this.part(".upload-errors").replaceChildren(...(error ? [h("p", { class: "wrong", dir: "auto" }, error)] : []));
     this.part("[data-retry]").hidden = !offersRetry;
+    this.form.dispatchEvent(new Event("change")); // The photos may have changed.
   }
 
   async send() {
@@ -104,13 +106,9 @@ export class UploadForm {
     status.scrollIntoView({ block: "center" });
     try {
       const onprogress = (/** @type {number} */ bytes) => (bar.value = bytes);
-      const response = await transfer("POST", this.form.action, body, /** @type {any} */ ({ onprogress, isForPage: true }));
-      if (response.status >= 300) throw new Told(causeOf(response));
-      const isHere = response.responseURL === location.href.split("#")[0];
-      location.assign(response.responseURL + this.fragment);
-      if (isHere) location.reload(); // A fragment alone loads nothing.
-    } catch (error) {
-      this.tell(problemText(error), true);
+      await follow(this.form, await sendForm(this.form, body, { onprogress }), this.fragment);
+    } catch (/** @type {any} */ error) {
+      this.tell(error.page ? causeOf(error.page) : problemText(error), true);
       this.part("[data-retry] button").focus();
     }
     show(false);
@@ -118,10 +116,10 @@ export class UploadForm {
 }
 
 /**
- * Return the explanation on the page with which a form was refused. That of a proxy has none.
- * @param {XMLHttpRequest} response
+ * Return the explanation on the page with which a form was refused.
+ * @param {Document} page
  */
-function causeOf({ responseXML: page, status }) {
-  const lines = [".wrong[role=alert]", "p", "h1"].map((selector) => page?.querySelector(`#main ${selector}`)?.textContent?.trim());
-  return lines.find(Boolean) ?? t(status === 413 ? "problem_too_large" : "problem_more");
+function causeOf(page) {
+  const lines = [".wrong[role=alert]", "p", "h1"].map((selector) => page.querySelector(`#main ${selector}`)?.textContent?.trim());
+  return lines.find(Boolean) ?? t("problem_more");
 }

@@ -267,7 +267,7 @@ export class UploadQueue {
     if (error.code === "text_not_allowed" && this.guestName) return t("albums_guest_other_name");
     if (error.code === "invalid_media") return failureText(error.message, error.message.match(/\d+/)?.[0]);
     if (error.code === "unsupported_media" && error.message.includes("only photos")) return this.dataset.videoRefusal ?? t("albums_video_unsupported");
-    return error.status === 413 ? t("problem_too_large") : problemText(error); // a proxy sends no code
+    return problemText(error);
   }
 
   get ended() {

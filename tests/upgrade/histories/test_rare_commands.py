@@ -13,7 +13,6 @@ from node.features.archives.commands import FailArchive, RequestArchive
 from node.features.backup_schedule.commands import Schedule, StoreSchedule, read_schedule
 from node.features.cdn import commands as cdn
 from node.features.certificates import commands as certificates
-from node.features.follows.repeated_commands import NoteRequest
 from node.features.home import upload_commands as own_uploads
 from node.features.imports.commands import ImportPicture
 from node.features.mastodon.push_commands import SubscribeApp
@@ -27,6 +26,7 @@ from node.social import grids
 from node.social.key_generations import EndKeys, ReplaceKeys, generations
 from node.social.keys import SITE_PARTITION
 from node.social.photo_sizes import LOGO_NAMES
+from node.social.repeated_commands import NoteRequest
 from node.social.session_details import AppChoices
 from node.social.stored_notifications import STORED_NOTIFICATIONS
 from tests.cluster.members.test_edge_nodes import BOB, EVE, founded

@@ -6,7 +6,6 @@ import pytest
 from cluster.partition import commands, dedup
 from cluster.partition.commands import Accepted, Declined, Deliver, Delivery
 from node.features.booking.event_commands import ChangeEvent
-from node.features.follows.repeated_commands import NoteRequest
 from node.features.stories.commands import DeleteStory
 from node.features.stories.highlight_commands import DeleteHighlight, SetHighlight
 from node.features.topics.batches import Record
@@ -16,6 +15,7 @@ from node.features.topics.state.rows import BATCHES
 from node.features.webhooks import commands as webhooks
 from node.social import api_keys, media, webhook_rows
 from node.social import blob_references as blobs
+from node.social.repeated_commands import NoteRequest
 from node.social.state_machine import encode
 from node.social.story_rows import STORY_MS
 from storage.ids import partition_of

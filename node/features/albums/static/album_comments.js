@@ -7,7 +7,7 @@ import { attempt, call } from "./api.js";
 import "./comments.js";
 import { component, h, icon } from "./dom.js";
 import { commentView } from "./post_view.js";
-import { problemText } from "./problems.js";
+import { Unsure, problemText } from "./problems.js";
 import { loadPage } from "./steps.js";
 import { tellTimes } from "./times.js";
 import { t } from "./words.js";
@@ -41,7 +41,7 @@ class AlbumComments extends PostComments {
   }
 
   get hasDraft() {
-    return Boolean(this.field?.value || this.sent?.size);
+    return Boolean(this.field?.value || this.sent);
   }
 
   /** @param {number} by */
@@ -52,12 +52,11 @@ class AlbumComments extends PostComments {
     dispatchEvent(new CustomEvent("heliograph-comments", { detail }));
   }
 
-  /** @type {(draft: Element, text: string, to: string | null, key: string, error: Error) => void} */
-  fail(draft, text, to, key, error) {
-    super.fail(draft, text, to, key, error);
-    if (this.isConnected) return;
-    if (this.unsent?.key === key) this.answer(this.querySelector(`#comment-${to}`));
-    announce(`${t("albums_comment_failed", this.photo)} ${problemText(error)}`, { wrong: true });
+  /** @param {Error} error */
+  fail(error) {
+    super.fail(error);
+    const failed = error instanceof Unsure ? "" : `${t("albums_comment_failed", this.photo)} `;
+    if (!this.isConnected) announce(failed + problemText(error), { wrong: true });
   }
 
   /** @param {HTMLAnchorElement} link */

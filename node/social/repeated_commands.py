@@ -1,9 +1,8 @@
-"""Fingerprints of requests whose command goes to another user's partition, stored for their
-`Idempotency-Key`.
+"""A command that only uses up an `Idempotency-Key`.
 
-The result of such a command is stored in the partition that applies it. The same key with another body could
-go to another partition and find no stored result. Such a request therefore first records its fingerprint in
-its own user's partition.
+The result of a command is stored in the partition that applies it. The same key with another body could go to
+another partition and find no stored result, so such a request first records its fingerprint in its own user's
+partition. A probe (`node/http/idempotency.py`) takes the place of a command that has not arrived.
 """
 
 from collections.abc import Callable

@@ -1,0 +1,293 @@
+// @ts-check
+// Keeps what people enter into a form until it has arrived: through a reload, a new tab and a new sign-in. Signing out
+// deletes it (device.js). Visitors cannot sign out, so theirs ends with the tab.
+//
+// A form that creates something also keeps its request. If the response is lost, the keeper repeats the request as a probe
+// (node/http/idempotency.py), which returns the result, or else makes sure that the request never takes effect.
+
+import { STORED, href } from "./addresses.js";
+import { ENDED, Unreachable, attempt, call, calm } from "./api.js";
+import { lastHere, recall, retain } from "./device.js";
+import { h, me } from "./dom.js";
+import { defaultsOf, differing, fill, offersAudience, secretsOf, valuesOf } from "./form_values.js";
+import { Told, Unsure } from "./problems.js";
+import { t } from "./words.js";
+
+/**
+ * @typedef {object} Request
+ * @property {string} key
+ * @property {string} path
+ * @property {any} body null if it has a password or a file; then only its key prevents a second one
+ * @property {string} entries of the form when it was sent
+ * @property {number} at
+ */
+/** @typedef {{ body: any, result: any, isChanged: boolean }} Arrival of an earlier request */
+/**
+ * @typedef {object} Options
+ * @property {boolean} [creates] All values are kept, as they were seen. A form that edits keeps only its changes.
+ * @property {boolean} [isQuiet] It has one text, whose return needs no note.
+ * @property {() => string[]} [files] the names of chosen files
+ * @property {() => object} [extra] what was entered outside of fields; empty if nothing
+ * @property {(extra: any) => void} [restore] gets that back
+ * @property {(error: Error | null) => void} [tell] shows what is known about a request
+ * @property {(arrival: Arrival, isRestored: boolean) => unknown} [arrived] continues after a lost response
+ * @property {(request: Request, isProbe: boolean) => Promise<any>} [transport]
+ */
+
+const DAY_MS = 24 * 3600 * 1000;
+const KEPT_MS = 14 * DAY_MS;
+const KNOWN_MS = DAY_MS; // how long the server remembers a key
+const PROBE_MS = 3000; // before the first probe; doubles with each
+const PROBE_MS_MAX = 30000;
+const REUSED = "idempotency_key_reused";
+const PREFIX = `${STORED}form-`;
+const store = me.id ? localStorage : sessionStorage;
+/** @type {Map<string, Keeper>} by their places in the store */
+const keepers = new Map();
+
+/** @type {NonNullable<Options["transport"]>} */
+const post = ({ path, body, key }, isProbe) => call("POST", path, /** @type {any} */ ({ body, key, isProbe }));
+
+/** @param {HTMLFormElement} form */
+export const keeperOf = (form) => [...keepers.values()].find((keeper) => keeper.form === form);
+
+export class Keeper {
+  /** @type {Request | null} */
+  request = null;
+  /** @type {{ result: any } | null} */
+  response = null;
+  /** @type {string[]} the names of files that must be chosen again */
+  missing = [];
+  lacksSecret = false;
+  isOwn = false; // the entries were made in this page, and not only restored
+  isShared = false; // another tab has sent them
+  watching = new AbortController();
+  note = h("p", { class: "form-note", role: "status" });
+
+  /**
+   * @param {HTMLFormElement} form
+   * @param {string} name the same in each page that has this form
+   * @param {Options} [options]
+   */
+  constructor(form, name, options = {}) {
+    this.form = form;
+    this.options = options;
+    this.place = `${PREFIX}${name}-${me.id}`;
+    const before = keepers.get(this.place);
+    // After a refusal, the server's form has the typed values as its defaults.
+    /** @type {import("./form_values.js").Values} */
+    this.defaults = before?.defaults ?? defaultsOf(form);
+    before?.watching.abort();
+    for (const [place, other] of keepers) if (!other.form.isConnected && other.isEmpty) keepers.delete(place);
+    keepers.set(this.place, this);
+  }
+
+  get files() {
+    const inputs = /** @type {HTMLInputElement[]} */ ([...this.form.querySelectorAll('[type="file"]')]);
+    const listed = /** @type {HTMLElement[]} */ ([...this.form.querySelectorAll("[data-file]")]);
+    return this.options.files?.() ?? [...inputs.flatMap(({ files }) => [...(files ?? [])].map(({ name }) => name)), ...listed.map(({ dataset }) => dataset.file ?? "")];
+  }
+
+  get entries() {
+    const values = valuesOf(this.form);
+    return {
+      values: this.options.creates ? values : differing(values, this.defaults),
+      files: this.missing.length ? this.missing : this.files,
+      extra: this.options.extra?.() ?? {},
+      hasSecret: this.lacksSecret || secretsOf(this.form).some(({ value }) => value),
+    };
+  }
+
+  get isEmpty() {
+    const { values, files, extra } = this.entries;
+    return !(this.request || files.length || Object.keys({ ...differing(values, this.defaults), ...extra }).length);
+  }
+
+  // --- entries
+  /** Restore the entries, and keep them from now on. */
+  start() {
+    const kept = recall(store, this.place);
+    if (kept) this.restore(kept);
+    for (const type of ["input", "change"]) this.form.addEventListener(type, () => this.save());
+    if (Object.keys(differing(valuesOf(this.form), { ...this.defaults, ...kept?.values })).length) this.save(); // typed before this script
+    if (kept && this.isEmpty) store.removeItem(this.place); // The server has them.
+    return this;
+  }
+
+  /** @param {Keeper["entries"] & { request: Request | null }} kept */
+  restore({ values, files, extra, hasSecret, request }) {
+    const { options, form } = this;
+    if (!offersAudience(form, values)) this.say(t("form_audience_gone"));
+    else {
+      const isNews = !options.isQuiet && Object.keys({ ...differing(values, defaultsOf(form)), ...extra }).length > 0;
+      fill(form, values);
+      options.restore?.(extra);
+      this.missing = files.filter((name) => !this.files.includes(name)).length ? files : [];
+      // A link whose password is left out would be open to more people.
+      this.lacksSecret = hasSecret && !this.isEmpty;
+      if (this.lacksSecret) for (const field of secretsOf(form)) field.required = true;
+      this.isRestored = isNews && !this.isEmpty;
+      this.showNote();
+    }
+    if (!request) return;
+    this.request = Date.now() - request.at < KNOWN_MS ? request : null;
+    options.tell?.(this.request ? this.unsure() : new Unsure(t("problem_outcome_unknown")));
+    this.watch(true);
+  }
+
+  showNote() {
+    const names = this.missing.filter((name) => !this.files.includes(name)).join(", ");
+    const texts = [this.isRestored && t("form_restored"), names && t("form_files", { names }), this.lacksSecret && t("form_password")].filter(Boolean);
+    const discard = () => {
+      this.forget();
+      location.replace(location.href.split("#")[0]); // A reload would let the browser restore the fields.
+    };
+    if (texts.length) this.say(texts.join(" "), h("button", { type: "button", class: "link", onclick: discard }, t("form_discard")));
+    else this.note.remove();
+  }
+
+  /** @param {(string | Node)[]} parts */
+  say(...parts) {
+    this.note.replaceChildren(...parts.flatMap((part) => [part, " "]));
+    this.form.before(this.note);
+  }
+
+  save() {
+    if (this.missing.length && this.files.length) {
+      if (this.missing.every((name) => this.files.includes(name))) this.missing = [];
+      this.showNote();
+    }
+    this.isOwn = !this.isEmpty;
+    if (me.id && lastHere() !== me.id) return; // The user has signed out in another tab.
+    if (this.isOwn) retain(store, this.place, { ...this.entries, request: this.request, at: Date.now() });
+    else store.removeItem(this.place);
+  }
+
+  /** @param {import("./form_values.js").Values} values have arrived; what was entered since is still kept */
+  saved(values) {
+    this.forget();
+    this.defaults = values;
+    this.save();
+  }
+
+  /** The entries have arrived: they are the form's defaults now, or it is empty again. */
+  forget() {
+    this.watching.abort();
+    this.request = this.response = null;
+    this.missing = [];
+    this.isOwn = this.isShared = this.isRestored = this.lacksSecret = false;
+    this.note.remove();
+    if (this.options.creates) this.form.reset();
+    this.defaults = valuesOf(this.form);
+    store.removeItem(this.place);
+  }
+
+  /** @param {string} path of what a restored request has created */
+  offer(path) {
+    this.forget();
+    this.options.tell?.(null);
+    this.link(path);
+  }
+
+  /** @param {string} path */
+  link(path) {
+    this.say(t("form_arrived"), h("a", { class: "link", href: href(path) }, t("form_open")));
+  }
+
+  // --- the request
+  /**
+   * Send the form, after `settle`. Throws Unsure if the outcome is unknown, and otherwise like `call`.
+   * @param {string} path
+   * @param {any} body
+   * @returns {Promise<any>}
+   */
+  async send(path, body, { isStorable = true } = {}) {
+    if (!navigator.onLine) throw new Unreachable("offline");
+    this.watching.abort();
+    const before = this.request;
+    const request = { key: before?.key ?? attempt(), path, body, entries: JSON.stringify(this.entries), at: Date.now() };
+    this.request = { ...request, body: isStorable ? body : null };
+    this.save();
+    try {
+      this.response = { result: await (this.options.transport ?? post)(request, false) };
+      return this.response.result;
+    } catch (/** @type {any} */ error) {
+      if (error.isUnknown) {
+        this.watch(false);
+        throw this.unsure();
+      }
+      if (!before || isRefusal(error)) this.drop();
+      if (error.code !== REUSED) throw error;
+      throw new Told(t(before ? "form_repeated" : "form_not_sent")); // Another tab has sent a probe.
+    }
+  }
+
+  /**
+   * Resolves with what an earlier request has created, or with null. Throws Unsure while that is unknown.
+   * @returns {Promise<Arrival | null>}
+   */
+  async settle() {
+    this.watching.abort();
+    try {
+      return await this.probe();
+    } catch (/** @type {any} */ error) {
+      this.watch(false);
+      throw ENDED.includes(error.code) ? error : this.unsure();
+    }
+  }
+
+  /** The request has created nothing, or that was deleted again. */
+  drop() {
+    this.request = this.response = null;
+    this.save();
+  }
+
+  unsure() {
+    return new Unsure(t(this.request?.body ? "form_unknown" : "form_unknown_again"));
+  }
+
+  async probe() {
+    const { request } = this;
+    if (!request?.body) return null;
+    try {
+      const response = this.response ?? { result: await (this.options.transport ?? post)(request, true) };
+      if (request === this.request) this.response = response;
+      return { body: request.body, result: response.result, isChanged: request.entries !== JSON.stringify(this.entries) };
+    } catch (error) {
+      if (!isRefusal(error)) throw error;
+      if (request === this.request) this.drop();
+      return null;
+    }
+  }
+
+  /** @param {boolean} isRestored */
+  async watch(isRestored) {
+    const { signal } = (this.watching = new AbortController());
+    for (let delayMs = isRestored ? 0 : PROBE_MS; this.request?.body; delayMs = Math.min(2 * delayMs || PROBE_MS, PROBE_MS_MAX)) {
+      const arrival = await calm(delayMs, signal).then(() => this.probe()).catch(() => undefined);
+      if (signal.aborted) return;
+      if (arrival === undefined) continue;
+      if (arrival?.isChanged === false) this.options.arrived?.(arrival, isRestored);
+      else this.options.tell?.(arrival ? new Unsure(t("form_arrived_changed")) : new Told(t("form_not_sent")));
+      return;
+    }
+  }
+}
+
+/** @param {any} error Whether the server has judged the request itself, and not its session or its moment. */
+const isRefusal = ({ status, isUnknown, code }) => status < 500 && status !== 429 && !isUnknown && !ENDED.includes(code) && code !== "session_too_old";
+
+for (const place of Object.keys(store)) {
+  if (place.startsWith(PREFIX) && !(Date.now() - recall(store, place)?.at < KEPT_MS)) store.removeItem(place);
+}
+// Two tabs share the place of a form, so each saves again before it is reloaded.
+addEventListener("pagehide", () => keepers.forEach((keeper) => keeper.isOwn && keeper.save()));
+// A tab that shows the entries which another one sends takes over the request, so that it cannot double them.
+addEventListener("storage", ({ key, newValue }) => {
+  const keeper = keepers.get(key ?? "");
+  if (!keeper) return;
+  const kept = JSON.parse(newValue ?? "null");
+  const isSame = kept?.request && JSON.stringify(kept.values) === JSON.stringify(keeper.entries.values);
+  if (isSame && kept.request.key !== keeper.request?.key) Object.assign(keeper, { request: kept.request, response: null, isOwn: false, isShared: true });
+  else if (!kept && keeper.isShared && !keeper.isOwn) keeper.watch(true);
+});

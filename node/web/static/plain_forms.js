@@ -1,0 +1,211 @@
+// @ts-check
+// Gives each form that has fields a keeper (form_keeper.js), unless it has `data-unkept`. Sends the plain forms of members,
+// so that the page stays if the network fails, and shows the response as the browser would.
+//
+// A form that creates something has the field `attempt`. With `data-editable`, changes after a lost response are sent to
+// `…/ID/edit` in place of `…/new`; the attribute's value names the fields that cannot be changed there.
+
+import { ROOT, parsePage } from "./addresses.js";
+import { Refused, Unreachable, transferSigned } from "./api.js";
+import { h, hold, me } from "./dom.js";
+import { Keeper, keeperOf } from "./form_keeper.js";
+import { entriesOf, secretsOf } from "./form_values.js";
+import { Told, outcomeOf, tellProblem } from "./problems.js";
+import { tellTimes } from "./times.js";
+import { t } from "./words.js";
+
+/** @typedef {[string, FormDataEntryValue][]} Fields */
+/** @typedef {{ path: string, page?: undefined } | { page: Document, path?: undefined }} Answer a redirect or a page */
+
+const ANSWER_MS = 45000; // for a form without files
+const CHANGING = /^(csrf|attempt|back|next|media_id|shown_\w+|\w+_utc)$/; // hidden fields that do not say what the form is about
+/** @type {() => Promise<unknown>} */
+let loadModules = async () => {};
+let shownPages = 0;
+
+/** @param {string} address */
+function pathOf(address) {
+  const { pathname, search, hash } = new URL(address, location.href);
+  return pathname.slice(ROOT.length) + search + hash;
+}
+
+/** @param {HTMLFormElement} form */
+const actionOf = (form) => pathOf(form.getAttribute("action") ?? "");
+
+/**
+ * Tells a form from others, in every page that has it. An address that fills fields leads to another form.
+ * @param {HTMLFormElement} form
+ */
+function nameOf(form) {
+  const names = entriesOf(form).map(({ name }) => name);
+  const hidden = /** @type {HTMLInputElement[]} */ ([...form.querySelectorAll('[type="hidden"]')]).filter(({ name }) => !CHANGING.test(name));
+  const filled = [...new URLSearchParams(location.search)].filter(([name]) => names.includes(name));
+  const path = form.getAttribute("method") === "dialog" ? location.pathname : actionOf(form);
+  return [path, form.querySelector(":is(input, select, textarea)[id]")?.id ?? "", ...hidden.map(({ name, value }) => [name, value]), ...filled].join(" ");
+}
+
+/**
+ * Throws like `call`. If the server shows the form again, the error has that `page`.
+ * @param {string} path
+ * @param {Fields} fields
+ * @param {{ isProbe?: boolean, onprogress?: (bytes: number) => void, isMultipart?: boolean }} options
+ * @returns {Promise<Answer>}
+ */
+async function transmit(path, fields, { isProbe, onprogress, isMultipart }) {
+  const body = isMultipart ? new FormData() : new URLSearchParams();
+  for (const [name, value] of fields) body.append(name, /** @type {string} */ (value));
+  const headers = { "Heliograph-Form": "true", ...(isProbe && { "Heliograph-Probe": "true" }) };
+  const options = { headers, onprogress, answerMs: isMultipart ? undefined : ANSWER_MS };
+  const response = await transferSigned("POST", path, body, /** @type {any} */ (options));
+  const location = response.getResponseHeader("Location");
+  if (location) return { path: pathOf(location) + (location.includes("#") ? "" : new URL(path, origin).hash) };
+  const page = parsePage(response.responseText);
+  if (response.status >= 400) throw Object.assign(new Refused(response.status, {}), { page });
+  return { page };
+}
+
+/** @param {string} path */
+function go(path) {
+  const isHere = (ROOT + path).split("#")[0] === location.pathname + location.search;
+  location.assign(ROOT + path);
+  if (isHere && path.includes("#")) location.reload(); // A fragment alone loads nothing.
+}
+
+/**
+ * Show a response in place of this page.
+ * @param {Document} page
+ */
+async function show(page, isRefusal = false) {
+  const isLoaded = (/** @type {string} */ address) => document.querySelector(`[href="${address}"], [src="${address}"]`);
+  const addresses = (/** @type {string} */ selector, /** @type {string} */ name) => [...page.querySelectorAll(selector)].map((element) => element.getAttribute(name) ?? "");
+  const sheets = addresses('link[rel="stylesheet"]', "href").filter((href) => !isLoaded(href));
+  await Promise.all(sheets.map((href) => new Promise((onload) => document.head.append(h("link", { rel: "stylesheet", href, onload, onerror: onload })))));
+  for (const element of page.querySelectorAll("noscript")) element.remove();
+  const main = /** @type {HTMLElement} */ (document.adoptNode(page.getElementById("main") ?? page.body));
+  if (!isRefusal) history.pushState(history.state, "");
+  shownPages += 1;
+  [document.title, document.body.className] = [page.title, page.body.className];
+  document.getElementById("main")?.replaceWith(main);
+  // Scripts of one page find their elements when they run, so they run again.
+  for (const src of addresses("script[src]", "src").filter((src) => !src.endsWith("/app.js"))) {
+    await import(src.includes("/words/") ? src : `${src}?${shownPages}`).catch((error) => console.warn("a script is missing:", error.message));
+  }
+  await loadModules().catch((error) => console.warn("a script is missing:", error.message));
+  tellTimes(document);
+  keepForms();
+  const cause = main.querySelector('.wrong:not([hidden], :empty), [role="status"]:not(:empty)');
+  /** @type {HTMLElement} */ (main.querySelector("[autofocus]") ?? main).focus({ preventScroll: true });
+  if (cause) cause.scrollIntoView({ block: "center" });
+  else scrollTo(0, 0);
+}
+
+/**
+ * @param {HTMLFormElement} form
+ * @param {Error | null} error
+ */
+function tell(form, error) {
+  let place = form.querySelector(".wrong.outcome");
+  if (!place && error) place = form.appendChild(h("p", { class: "wrong outcome", role: "alert" }));
+  if (place) tellProblem(place, error);
+  if (error) place?.scrollIntoView({ block: "nearest" });
+}
+
+/**
+ * Continue after the server has accepted a form.
+ * @param {HTMLFormElement} form
+ * @param {Answer} answer
+ */
+export function follow(form, { path, page }, fragment = "") {
+  keeperOf(form)?.forget();
+  return page ? show(page) : go(path + (path.includes("#") ? "" : fragment));
+}
+
+/**
+ * The form's keeper; a new one unless its script has made one.
+ * @param {HTMLFormElement} form
+ */
+function keep(form) {
+  /** @type {Keeper} */
+  const keeper = keeperOf(form) ?? new Keeper(form, nameOf(form), {
+    creates: Boolean(form.querySelector('[name="attempt"]')),
+    tell: (error) => tell(form, error),
+    arrived: ({ result }, isRestored) => (isRestored && result.path ? keeper.offer(result.path) : follow(form, result)),
+    transport: ({ path, body, key }, isProbe) => {
+      const fields = body.map((/** @type {Fields[number]} */ [name, value]) => [name, name === "attempt" ? key : value]);
+      return transmit(path, fields, { isProbe, ...sending.get(form) });
+    },
+  }).start();
+  return keeper;
+}
+
+/** @type {WeakMap<HTMLFormElement, Parameters<typeof transmit>[2]>} */
+const sending = new WeakMap();
+
+/**
+ * Send a form. Throws like `Keeper.send`, or with the `page` of a refusal.
+ * @param {HTMLFormElement} form
+ * @param {FormData} data
+ * @param {{ path?: string, onprogress?: (bytes: number) => void }} [options]
+ * @returns {Promise<Answer>}
+ */
+export async function sendForm(form, data, { path = actionOf(form), onprogress } = {}) {
+  const [keeper, fields] = [keep(form), [...data]];
+  const options = { onprogress, isMultipart: form.getAttribute("enctype") === "multipart/form-data" };
+  const repeatable = (/** @type {string} */ target, /** @type {Fields} */ sent) => transmit(target, sent, options).catch((error) => Promise.reject(outcomeOf(error)));
+  if (!navigator.onLine) throw new Unreachable("offline");
+  if (!keeper.options.creates) return repeatable(path, fields);
+  sending.set(form, options);
+  const earlier = await keeper.settle();
+  if (!earlier) return keeper.send(path, fields, { isStorable: !options.isMultipart && !secretsOf(form).some(({ value }) => value) });
+  if (!earlier.isChanged) return earlier.result;
+  const [id] = earlier.result.path?.match(/(?<=\/)\d+/) ?? [];
+  const before = new URLSearchParams(earlier.body);
+  const isEditable = form.dataset.editable?.split(" ").every((name) => before.get(name) === data.get(name));
+  if (id && isEditable) return repeatable(path.replace(/new$/, `${id}/edit`), fields);
+  keeper.drop();
+  if (earlier.result.path) keeper.link(earlier.result.path);
+  throw new Told(t("form_repeated"));
+}
+
+/** @param {SubmitEvent} event */
+async function submit(event) {
+  const form = /** @type {HTMLFormElement} */ (event.target);
+  const button = event.submitter ?? form;
+  const keeper = keeperOf(form);
+  if (event.defaultPrevented || !keeper || !me.id || form.getAttribute("method") !== "post") return;
+  event.preventDefault();
+  if (form.ariaBusy) return;
+  form.ariaBusy = "true";
+  hold(button, true);
+  tell(form, null);
+  try {
+    const path = pathOf(button.getAttribute("formaction") ?? form.getAttribute("action") ?? "");
+    await follow(form, await sendForm(form, new FormData(form, event.submitter), { path }));
+  } catch (/** @type {any} */ error) {
+    if (!error.page) tell(form, error);
+    else {
+      await show(error.page, true);
+      if (keeper.response) keeper.forget(); // The page edits what the form has created.
+    }
+  } finally {
+    form.ariaBusy = null;
+    hold(button, false);
+  }
+}
+
+function keepForms() {
+  for (const form of document.querySelectorAll("form")) {
+    const isSignIn = !me.id && form.querySelector('[autocomplete="current-password"]');
+    if (form.matches('[method="post"], [method="dialog"]') && !form.matches("[data-unkept], dialog *") && !isSignIn && entriesOf(form).length) keep(form);
+  }
+}
+
+/** @param {typeof loadModules} load loads the modules of the elements that the page has */
+export function watchForms(load) {
+  loadModules = load;
+  keepForms();
+  addEventListener("submit", submit);
+  // A shown response has no address of its own, and may contain a secret.
+  addEventListener("popstate", () => shownPages && !location.hash && location.reload());
+  addEventListener("pageshow", ({ persisted }) => persisted && shownPages && location.reload());
+}

@@ -1,0 +1,1 @@
+"""Tests that take their pages from the app, so that they cover new ones."""
