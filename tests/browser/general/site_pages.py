@@ -37,7 +37,8 @@ class Site:
             with httpx.Client(base_url=site["url"], trust_env=False, timeout=30) as http:
                 self.pages = _crawl(http, _add_things(http))
             site["process"].send_signal(signal.SIGSTOP)
-            shutil.copytree(next(folder.glob("heliograph-demo-*")), folder / "data", ignore=_sockets)
+            unneeded = shutil.ignore_patterns("reserve*", "*.sock")
+            shutil.copytree(next(folder.glob("heliograph-demo-*")), folder / "data", ignore=unneeded)
             site["process"].send_signal(signal.SIGCONT)
 
     @contextmanager
@@ -49,10 +50,6 @@ class Site:
                 yield url
         finally:
             shutil.rmtree(copy)
-
-
-def _sockets(folder, names):
-    return [name for name in names if name.endswith(".sock")]
 
 
 def _add_things(http):
