@@ -119,7 +119,7 @@ async def post_message(
     fields = await web.session_form(request, place, "messages", bytes_max=FORM_BYTES_MAX, once=caller)
     try:
         if "do" in fields:
-            return web.redirect(await press(caller, conversation_id, fields["do"]))
+            return web.redirect(await press(caller, conversation_id, fields))
         await actions.send_message(caller, conversation_id, content_of(fields))
     except (Refused, Problem) as refusal:
         if refusal.code not in EXPLAINED:
@@ -141,9 +141,9 @@ def content_of(fields: dict[str, str]) -> Content:
     return Content(text, attachment=Attachment(POST, checked_id("post_id", post)) if post else None)
 
 
-async def press(caller: Caller, conversation_id: int, button: str) -> str:
+async def press(caller: Caller, conversation_id: int, fields: dict[str, str]) -> str:
     """Do what a button says, and return the path of the next page."""
-    match button:
+    match button := fields["do"]:
         case "accept" | "decline":
             await actions.arrange(caller, conversation_id, accepted=button == "accept")
         case "mute" | "unmute":
@@ -154,6 +154,8 @@ async def press(caller: Caller, conversation_id: int, button: str) -> str:
             await actions.clear_conversation(caller, conversation_id)
         case "leave":
             await actions.remove_member(caller, conversation_id, caller.user)
+        case "remove":
+            await actions.remove_member(caller, conversation_id, checked_id("user", fields.get("user", "")))
         case _:
             raise Problem("not_found")
     await caller.node.database.visible(partition_of(conversation_id))

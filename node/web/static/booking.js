@@ -136,7 +136,8 @@ class EventBooking extends HTMLElement {
       if (button.value === "confirm") await call("POST", `${path}/confirm`, { key: attempt() });
       else {
         const title = t(reservation ? "booking_return_sure" : "booking_leave_sure");
-        if (!(await ask({ title, confirm: button.textContent, danger: true, act: () => call("DELETE", path) }))) return;
+        const detail = reservation && t("booking_return_more");
+        if (!(await ask({ title, detail, confirm: button.textContent, danger: true, act: () => call("DELETE", path) }))) return;
       }
     } catch (error) {
       tellProblem(this.refusal, error.code === "not_found" ? new Told(t("booking_expired")) : error);

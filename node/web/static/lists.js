@@ -1,6 +1,6 @@
 // <photo-grid>, <people-list> and <notification-list>: load more items, and handle the buttons of each row.
 
-import { announce } from "./announce.js";
+import { announce, ask } from "./announce.js";
 import { call } from "./api.js";
 import { component, conceal } from "./dom.js";
 import "./follow.js";
@@ -66,6 +66,10 @@ class PeopleList extends HTMLElement {
 
   async act(button) {
     const row = button.closest(".person");
+    if (button.dataset.act === "remove") {
+      const title = t("question_remove", { name: row.querySelector(".names strong").textContent });
+      if (!(await ask({ title, detail: t("follower_remove_more"), confirm: t("remove"), danger: true }))) return;
+    }
     const next = row.nextElementSibling ?? row.previousElementSibling;
     conceal(row, true, next?.querySelector("button") ?? document.getElementById("main"));
     try {

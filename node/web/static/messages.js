@@ -284,10 +284,6 @@ function listenToMenu(menu, talk) {
         await call("POST", `${path}/members`, { body: { user_ids: found.map(({ id }) => id) }, key: attempt() });
       });
     }
-    if (button?.dataset.act === "remove") {
-      await call("DELETE", `${path}/members/${button.dataset.user}`);
-      location.reload();
-    }
   });
 }
 
