@@ -31,9 +31,11 @@ def by_class(lines: Iterable[Line]) -> Iterator[tuple[str, Iterator[Line]]]:
 
 def leading_ids(results: Sequence[NamedEntry | ResultGap], is_continued: bool) -> set[str]:
     """Return the entries that a page of results shows large: the winners of each class, or else the best
-    entry that the reader sees. With `is_continued`, the first class has begun on an earlier page."""
+    entry that the reader sees, unless the place of a former member comes first. With `is_continued`, the
+    first class has begun on an earlier page."""
     leading: set[str] = set()
-    for number, (_, lines) in enumerate(by_class(results)):
+    for number, (_, group) in enumerate(by_class(results)):
+        lines = list(group)
         entries = [
             line
             for line in lines
@@ -42,7 +44,8 @@ def leading_ids(results: Sequence[NamedEntry | ResultGap], is_continued: bool) -
         ]
         if number or not is_continued:
             winners = [entry for entry in entries if entry.award == "first"]
-            leading.update(entry.id for entry in winners[:LEADING_MAX] or entries[:1])
+            best = [] if isinstance(lines[0], ResultGap) else entries[:1]
+            leading.update(entry.id for entry in winners[:LEADING_MAX] or best)
     return leading
 
 
