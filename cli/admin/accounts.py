@@ -246,7 +246,7 @@ def tell_deletion(client: AdminClient, user: dict[str, Any]) -> None:
         ", ".join(f"{name.replace('_', ' ')}: {count}" for name, count in preview[part].items() if count)
         for part in ("deleted", "kept")
     )
-    note(f"deleted: the profile, likes and comments{deleted and '; '}{deleted}")
+    note(f"deleted: the profile, messages, contest entries, likes and comments{deleted and '; '}{deleted}")
     if kept:
         note(f"kept without descriptions, until somebody takes them over: {kept}")
     if kept or any(preview["deleted"][name] for name in ("albums", "events", "seasons")):

@@ -16,6 +16,7 @@ from node.features.contests.rows import (
     Season,
     SeasonKey,
     has_entries_of_others,
+    own_entry_ids,
 )
 from node.features.member_groups.rows import GROUP_SEASONS, find_group
 from node.social.audiences import group_of
@@ -41,6 +42,12 @@ def seasons_of_leaver(rows: Reader, user: int) -> tuple[list[int], list[int]]:
         elif user in season.organisers and organisers_in_charge(rows, season) <= {user}:
             waiting.append(season_id)
     return waiting, ending
+
+
+def count_entries(rows: Reader, user: int) -> int:
+    """Count the user's entries in all contests."""
+    seasons = _seasons(rows, [key.season for key, _ in USER_SEASONS.scan(rows, user)]).values()
+    return sum(len(own_entry_ids(rows, key, user)) for season in seasons for key in season.contests)
 
 
 def seasons_without_organiser(rows: Reader, group_id: int) -> list[int]:

@@ -2,7 +2,8 @@
 
 import msgspec
 
-from node.features.deletion.views import DeletionCounts, preview_deletion
+from node.features.deletion.reads import further_counts
+from node.features.deletion.views import DeletionCounts, preview_with_staying
 from node.http.request import Request, Response, render
 from node.http.request_checks import WEB
 from node.http.routes import Routes
@@ -19,10 +20,12 @@ class DialogPart(msgspec.Struct, frozen=True):
 
 @routes.add("GET", "/settings/deletion", "What deleting your account would do, for scripts")
 async def deletion_texts(node: Node, web: Web, request: Request) -> Response:
-    t, preview = web.words(request), await preview_deletion(node, request.viewer)
+    t, user = web.words(request), request.viewer
+    preview, staying = await preview_with_staying(node, user)
+    further = await node.database.with_rows(lambda rows: further_counts(rows, user))
 
-    def items(counts: DeletionCounts) -> tuple[tuple[str, str], ...]:
-        numbers = msgspec.structs.asdict(counts)
+    def items(counts: DeletionCounts, **more: int) -> tuple[tuple[str, str], ...]:
+        numbers = msgspec.structs.asdict(counts) | more
         return tuple(
             (t(f"deletion_count_{name}", count=count), "") for name, count in numbers.items() if count
         )
@@ -31,8 +34,11 @@ async def deletion_texts(node: Node, web: Web, request: Request) -> Response:
         (shared.title, f"/{shared.kind}s/{shared.id}/hand-over") for shared in preview.can_hand_over
     )
     parts = [
-        DialogPart(t("deletion_goes"), items(preview.deleted)),
+        DialogPart(t("deletion_goes"), items(preview.deleted, **further)),
         DialogPart(t("deletion_stays"), items(preview.kept)),
+        DialogPart(
+            t("deletion_staying"), tuple((each.title, f"/{each.kind}s/{each.id}") for each in staying)
+        ),
         DialogPart(t("deletion_hand_over"), links),
     ]
     return render([*(part for part in parts if part.items), DialogPart(t("deletion_retire"))])

@@ -18,9 +18,11 @@ from node.features.album_access.rows import (
 )
 from node.features.albums.custody_uploads import held_places, passing_medium
 from node.features.booking.rows import BOOKING_EVENTS, EventKey, outlasts_organiser
+from node.features.contests.leaving_reads import count_entries
 from node.features.hand_over.reads import Shared
 from node.social import media
 from node.social.album_uses import ALBUM_USES, AlbumKey, guest_of
+from node.social.conversation_rows import MEMBERSHIPS
 from node.social.custody import OWN_EVENTS, OwnEventKey
 from node.social.keys import MediaKey, PostKey
 from node.social.records import MEDIA, POSTS
@@ -79,6 +81,14 @@ def photos_step(
         else:
             of_guests += 1
     return [Photos(own, of_guests, kept)], stored[-1][0].media if len(stored) == MEDIA_AT_ONCE else None
+
+
+def further_counts(rows: Reader, user: int) -> dict[str, int]:
+    """Count, in one step, what only the account's owner learns. Left group chats count too."""
+    return {
+        "conversations": sum(1 for _ in MEMBERSHIPS.scan(rows, user)),
+        "entries": count_entries(rows, user),
+    }
 
 
 def _stays_in(rows: Reader, custodian: int, media_id: int, staying: set[int]) -> bool:

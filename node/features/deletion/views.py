@@ -33,6 +33,11 @@ class DeletionPreview(msgspec.Struct, frozen=True):
 
 
 async def preview_deletion(node: Node, user: int) -> DeletionPreview:
+    return (await preview_with_staying(node, user))[0]
+
+
+async def preview_with_staying(node: Node, user: int) -> tuple[DeletionPreview, list[SharedView]]:
+    """Also return the albums and events that stay, whose titles only their owner may learn."""
     keeps = node.database.level >= Level.VERSION_1_3
     albums, events = await _all(node, albums_step, user), await _all(node, events_step, user)
     staying = {owned.shared.id for owned in albums if owned.stays and keeps}
@@ -51,7 +56,8 @@ async def preview_deletion(node: Node, user: int) -> DeletionPreview:
         len(events) - kept.events, len(waiting) + len(ending) - kept.seasons,
     )  # fmt: skip
     newest = sorted((owned.shared for owned in (*albums, *events)), key=lambda shared: -shared.id)
-    return DeletionPreview(deleted, kept, tuple(map(view_shared, newest[: NAMED_MAX * keeps])))
+    preview = DeletionPreview(deleted, kept, tuple(map(view_shared, newest[: NAMED_MAX * keeps])))
+    return preview, [view_shared(owned.shared) for owned in (*albums, *events) if owned.stays and keeps]
 
 
 async def _all[T](

@@ -27,7 +27,8 @@ async def test_a_deletion_says_what_goes_and_what_stays_and_needs_only_yes(tmp_p
         await offer(node, await link_to(ada, staying, may_add=True), 2)
         await decide(ada, staying, "accept", await waiting(ada, staying))
         preview = [
-            "deleted: the profile, likes and comments; photos: 1, albums: 1, events: 1",
+            "deleted: the profile, messages, contest entries, likes and comments; "
+            "photos: 1, albums: 1, events: 1",
             "kept without descriptions, until somebody takes them over: guest photos: 1, albums: 1",
             "instead, the owner can hand these over, or you can run: account retire ada",
         ]
@@ -41,4 +42,6 @@ async def test_a_deletion_says_what_goes_and_what_stays_and_needs_only_yes(tmp_p
         assert await code_of(bob, "GET", going) == "not_found" and len(await ids(bob, staying)) == 1
 
         await node.sign_up("eve")
-        assert (await delete("eve", "--yes"))[:-1] == ["deleted: the profile, likes and comments"]
+        assert (await delete("eve", "--yes"))[:-1] == [
+            "deleted: the profile, messages, contest entries, likes and comments"
+        ]

@@ -3,6 +3,7 @@
 import pytest
 
 from tests.node.features.albums.test_uploads import ids, new_album, send
+from tests.node.features.contests.clubs import enter, new_contest
 from tests.node.features.guests.test_albums import decide, link_to, offer, waiting
 from tests.node.features.member_groups.groups import code_of, new_event, new_group, page_of
 
@@ -35,6 +36,12 @@ async def test_the_preview_counts_what_goes_and_what_stays(node, monkeypatch):
     assert await code_of(bob, "GET", f"{account}/deletion") == "forbidden"
     dialog = (await page_of(ada, "/settings/deletion")).text
     assert all(text in dialog for text in ("2 photos of guests", f"{public[3:]}/hand-over", "retire"))
+    assert f'"{staying[3:]}"' in dialog and f'"{alone[3:]}"' not in dialog
+    await enter(ada, await new_contest(bob), "Dawn")
+    await ada.call("POST", "/v1/conversations", json={"user_ids": [bob.id]})
+    await node.settled()
+    dialog = (await page_of(ada, "/settings/deletion")).text
+    assert "1 conversation" in dialog and "1 contest entry" in dialog
 
     await node.admin.post(f"{account}/delete")
     await node.settled()
