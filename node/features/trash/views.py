@@ -18,11 +18,11 @@ from node.features.trash.photo_commands import find_return
 from node.features.trash.reads import Trashed, trashed_items
 from node.runtime.node import ReadNode
 from node.runtime.site_settings import DAY_MS
-from node.social.keys import PostKey
+from node.social.keys import MediaKey, PostKey
 from node.social.people import rfc3339
 from node.social.post_kinds import is_album_only, kind_of
 from node.social.post_states import is_draft
-from node.social.records import POSTS, VARIANTS, Post
+from node.social.records import MEDIA, POSTS, VARIANTS, Post
 from node.social.trash_rows import whole_total
 from storage.ids import partition_of, time_of
 from storage.rows import Reader
@@ -45,6 +45,7 @@ class TrashedView(msgspec.Struct, frozen=True):
     draft: bool = False  # it returns as a draft, with its time if that is still to come
     album_count: int = 0  # the albums that were trashed with this one, and return with it
     returns_to_post_id: str | None = None  # Restoring it now puts its photo back into that post.
+    name: str = ""  # of the uploaded file of a post's first photo
 
 
 class TrashList(msgspec.Struct, frozen=True):
@@ -101,6 +102,7 @@ def _view(node: ReadNode, rows: Reader, user: int, item: Trashed, days: int) -> 
     )  # fmt: skip
     expires_ms = time_of(item.stamp) + item.delay_ms + days * DAY_MS
     found = None if isinstance(row, Album) else find_return(rows, item.id, row)
+    stored = None if isinstance(row, Album) else MEDIA.get(rows, MediaKey(row.author, row.media[0].media))
     return TrashedView(
         id=str(item.id),
         kind="album" if isinstance(row, Album) else "upload" if is_album_only(row) else "post",
@@ -116,6 +118,7 @@ def _view(node: ReadNode, rows: Reader, user: int, item: Trashed, days: int) -> 
         draft=not isinstance(row, Album) and is_draft(row),
         album_count=sum(1 for _ in trashed_below(rows, item.id)) if isinstance(row, Album) else 0,
         returns_to_post_id=str(found[0].post) if found else None,
+        name=stored.more.name if stored and stored.more else "",
     )
 
 
