@@ -147,9 +147,9 @@ def test_a_selection_outlasts_paging_and_failures_are_named(visit, people):
         assert tiles.count() < COUNT
         page.keyboard.press("ArrowLeft")
         page.keyboard.press("Space")
-        page.goto(page.url + "?q=IMG_000")
+        page.reload()
         expect(count).to_have_text(f"{COUNT} selected")
-        expect(page.get_by_label("Select: IMG_0001.jpg")).not_to_be_checked()
+        expect(page.get_by_label("Select: IMG_0999.jpg")).to_be_checked()
         page.locator(".library-actions summary").click()
         page.get_by_role("button", name="Shift time taken").click()
         page.get_by_label("Days").fill("31")
@@ -164,6 +164,42 @@ def test_a_selection_outlasts_paging_and_failures_are_named(visit, people):
         with page.expect_download() as download:
             page.get_by_role("button", name="Download").click()
         assert download.value.suggested_filename == "IMG_0999.jpg"
+
+
+@pytest.mark.release
+def test_a_change_reaches_only_this_search_and_can_be_undone(visit, people, url):
+    ada = people("ada", "Ada")
+    for number, name in enumerate(("Heron", "Coot")):
+        files = {"photo": (f"{name}.jpg", photo(number, taken="2020:03:01 10:00:00"))}
+        own = ada.call("POST", "/v1/library", files=files, data={"caption": name})["id"]
+    with visit(PHONE) as browser:
+        page = browser.sign_in(ada, "/library?q=heron")
+        page.get_by_label("Select: Heron.jpg").tap()
+        page.goto(f"{url}/library?q=coot")
+        report = page.locator(".library-report")
+        for action, label, before in (
+            ("Set caption", "Caption", "Coot"),
+            ("Set time taken", "Time taken", "2020-03-01 10:00:00"),
+        ):
+            page.get_by_label("Select: Coot.jpg").tap()
+            expect(page.locator("output")).to_have_text("1 selected")
+            page.locator(".library-actions summary").tap()
+            page.get_by_role("button", name=action).tap()
+            expect(field := page.get_by_role("dialog").get_by_label(label, exact=True)).to_have_value(before)
+            field.fill("1998")
+            page.get_by_role("button", name="Continue").tap()
+            report.get_by_role("button", name="Undo").tap()
+            expect(report).to_contain_text("1 photo was restored.")
+        restored = ada.call("GET", f"/v1/library/{own}")
+        assert (restored["caption"], restored["taken"]) == ("Coot", "2020-03-01T10:00:00")
+
+        page.get_by_label("Select: Coot.jpg").tap()
+        page.get_by_role("button", name="Add to album").tap()
+        page.get_by_label("Title of the new album").fill("Birds")
+        check(page, "new-album")
+        page.get_by_role("button", name="Continue").tap()
+        expect(report).to_contain_text("1 photo is in the album.")
+        assert [use["title"] for use in ada.call("GET", f"/v1/library/{own}")["uses"]] == ["Birds"]
 
 
 @pytest.mark.release

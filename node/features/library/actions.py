@@ -17,7 +17,7 @@ from node.features.library.album_actions import (
     plan_adding,
     texts_of,
 )
-from node.features.library.changes import LibraryChange
+from node.features.library.changes import LibraryChange, LibraryUndo
 from node.features.library.commands import (
     EditPosts,
     SetTimesTaken,
@@ -63,6 +63,11 @@ async def plan_change(caller: Caller, change: LibraryChange) -> Planned:
     if change.action == "add_to_album":
         return await plan_adding(caller, change.album(), media)
     planned = await plan_photos(caller, media, await _planner(caller, change, set(media)))
+    if change.post_ids is not None and change.action in ("caption", "license"):
+        named = set(change.post_ids)
+        for media_id, plan in planned.plans.items():
+            posts = {post_id: post for post_id, post in plan.posts.items() if str(post_id) in named}
+            planned.plans[media_id] = plan._replace(posts=posts)
     if change.action == "trash" and planned.failures.keys() & planned.photos.keys():
         # The posts of photos that cannot be trashed must stay.
         again = await plan_photos(caller, list(planned.plans), partial(plans.for_trash, set(planned.plans)))
@@ -92,8 +97,7 @@ async def _planner(caller: Caller, change: LibraryChange, selected: set[int]) ->
             adds = _given("keywords", change.keywords) and change.keyword_mode != "remove"
             return plans.for_keywords if adds else plans.for_medium
         case _:
-            _given("caption", change.caption)
-            return plans.for_texts
+            return partial(plans.for_caption, _given("caption", change.caption))
 
 
 def _taken(change: LibraryChange) -> str:
@@ -120,7 +124,11 @@ async def change_photos(caller: Caller, change: LibraryChange) -> Changed:
             await _set_times(caller, planned, SetTimesTaken(caller.user, (), taken, change.shift_s or 0))
         case "caption":
             caption = change.caption or ""
-            await _edit_posts(caller, planned, EditPosts(caller.user, (), caption, hashtags(caption)))
+            # The form opens with the present caption, and writing that again would drop its mentions.
+            if any(
+                post.caption != caption for plan in planned.plans.values() for post in plan.posts.values()
+            ):
+                await _edit_posts(caller, planned, EditPosts(caller.user, (), caption, hashtags(caption)))
         case "license":
             await _edit_posts(caller, planned, EditPosts(caller.user, (), license=change.license))
         case "audience":
@@ -128,6 +136,16 @@ async def change_photos(caller: Caller, change: LibraryChange) -> Changed:
             await _edit_posts(caller, planned, EditPosts(caller.user, (), audience=audience))
     await caller.node.database.visible(*{partition_of(photo.owner) for photo in planned.photos.values()})
     return Changed(planned.media, planned.photos, failures, trashed)
+
+
+async def undo_changes(caller: Caller, undo: LibraryUndo) -> Changed:
+    photos, failures, media = dict[int, Photo](), Failures(), dict[int, None]()
+    for change in undo.changes:
+        changed = await change_photos(caller, change)
+        photos |= changed.photos
+        failures |= changed.failures
+        media |= dict.fromkeys(changed.media)
+    return Changed([*media], photos, failures)
 
 
 async def _edit_posts(caller: Caller, planned: Planned, command: EditPosts) -> None:

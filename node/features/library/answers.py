@@ -8,6 +8,7 @@ import msgspec
 from cluster.partition.commands import Refused
 from node.features.library.actions import Changed
 from node.features.library.changes import LibraryChange
+from node.features.library.present_values import count_erased, undoing_changes
 from node.features.library.reads import Photo
 from node.features.library.step_actions import Planned
 from node.features.trash.actions import Done, has_trash
@@ -51,6 +52,7 @@ class LibraryResults(msgspec.Struct, frozen=True):
     # After `trash`: these posts restore the photos with `POST /v1/trash/restore`, unless they are `deleted`.
     post_ids: tuple[str, ...] = ()
     done: Done | None = None
+    undo: tuple[LibraryChange, ...] = ()  # `POST /v1/library/undo` brings the earlier values back with these.
 
 
 class LibraryPreview(msgspec.Struct, frozen=True):
@@ -61,6 +63,7 @@ class LibraryPreview(msgspec.Struct, frozen=True):
     deletes: bool  # the site has no trash
     failures: tuple[LibraryResult, ...]
     shared_with_guests: bool = False  # the album is, and is not yours: say so, and then send `for_guests`
+    erased: int = 0  # photos that would lose their caption, time or keywords to an empty value
 
 
 def _result(media_id: int, photos: Mapping[int, Photo], refusal: Refused | None) -> LibraryResult:
@@ -84,14 +87,18 @@ def view_preview(node: Node, change: LibraryChange, planned: Planned) -> Library
         deletes=change.action == "trash" and not has_trash(node),
         failures=tuple(_result(id, planned.photos, refusal) for id, refusal in planned.failures.items()),
         shared_with_guests=any(plan.meets_guests for plan in plans),
+        erased=count_erased(change, planned),
     )
 
 
-def view_results(changed: Changed) -> LibraryResults:
+def view_results(changed: Changed, change: LibraryChange | None = None) -> LibraryResults:
+    """With the `change`, the results say how to undo it."""
+    passed = (photo for id, photo in changed.photos.items() if id not in changed.failures)
     outcomes = changed.trashed.outcomes if changed.trashed else ()
     return LibraryResults(
         tuple(_result(id, changed.photos, changed.failures.get(id)) for id in changed.media),
         len(changed.failures),
         tuple(dict.fromkeys(str(outcome.item.id) for outcome in outcomes if not outcome.code)),
         changed.trashed.done if changed.trashed else None,
+        undoing_changes(change, passed) if change else (),
     )

@@ -8,7 +8,7 @@ from node.features.albums.upload_form import UPLOAD_FORM, WRONG_FILE, received_u
 from node.features.checks.publishing import CHECKED
 from node.features.library import actions
 from node.features.library.answers import LibraryPreview, LibraryResults, view_preview, view_results
-from node.features.library.changes import LibraryChange
+from node.features.library.changes import LibraryChange, LibraryUndo
 from node.features.library.finding import Catalogue
 from node.features.library.queries import LibraryQuery, LibraryValuesQuery
 from node.features.library.viewers import Uses
@@ -110,4 +110,12 @@ async def preview_library_change(node: Node, caller: Caller, body: LibraryChange
     idempotent_by_key=True,
 )  # fmt: skip
 async def change_library_photos(caller: Caller, body: LibraryChange) -> Response:
-    return render(view_results(await actions.change_photos(caller, body)))
+    return render(view_results(await actions.change_photos(caller, body), body))
+
+
+@routes.add(
+    "POST", f"{LIBRARY}/undo", "Bring back the values that a change of your photos has replaced",
+    body=LibraryUndo, answers={200: LibraryResults}, problems=(*_PROBLEMS, *CHECKED), idempotent_by_key=True,
+)  # fmt: skip
+async def undo_library_change(caller: Caller, body: LibraryUndo) -> Response:
+    return render(view_results(await actions.undo_changes(caller, body)))

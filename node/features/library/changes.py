@@ -13,6 +13,7 @@ from node.social.records import KEYWORD_MAX
 from storage.ids import IdError, parse_id
 
 CHANGED_MAX: Final = 1000  # photos of one request
+UNDONE_MAX: Final = 10 * CHANGED_MAX  # A photo is named once for each caption that its posts had.
 SHIFT_S_MAX: Final = 200 * 366 * 86_400
 
 Action = Literal[
@@ -22,7 +23,7 @@ Id = Annotated[str, Meta(max_length=20)]
 Keyword = Annotated[str, Meta(max_length=KEYWORD_MAX)]
 
 
-class LibraryChange(Struct, frozen=True, forbid_unknown_fields=True):
+class LibraryChange(Struct, frozen=True, forbid_unknown_fields=True, omit_defaults=True):
     """Each action needs the field of its name, except `trash`, `add_to_album` (`album_id`) and `shift`
     (`shift_s`). `file_texts` publishes the captions and keywords of the files, or withdraws the keywords."""
 
@@ -38,6 +39,8 @@ class LibraryChange(Struct, frozen=True, forbid_unknown_fields=True):
     shift_s: Annotated[int, Meta(ge=-SHIFT_S_MAX, le=SHIFT_S_MAX)] | None = None
     file_texts: bool | None = None
     for_guests: bool = False  # acknowledges that the album is `shared_with_guests`
+    # A caption or a licence reaches only these of the photos' posts.
+    post_ids: Annotated[tuple[Id, ...], Meta(max_length=CHANGED_MAX)] | None = None
 
     def media(self) -> list[int]:
         """Return each id once. Raises Problem invalid_field, like `album`."""
@@ -45,6 +48,18 @@ class LibraryChange(Struct, frozen=True, forbid_unknown_fields=True):
 
     def album(self) -> int:
         return _parsed("album_id", self.album_id or "")
+
+
+class LibraryUndo(Struct, frozen=True, forbid_unknown_fields=True):
+    """The `undo` of an answer, or a part of it."""
+
+    changes: Annotated[tuple[LibraryChange, ...], Meta(min_length=1, max_length=CHANGED_MAX)]
+
+    def __post_init__(self) -> None:
+        if sum(len(change.media_ids) for change in self.changes) > UNDONE_MAX:
+            raise ValueError(f"want at most {UNDONE_MAX} media_ids in all changes together")
+        if any(change.action in ("trash", "add_to_album") for change in self.changes):
+            raise ValueError("want only changes of the photos' values")
 
 
 def _parsed(field: str, text: str) -> int:

@@ -80,11 +80,23 @@ def _require_own(uses: Uses, photo: Photo) -> None:
 
 
 def for_texts(uses: Uses, photo: Photo) -> Plan:
-    """The plan for a caption."""
+    """The plan for a change of all posts of a photo."""
     require_unlocked_medium(uses.rows, photo.medium)
     if not (posts := {post_id: post for post_id, post in photo.posts.items() if not story_of(post)}):
         raise Refused("conflict", IS_STORY)
     return Plan(posts)
+
+
+def for_caption(caption: str, uses: Uses, photo: Photo) -> Plan:
+    """The form opens with the caption of one post, which the readers of another may not know."""
+    plan = for_texts(uses, photo)
+    knowing = [post_id for post_id, post in plan.posts.items() if caption and post.caption == caption]
+    circles = (
+        [(use.post_id, use.circle) for use in uses.of(photo) if use.post_id in plan.posts] if knowing else []
+    )
+    known = [Circle(uses.user), *(circle for post_id, circle in circles if post_id in knowing)]
+    widens = any(not any(own.contains(circle, uses.user) for own in known) for _, circle in circles)
+    return plan._replace(widens=widens)
 
 
 def for_license(uses: Uses, photo: Photo) -> Plan:

@@ -7,12 +7,13 @@ from typing import Final, Literal, NamedTuple
 import msgspec
 
 from cluster.clock import now_ms
-from node.features.album_access.rows import may_see
+from node.features.album_access.rows import Album, may_see
+from node.features.album_access.tree_rows import seen_ancestors
 from node.features.albums.views import AlbumPhotoFile, larger_files
 from node.features.library import sheets
 from node.features.library.finding import TOP, Catalogue, Filter, Place
 from node.features.library.reads import Photo, guest_name, is_reusable, not_found, photos_among, time_taken
-from node.features.library.viewers import Use, UseKind, Uses
+from node.features.library.viewers import Circle, Use, UseKind, Uses
 from node.features.member_groups.audience_views import group_fields
 from node.features.posts.choices import ALL_RIGHTS_RESERVED
 from node.features.posts.video_views import VideoView
@@ -196,10 +197,21 @@ def _view_use(node: ReadNode, uses: Uses, use: Use) -> LibraryUse:
         place_id, title = node.get(EntryContests).of_post(rows, use.post_id, uses.user)
     elif album and (album.owner == uses.user or (not album.trashed and may_see(rows, album, uses.user))):
         title = album.title
+    state = "trashed" if album and album.trashed else "withheld" if why_hidden(use.post) else "shown"
+    return msgspec.structs.replace(_seen_by(uses, circle, use.kind, place_id, title), state=state)
+
+
+def view_album_choice(uses: Uses, album_id: int, album: Album) -> LibraryUse:
+    """Return the use that a photo would get in the album. The title begins with those of the albums above."""
+    rows, circle = uses.rows, uses.of_album(album_id, album)
+    titles = [album.title, *(above.title for _, above in seen_ancestors(rows, album, uses.user))]
+    return _seen_by(uses, circle, "album", album_id, " \u203a ".join(reversed(titles)))
+
+
+def _seen_by(uses: Uses, circle: Circle, kind: UseKind, place_id: int, title: str) -> LibraryUse:
     return LibraryUse(
-        use.kind, str(place_id), title, NAMES[without_group(circle.audience)],
+        kind, str(place_id), title, NAMES[without_group(circle.audience)],
         of_owner=circle.owner != uses.user, members_only=circle.is_for_members,
         contributors=len(circle.people - {uses.user}), guest_links=circle.has_guests,
-        state="trashed" if album and album.trashed else "withheld" if why_hidden(use.post) else "shown",
-        **group_fields(rows, circle.audience, uses.user),
+        **group_fields(uses.rows, circle.audience, uses.user),
     )  # fmt: skip

@@ -110,6 +110,9 @@ class Requests:
         ):  # A second shift would change the time again.
             photo = await upload(self.ada, 1, taken="2020:03:01 10:00:00")
             self.fields |= {"media_ids": [photo["id"]], "action": "shift", "shift_s": 3600}
+        if path == "/v1/library/undo":
+            photo = await upload(self.ada, 1, taken="2020:03:01 10:00:00")
+            self.fields["changes"] = [{"media_ids": [photo["id"]], "action": "shift", "shift_s": -3600}]
         if path.startswith("/v1/library/"):
             await self.node.settled()
         if path.startswith("/v1/trash"):

@@ -3,7 +3,7 @@
 
 import { href } from "./addresses.js";
 import { announce } from "./announce.js";
-import { call } from "./api.js";
+import { attempt, call } from "./api.js";
 import { feedChanged } from "./device.js";
 import { h, icon, me } from "./dom.js";
 import { changePhotos, partsOf, send } from "./library_changes.js";
@@ -11,11 +11,12 @@ import { Wall, idOf } from "./library_wall.js";
 import { problemText } from "./problems.js";
 import { forward, t } from "./words.js";
 
-const SELECTION = `heliograph-library-${me.id}`; // in the session's storage, so that it outlasts paging and filters
+const SELECTION = `heliograph-library-${me.id}`; // in the session's storage, so that it outlasts paging
 const REPORT = `${SELECTION}-report`;
 const POST_MAX = 20;
 const DOWNLOAD_MAX = 10000;
 const RESTORED_AT_ONCE = 1000;
+const UNDONE_AT_ONCE = 1000; // photos, of which each change counts at least ten, because its caption may be long
 
 /** @typedef {import("./library_changes.js").Outcome} Outcome */
 
@@ -34,13 +35,18 @@ const tell = (error) => announce(problemText(error), { wrong: true });
 
 class Library {
   /** @type {Set<string>} */
-  selected = new Set(stored(SELECTION) ?? []);
+  selected = new Set();
   anchor = ""; // the photo from which Shift selects
   isBusy = false;
+  /** @type {string | null} of an undo whose outcome is unknown */
+  undoKey = null;
 
   /** @param {HTMLFormElement} form */
   constructor(form) {
     this.form = form;
+    const query = new URLSearchParams(form.dataset.filter);
+    if (!query.has("year") && !query.has("month")) query.delete("sort"); // Otherwise it says which date they mean.
+    this.filter = String(query);
     this.report = /** @type {HTMLElement | null} */ (form.querySelector(".library-report"));
     const months = /** @type {HTMLElement} */ (form.querySelector(".library-months"));
     this.wall = new Wall(months, form.dataset.back ?? "", (tile) => this.tick(tile));
@@ -50,7 +56,9 @@ class Library {
     this.control("clear").addEventListener("click", () => (this.select([...this.selected], false), this.control("all").focus()));
     this.control("all").addEventListener("click", () => this.found("").then((ids) => this.select(ids, true), tell));
     form.addEventListener("submit", (event) => this.submitted(event));
-    this.select([], true);
+    // The selection of another search is dropped, because its photos are not on the screen.
+    const { filter, ids } = stored(SELECTION) ?? {};
+    this.select(ids && filter === this.filter ? ids : [], true);
     if (stored(REPORT)) this.showReport(stored(REPORT));
     stored(REPORT, null);
   }
@@ -76,7 +84,7 @@ class Library {
     const count = this.selected.size;
     this.control("count").textContent = count ? t("library_selected", { count }) : "";
     this.control("clear").hidden = !count;
-    stored(SELECTION, [...this.selected]);
+    stored(SELECTION, { filter: this.filter, ids: [...this.selected] });
   }
 
   /** The ids of all photos that the filter finds, also of those that are not loaded. @param {string} month */
@@ -219,6 +227,7 @@ class Library {
   /** @param {Outcome} outcome */
   showReport(outcome) {
     const report = /** @type {HTMLElement} */ (this.report);
+    this.undoKey = null;
     const failures = outcome.results.filter(({ error }) => error);
     const count = outcome.results.length - failures.length;
     const done = outcome.action === "add_to_album" ? "added" : outcome.done;
@@ -232,7 +241,7 @@ class Library {
         "div",
         { class: "choice" },
         status,
-        done === "trashed" && count > 0 && h("button", { class: "button", type: "button", onclick: () => this.undo(outcome).catch(tell) }, t("trash_undo")),
+        ((done === "trashed" && count > 0) || outcome.undo?.length > 0) && h("button", { class: "button", type: "button", onclick: () => this.undoOnce(outcome) }, t("trash_undo")),
         h("button", { class: "step", type: "button", "aria-label": t("close"), onclick: close }, icon("close")),
       ),
       failures.length ? h("ul", { class: "library-failures" }, failures.map(line)) : "",
@@ -241,8 +250,34 @@ class Library {
     status.focus({ preventScroll: true });
   }
 
+  /** @param {Outcome} outcome */
+  async undoOnce(outcome) {
+    if (this.isBusy) return;
+    this.isBusy = true;
+    try {
+      await (outcome.action === "trash" ? this.restore(outcome) : this.undo(outcome));
+    } catch (error) {
+      this.isBusy = false;
+      tell(error);
+    }
+  }
+
+  /** After a failure, another try goes on with the rest, so no time is shifted twice. @param {Outcome} outcome */
+  async undo(outcome) {
+    const results = new Map(outcome.results.filter(({ error }) => !error).map((result) => [result.id, result]));
+    while (outcome.undo.length) {
+      let count = 0;
+      const changes = outcome.undo.filter(({ media_ids: ids }) => (count += Math.max(10, ids.length)) <= UNDONE_AT_ONCE);
+      const answer = await send("/v1/library/undo", { changes }, (this.undoKey ??= attempt()));
+      this.undoKey = null;
+      outcome.undo.splice(0, changes.length);
+      for (const result of answer.results) if (result.error) results.set(result.id, result);
+    }
+    this.reload({ ...outcome, results: [...results.values()], done: "restored", problem: "" });
+  }
+
   /** @param {Outcome} trashed */
-  async undo(trashed) {
+  async restore(trashed) {
     let failed = 0;
     for (const part of partsOf(trashed.posts, RESTORED_AT_ONCE)) failed += (await send("/v1/trash/restore", { post_ids: part, guest_links: true })).failed;
     const results = failed ? [] : trashed.results.filter(({ error }) => !error);

@@ -18,12 +18,12 @@ const AGAIN_MS = 3000;
 const UNITS_S = { days: 86400, hours: 3600, minutes: 60, seconds: 1 };
 
 /** @typedef {{id: string, name: string, error: {reason: string, detail: string} | null}} Result */
-/** @typedef {{action: string, results: Result[], posts: string[], done: string, problem: string}} Outcome */
+/** @typedef {{action: string, results: Result[], posts: string[], undo: {media_ids: string[]}[], done: string, problem: string}} Outcome */
 
 /** The body of a change, as `forms.py` reads it. @param {string} action @param {HTMLFormElement} form */
 function changeOf(action, form) {
   const { keywords, direction, file_texts: texts, ...fields } = Object.fromEntries([...new FormData(form)].map(([name, value]) => [name, String(value)]));
-  delete fields.title; // It only filters the albums.
+  for (const name of ["title", "new_title", "new_audience"]) delete fields[name]; // These only lead to an album.
   if (direction) {
     const seconds = Object.entries(UNITS_S).reduce((sum, [name, unit]) => sum + Number(fields[name]) * unit, 0);
     return { action, shift_s: direction === "earlier" ? -seconds : seconds };
@@ -33,8 +33,7 @@ function changeOf(action, form) {
 }
 
 /** A repeated request has the same key, so no time is shifted twice. @param {string} path @param {object} body */
-export async function send(path, body) {
-  const key = attempt();
+export async function send(path, body, key = attempt()) {
   for (let tries = 1; ; tries += 1) {
     try {
       return await call("POST", path, { body, key });
@@ -49,13 +48,28 @@ export async function send(path, body) {
 /** @param {string[]} ids @param {number} size */
 export const partsOf = (ids, size) => Array.from({ length: Math.ceil(ids.length / size) }, (_, at) => ids.slice(at * size, (at + 1) * size));
 
-/** @param {string} action @param {string} title */
-async function fieldsOf(action, title = "") {
-  const page = await loadPage(href(`/library/change?${new URLSearchParams({ action, title })}`));
+/** The fields open with the present values of the photos. @param {string} action @param {string[]} ids @param {string} title */
+async function fieldsOf(action, ids, title = "") {
+  const named = ids.length > PART ? [["differ", "on"]] : ids.map((id) => ["media", id]);
+  const page = await loadPage(href(`/library/change?${new URLSearchParams([["action", action], ["title", title], ...named])}`));
   const fields = page?.querySelector("[data-fields]");
   if (!fields) throw new Told(t("load_failed"));
   fields.querySelector("noscript")?.remove();
   return /** @type {HTMLElement} */ (fields);
+}
+
+/** Make the new album if the form asks for one, and choose it, so that another try makes no second one.
+ * @param {HTMLFormElement} form */
+async function makeAlbum(form) {
+  if (form.album_id?.value !== "new") return;
+  const title = form.new_title.value.trim();
+  if (!title) throw new Told(t("library_needs_title"));
+  const group = form.new_audience.value.match(/\d+$/)?.[0];
+  const body = { title, ...(group ? { group_id: group } : { audience: form.new_audience.value }) };
+  if (form.dataset.album !== JSON.stringify(body)) Object.assign(form.dataset, { album: JSON.stringify(body), key: attempt() });
+  const { id } = await send("/v1/albums", body, form.dataset.key);
+  form.album_id.prepend(new Option(title, id));
+  form.album_id.value = id;
 }
 
 class Change {
@@ -71,7 +85,7 @@ class Change {
   constructor(action, ids) {
     this.ids = [...ids];
     /** @type {Outcome} */
-    this.outcome = { action, results: [], posts: [], done: "changed", problem: "" };
+    this.outcome = { action, results: [], posts: [], undo: [], done: "changed", problem: "" };
   }
 
   /** @param {number} done */
@@ -83,7 +97,7 @@ class Change {
   async check(body) {
     const { action } = this.outcome;
     const [left, selected, others] = [new Set(this.ids), new Set(this.ids), new Set()];
-    const counts = { widened: 0, still_shared: 0, for_good: 0, will_fail: 0 };
+    const counts = { widened: 0, still_shared: 0, for_good: 0, erased: 0, will_fail: 0 };
     [this.body, this.parts] = [body, []];
     let isForGuests = false;
     for (const all of partsOf(this.ids, this.ids.length > 10 * LARGE_PART ? LARGE_PART : PART)) {
@@ -101,13 +115,14 @@ class Change {
       for (const id of preview.other_ids) if (!selected.has(id)) others.add(id);
       isForGuests ||= preview.shared_with_guests;
       counts.widened += preview.widened;
+      counts.erased += preview.erased;
       counts.still_shared += preview.still_shared;
       counts.for_good += preview.deletes ? preview.photos : 0;
       counts.will_fail += preview.failures.length;
     }
     this.progress.hidden = true;
-    const { widened, will_fail: failing, ...rest } = counts;
-    const named = { [action === "trash" ? "others_stay" : "others"]: others.size, [["file_texts", "keywords"].includes(action) ? "widened_texts" : "widened"]: widened, ...rest };
+    const { widened, erased, will_fail: failing, ...rest } = counts;
+    const named = { [action === "trash" ? "others_stay" : "others"]: others.size, [["file_texts", "keywords", "caption"].includes(action) ? "widened_texts" : "widened"]: widened, [`erased_${action}`]: erased, ...rest };
     const told = Object.entries(named).filter(([, count]) => count);
     if (told.length && failing) told.push(["will_fail", failing]);
     this.warnings = told.map(([key, count]) => t(`library_${key}`, { count }));
@@ -126,6 +141,7 @@ class Change {
         const answer = await send("/v1/library/change", { ...this.body, media_ids: part });
         outcome.results.push(...answer.results);
         outcome.posts.push(...answer.post_ids);
+        outcome.undo.push(...answer.undo);
         outcome.done = answer.done ?? outcome.done;
       } catch (error) {
         this.progress.hidden = true;
@@ -166,14 +182,19 @@ export async function changePhotos(action, title, ids, place) {
     place.hidden = false;
     await checkAndAct({ action }).finally(() => (place.hidden = true));
   } else {
-    const fields = await fieldsOf(action);
+    const fields = await fieldsOf(action, ids);
     fields.querySelector("#title")?.addEventListener("input", async ({ target }) => {
       const { value } = /** @type {HTMLInputElement} */ (target);
-      const albums = (await fieldsOf(action, value).catch(() => null))?.querySelector("[data-albums]");
+      const albums = (await fieldsOf(action, [], value).catch(() => null))?.querySelector("[data-albums]");
       if (albums && value === /** @type {HTMLInputElement} */ (target).value) fields.querySelector("[data-albums]")?.replaceWith(albums);
     });
+    fields.querySelector("[data-new]")?.addEventListener("click", () => {
+      const form = /** @type {HTMLFormElement} */ (fields.closest("form"));
+      form.album_id.value = "new";
+      form.new_title.focus();
+    });
     const options = { title, confirm: t("library_continue"), fields: [fields, change.progress] };
-    if (!(await watched(change, (form) => checkAndAct(changeOf(action, form)), options))) change.warnings = [];
+    if (!(await watched(change, (form) => makeAlbum(form).then(() => checkAndAct(changeOf(action, form))), options))) change.warnings = [];
   }
   if (change.warnings.length) {
     const list = h("ul", { class: "library-warnings" }, ...change.warnings.map((text) => h("li", {}, text)));
