@@ -1,4 +1,4 @@
-"""Opens the menus of a page, and the sections of the settings."""
+"""Opens the menus of a page and the sections of the settings, and answers questions."""
 
 
 def open_menu(page, label="More actions"):
@@ -9,3 +9,10 @@ def open_menu(page, label="More actions"):
 
 def unfold(page, section):
     page.locator(".rows summary", has_text=section).click()
+
+
+def confirm(page, text):
+    """Press a button that asks first, and agree."""
+    question = page.locator(".question", has=page.locator("summary", has_text=text)).first
+    question.locator("summary").click()
+    question.get_by_role("button").click()

@@ -53,7 +53,7 @@ def test_posts_move_from_instagram_and_into_an_archive(visit, people, tmp_path):
         posts = ada.call("GET", f"/v1/users/{ada.id}/photos")["photos"]
         assert {post["caption"] for post in posts} == {"Straße"}
         page.get_by_role("button", name="Make an archive").click()
-        expect(page.get_by_role("button", name="Delete")).to_be_visible()  # the form's response has arrived
+        expect(page.locator("summary", has_text="Delete")).to_be_visible()  # the form's response has arrived
         for _ in range(60):
             page.reload()
             if page.get_by_role("link", name="Download").count():

@@ -37,7 +37,7 @@ def expect_photo(page):
 def take_step(page, contest, name, after=""):
     page.goto(f"{contest}/manage")
     if after:
-        page.get_by_text(after).click()
+        page.locator("summary", has_text=after).click()
     assert not serious_findings(page)
     press(page, name)
 
@@ -72,6 +72,7 @@ def publish(organiser, contest, member):
     organiser.goto(f"{contest}/manage")
     press(organiser, "Review and publish", "link")
     assert not serious_findings(organiser)
+    organiser.locator("summary", has_text="Publish results").click()
     press(organiser, "Publish results")
     organiser.goto(contest)
     expect(organiser.locator("main")).to_contain_text("First place")

@@ -7,6 +7,7 @@ from playwright.sync_api import expect
 
 from node.features.sign_in.totp import STEP_S, code_at
 from tests.browser.conftest import PHONE
+from tests.browser.menus import confirm
 from tests.browser.test_quality import serious_findings
 from tests.node.node_fixture import PASSWORD
 
@@ -40,7 +41,7 @@ def test_somebody_signs_in_in_every_way_and_loses_the_phone(visit, people, url):
         page.goto(f"{site}/settings/security")
         page.get_by_label("Name, such as").fill("Phone")
         page.get_by_role("button", name="Add passkey").click()
-        expect(page.get_by_role("button", name="Remove: Phone")).to_be_visible()
+        expect(page.locator("summary", has_text="Remove: Phone")).to_be_visible()
         assert not serious_findings(page)
         page.get_by_role("link", name="Set up app").click()
         expect(page.get_by_role("img", name="QR code")).to_be_visible()
@@ -109,7 +110,7 @@ def test_an_app_on_another_origin_gets_its_code_in_a_popup(visit, url, people):
         fields = {**app, "grant_type": "authorization_code", "code": page.url.partition("=")[2]}
         assert ada.call("POST", "/oauth/token", json=fields)["scope"] == asked["scopes"]
         page.goto(f"{url}/settings/apps")
-        page.get_by_role("button", name="Revoke access").click()
+        confirm(page, "Revoke access")
         page.get_by_text("No app uses your account").wait_for()
 
 

@@ -4,6 +4,7 @@ import pytest
 from playwright.sync_api import expect
 
 from tests.browser.conftest import PHONE
+from tests.browser.menus import confirm
 from tests.browser.test_quality import serious_findings
 from tests.cli.user.folders import folder_with
 from tests.node.features.albums.test_uploads import CUT_SHORT, VIDEO
@@ -211,5 +212,6 @@ def test_ranges_of_photos_are_moved_and_removed(visit, people):
         page.get_by_role("dialog").get_by_role("button", name="Remove from album").click()
         page.wait_for_url("**done=removed")
         page.select_option("#by", "name_descending")
-        press("Sort", "sorted")
+        confirm(page, "Sort")
+        page.wait_for_url("**done=sorted")
         assert order(ada, album) == "87652"

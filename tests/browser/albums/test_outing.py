@@ -10,6 +10,7 @@ from tests.browser.albums.test_adding import PATIENCE_MS, drop, file, folder_wit
 from tests.browser.albums.test_viewing import at_photo
 from tests.browser.api_users import Newcomers, speck
 from tests.browser.conftest import DESK, PHONE
+from tests.browser.menus import confirm
 from tests.browser.test_photographs import swipe
 from tests.cli.live import running
 
@@ -87,7 +88,7 @@ def test_120_photos_are_added_sorted_viewed_and_downloaded(visit, certificate, t
             page.locator(".page-head .menu summary").click()
             page.get_by_role("link", name="Arrange").click()
             page.select_option("#by", "name")
-            page.get_by_role("button", name="Sort").click()
+            confirm(page, "Sort")
             expect(page.locator(".album-picks label").first).to_contain_text("IMG_1.jpg")
         photos = photos_of(ada, album)
         assert [photo["name"] for photo in photos] == names[::-1]
