@@ -38,7 +38,8 @@ async def invite_as_admin(caller: Caller, uses: int, days: float, note: str, gro
     caller.require_admin()
     if group_id:
         await before_inviting(caller, group_id)
-    invitation = await caller.node.get(SiteInvitations).invite(caller.user, uses, days, note, group_id)
+    invitations = caller.node.get(SiteInvitations)
+    invitation = await invitations.invite(caller.user, uses, days, note, group_id, caller.retry)
     await caller.audit("invite", str(invitation), note)
     return invitation
 

@@ -13,6 +13,7 @@ from cluster.row_cache.exactness import exactness
 from node.features.sign_up import invitation_commands
 from node.features.sign_up.invitation_commands import SignUpInvitation
 from node.runtime.account_links import last_part
+from node.runtime.database import Retry
 from node.runtime.logs import get_logger
 from node.runtime.node import Node
 from node.runtime.site_settings import DAY_MS
@@ -49,7 +50,7 @@ class SiteInvitations:
         try:
             self._signer.verify(_PURPOSE, (id,), 0, signature, -1, time_of(int(id, 16)))
             return int(id, 16)
-        except (TokenError, ValueError):
+        except TokenError, ValueError:
             raise Refused("invitation_unknown", "this is not an invitation to this site") from None
 
     def token(self, invitation: int) -> str:
@@ -57,18 +58,23 @@ class SiteInvitations:
         id = f"{invitation:0{_ID_CHARACTERS}x}"
         return id + self._signer.sign(_PURPOSE, (id,), 0, time_of(int(id, 16)))
 
-    async def invite(self, by: int, uses: int, days: float, note: str, group_id: int = 0) -> int:
+    async def invite(
+        self, by: int, uses: int, days: float, note: str, group_id: int = 0, retry: Retry | None = None
+    ) -> int:
         """Create an invitation and return its id. Raises Refused `invalid_field`, `conflict`."""
-        return await self._invite(by, uses, now_ms() + int(days * DAY_MS), note, "user", group_id)
+        return await self._invite(by, uses, now_ms() + int(days * DAY_MS), note, "user", group_id, retry)
 
     async def _invite(
-        self, by: int, uses: int, expires_ms: int, note: str, role: str, group_id: int = 0
-    ) -> int:
+        self, by: int, uses: int, expires_ms: int, note: str, role: str, group_id: int = 0,
+        retry: Retry | None = None,
+    ) -> int:  # fmt: skip
         plain = invitation_commands.MakeInvitation(by, uses, expires_ms, note, role)
         command = invitation_commands.InviteToGroup(plain, group_id) if group_id else plain
         # On a full disk, users cannot be invited. The first admin can, because a new node must start.
         grows = role == "user"
-        created = await self._database.do(SITE_PARTITION, command, invitation_commands.Made, grows=grows)
+        created = await self._database.do(
+            SITE_PARTITION, command, invitation_commands.Made, by=by, retry=retry, grows=grows
+        )
         await self._database.visible(SITE_PARTITION)
         return created.result.invitation
 

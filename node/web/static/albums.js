@@ -43,9 +43,9 @@ addEventListener("click", (event) => {
 document.querySelector("[data-caption]")?.addEventListener("click", async (event) => {
   event.preventDefault();
   const { dataset, textContent: title } = event.currentTarget;
-  const field = h("textarea", { rows: 3, dir: "auto", "aria-label": title }, dataset.caption);
+  const field = h("textarea", { name: "caption", rows: 3, dir: "auto", "aria-label": title }, dataset.caption);
   const act = () => call("PATCH", dataset.texts, { body: { caption: field.value, everywhere: "everywhere" in dataset } });
-  if (await ask({ title, detail: dataset.detail, confirm: t("save"), fields: [field], act })) location.reload();
+  if (await ask({ title, detail: dataset.detail, confirm: t("save"), fields: [field], act, kept: dataset.texts })) location.reload();
 });
 
 // Photos come first; these scripts can wait.

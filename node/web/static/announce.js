@@ -18,9 +18,10 @@ export function announce(text, { wrong = false } = {}) {
 
 /**
  * Show a modal dialog. Resolves with the result of `read` if it was confirmed, otherwise with null. `act` runs before the
- * dialog closes; if it fails, the dialog shows the problem and keeps everything that was typed.
+ * dialog closes; if it fails, the dialog shows the problem and keeps everything that was typed. With a name in `kept`, its named fields
+ * return when it is opened again after a reload.
  */
-export function ask({ title, detail, confirm, danger = false, fields = [], read = () => true, act = async () => {} }) {
+export function ask({ title, detail, confirm, danger = false, fields = [], read = () => true, act = async () => {}, kept = "" }) {
   const wrong = h("p", { class: "wrong", role: "alert", hidden: true });
   const sure = h("button", { class: danger ? "button quiet danger" : "button", value: "yes" }, confirm);
   let answer = null;
@@ -58,7 +59,11 @@ export function ask({ title, detail, confirm, danger = false, fields = [], read 
       ),
     ),
   );
-  return show(dialog).then((value) => (value === "yes" ? answer : null));
+  const keeping = !kept ? null : import("./form_keeper.js").then(({ Keeper }) => new Keeper(sure.form, kept).start(), () => null);
+  return show(dialog).then(async (value) => {
+    (await keeping)?.forget();
+    return value === "yes" ? answer : null;
+  });
 }
 
 /** Show a dialog until it closes. Resolves with its return value. */

@@ -22,10 +22,10 @@ export async function toggleLike(row) {
 
 /** Resolves with the changed comment, or with null if the dialog was cancelled. */
 export async function edit(row) {
-  const field = h("textarea", { id: "new-text", rows: 4, maxlength: 2200, dir: "auto", required: true }, row.querySelector(".text").textContent);
+  const field = h("textarea", { id: "new-text", name: "text", rows: 4, maxlength: 2200, dir: "auto", required: true }, row.querySelector(".text").textContent);
   let edited = null;
   const act = async (text) => (edited = await call("PATCH", `/v1/comments/${row.dataset.comment}`, { body: { text } }));
   const label = h("label", { class: "unseen", for: field.id }, t("comment_edit"));
-  await ask({ title: t("comment_edit"), confirm: t("save"), fields: [label, field], read: () => field.value.trim(), act });
+  await ask({ title: t("comment_edit"), confirm: t("save"), fields: [label, field], read: () => field.value.trim(), act, kept: `edit ${row.dataset.comment}` });
   return edited;
 }

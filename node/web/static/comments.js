@@ -9,6 +9,8 @@ import { Unsure, outcomeOf, tellProblem } from "./problems.js";
 import { tellTimes } from "./times.js";
 import { t } from "./words.js";
 
+const QUOTED_MAX = 200; // characters
+
 class PostComments extends HTMLElement {
   connectedCallback() {
     this.list = this.querySelector(".said-list");
@@ -201,7 +203,7 @@ class PostComments extends HTMLElement {
 
   async remove_(row) {
     const act = () => call("DELETE", `/v1/comments/${row.dataset.comment}`);
-    if (await ask({ title: t("delete_comment"), confirm: t("delete"), danger: true, act })) this.drop(row);
+    if (await ask({ title: t("delete_comment"), detail: row.querySelector(".text").textContent.slice(0, QUOTED_MAX), confirm: t("delete"), danger: true, act })) this.drop(row);
   }
 
   drop(row) {

@@ -13,7 +13,7 @@ const isBox = ({ type }) => type === "checkbox" || type === "radio";
  * @param {HTMLFormElement} form
  * @returns {any[]} its named fields that people can change
  */
-export const entriesOf = (form) => [...form.elements].filter((field) => field.matches(':is(input, select, textarea)[name]:not([type="hidden"])'));
+export const entriesOf = (form) => [...form.elements].filter((field) => field.matches(':is(input, select, textarea)[name]:not([type="hidden"], [hidden])'));
 
 /** @param {HTMLFormElement} form */
 export const secretsOf = (form) => entriesOf(form).filter((field) => field.matches(SECRET));

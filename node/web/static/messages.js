@@ -267,7 +267,7 @@ async function personCalled(name) {
 /** The buttons of a group that need a script. */
 function listenToMenu(menu, talk) {
   const path = `/v1/conversations/${talk}`;
-  const asked = async (title, field, act) => (await ask({ title, confirm: t("save"), fields: [field], act })) && location.reload();
+  const asked = async (title, field, act) => (await ask({ title, confirm: t("save"), fields: [field], act, kept: `${path} ${title}` })) && location.reload();
   menu.addEventListener("click", async ({ target }) => {
     const button = target.closest("[data-act]");
     if (button?.dataset.act === "rename") {

@@ -240,6 +240,6 @@ component("people-picker", PeoplePicker);
  * @returns {PeoplePicker}
  */
 export function peoplePicker(id, label, { many = false } = {}) {
-  const traits = { id, required: many, autofocus: true, autocomplete: "off", autocapitalize: "none", spellcheck: "false", dir: "auto" };
+  const traits = { id, name: id, required: many, autofocus: true, autocomplete: "off", autocapitalize: "none", spellcheck: "false", dir: "auto" };
   return h("people-picker", {}, h("label", { for: id }, label), many ? h("textarea", { ...traits, rows: 1 }) : h("input", traits));
 }

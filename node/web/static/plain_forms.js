@@ -193,10 +193,11 @@ async function submit(event) {
   }
 }
 
+/** The editor of a post makes its keeper when it has loaded the photos. */
 function keepForms() {
   for (const form of document.querySelectorAll("form")) {
     const isSignIn = !me.id && form.querySelector('[autocomplete="current-password"]');
-    if (form.matches('[method="post"], [method="dialog"]') && !form.matches("[data-unkept], dialog *") && !isSignIn && entriesOf(form).length) keep(form);
+    if (form.matches('[method="post"], [method="dialog"]') && !form.matches("[data-unkept], :is(dialog, edit-post) *") && !isSignIn && entriesOf(form).length) keep(form);
   }
 }
 

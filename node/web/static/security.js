@@ -2,6 +2,7 @@
 
 import { call } from "./api.js";
 import { component } from "./dom.js";
+import { keeperOf } from "./form_keeper.js";
 import { bytes, encoded, WithPasskey } from "./passkeys.js";
 
 class NewPasskey extends WithPasskey {
@@ -13,6 +14,7 @@ class NewPasskey extends WithPasskey {
       attestation: encoded(response.attestationObject),
     };
     await call("PUT", "/v1/users/me/security/passkeys", { body });
+    keeperOf(this.form)?.forget();
     location.reload();
   }
 

@@ -21,6 +21,36 @@ from tests.node.features.visibility.route_paths import template_of
 
 ADMIN = SimpleNamespace(name=PEOPLE[0], password=PASSWORD)
 ROUTES = sorted(route.path for routes in WEB_APP for route, _ in routes.handlers if route.method == "GET")
+# Routes of which the search finds no page, with the reason.
+UNREACHED = {
+    route: reason
+    for reason, routes in {
+        "a file, data or a redirect": (
+            "/@<username>/download", "/admin/import/links.csv", "/assets/<version>/<path:name>",
+            "/authorize_interaction", "/events/<id:event_id>/bookings.csv", "/events/<id:event_id>/state",
+            "/favicon.ico", "/live/state", "/manifest.webmanifest", "/p/shared/<token>/download",
+            "/p/shared/<token>/photos/<id:media_id>/download", "/settings/deletion", "/sw.js",
+            "/stories/<id:story_id>",
+        ),
+        "it has no fields": (
+            "/@<username>/awards", "/albums/<id:album_id>/albums", "/albums/<id:album_id>/consent",
+            "/albums/<id:album_id>/embed", "/contests/seasons/<id:season_id>/take-over", "/docs/site/<name>",
+            "/events/<id:event_id>/ticket/<id:number>", "/p/<id:post_id>/comments/<id:comment_id>",
+            "/p/<id:post_id>/embed", "/p/<id:post_id>/similar", "/p/<id:post_id>/why", "/places/<name>",
+            "/p/shared/<token>/<id:post_id>", "/p/shared/<token>/photos/<id:media_id>",
+            "/settings/album-uploads", "/settings/members-only", "/settings/webhooks/<id:webhook_id>",
+            "/settings/weekly-mail/off/<token>",
+        ),
+        "a step of signing in, which needs a secret, an app or a provider": (
+            "/admin/sign-in/provider", "/join/<token>", "/oauth/authorize", "/settings/provider",
+            "/settings/terminal", "/setup/<token>", "/sign-in/address/<token>", "/sign-in/oidc/callback",
+            "/sign-in/new-password/<token>", "/sign-in/oidc/join", "/sign-in/oidc/link/<token>",
+        ),
+        "needs federation, and so a public address": ("/admin/federation/server", "/settings/federation"),
+        "needs a guest's upload": ("/albums/<id:album_id>/waiting",),
+    }.items()
+    for route in routes
+}  # fmt: skip
 LINK = re.compile(r'<a [^>]*href="(/[^"#]*)')
 PAGES_PER_ROUTE = 12  # Some things have other links than others, such as the admin's own.
 
@@ -74,12 +104,18 @@ def _add_things(http):
     )
     call(ADMIN.name, "POST", "/v1/contests", theme="Light", deadline="2099-01-01T10:00:00Z")
     call(ADMIN.name, "POST", "/v1/saved/collections", name="Later")
-    return [f"/albums/{album['id']}", f"/events/{event['id']}", httpx.URL(link["url"]).path]
+    call(ADMIN.name, "POST", "/v1/admin/site", invitations_each=3)
+    adding = call(ADMIN.name, "POST", "/v1/guest-links", album_id=album["id"], may_add=True)
+    return [
+        f"/albums/{album['id']}", f"/events/{event['id']}",
+        *(httpx.URL(one["url"]).path for one in (link, adding)),
+        *(f"/library/{page}media={own[0]['media'][0]['id']}" for page in ("change?action=caption&", "add?")),
+    ]  # fmt: skip
 
 
 def _crawl(http, more):
     pages, seen = {route: {} for route in ROUTES}, set()
-    waiting = [*(route for route in ROUTES if not PARAMETER.search(route)), *more]
+    waiting = [*more, *(route for route in ROUTES if not PARAMETER.search(route))]
     for path in waiting:
         route = template_of(path)
         if path in seen or route not in pages or len(pages[route]) >= PAGES_PER_ROUTE:

@@ -89,7 +89,7 @@ async function report(link) {
     const body = { kind: "comment", id: new URL(link.href).searchParams.get("comment"), category, text, forward: Boolean(forward) };
     return call("POST", "/v1/reports", { body, key: attempt() });
   };
-  if (await ask(/** @type {any} */ ({ title, detail, confirm, fields, act }))) announce(t("albums_reported"));
+  if (await ask(/** @type {any} */ ({ title, detail, confirm, fields, act, kept: link.href }))) announce(t("albums_reported"));
 }
 
 /**
