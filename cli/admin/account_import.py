@@ -143,7 +143,7 @@ def _print_missing(missing: dict[str, Any], *, is_done: bool) -> None:
         return
     _note_missing(missing)
     if lines := ", ".join(map(str, missing["unreadable_lines"])):
-        note(f"nothing can be imported with --missing until these lines are corrected or deleted: {lines}")
+        note(f"nothing can be imported with --missing until these lines are corrected: {lines}")
     elif missing["people"]:
         note(f"--create --confirm-missing {missing['confirmation']} {missing['action']}s {_whom(missing)}")
     else:

@@ -32,7 +32,7 @@ MODES: Final = ("open", "invitation", "approval", "closed")
 COLOURS: Final = ("sun", "sea", "wood")
 TEXTS: Final = ("rules", "terms", "privacy", "legal-notice", "minimum-age")
 DAYS: Final = click.IntRange(0, 3650)
-KINDS: Final = {"sign-ups": "sign_ups", "failed-sign-ins": "failures", "admin": "admin"}
+KINDS: Final = {"sign-ups": "sign_ups", "failed-sign-ins": "failures", "admin": "admin", "reports": "reports"}
 
 
 @click.group()

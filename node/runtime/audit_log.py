@@ -17,16 +17,17 @@ from cluster.replication.waiters import Postponed
 from node.runtime.database import Database
 from node.runtime.logs import get_logger
 from node.social.audit import (
+    ALL_STREAMS,
     ENTRIES_PER_COMMAND_MAX,
-    STREAMS,
     SUBJECT_MAX,
     AuditEntry,
     Recorded,
     RecordEvents,
 )
+from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION
 
-Stream = Literal["sign_ups", "failures", "admin"]
+Stream = Literal["sign_ups", "failures", "admin", "reports"]
 
 QUEUE_MAX: Final = 2000  # different events
 # Actions of admins, and looks at private content. Their responses wait for the log, so they are few, and a
@@ -79,6 +80,12 @@ class AuditLog:
         self._queue[queued] = (at, count + 1)
         self._changed.set()
 
+    def note_report(self, event: Literal["report", "appeal"], username: str, detail: str = "") -> None:
+        """Queue a report about an account, or its appeal. The reporter stays unnamed, because an admin reads
+        also the entries about their own account."""
+        if self._database.level >= Level.VERSION_1_4:
+            self.note("reports", event, subject=username, detail=detail)
+
     async def flush(self) -> None:
         """Wait until all queued events are written, for at most WRITE_TIMEOUT_S."""
         if self._queue:
@@ -125,7 +132,7 @@ class AuditLog:
 def _to_records(batch: dict[Event, tuple[int, int]]) -> list[Recorded]:
     return [
         Recorded(
-            STREAMS[note.stream],
+            ALL_STREAMS[note.stream],
             AuditEntry(note.event, at_ms, note.actor, note.subject, note.detail, note.address, count),
         )
         for note, (at_ms, count) in batch.items()

@@ -216,6 +216,12 @@ class Caller:
         self.note.is_change = False  # the route need not log it again
         await self.node.audit.flush()
 
+    async def audit_if(self, is_change: bool, event: str, subject: str = "", detail: str = "") -> None:
+        """Like `audit`, for a form that may be saved as it was."""
+        self.note.is_change = False
+        if is_change:
+            await self.audit(event, subject, detail)
+
 
 def check_accepted(node: ReadNode, signed: Signed | None) -> None:
     """Let nobody publish before they have accepted the site's present texts. Reading and deleting go on, so

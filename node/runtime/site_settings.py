@@ -104,6 +104,7 @@ _LOGO: Final = "site.logo"  # its version in hexadecimal
 _DARK_LOGO: Final = "site.dark_logo"
 _LOGO_ONLY: Final = "site.logo_only"
 _ACCENT: Final = "site.accent"
+_NOT_CHOSEN: Final = {"federation_url", "federation_since_ms", "federation_on_ms"}  # they follow the mode
 
 
 class SiteView(msgspec.Struct, frozen=True):
@@ -180,9 +181,6 @@ class SiteChanges(msgspec.Struct, frozen=True):
     federation_on_ms: int | None = None
     trash_days: int | None = None
     embedding: str | None = None
-
-    def names(self) -> tuple[str, ...]:
-        return tuple(name for name in self.__struct_fields__ if getattr(self, name) is not None)
 
 
 def view_of(rows: Reader) -> tuple[SiteView, bool]:
@@ -291,8 +289,9 @@ class Site(SiteReader):
         await self._database.require_current(META_PARTITION, SITE_PARTITION)
         return self.view()
 
-    async def change(self, changes: SiteChanges, by: int = 0) -> None:
-        """Raises Refused `invalid_field` or `conflict`, and then changes nothing."""
+    async def change(self, changes: SiteChanges, by: int = 0) -> tuple[str, ...]:
+        """Return the names of the settings that had another value. Raises Refused `invalid_field` or
+        `conflict`, and then changes nothing."""
         await self._database.require_current(META_PARTITION, SITE_PARTITION)
         if changes.dark_logo or changes.logo_only or changes.accent or changes.new_accounts == MEMBERS_ONLY:
             self._database.require_level(Level.VERSION_1_2)
@@ -306,11 +305,14 @@ class Site(SiteReader):
             await self._keep_for_members()
         elif _READERS in settings and self._database.level >= Level.VERSION_1_4:
             settings = {_CLOSED: str(now_ms())} | settings
+        changed = {name.removeprefix("site.") for name in settings} - _NOT_CHOSEN
         if rules is not None and rules != self.view().rules:
+            changed.add("rules")
             await self.publish_text(by, site_texts.RULES, rules, important=False)
         await self._store(settings)
         if opens:
             await self._keep_for_members()  # for those who first wrote during the first pass
+        return tuple(name for name in SiteChanges.__struct_fields__ if name in changed)
 
     async def _keep_for_members(self) -> None:
         """Hide the accounts and seasons that have something for "All members" from visitors."""

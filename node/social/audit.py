@@ -1,7 +1,7 @@
-"""The audit log: sign-ups, failed sign-ins and admin actions. It is bounded, and replicated like all other
-rows.
+"""The audit log: sign-ups, failed sign-ins, reports and admin actions. It is bounded, and replicated like all
+other rows.
 
-Each of the three streams has its own bound, so that a flood of failed sign-ins cannot push out admin actions.
+Each stream has its own bound, so that a flood of failed sign-ins cannot push out admin actions.
 Client addresses help to recognise an attack while it lasts, and are removed after a time that the site's
 settings determine (`moderation/legal_retention_commands.py`). Entries contain names, ids and fixed words,
 never the content of a password field.
@@ -16,6 +16,7 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION
 from node.social.state_machine import encode
 from storage.ids import ID_MAX
@@ -24,6 +25,7 @@ from storage.records import Codec
 from storage.rows import Reader, Table
 
 STREAMS: Final = {"sign_ups": 0, "failures": 1, "admin": 2}  # name → its number on disk
+ALL_STREAMS: Final = STREAMS | {"reports": 3}  # from level 14 on; its entries have no addresses
 ENTRIES_MAX: Final = 10_000  # kept per stream: some 2 MB each
 ENTRIES_PER_COMMAND_MAX: Final = 200
 SUBJECT_MAX: Final = 200  # characters
@@ -140,7 +142,7 @@ def delete_old_entries(apply: Apply, before_ms: int) -> bool:
     """Delete entries from before this time, up to CLEARED_PER_COMMAND_MAX of a stream. Return whether there
     were any."""
     changed = False
-    for stream in STREAMS.values():
+    for stream in (ALL_STREAMS if apply.level >= Level.VERSION_1_4 else STREAMS).values():
         old = list(islice(_before(apply, stream, before_ms), CLEARED_PER_COMMAND_MAX))
         for key, _ in old:
             AUDIT.delete(apply, key)
@@ -180,7 +182,7 @@ def addresses_due(rows: Reader, now: int, kept_ms: int = ADDRESSES_KEPT_MS) -> b
 
 
 def has_entries_before(rows: Reader, before_ms: int) -> bool:
-    return any(next(_before(rows, stream, before_ms), None) for stream in STREAMS.values())
+    return any(next(_before(rows, stream, before_ms), None) for stream in ALL_STREAMS.values())
 
 
 def entries(

@@ -6,8 +6,10 @@ Spaces separate usernames only if none of these begins with a capital letter.
 """
 
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from functools import partial
+from itertools import chain, pairwise
+from types import MappingProxyType
 from typing import Final, NamedTuple
 
 import trio
@@ -34,6 +36,14 @@ class TypedPeople(NamedTuple):
     error: str = ""
 
 
+class SortedNames(NamedTuple):
+    """The people whom a field names for certain, and its other parts with the reason."""
+
+    user_ids: list[int]
+    rest: list[str]
+    error: str = ""
+
+
 class _Meaning(NamedTuple):
     """The people whom one part of the field may mean."""
 
@@ -48,34 +58,55 @@ async def typed_people(
 ) -> TypedPeople:
     """Commas, semicolons and lines separate names. `accepts` decides who may be named: by default, everybody
     whose account the viewer sees."""
+    user_ids, _, error = await sort_names(node, viewer, typed, t, most=most, accepts=accepts)
+    return TypedPeople([] if error else user_ids, error)
+
+
+def typed_parts(typed: str) -> list[str]:
+    return list(dict.fromkeys(filter(None, (" ".join(part.split()) for part in SEPARATORS.split(typed)))))
+
+
+async def sort_names(
+    node: Node, viewer: int, typed: str, t: Words, *, most: int, accepts: Accepts | None = None,
+    known: Mapping[str, set[int]] = MappingProxyType({}),
+) -> SortedNames:  # fmt: skip
+    """Like `typed_people`, but an unclear name does not affect the others. `known` has further people by
+    their `plain_name`, whom the search does not find. No error names their usernames."""
     accepts = accepts or (lambda rows, user: account_access(rows, user, viewer).account)
-    parts = list(dict.fromkeys(filter(None, (" ".join(part.split()) for part in SEPARATORS.split(typed)))))
-    too_many = TypedPeople([], t("picker_too_many", count=most))
+    parts = typed_parts(typed)
+    too_many = SortedNames([], parts, t("picker_too_many", count=most))
     if len(parts) > most or sum(part.count(" ") for part in parts) > most * NAME_WORDS_MAX:
         return too_many
-    user_ids: dict[int, None] = {}
-    unknown: list[str] = []
+    named: dict[str, list[int]] = {}  # by part
+    unknown, errors = list[str](), list[str]()
     for part in parts:
         await trio.lowlevel.checkpoint()
-        words, by_word, namesakes, is_complete = await node.database.with_rows(
+        words, by_word, listed, is_complete = await node.database.with_rows(
             partial(_meaning, node, viewer, part, accepts)
         )
+        namesakes = listed.keys() | known.get(plain_name(part), set())
         is_list = bool(words) and by_word.keys() == set(words)
-        if is_list and namesakes.keys() <= (set(by_word.values()) if len(words) == 1 else set()):
-            user_ids |= dict.fromkeys(by_word.values())
+        if is_list and namesakes <= (set(by_word.values()) if len(words) == 1 else set()):
+            named[part] = list(by_word.values())
         elif not namesakes:
             unknown += [word for word in words if word not in by_word] if by_word and most > 1 else [part]
         elif len(namesakes) == 1 and is_complete and not is_list:
-            user_ids |= dict.fromkeys(namesakes)
+            named[part] = list(namesakes)
+        elif namesakes - listed.keys():
+            errors.append(t("picker_namesakes_unlisted", name=part))
         else:
-            usernames = dict.fromkeys((*(words if is_list else ()), *namesakes.values()))
-            listed = ", ".join(f"@{name}" for name in list(usernames)[:NAMESAKES_SHOWN])
-            return TypedPeople([], t("picker_namesakes", name=part, usernames=listed))
-    if unknown or not user_ids:
-        return TypedPeople(
-            [], t("picker_unknown", names=", ".join(unknown)) if unknown else t("picker_nobody")
-        )
-    return too_many if len(user_ids) > most else TypedPeople(list(user_ids))
+            usernames = dict.fromkeys((*(words if is_list else ()), *listed.values()))
+            shown = ", ".join(f"@{name}" for name in list(usernames)[:NAMESAKES_SHOWN])
+            errors.append(t("picker_namesakes", name=part, usernames=shown))
+    if unknown or not parts:
+        errors.append(t("picker_unknown", names=", ".join(unknown)) if unknown else t("picker_nobody"))
+    # In "Müller, Anna", the second part is half of a name, even if the username anna exists.
+    for pair in pairwise(parts):
+        if all(part[0].isupper() for part in pair) and any(part in unknown for part in pair):
+            named = {part: users for part, users in named.items() if part not in pair or " " in part}
+    user_ids = list(dict.fromkeys(chain(*named.values())))
+    rest = [part for part in parts if part not in named]
+    return too_many if len(user_ids) > most else SortedNames(user_ids, rest, " ".join(errors))
 
 
 def _meaning(node: Node, viewer: int, part: str, accepts: Accepts, rows: Reader) -> _Meaning:

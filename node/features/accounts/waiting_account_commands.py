@@ -93,6 +93,11 @@ def find(rows: Reader, user: int) -> Waiting | None:
     return WAITING.get(rows, WaitingKey(user))
 
 
+def is_declined(rows: Reader, user: int) -> bool:
+    waiting = find(rows, user)
+    return waiting is not None and bool(waiting.rejected_ms)
+
+
 def undecided(rows: Reader, partition: int) -> Iterator[tuple[int, Waiting]]:
     """The applicants of a partition for whom nobody has decided, the oldest first."""
     return ((user, row) for user, row in _all(rows, partition) if row.kind == APPLIED and not row.rejected_ms)

@@ -18,9 +18,11 @@ async def announce(caller: Caller, title: str, text: str) -> int:
 
 async def withdraw(caller: Caller, announcement: int) -> None:
     caller.require_admin()
+    with caller.node.database.read() as rows:
+        title = next((one.title for one in announcements(rows) if one.id == announcement), "")
     await caller.do(SITE_PARTITION, WithdrawAnnouncement(announcement), grows=False)
     await caller.node.database.visible(SITE_PARTITION)
-    await caller.audit("withdraw_announcement", str(announcement))
+    await caller.audit("withdraw_announcement", str(announcement), title)
 
 
 async def mark_read(caller: Caller, announcement: int) -> None:

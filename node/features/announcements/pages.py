@@ -12,7 +12,7 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.web.admin_shell import DONE, admin_page, error_text
+from node.web.admin_shell import DONE, Mistake, admin_page, mistake_of
 from node.web.shell import Web
 
 PAGE: Final = "/admin/announcements"
@@ -25,7 +25,9 @@ def announcements_page(node: Node, web: Web, request: Request) -> Response:
     return _page(node, web, request, {})
 
 
-def _page(node: Node, web: Web, request: Request, fields: dict[str, str], error: str = "") -> Response:
+def _page(
+    node: Node, web: Web, request: Request, fields: dict[str, str], error: Mistake | None = None
+) -> Response:
     with node.database.read() as rows:
         made = view_announcements(node, rows, request.viewer)
     return admin_page(
@@ -40,8 +42,14 @@ async def make_announcement(node: Node, caller: Caller, web: Web, request: Reque
     text = fields.get("text", "").replace("\r\n", "\n").strip()
     try:
         await actions.announce(caller, fields.get("title", "").strip(), text)
-    except Refused as refusal:
-        return _page(node, web, request, fields, error_text(web, request, refusal))
+    except (Refused, Problem) as refusal:
+        return _page(
+            node,
+            web,
+            request,
+            fields,
+            mistake_of(web.words(request), refusal, fields, conflict="admin_limit_reached"),
+        )
     return web.redirect(f"{PAGE}?{DONE}")
 
 

@@ -18,6 +18,7 @@ from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
+from node.web.admin_shell import Mistake, mistake_of
 from node.web.lists import list_of
 from node.web.shell import Web
 from storage.rows import Reader
@@ -53,7 +54,8 @@ def _admin_page(node: Node, web: Web, request: Request, form: Mapping[str, str],
     with node.database.read() as rows:
         seasons, last = waiting_seasons_page(rows, after, PAGE_LIMIT)
         return web.page(
-            request, "admin_seasons.html", 422 if error else 200, rows=rows, form=form, error=error,
+            request, "admin_seasons.html", 422 if error else 200, rows=rows, form=form,
+            error=Mistake(error, form.get("season", "")) if error else None,
             seasons=[view_waiting_season(rows, season_id, season) for season_id, season in seasons.items()],
             cursor=cursors.next(last), done="done" in request.query,
         )  # fmt: skip
@@ -69,5 +71,8 @@ async def send_season_organiser(node: Node, caller: Caller, web: Web, request: R
     try:
         await actions.name_organiser(caller, checked_id("season", form.get("season", "")), user_ids[0])
     except Refused as error:
-        return _admin_page(node, web, request, form, explain_refusal(web, request, error))
+        text = explain_refusal(web, request, error)
+        if error.detail in text:  # it has no translation
+            text = mistake_of(t, error, form).text
+        return _admin_page(node, web, request, form, text)
     return web.redirect(f"{ADMIN_PAGE}?done=1")

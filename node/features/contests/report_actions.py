@@ -31,4 +31,5 @@ async def report_entry(
     # The token of `caller.do` would name the message to the author's partition.
     executed = await database.do(partition_of(by), ReportEntry(entry_id, report), by=by, retry=caller.retry)
     caller.wrote(f"{executed.partition}:{executed.index}")
+    caller.node.audit.note_report("report", "", f"entry {category}")  # The author may be a secret.
     await database.visible(executed.partition)

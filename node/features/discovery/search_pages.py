@@ -28,7 +28,7 @@ from node.runtime.caller import Caller, is_moderator
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.visibility import NOBODY
-from node.web.admin_shell import DONE, admin_page, error_text
+from node.web.admin_shell import DONE, Mistake, admin_page, mistake_of
 from node.web.lists import list_of
 from node.web.shell import Web
 from storage.rows import Reader
@@ -174,11 +174,20 @@ def show_rules(node: Node, web: Web, request: Request) -> Response:
     return rules_page(node, web, request, request.query.get("tag", ""))
 
 
-def rules_page(node: Node, web: Web, request: Request, tag: str, error: str = "") -> Response:
+def rules_page(
+    node: Node, web: Web, request: Request, tag: str, error: Mistake | None = None, rule: str = ""
+) -> Response:
     with node.database.read() as rows:
         listed = tag_views.read_rules(rows)
     return admin_page(
-        web, request, "admin_tags.html", error, rules=listed.rules, choices=tag_rule_commands.RULES, tag=tag
+        web,
+        request,
+        "admin_tags.html",
+        error,
+        rules=listed.rules,
+        choices=tag_rule_commands.RULES,
+        tag=tag,
+        rule=rule,
     )
 
 
@@ -188,6 +197,9 @@ async def set_rule(node: Node, caller: Caller, web: Web, request: Request) -> Re
     tag = fields.get("tag", "")
     try:
         await actions.set_tag_rule(caller, tag, fields.get("rule", ""))
-    except Refused as refusal:
-        return rules_page(node, web, request, tag, error_text(web, request, refusal))
+    except (Refused, Problem) as refusal:
+        error = mistake_of(
+            web.words(request), refusal, fields, tag="tag_rule_wrong", conflict="admin_limit_reached"
+        )
+        return rules_page(node, web, request, tag, error, fields.get("rule", ""))
     return web.redirect(f"{RULES}?{DONE}")

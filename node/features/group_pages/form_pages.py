@@ -5,7 +5,8 @@ from typing import Any, Final, get_args
 import msgspec
 
 from cluster.partition.commands import Refused
-from node.features.accounts.typed_names import typed_people
+from node.features.accounts.typed_names import SortedNames, sort_names, typed_parts
+from node.features.group_pages.known_people import known_people
 from node.features.member_groups import actions
 from node.features.member_groups.commands import (
     ADDED_MAX,
@@ -149,7 +150,7 @@ async def delete_own_group(caller: Caller, web: Web, request: Request, group_id:
 def group_makers_form(web: Web, request: Request, rows: Reader) -> Response:
     chosen, done = group_policy(rows).makers, "done" in request.query
     return web.page(
-        request, "admin_groups.html", rows=rows, makers=get_args(Makers), chosen=chosen, done=done, error=""
+        request, "admin_groups.html", rows=rows, makers=get_args(Makers), chosen=chosen, done=done, error=None
     )
 
 
@@ -207,7 +208,11 @@ async def change_group_members(caller: Caller, web: Web, request: Request, group
                 lead = None if change == "accept" else change == "promote"
                 await actions.add_members(caller, group_id, [user], lead=lead)
             case _:
-                if error := await _add_named(caller, web, request, group_id, typed):
+                added, rest, error = await _add_named(caller, web, request, group_id, typed)
+                if error and added:
+                    error = f"{web.words(request)('groups_added_some', count=len(added))} {error}"
+                    typed = "\n".join(rest)
+                if error:
                     return _members_page(caller, web, request, group_id, error, typed)
     except (Refused, Problem) as refusal:
         error = _explain(web, request, refusal, "groups_full")
@@ -215,16 +220,18 @@ async def change_group_members(caller: Caller, web: Web, request: Request, group
     return web.redirect(page if user == caller.user and not typed else f"{page}/members")
 
 
-async def _add_named(caller: Caller, web: Web, request: Request, group_id: int, typed: str) -> str:
-    """Add all people whom the field names, or nobody. Returns the reason in the second case."""
+async def _add_named(caller: Caller, web: Web, request: Request, group_id: int, typed: str) -> SortedNames:
+    """Add the people whom the field names for certain."""
 
     def is_addable(rows: Reader, user: int) -> bool:
         return actions.is_addable(rows, caller, user) and not remote_among(rows, [user])
 
-    t = web.words(request)
-    user_ids, error = await typed_people(
-        caller.node, caller.user, typed, t, most=ADDED_MAX, accepts=is_addable
+    with caller.node.database.read() as rows:
+        actions.require_management(caller, require_group(rows, group_id))  # before any name is looked up
+    known = await known_people(caller, typed_parts(typed), is_addable)
+    names = await sort_names(
+        caller.node, caller.user, typed, web.words(request), most=ADDED_MAX, accepts=is_addable, known=known
     )
-    if user_ids:
-        await actions.add_members(caller, group_id, user_ids)
-    return error
+    if names.user_ids:
+        await actions.add_members(caller, group_id, names.user_ids)
+    return names

@@ -126,10 +126,17 @@ def set_address(apply: Apply, command: SetAddress) -> None:
     queue_commands.add(apply, command.user, to, letter, CONFIRMATION_MS, CONFIRM, link)
 
 
+def require_link(rows: Reader, user: int, number: int, now: int) -> None:
+    """Raises Refused link_ended unless the link can still confirm an address."""
+    row = read(rows, user)
+    if row.wanted is None or row.link != number or row.until_ms <= now:
+        raise Refused("link_ended", "this link was used, replaced or has expired: enter the address again")
+
+
 def confirm_address(apply: Apply, command: ConfirmAddress) -> None:
     user, before = command.user, read(apply, command.user)
-    if before.wanted is None or before.link != command.link or before.until_ms <= apply.now:
-        raise Refused("link_ended", "this link was used, replaced or has expired: enter the address again")
+    require_link(apply, user, command.link, apply.now)
+    assert before.wanted is not None
     _forget(apply, user, before.confirmed, command.notice)
     after = msgspec.structs.replace(
         before, confirmed=before.wanted, wanted=None, link=0, until_ms=0, since=_since(apply)

@@ -25,6 +25,7 @@ from node.features.member_groups.rows import (
     MemberGroup,
     checked_name,
     folded_name,
+    group_policy,
     joined_or_requested,
     require_group,
 )
@@ -53,8 +54,10 @@ def maker_of(caller: Caller) -> Makers:
 
 async def set_makers(caller: Caller, makers: Makers) -> None:
     caller.require_admin()
+    with caller.node.database.read() as rows:
+        before = group_policy(rows).makers
     await _send(caller, SetGroupMakers(makers))
-    await caller.audit("set_group_makers", makers)
+    await caller.audit_if(makers != before, "set_group_makers", makers)
 
 
 async def create_group(caller: Caller, choices: GroupChoices, *, leads: bool = True) -> int:

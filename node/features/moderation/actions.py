@@ -1,6 +1,8 @@
 """What every user can ask of the moderators: reports and appeals. Each action returns when its result can be
 read, and raises Refused or Problem."""
 
+from typing import Literal
+
 from msgspec.structs import replace
 
 from cluster.clock import now_ms
@@ -36,7 +38,7 @@ from node.social.conversation_rows import MESSAGES_SENT, MessageKey
 from node.social.feature_levels import Level
 from node.social.findings import ALBUM, APPEAL, COMMENT, DECISION, MESSAGE, POST, REPORT, USER, Finding
 from node.social.keys import CommentPostKey, UserKey
-from node.social.people import NOBODY
+from node.social.people import NOBODY, usernames
 from node.social.records import COMMENT_POSTS, USERS
 from node.social.visibility import is_remote
 from storage.ids import partition_of
@@ -73,11 +75,18 @@ async def report(
             check_room(rows, Finding(kind, subject, author, REPORT, category, by=user), now_ms())
     # The subject's partition checks the report again, and people often block or unfollow right afterwards.
     await caller.do(caller.home, command, delivered_to=ALL_DESTINATIONS)
+    if author and is_first:
+        _log(caller, "report", author, f"{kind} {category}")
     if author and account is not None and is_remote(account):
         await caller.do(caller.home, ForwardReport(user, author, subject, text or category))
     await database.require_visible(caller.home)
     with database.read() as rows:
         return dict(reports_of(rows, user))[subject]
+
+
+def _log(caller: Caller, event: Literal["report", "appeal"], user: int, detail: str = "") -> None:
+    with caller.node.database.read() as rows:
+        caller.node.audit.note_report(event, usernames(rows, {user}).get(user, ""), detail)
 
 
 async def _report_owner(caller: Caller, owner: int, album_id: int, category: str, text: str) -> Report:
@@ -154,6 +163,8 @@ async def appeal(caller: Caller, user: int, decision_id: int, text: str) -> tupl
                 raise Refused("conflict", "this suspension has ended")
             check_room(rows, Finding(DECISION, decision_id, user, APPEAL, APPEAL, by=user), now_ms())
     await caller.do(home, Appeal(user, decision_id, text), by=user, delivered_to=ALL_DESTINATIONS)
+    if notice is not None and not notice.appealed_ms:
+        _log(caller, "appeal", user, " ".join(notice.actions))
     await database.require_visible(home)
     with database.read() as rows:
         notice = find_notice(rows, user, decision_id)

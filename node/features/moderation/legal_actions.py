@@ -39,5 +39,5 @@ async def end_hold(caller: Caller, hold_id: int) -> None:
 
 async def change_retention(caller: Caller, changes: SiteChanges) -> None:
     caller.require_admin()
-    await caller.node.site.change(changes, caller.user)
-    await caller.audit("change_site", ", ".join(changes.names()))
+    names = await caller.node.site.change(changes, caller.user)
+    await caller.audit_if(bool(names), "change_site", ", ".join(names))

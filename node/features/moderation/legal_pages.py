@@ -5,7 +5,8 @@ Admins begin a hold on the page of a case."""
 from typing import Any, Final
 
 from cluster.partition.commands import Refused
-from node.features.moderation import legal_actions
+from node.features.moderation import decision_actions, legal_actions
+from node.features.moderation.pages import case_page
 from node.features.moderation.views import HELD_ITEMS_MAX, HOLD_DAYS, view_holds
 from node.http.problems import checked_id
 from node.http.request import Request, Response
@@ -15,7 +16,7 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.site_settings import KEPT_DAYS_MAX, TRASH_DAYS_MAX, SiteChanges
-from node.web.admin_shell import DONE, admin_page, error_text
+from node.web.admin_shell import DONE, Mistake, admin_page, mistake_of, typed_number
 from node.web.shell import Web
 
 LEGAL: Final = "/admin/legal"
@@ -31,7 +32,9 @@ def show_legal(node: Node, web: Web, request: Request) -> Response:
     return legal_page(node, web, request, {})
 
 
-def legal_page(node: Node, web: Web, request: Request, fields: dict[str, str], error: str = "") -> Response:
+def legal_page(
+    node: Node, web: Web, request: Request, fields: dict[str, str], error: Mistake | None = None
+) -> Response:
     """`fields`: of the form that was sent, if it was wrong."""
     with node.database.read() as rows:
         holds = view_holds(rows)
@@ -39,7 +42,6 @@ def legal_page(node: Node, web: Web, request: Request, fields: dict[str, str], e
     present = {name: getattr(site, name) for name in (*PERIODS, TRASH_PERIOD)}
     return admin_page(
         web, request, "admin_legal.html", error, holds=holds, fields={**present, **fields}, periods=PERIODS,
-        days_max=KEPT_DAYS_MAX, trash_days_max=TRASH_DAYS_MAX,
     )  # fmt: skip
 
 
@@ -49,17 +51,20 @@ async def begin_hold(node: Node, caller: Caller, web: Web, request: Request) -> 
     days, reason = fields.get("days", ""), fields.get("reason", "").strip()
     try:
         if days not in map(str, HOLD_DAYS) or not reason:
-            raise Refused("invalid_field", "reason: empty, or days that the form does not offer")
+            raise Refused("invalid_field", "days: want one of the form's" if reason else "reason: empty")
         for subject in fields.get("what", "").split(",")[:HELD_ITEMS_MAX]:
             kind, _, text = subject.partition("-")
             await legal_actions.hold_content(
                 caller, kind, checked_id("id", text), reason, float(days) or None
             )
     except (Refused, Problem) as refusal:
-        if refusal.code not in ("invalid_field", "conflict"):
-            raise
-        error = error_text(web, request, Refused(refusal.code, refusal.detail))
-        return legal_page(node, web, request, {}, error)
+        error = mistake_of(web.words(request), refusal, fields, conflict="admin_limit_reached")
+        if not fields.get("case"):
+            return legal_page(node, web, request, {}, error)
+        case_id, error = checked_id("case", fields["case"]), error._replace(field="hold")
+        page = case_page(caller, web, request, case_id, {}, error, hold=fields)
+        await decision_actions.log_look(caller, case_id)
+        return page
     return web.redirect(f"{LEGAL}?{DONE}")
 
 
@@ -73,14 +78,12 @@ async def end_hold(caller: Caller, web: Web, request: Request, hold_id: int) -> 
 @routes.add("POST", f"{LEGAL}/retention", "Change for how long data is stored", admins_only=True)
 async def change_retention(node: Node, caller: Caller, web: Web, request: Request) -> Response:
     fields = await web.session_form(request, *STALE)
-    texts = {name: fields.get(name, "") for name in PERIODS}
+    t, limits = web.words(request), dict.fromkeys(PERIODS, KEPT_DAYS_MAX)
     if TRASH_PERIOD in fields:
-        texts[TRASH_PERIOD] = fields[TRASH_PERIOD]
+        limits[TRASH_PERIOD] = TRASH_DAYS_MAX
     try:
-        if not all(text.isascii() and text.isdecimal() and len(text) < 6 for text in texts.values()):
-            raise Refused("invalid_field", "want numbers of days")
-        days: dict[str, Any] = {name: int(text) for name, text in texts.items()}
+        days: dict[str, Any] = {name: typed_number(t, fields, name, 0, most) for name, most in limits.items()}
         await legal_actions.change_retention(caller, SiteChanges(**days))
-    except Refused as refusal:
-        return legal_page(node, web, request, texts, error_text(web, request, refusal))
+    except (Refused, Problem) as refusal:
+        return legal_page(node, web, request, fields, mistake_of(t, refusal, fields))
     return web.redirect(f"{LEGAL}?{DONE}")

@@ -27,11 +27,13 @@ from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.caller import Caller
+from node.runtime.database import NOT_UPGRADED
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.findings import COMMENT, EVENT, POST, USER
 from node.social.hiding import DELETE, DISMISS, RESTORE, SENSITIVE
-from node.web.admin_shell import DONE, QUEUE, admin_page
+from node.web.admin_shell import DONE, QUEUE, Mistake, admin_page, mistake_of
+from node.web.i18n import Words
 from node.web.shell import Web
 
 DECISIONS: Final = "/admin/decisions"
@@ -59,7 +61,7 @@ def show_queue(caller: Caller, web: Web, request: Request) -> Response:
 
 
 def queue_page(
-    caller: Caller, web: Web, request: Request, fields: dict[str, str], error: str = ""
+    caller: Caller, web: Web, request: Request, fields: dict[str, str], error: Mistake | None = None
 ) -> Response:
     """`fields`: of the form that was sent, if it was wrong."""
     state = next((state for state in STATES if state == request.query.get("state")), STATES[0])
@@ -77,16 +79,15 @@ async def decide_cases(caller: Caller, web: Web, request: Request) -> Response:
     chosen = [name.removeprefix(CASE) for name in fields if name.startswith(CASE)]
     t = web.words(request)
     if not chosen:
-        return queue_page(caller, web, request, fields, t("decide_choose"))
+        return queue_page(caller, web, request, fields, Mistake(t("decide_choose"), "actions"))
     for case_id in chosen:
         try:
             ruling, item_ids = ruling_of(fields), chosen_items(fields)
             await decision_actions.decide_case(caller, checked_id("case", case_id), ruling, item_ids)
         except (Refused, Problem) as refusal:
-            if refusal.code == "invalid_field":
-                return queue_page(caller, web, request, fields, t(what_is_missing(fields)))
-            if refusal.code not in ("conflict", "not_found"):  # somebody else has decided it meanwhile
-                raise
+            is_decided = refusal.code in ("conflict", "not_found") and refusal.detail != NOT_UPGRADED
+            if not is_decided:  # by somebody else meanwhile
+                return queue_page(caller, web, request, fields, _why_undecided(t, refusal, fields))
     return web.redirect(f"{QUEUE}?{DONE}")
 
 
@@ -99,7 +100,13 @@ async def show_case(caller: Caller, web: Web, request: Request, case_id: int) ->
 
 
 def case_page(
-    caller: Caller, web: Web, request: Request, case_id: int, fields: dict[str, str], error: str = ""
+    caller: Caller,
+    web: Web,
+    request: Request,
+    case_id: int,
+    fields: dict[str, str],
+    error: Mistake | None = None,
+    hold: dict[str, str] | None = None,
 ) -> Response:
     """`fields`: of the form that was sent, if it was wrong."""
     node, is_admin = caller.node, decision_actions.acts_as_admin(caller)
@@ -121,7 +128,8 @@ def case_page(
         choices=CHOICES, reason_max=REASON_MAX,
         groups=groups_of(node, view.case), keepable=hold_choices(view) if is_admin else [],
         hold_days=HOLD_DAYS, holds=holds_of(node, view) if is_admin else [],
-        is_appeal=is_appeal, appeals=appeals, answer=answer, for_admins=for_admins,
+        is_appeal=is_appeal, appeals=appeals, answer=answer, for_admins=for_admins, hold=hold or {},
+        here=f"{QUEUE}/{case_id}",
     )  # fmt: skip
 
 
@@ -160,17 +168,23 @@ async def decide_case(caller: Caller, web: Web, request: Request, case_id: int) 
         ruling, item_ids = ruling_of(fields), still_open(caller.node, case_id, chosen_items(fields))
         decision_id, _ = await decision_actions.decide_case(caller, case_id, ruling, item_ids)
     except (Refused, Problem) as refusal:
-        texts = {
-            "invalid_field": what_is_missing(fields),
-            "conflict": "decide_late",
-            "forbidden": "suspension_for_admins" if isinstance(refusal, AdminNeeded) else "decide_not_you",
-        }
-        if refusal.code not in texts:
-            raise
-        page = case_page(caller, web, request, case_id, fields, web.words(request)(texts[refusal.code]))
+        error = _why_undecided(web.words(request), refusal, fields)
+        page = case_page(caller, web, request, case_id, fields, error)
         await decision_actions.log_look(caller, case_id)
         return page
     return web.redirect(f"{QUEUE}?{DONE}={decision_id}")
+
+
+def _why_undecided(t: Words, refusal: Refused | Problem, fields: dict[str, str]) -> Mistake:
+    if refusal.code != "invalid_field":
+        forbidden = "suspension_for_admins" if isinstance(refusal, AdminNeeded) else "decide_not_you"
+        return mistake_of(t, refusal, {}, conflict="decide_late", forbidden=forbidden)
+    if not refusal.detail.startswith("reason:"):
+        key = "decide_choose" if refusal.detail.startswith("items:") else what_is_missing(fields)
+        return Mistake(t(key), "reason" if key == "decide_reason_missing" else "actions")
+    if fields.get("reason", "").strip():
+        return mistake_of(t, refusal, fields)
+    return Mistake(t("decide_reason_missing"), "reason")
 
 
 def what_is_missing(fields: dict[str, str]) -> str:
@@ -224,6 +238,10 @@ def chosen_items(fields: dict[str, str]) -> list[int] | None:
 
 @routes.add("GET", DECISIONS, "The decisions of the moderators, newest first", moderators_only=True)
 def show_decisions(caller: Caller, web: Web, request: Request) -> Response:
+    return decisions_page(caller, web, request)
+
+
+def decisions_page(caller: Caller, web: Web, request: Request, error: Mistake | None = None) -> Response:
     with caller.node.database.read() as rows:
         decisions = Moderated(caller, rows).log(request.query.get("after", ""), PAGE)
         for_admins = [
@@ -231,13 +249,22 @@ def show_decisions(caller: Caller, web: Web, request: Request) -> Response:
             for logged in decisions.decisions
             if needs_admin(caller, rows, int(logged.user_id or 0), int(logged.id))
         ]
-    return admin_page(web, request, "moderation_decisions.html", decisions=decisions, for_admins=for_admins)
+    return admin_page(
+        web, request, "moderation_decisions.html", error, decisions=decisions, for_admins=for_admins
+    )
 
 
 @routes.add("POST", f"{DECISIONS}/<id:decision_id>/undo", "Undo a decision", moderators_only=True)
 async def undo_decision(caller: Caller, web: Web, request: Request, decision_id: int) -> Response:
     await web.session_form(request, DECISIONS, "decisions")
-    await decision_actions.undo_decision(caller, decision_id)
+    try:
+        await decision_actions.undo_decision(caller, decision_id)
+    except (Refused, Problem) as refusal:
+        if refusal.code == "forbidden":
+            raise
+        final = "decision_final"
+        error = mistake_of(web.words(request), refusal, {}, str(decision_id), conflict=final, not_found=final)
+        return decisions_page(caller, web, request, error)
     return web.redirect(f"{DECISIONS}?{DONE}")
 
 
@@ -248,7 +275,7 @@ def event_removal_form(node: Node, web: Web, request: Request, event_id: int) ->
 
 
 def event_removal_page(
-    node: Node, web: Web, request: Request, event_id: int, reason: str = "", error: str = ""
+    node: Node, web: Web, request: Request, event_id: int, reason: str = "", error: Mistake | None = None
 ) -> Response:
     """Raises Refused `not_found`."""
     with node.database.read() as rows:
@@ -268,11 +295,10 @@ async def remove_event(caller: Caller, web: Web, request: Request, event_id: int
     reason, t = fields.get("reason", "").replace("\r\n", "\n").strip(), web.words(request)
     try:
         await decision_actions.decide_directly(caller, EVENT, event_id, Ruling((DELETE,), reason))
-    except Refused as refusal:
-        texts = {"invalid_field": "decide_reason_missing", "forbidden": "decide_not_you"}
-        if refusal.code not in texts:
-            raise
-        return event_removal_page(caller.node, web, request, event_id, reason, t(texts[refusal.code]))
+    except (Refused, Problem) as refusal:
+        return event_removal_page(
+            caller.node, web, request, event_id, reason, _why_undecided(t, refusal, fields)
+        )
     return web.message(request, t("admin_removed"), t("admin_removed_more"), back="/events")
 
 

@@ -3,6 +3,7 @@
 from typing import Final
 from urllib.parse import quote
 
+from cluster.partition.commands import Refused
 from node.features.oidc import admin_actions
 from node.features.oidc.views import link_view
 from node.http.request import Request, Response
@@ -11,7 +12,7 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.web.admin_shell import DONE, STALE, admin_page
+from node.web.admin_shell import DONE, STALE, Mistake, admin_page, mistake_of
 from node.web.shell import Web
 
 PATH: Final = "/admin/sign-in/provider"
@@ -24,12 +25,14 @@ def admin_provider_page(node: Node, web: Web, request: Request) -> Response:
     return _page(node, web, request, request.query.get("username", "").strip().removeprefix("@"))
 
 
-def _page(node: Node, web: Web, request: Request, username: str, url: str = "", error: str = "") -> Response:
+def _page(
+    node: Node, web: Web, request: Request, username: str, url: str = "", error: Mistake | None = None
+) -> Response:
     with node.database.read() as rows:
         user = node.find_user(rows, username) if username else None
         link = link_view(node.settings.oidc, rows, user) if user else None
     if username and not user:
-        error = web.words(request)("not_found")
+        error = Mistake(web.words(request)("admin_no_account"), "username")
     return admin_page(
         web, request, "admin_provider.html", error, username=username, user=user, link=link, url=url
     )
@@ -41,13 +44,13 @@ async def change_provider_link(
 ) -> Response:
     fields = await web.session_form(request, *STALE)
     username = fields.get("username", "")
-    if "unlink" in fields:
-        await admin_actions.unlink(caller, user_id)
-        return web.redirect(f"{PATH}?username={quote(username, safe='')}&{DONE}")
     try:
+        if "unlink" in fields:
+            await admin_actions.unlink(caller, user_id)
+            return web.redirect(f"{PATH}?username={quote(username, safe='')}&{DONE}")
         path = await admin_actions.make_permit(caller, user_id, removes_factors="factors" in fields)
-    except Problem as problem:
-        if problem.code != "conflict":
-            raise
-        return _page(node, web, request, username, error=web.words(request)("oidc_admin_imported"))
+    except (Refused, Problem) as refusal:
+        conflict = "problem_conflict" if "unlink" in fields else "oidc_admin_imported"
+        error = mistake_of(web.words(request), refusal, {}, "username", conflict=conflict)
+        return _page(node, web, request, username, error=error)
     return _page(node, web, request, username, url=web.base(request) + path)

@@ -18,7 +18,9 @@ async def require_admin_factor(caller: Caller, *, is_on: bool) -> None:
             if not session_details.read(rows, caller.user, caller.session.session).second_factor:
                 detail = "first set up a second factor for yourself, and sign in with it"
                 raise Problem("admin_second_factor", detail)
+    with database.read() as rows:
+        was_on = admin_factor.is_required(rows)
     command = meta.encode(meta.SetSetting(admin_factor.SETTING, admin_factor.ON if is_on else ""))
     await database.router.execute(META_PARTITION, command, grows=False)
     await database.visible(META_PARTITION)
-    await caller.audit("change_rules", "admin_second_factor", "on" if is_on else "off")
+    await caller.audit_if(is_on != was_on, "change_rules", "admin_second_factor", "on" if is_on else "off")

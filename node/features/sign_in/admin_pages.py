@@ -4,6 +4,7 @@ mails."""
 from typing import Final
 from urllib.parse import quote
 
+from cluster.partition.commands import Refused
 from node.features.sign_in.admin_actions import require_admin_factor
 from node.features.sign_in.provider_rules import needs_provider
 from node.features.sign_in.recovery_actions import AccountRecovery
@@ -15,7 +16,7 @@ from node.runtime.admin_factor import is_required
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.web.admin_shell import DONE, STALE, admin_page
+from node.web.admin_shell import DONE, STALE, Mistake, admin_page, mistake_of
 from node.web.shell import Web
 
 PATH: Final = "/admin/sign-in"
@@ -29,13 +30,20 @@ def show(node: Node, web: Web, request: Request) -> Response:
 
 
 def sign_in_page(
-    node: Node, web: Web, request: Request, error: str = "", username: str = "", link: str = ""
+    node: Node,
+    web: Web,
+    request: Request,
+    error: Mistake | None = None,
+    username: str = "",
+    link: str = "",
+    *,
+    removes_factors: bool = False,
 ) -> Response:
     with node.database.read() as rows:
         mail, required = mail_status(node, rows), is_required(rows)
     return admin_page(
         web, request, "admin_sign_in.html", error, mail=mail, required=required, username=username,
-        link=link,
+        link=link, removes_factors=removes_factors,
     )  # fmt: skip
 
 
@@ -48,7 +56,7 @@ async def change_rules(node: Node, web: Web, request: Request, caller: Caller) -
     except Problem as problem:
         if problem.code != "admin_second_factor":
             raise
-        return sign_in_page(node, web, request, web.words(request)("admin_factor_self"))
+        return sign_in_page(node, web, request, Mistake(web.words(request)("admin_factor_self"), "required"))
     return web.redirect(f"{PATH}?{DONE}")
 
 
@@ -61,8 +69,13 @@ async def make_link(
     with node.database.read() as rows:
         user = node.find_user(rows, username)
     if user is None:
-        return sign_in_page(node, web, request, web.words(request)("not_found"), username)
+        error = Mistake(web.words(request)("admin_no_account"), "username")
+        return sign_in_page(node, web, request, error, username, removes_factors=removes_factors)
     if needs_provider(node, user):
         return web.redirect(f"{PATH}/provider?username={quote(username)}")
-    path, _ = await recovery.make_link(caller, user, removes_factors=removes_factors)
-    return sign_in_page(node, web, request, "", username, link=web.base(request) + path)
+    try:
+        path, _ = await recovery.make_link(caller, user, removes_factors=removes_factors)
+    except Refused as refusal:
+        error = mistake_of(web.words(request), refusal, {}, "username", not_found="admin_no_password")
+        return sign_in_page(node, web, request, error, username, removes_factors=removes_factors)
+    return sign_in_page(node, web, request, None, username, link=web.base(request) + path)

@@ -1,5 +1,6 @@
 """New passwords with a link or a recovery code, and the confirmation of mail addresses."""
 
+from cluster.clock import now_ms
 from node.features.accounts.username_actions import user_signing_in
 from node.features.mail import address_commands
 from node.features.mail.address_commands import CONFIRM, RECOVER, ConfirmAddress
@@ -63,6 +64,14 @@ class AccountRecovery:
             return read_token(self._node.signer, purpose, link)
         except TokenError:
             raise Problem("link_ended", "this link is not complete, or is from another site") from None
+
+    async def check_link(self, purpose: str, link: str) -> None:
+        """Raises Problem or Refused link_ended if the link cannot be used any more."""
+        user, number = self.find_link(purpose, link)
+        require = recovery_commands.require_link if purpose == RECOVER else address_commands.require_link
+        await self._node.database.require_current(partition_of(user))
+        with self._node.database.read() as rows:
+            require(rows, user, number, now_ms())
 
     async def use_link(self, caller: Caller, link: str, password: str) -> None:
         """Raises Problem invalid_password, link_ended."""

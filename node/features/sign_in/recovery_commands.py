@@ -21,7 +21,7 @@ from node.social.keys import USER_ROWS, CredentialKey, UserKey
 from node.social.records import CREDENTIALS, USERS
 from storage.keys import Id, Key
 from storage.records import Codec
-from storage.rows import Table
+from storage.rows import Reader, Table
 
 MAILED_LINK_MS: Final = 3_600_000
 ADMIN_LINK_MS: Final = 24 * 3_600_000
@@ -118,24 +118,31 @@ def _new_link(apply: Apply, user: int, life_ms: int, *, removes_factors: bool) -
     return Link(apply.mint(), apply.now + life_ms, _password_ms(apply, user), removes_factors)
 
 
-def _password_ms(apply: Apply, user: int) -> int:
-    credential = CREDENTIALS.get(apply, CredentialKey(user))
+def _password_ms(rows: Reader, user: int) -> int:
+    credential = CREDENTIALS.get(rows, CredentialKey(user))
     return credential.changed_ms if credential else 0
+
+
+def require_link(rows: Reader, user: int, number: int, now: int) -> Link:
+    """Return a link that can still be used. Raises Refused link_ended."""
+    row = _read(rows, user)
+    is_current = row.mailed is not None and row.mailed.number > address_commands.read(rows, user).since
+    links = [
+        link
+        for link in (row.mailed if is_current else None, row.by_admin)
+        if link is not None and link.number == number
+    ]
+    if not links or links[0].until_ms <= now or links[0].password_ms != _password_ms(rows, user):
+        raise Refused("link_ended", "this link was used, replaced or has expired: ask for a new one")
+    return links[0]
 
 
 def use_recovery_link(apply: Apply, command: UseRecoveryLink) -> None:
     user, row = command.user, _read(apply, command.user)
-    is_current = row.mailed is not None and row.mailed.number > address_commands.read(apply, user).since
-    links = [
-        link
-        for link in (row.mailed if is_current else None, row.by_admin)
-        if link is not None and link.number == command.link
-    ]
-    if not links or links[0].until_ms <= apply.now or links[0].password_ms != _password_ms(apply, user):
-        raise Refused("link_ended", "this link was used, replaced or has expired: ask for a new one")
+    link = require_link(apply, user, command.link, apply.now)
     _reset(apply, user, command.password_hash)
     RECOVERIES.put(apply, RecoveryKey(user), Recovery(mails_due_ms=row.mails_due_ms))
-    if links[0].removes_factors:
+    if link.removes_factors:
         second_factor_commands.clear(apply, user)
 
 
@@ -158,8 +165,8 @@ def _require_credential(apply: Apply, user: int, code: str, detail: str) -> None
         raise Refused(code, detail)
 
 
-def _read(apply: Apply, user: int) -> Recovery:
-    return RECOVERIES.get(apply, RecoveryKey(user)) or Recovery()
+def _read(rows: Reader, user: int) -> Recovery:
+    return RECOVERIES.get(rows, RecoveryKey(user)) or Recovery()
 
 
 def clear(apply: Apply, user: int) -> None:

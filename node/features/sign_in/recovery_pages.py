@@ -110,9 +110,10 @@ def changed(web: Web, request: Request) -> Response:
 
 # --- links ---------------------------------------------------------------------------------------------
 @routes.add("GET", "/sign-in/new-password/<token>", "The form behind a link", sign_in="ignored")
-def new_password_page(
+async def new_password_page(
     node: Node, web: Web, request: Request, recovery: AccountRecovery, token: str
 ) -> Response:
+    await recovery.check_link(RECOVER, token)
     return new_password_form(node, web, request, recovery, token)
 
 
@@ -154,9 +155,9 @@ async def set_password(
 
 
 @routes.add("GET", "/sign-in/address/<token>", "Confirm a mail address: the form", sign_in="ignored")
-def confirm_page(web: Web, request: Request, recovery: AccountRecovery, token: str) -> Response:
+async def confirm_page(web: Web, request: Request, recovery: AccountRecovery, token: str) -> Response:
     """A form, because programs that check mails open the links in them."""
-    recovery.find_link(CONFIRM, token)
+    await recovery.check_link(CONFIRM, token)
     return visitor_page(web, request, "confirm_address.html", link=token)
 
 

@@ -13,7 +13,7 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.people import usernames
-from node.web.admin_shell import DONE, admin_page, error_text
+from node.web.admin_shell import DONE, Mistake, admin_page, mistake_of
 from node.web.i18n import Words
 from node.web.shell import Web
 from storage.rows import Reader
@@ -29,13 +29,16 @@ def show_applications(node: Node, web: Web, request: Request) -> Response:
     return applications_page(node, web, request)
 
 
-def applications_page(node: Node, web: Web, request: Request, error: str = "") -> Response:
+def applications_page(
+    node: Node, web: Web, request: Request, error: Mistake | None = None, fields: dict[str, str] | None = None
+) -> Response:
     with node.database.read() as rows:
         applications = read_applications(node, rows, request.query.get("after", ""))
     site = node.site.view()
     return admin_page(
         web, request, "admin_applications.html", error, found=applications, reason_max=REASON_MAX,
         question=site.question or web.words(request)("application_question"), mode=site.sign_up,
+        fields=fields or {},
     )  # fmt: skip
 
 
@@ -46,13 +49,15 @@ async def decide_applications(node: Node, web: Web, request: Request, caller: Ca
     approve = fields.get("do") == "approve"
     reason = fields.get("reason", "").replace("\r\n", "\n").strip()
     if not users:
-        return applications_page(node, web, request, web.words(request)("applications_choose"))
+        return applications_page(
+            node, web, request, Mistake(web.words(request)("applications_choose"), "users"), fields
+        )
     try:
         decided = await decide_applicants(caller, users, approve=approve, reason=reason)
-    except Refused as refusal:
-        return applications_page(node, web, request, error_text(web, request, refusal))
+    except (Refused, Problem) as refusal:
+        return applications_page(node, web, request, mistake_of(web.words(request), refusal, fields), fields)
     if sentences := _about_skipped(node, web.words(request), decided):
-        return applications_page(node, web, request, " ".join(sentences))
+        return applications_page(node, web, request, Mistake(" ".join(sentences)))
     return web.redirect(f"{APPLICATIONS}?{DONE}")
 
 

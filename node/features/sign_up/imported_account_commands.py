@@ -15,14 +15,14 @@ import msgspec
 
 from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
+from node.features.accounts import card_rows, session_commands, waiting_account_commands
 from node.features.accounts import commands as accounts
-from node.features.accounts import session_commands, waiting_account_commands
 from node.features.accounts.commands import SignedUp, SignUp
 from node.features.accounts.members_only_commands import AdminStep, SetMembersOnly, set_members_only
 from node.social import site_texts, validation
-from node.social.keys import USER_ROWS, CredentialKey, NameKey
+from node.social.keys import USER_ROWS, CredentialKey, NameKey, UserKey
 from node.social.media import check_text
-from node.social.records import CREDENTIALS, NAMES, Credential, UserMore, Waiting
+from node.social.records import CREDENTIALS, NAMES, USERS, Credential, UserMore, Waiting
 from node.social.visibility import is_retired
 from storage.keys import Id, Key
 from storage.records import Codec
@@ -84,6 +84,14 @@ class ClaimAccount(msgspec.Struct, array_like=True, frozen=True, tag=376):
     expires_ms: int
 
 
+class ReplaceCard(msgspec.Struct, array_like=True, frozen=True, tag=3350):
+    """Sent by an admin. Ends the account's link and one-time password, which gives it new ones. Refused
+    `conflict` if the account has no card."""
+
+    user: int
+    until_ms: int  # the account waits at least until then
+
+
 def import_account(apply: Apply, command: ImportAccount) -> ImportedAccount:
     check_text("group", command.group, GROUP_MAX)
     if len(command.person) != PERSON_BYTES:
@@ -125,6 +133,19 @@ def _extend(apply: Apply, user: int, until_ms: int) -> str:
     return WAITING
 
 
+def has_card(rows: Reader, user: int) -> bool:
+    waiting = waiting_account_commands.find(rows, user)
+    is_imported = waiting is not None and waiting.kind == waiting_account_commands.IMPORTED
+    return is_imported and not is_retired(USERS.get(rows, UserKey(user)))
+
+
+def replace_card(apply: Apply, command: ReplaceCard) -> None:
+    if not has_card(apply, command.user):
+        raise Refused("conflict", "this account has no unused card; make a password link instead")
+    card_rows.end_card(apply, command.user)
+    _extend(apply, command.user, min(command.until_ms, apply.now + LIFE_MS_MAX))
+
+
 def claim_account(apply: Apply, command: ClaimAccount) -> SignedUp:
     user = command.user
     waiting = waiting_account_commands.find(apply, user)
@@ -157,4 +178,5 @@ COMMANDS: Final[_Functions] = {
     ImportAccount: import_account,
     ImportMembersOnlyAccount: import_members_only_account,
     ClaimAccount: claim_account,
+    ReplaceCard: replace_card,
 }

@@ -20,7 +20,7 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.public_urls import is_on_this_machine
-from node.web.admin_shell import DONE, STALE, admin_page, error_text
+from node.web.admin_shell import DONE, STALE, Mistake, admin_page, mistake_of, typed_number
 from node.web.shell import Web
 
 INVITE: Final = "/settings/invitations"
@@ -78,12 +78,12 @@ def show_invitations(node: Node, web: Web, request: Request) -> Response:
 
 
 def invitations_page(
-    node: Node, web: Web, request: Request, fields: dict[str, str], error: str = ""
+    node: Node, web: Web, request: Request, fields: dict[str, str], error: Mistake | None = None
 ) -> Response:
     views = invitation_views(node, web.base(request))
     return admin_page(
         web, request, "admin_invitations.html", error, invitations=views, fields=fields, days=DAYS,
-        uses_max=invitation_commands.USES_MAX, note_max=invitation_commands.NOTE_MAX,
+        note_max=invitation_commands.NOTE_MAX,
         sign_up=node.site.view().sign_up, only_here=is_on_this_machine(web.base(request)),
         groups=invitable_groups(node, request.viewer),
     )  # fmt: skip
@@ -92,15 +92,17 @@ def invitations_page(
 @routes.add("POST", INVITATIONS, "Make an invitation", admins_only=True)
 async def make_invitation(node: Node, web: Web, request: Request, caller: Caller) -> Response:
     fields = await web.session_form(request, *STALE, once=caller)
-    uses, days, note = fields.get("uses", ""), fields.get("days", ""), fields.get("note", "").strip()
+    t, days, note = web.words(request), fields.get("days", ""), fields.get("note", "").strip()
     if not _offers_group(node, request, fields):
-        return invitations_page(node, web, request, fields, web.words(request)("invitation_group_refused"))
+        return invitations_page(node, web, request, fields, Mistake(t("invitation_group_refused"), "group"))
+    if days not in map(str, DAYS):
+        return invitations_page(node, web, request, fields, Mistake(t("admin_field_choose"), "days"))
     try:
-        if not (uses.isascii() and uses.isdecimal() and len(uses) < 5) or days not in map(str, DAYS):
-            raise Refused("invalid_field", "uses and days are numbers that the form offers")
-        await invite_as_admin(caller, int(uses), int(days), note, parse_group_id(fields.get("group")) or 0)
-    except Refused as refusal:
-        return invitations_page(node, web, request, fields, error_text(web, request, refusal))
+        uses = typed_number(t, fields, "uses", 1, invitation_commands.USES_MAX)
+        await invite_as_admin(caller, uses, int(days), note, parse_group_id(fields.get("group")) or 0)
+    except (Refused, Problem) as refusal:
+        error = mistake_of(t, refusal, fields, conflict="admin_limit_reached")
+        return invitations_page(node, web, request, fields, error)
     return web.redirect(f"{INVITATIONS}?{DONE}")
 
 

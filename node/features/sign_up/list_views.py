@@ -2,7 +2,7 @@
 
 import re
 from functools import cache
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 import trio
@@ -10,7 +10,7 @@ import trio
 from node.features.accounts import waiting_account_commands
 from node.features.sign_in.waiting_accounts import one_time_password, personal_token
 from node.features.sign_up import imported_account_commands
-from node.features.sign_up.imported_account_commands import JOINED, WAITING
+from node.features.sign_up.imported_account_commands import JOINED, NEW, WAITING
 from node.features.sign_up.list_actions import PLANNED_AT_ONCE, Planned
 from node.features.sign_up.list_choice_actions import ImportedGroup, ListPlan, NameMatch
 from node.features.sign_up.lists.errors import Finding
@@ -57,6 +57,30 @@ class ImportResult(msgspec.Struct, frozen=True):
     matches: tuple[NameMatch, ...]  # `confirm` accepts them
     public_names: int  # people whom visitors or other servers see once they have signed in
     missing: MissingPeople | None  # only if `missing` was chosen
+
+
+class ImportSummary(NamedTuple):
+    """The numbers of what an import has done."""
+
+    created: int
+    retired: int
+    removed: int  # from groups
+    added: int  # to groups
+    hidden: int  # from visitors
+    skipped: int  # lines
+
+
+def import_summary(listed: PeopleList, done: ListPlan) -> ImportSummary:
+    people = [plan for plan in done.people if plan.user]
+    missing = {done.missing.action: len(done.missing.people)} if done.missing else {}
+    return ImportSummary(
+        created=sum(plan.state == NEW for plan in people),
+        retired=missing.get("retire", 0),
+        removed=missing.get("remove", 0),
+        added=sum(group.added for group in done.groups),
+        hidden=sum(bool(plan.members_only) for plan in people),
+        skipped=sum(finding.is_skipped for finding in findings_of(listed, done)),
+    )
 
 
 async def import_result(node: Node, listed: PeopleList, planned: ListPlan, *, created: bool) -> ImportResult:

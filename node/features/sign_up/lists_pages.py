@@ -3,6 +3,7 @@
 The server keeps nothing between the preview and the import: the preview's form contains the list.
 """
 
+import re
 from typing import Final, get_args
 
 import trio
@@ -16,8 +17,10 @@ from node.features.sign_up.list_actions import DAYS, read_list
 from node.features.sign_up.list_choice_actions import Hiding, ListChoices, ListPlan, carry_out, plan_list
 from node.features.sign_up.list_views import (
     ImportedPerson,
+    ImportSummary,
     explain,
     findings_of,
+    import_summary,
     not_joined,
     users_not_joined,
 )
@@ -32,14 +35,17 @@ from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
+from node.runtime.problems import Problem
 from node.runtime.public_urls import is_on_this_machine
-from node.web.admin_shell import STALE, admin_page
+from node.web.admin_shell import STALE, Mistake, admin_page, mistake_of
 from node.web.file_forms import session_upload
+from node.web.i18n import Words
 from node.web.qr_code import QrCode, qr_code
 from node.web.shell import Web
 
 IMPORT: Final = "/admin/import"
 LINKS: Final = "/admin/import/links"
+SUMMARY: Final = re.compile("-".join(["([0-9]{1,6})"] * len(ImportSummary._fields)))  # in the query
 CODES_MAX: Final = 60  # QR codes on a page: each takes some 10 ms of CPU time
 FORM_BYTES_MAX: Final = 2 * BYTES_MAX  # an older character set may become longer as UTF-8
 EXAMPLE: Final = (("Vorname", "Nachname", "Klasse"), ("Anna", "Müller", "7a"), ("Emre", "Öztürk", "7b"))
@@ -52,46 +58,47 @@ def choose_list(node: Node, web: Web, request: Request) -> Response:
     return choice_page(node, web, request)
 
 
-def choice_page(node: Node, web: Web, request: Request, wrong: Finding | None = None) -> Response:
+def choice_page(node: Node, web: Web, request: Request, error: Mistake | None = None) -> Response:
     with node.database.read() as rows:
         waiting = len(users_not_joined(node, rows))
-    t, error = web.words(request), ""
-    if wrong is not None:
-        where = t("import_line", line=wrong.line) + " " if wrong.line else ""
-        error = where + explain(wrong, t)
     return admin_page(web, request, "admin_import.html", error, waiting=waiting, days=DAYS, example=EXAMPLE)
 
 
 @routes.add("POST", IMPORT, "Check a list, or create the accounts", admins_only=True)
 async def import_list(node: Node, web: Web, request: Request, caller: Caller) -> Response:
-    fields, files = await session_upload(
-        web, request, *STALE, files=("list",), bytes_max=FORM_BYTES_MAX + BYTES_MAX,
-        parts_max=FORM_PARTS_MAX + PEOPLE_MAX + GROUPS_MAX,
-    )  # fmt: skip
-    choices, t = _choices(fields), web.words(request)
+    t = web.words(request)
     try:
+        fields, files = await session_upload(
+            web, request, *STALE, files=("list",), bytes_max=FORM_BYTES_MAX + BYTES_MAX,
+            parts_max=FORM_PARTS_MAX + PEOPLE_MAX + GROUPS_MAX,
+        )  # fmt: skip
+        choices = _choices(fields)
         listed = await read_list(files.get("list", b""), choices.group_column)
         planned = await plan_list(node, listed, choices)
     except NotAList as error:
-        return choice_page(node, web, request, error.finding)
-    except Refused as refusal:
-        if refusal.code != "conflict":
-            raise
-        return choice_page(node, web, request, Finding(0, "needs_upgrade"))
-    mistake = explain(planned.wrong_confirmations[0], t) if planned.wrong_confirmations else ""
+        where = t("import_line", line=error.finding.line) + " " if error.finding.line else ""
+        return choice_page(node, web, request, Mistake(where + explain(error.finding, t), "list"))
+    except (Refused, Problem) as refusal:
+        if refusal.code == "conflict":
+            return choice_page(node, web, request, Mistake(t("import_needs_upgrade")))
+        return choice_page(node, web, request, mistake_of(t, refusal, {}, field="list"))
+    mistake = None
+    if planned.wrong_confirmations:
+        mistake = Mistake(explain(planned.wrong_confirmations[0], t), "matches")
     confirmation, missing = fields.get("missing_confirmed", ""), planned.missing
     if missing and not missing.group_ids:
-        mistake = t("import_missing_no_groups")
+        mistake = Mistake(t("import_missing_no_groups"), "missing")
     elif missing and missing.unreadable_lines:
         lines = missing.unreadable_lines[:LINES_NAMED_MAX]
-        mistake = t("import_missing_unreadable", lines=", ".join(map(str, lines)))
+        mistake = Mistake(t("import_missing_unreadable", lines=", ".join(map(str, lines))), "missing")
     previewed, creates = _version(planned, choices), fields.get("do") == "create" and not mistake
     is_current = fields.get("previewed", "") == previewed
     if creates and is_current and (missing is None or is_confirmed(missing, confirmation)):
         done = await carry_out(caller, planned, DAYS, confirmation)
-        if remarks := [explain(found, t) for found in done.findings if found.code != "unlisted_members"]:
-            return admin_page(web, request, "admin_import_unfilled.html", remarks=remarks)
-        return web.redirect(LINKS)
+        summary = import_summary(listed, done)
+        if remarks := [_remark(found, t) for found in done.findings if found.code != "unlisted_members"]:
+            return admin_page(web, request, "admin_import_unfilled.html", remarks=remarks, summary=summary)
+        return web.redirect(f"{LINKS}?imported={'-'.join(map(str, summary))}")
     findings = findings_of(listed, planned)
     named = [plan for plan in planned.people if plan.username]
     with node.database.read() as rows:
@@ -104,6 +111,12 @@ async def import_list(node: Node, web: Web, request: Request, caller: Caller) ->
         remarks=[(finding.line, explain(finding, t)) for finding in findings if not finding.is_skipped],
         new=sum(plan.state == NEW for plan in named), joined=sum(plan.state == JOINED for plan in named),
     )  # fmt: skip
+
+
+def _remark(finding: Finding, t: Words) -> str:
+    """The reason for an unfilled group is the API's English text, which pages do not show."""
+    is_unfilled = finding.code == "unfilled_group"
+    return t("import_group_refused", **finding.values) if is_unfilled else explain(finding, t)
 
 
 def _choices(fields: dict[str, str]) -> ListChoices:
@@ -135,15 +148,17 @@ async def show_links(node: Node, web: Web, request: Request) -> Response:
     base = web.base(request)
     waiting = await not_joined(node, base)
     names, group = list(dict.fromkeys(person.group for person in waiting)), request.query.get("group")
+    replaced, numbers = request.query.get("replaced"), SUMMARY.fullmatch(request.query.get("imported", ""))
     groups: dict[str, list[ImportedPerson]] = {}
     for person in waiting:
-        if group in (None, person.group):
+        if group in (None, person.group) and replaced in (None, person.username):
             groups.setdefault(person.group, []).append(person)
     links = [person.url for people in groups.values() for person in people]
     codes = await trio.to_thread.run_sync(qr_codes, links) if len(links) <= CODES_MAX else {}
     return admin_page(
         web, request, "admin_import_links.html", groups=groups, count=len(waiting), base=base, names=names,
-        group=group, codes=codes, only_here=is_on_this_machine(base),
+        group=group, codes=codes, only_here=is_on_this_machine(base), is_replaced=bool(replaced and groups),
+        summary=ImportSummary(*map(int, numbers.groups())) if numbers else None,
     )  # fmt: skip
 
 

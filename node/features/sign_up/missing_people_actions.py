@@ -139,7 +139,7 @@ def is_confirmed(missing: MissingPeople, confirmation: str) -> bool:
 def check_confirmed(missing: MissingPeople, confirmation: str) -> None:
     """Raises Problem conflict."""
     if lines := missing.unreadable_lines:
-        detail = f"line {lines[0]} is unreadable, so its person could count as missing; correct or delete it"
+        detail = f"line {lines[0]} is unreadable, so its person could count as missing; correct it"
         raise Problem("conflict", f"nothing was imported: {detail}")
     if not is_confirmed(missing, confirmation):
         detail = "confirm_missing must be the `confirmation` of a current preview; check the preview again"

@@ -5,6 +5,7 @@ Accounts that admins create do not count against sign-up limits, and have no ses
 
 import msgspec
 
+from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.features.accounts.commands import SetRole, SignedUp, SignUp
 from node.features.accounts.members_only_commands import AdminStep, SetMembersOnly
@@ -16,11 +17,14 @@ from node.features.quotas.commands import SetQuota
 from node.features.sign_in.new_passwords import check_password
 from node.features.sign_in.passwords import Passwords
 from node.features.sign_up.actions import with_default
+from node.features.sign_up.imported_account_commands import ReplaceCard
 from node.features.sign_up.invitations import SiteInvitations
+from node.features.sign_up.list_actions import DAYS
 from node.features.sign_up.new_account_commands import CreateAccount
 from node.runtime.caller import Caller
 from node.runtime.database import ALL_DESTINATIONS
 from node.runtime.problems import Problem
+from node.runtime.site_settings import DAY_MS
 from node.social import people, validation
 from node.social.keys import UserKey
 from node.social.records import USERS, User
@@ -74,6 +78,14 @@ async def reset_password(caller: Caller, user: int, password: str) -> None:
     await _change(caller, user, ResetPassword(user, await node.get(Passwords).hash(password)))
     await node.get(Mailer).notify(user, "password_changed")
     await caller.audit("give_password", _subject(caller, user))
+
+
+async def replace_card(caller: Caller, user: int) -> None:
+    """End the card of an imported account, which then has a new one. Raises Refused conflict without one."""
+    caller.require_admin()
+    await _change(caller, user, ReplaceCard(user, now_ms() + DAYS * DAY_MS))
+    await caller.node.database.require_visible(partition_of(user))
+    await caller.audit("replace_card", _subject(caller, user))
 
 
 async def change_role(caller: Caller, user: int, role: str) -> None:

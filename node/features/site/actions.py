@@ -58,7 +58,7 @@ async def store_logo(caller: Caller, data: bytes, *, is_dark: bool, previewed: s
             raise Problem("invalid_media", refusal.reason) from None
         except WorkerDied:
             raise Problem("invalid_media", "this image cannot be decoded; try another one") from None
-        except (WorkerHindered, PoolFull):
+        except WorkerHindered, PoolFull:
             raise Problem("unavailable", "many photos are being processed; try again soon") from None
         pictures = tuple((file.name, file.path.read_bytes()) for file in logo.made)
     hasher = blake3()
@@ -87,8 +87,9 @@ async def replace_logo(caller: Caller, data: bytes, *, is_dark: bool) -> str:
 async def change_settings(caller: Caller, changes: SiteChanges) -> None:
     """Change the site's settings. Raises Refused invalid_field, and then changes nothing."""
     caller.require_admin()
-    await caller.node.site.change(await _with_federation_url(caller.node, changes), caller.user)
-    await caller.audit("change_site", ", ".join(changes.names()), changes.sign_up or changes.federation or "")
+    names = await caller.node.site.change(await _with_federation_url(caller.node, changes), caller.user)
+    modes = (getattr(changes, name) for name in ("sign_up", "federation") if name in names)
+    await caller.audit_if(bool(names), "change_site", ", ".join(names), next(modes, ""))
 
 
 async def _with_federation_url(node: Node, changes: SiteChanges) -> SiteChanges:

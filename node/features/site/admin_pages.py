@@ -10,6 +10,7 @@ from node.features.moderation import removal_commands
 from node.features.moderation.decision_actions import remove_content
 from node.features.moderation.reads import author_name, visible_text
 from node.features.site.actions import change_settings
+from node.features.site.log_lines import log_line
 from node.features.site.views import LogStream, log_page
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
@@ -20,11 +21,11 @@ from node.runtime.problems import Problem
 from node.runtime.site_settings import MEMBERS_ONLY, MODES, NAME_MAX, QUESTION_MAX, READERS, SiteChanges
 from node.social.feature_levels import Level
 from node.social.validation import INVITATIONS_EACH_MAX
-from node.web.admin_shell import DONE, SITE, STALE, admin_page, error_text
+from node.web.admin_shell import DONE, SITE, STALE, Mistake, admin_page, mistake_of, typed_number
 from node.web.shell import Web
 
 LOG: Final = "/admin/log"
-STREAMS: Final[tuple[LogStream, ...]] = ("", "admin", "sign_ups", "failures")
+STREAMS: Final[tuple[LogStream, ...]] = ("", "admin", "reports", "sign_ups", "failures")
 STALE_REMOVAL: Final = ("/admin/queue", "queue")  # the same for moderators
 
 routes = Routes(WEB)
@@ -36,7 +37,7 @@ def show_site(web: Web, request: Request) -> Response:
     return site_page(web, request, {})
 
 
-def site_page(web: Web, request: Request, fields: dict[str, str], error: str = "") -> Response:
+def site_page(web: Web, request: Request, fields: dict[str, str], error: Mistake | None = None) -> Response:
     """Return the form, with `fields` that could not be saved."""
     site = web.node.site.view()
     present = {
@@ -46,7 +47,7 @@ def site_page(web: Web, request: Request, fields: dict[str, str], error: str = "
     }  # fmt: skip
     return admin_page(
         web, request, "admin_site.html", error, fields={**present, **fields}, modes=MODES, name_max=NAME_MAX,
-        readers=READERS, question_max=QUESTION_MAX, each_max=INVITATIONS_EACH_MAX,
+        readers=READERS, question_max=QUESTION_MAX,
         has_embedding=web.node.get(Node).database.level >= Level.VERSION_1_3,
     )  # fmt: skip
 
@@ -54,19 +55,21 @@ def site_page(web: Web, request: Request, fields: dict[str, str], error: str = "
 @routes.add("POST", SITE, "Change the site", admins_only=True)
 async def save_site(web: Web, request: Request, caller: Caller) -> Response:
     fields = await web.session_form(request, *STALE)
-    each = fields.get("invitations_each", "")
-    changes = SiteChanges(
-        name=fields.get("name"), rules=fields.get("rules"), sign_up=fields.get("sign_up"),
-        question=fields.get("question"), readers=fields.get("readers"), embedding=fields.get("embedding"),
-        search_engines=fields.get("search_engines"), new_accounts=fields.get("new_accounts"),
-        invitations_each=int(each) if each.isascii() and each.isdecimal() and len(each) < 4 else None,
-    )  # fmt: skip
+    t, each = web.words(request), None
     try:
+        if "invitations_each" in fields:
+            each = typed_number(t, fields, "invitations_each", 0, INVITATIONS_EACH_MAX)
+        changes = SiteChanges(
+            name=fields.get("name"), rules=fields.get("rules"), sign_up=fields.get("sign_up"),
+            question=fields.get("question"), readers=fields.get("readers"), embedding=fields.get("embedding"),
+            search_engines=fields.get("search_engines"), new_accounts=fields.get("new_accounts"),
+            invitations_each=each,
+        )  # fmt: skip
         await change_settings(caller, changes)
-    except Refused as refusal:
-        if changes.new_accounts == MEMBERS_ONLY and caller.node.database.level < Level.VERSION_1_2:
-            return site_page(web, request, fields, web.words(request)("members_only_upgrade"))
-        return site_page(web, request, fields, error_text(web, request, refusal))
+    except (Refused, Problem) as refusal:
+        if fields.get("new_accounts") == MEMBERS_ONLY and caller.node.database.level < Level.VERSION_1_2:
+            return site_page(web, request, fields, Mistake(t("members_only_upgrade"), "new_accounts"))
+        return site_page(web, request, fields, mistake_of(t, refusal, fields))
     return web.redirect(f"{SITE}?{DONE}")
 
 
@@ -94,7 +97,13 @@ async def remove_comment(web: Web, request: Request, caller: Caller, comment_id:
 
 
 def removal_page(
-    node: Node, web: Web, request: Request, kind: str, subject: int, reason: str = "", error: str = ""
+    node: Node,
+    web: Web,
+    request: Request,
+    kind: str,
+    subject: int,
+    reason: str = "",
+    error: Mistake | None = None,
 ) -> Response:
     with node.database.read() as rows:
         author = author_name(rows, kind, subject)
@@ -112,14 +121,10 @@ async def remove(caller: Caller, web: Web, request: Request, kind: str, subject:
     reason = fields.get("reason", "").replace("\r\n", "\n").strip()
     try:
         await remove_content(caller, kind, subject, reason)
-    except Refused as refusal:
+    except (Refused, Problem) as refusal:
         if refusal.code == "not_found":
             raise
-        error = (
-            web.words(request)("decide_not_you")
-            if refusal.code == "forbidden"
-            else error_text(web, request, refusal)
-        )
+        error = mistake_of(web.words(request), refusal, fields, forbidden="decide_not_you")
         return removal_page(caller.node, web, request, kind, subject, reason, error)
     t = web.words(request)
     return web.message(request, t("admin_removed"), t("admin_removed_more"))
@@ -130,10 +135,7 @@ async def remove(caller: Caller, web: Web, request: Request, kind: str, subject:
 def show_log(node: Node, web: Web, request: Request) -> Response:
     stream = next((known for known in STREAMS if known == request.query.get("stream")), STREAMS[0])
     log = log_page(node, stream, request.query.get("after", ""))
-    t = web.words(request)
-    events = {entry.event for entry in log.entries}
-    names = {event: t(f"log_{event}") if f"log_{event}" in t.texts else event for event in events}
+    lines = [(entry, log_line(web.words(request), entry)) for entry in log.entries]
     return admin_page(
-        web, request, "admin_log.html", entries=log.entries, following=log.next, stream=stream,
-        streams=STREAMS, names=names,
-    )  # fmt: skip
+        web, request, "admin_log.html", lines=lines, following=log.next, stream=stream, streams=STREAMS
+    )

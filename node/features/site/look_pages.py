@@ -31,12 +31,13 @@ from node.runtime.site_settings import (
     checked_settings,
 )
 from node.social.photo_sizes import LOGO_NAMES
-from node.web.admin_shell import DONE, STALE, admin_page, error_text
+from node.web.admin_shell import DONE, STALE, Mistake, admin_page, mistake_of
 from node.web.file_forms import session_upload
 from node.web.shell import Web
 
 LOOK: Final = "/admin/look"
 TEXT_BYTES_MAX: Final = 64 * 1024  # of the form without its files
+PICTURES: Final = ("picture", "dark_picture")
 OWN: Final = "own"  # the choice of an accent in place of a palette
 POST_ID: Final = re.compile(r"(?:^|/p/|\s)([0-9]{1,19})(?=[\s/?#,;]|$)")  # in a link, or by itself
 
@@ -48,8 +49,10 @@ def show_look(node: Node, web: Web, request: Request) -> Response:
     return look_page(web, request, node.site.view())
 
 
-def look_page(web: Web, request: Request, site: SiteView, error: str = "") -> Response:
-    links = "\n".join(f"{web.base(request)}/p/{post}" for post in site.posts)
+def look_page(
+    web: Web, request: Request, site: SiteView, error: Mistake | None = None, typed_links: str = ""
+) -> Response:
+    links = typed_links or "\n".join(f"{web.base(request)}/p/{post}" for post in site.posts)
     return admin_page(
         web, request, "admin_look.html", error, wanted=site, post_links=links, palettes=COLOURS,
         front_pages=FRONT_PAGES, name_max=NAME_MAX, welcome_max=WELCOME_MAX, posts_max=SHOWN_MAX,
@@ -60,32 +63,36 @@ def look_page(web: Web, request: Request, site: SiteView, error: str = "") -> Re
 async def change_look(
     node: Node, web: Web, request: Request, caller: Caller, newest_authors: NewestAuthors
 ) -> Response:
-    fields, files = await session_upload(
-        web, request, *STALE, files=("picture", "dark_picture"), bytes_max=2 * LOGO_BYTES_MAX + TEXT_BYTES_MAX
-    )
     t, site = web.words(request), node.site.view()
-    look = look_of(node, site, fields)
-    error = ""
     try:
+        fields, files = await session_upload(
+            web, request, *STALE, files=PICTURES, bytes_max=2 * LOGO_BYTES_MAX + TEXT_BYTES_MAX
+        )
+    except Problem as problem:
+        return look_page(web, request, site, mistake_of(t, problem, {}, "picture"))
+    look, error, upload = look_of(node, site, fields), None, ""
+    try:
+        if not all(POST_ID.search(line) for line in fields.get("posts", "").splitlines() if line.strip()):
+            raise Refused("invalid_field", "posts: a line has no link")
         checked_settings(SiteChanges(**look))
-        if data := files.get("picture"):
+        if data := files.get(upload := "picture"):
             look["logo"] = await store_logo(caller, data, is_dark=False, previewed=look["dark_logo"])
-        if data := files.get("dark_picture"):
+        if data := files.get(upload := "dark_picture"):
             look["dark_logo"] = await store_logo(caller, data, is_dark=True, previewed=look["logo"])
         if fields.get("do") == "save":
             await change_settings(caller, SiteChanges(**look))
             return web.redirect(f"{LOOK}?{DONE}")
-    except Refused as refusal:
-        error = t("problem_upgrade") if refusal.code == "conflict" else error_text(web, request, refusal)
+    except (Refused, Problem) as refusal:
+        no_picture = "look_no_svg" if isinstance(refusal, SvgRefused) else "look_no_picture"
+        error = mistake_of(
+            t, refusal, fields, upload, posts="look_posts_wrong", accent="look_accent_wrong",
+            invalid_media=no_picture, unsupported_media=no_picture, unavailable="problem_more",
+        )  # fmt: skip
         if not ACCENT.fullmatch(look["accent"]):
             look["accent"] = ""  # the form cannot show it
-    except Problem as problem:
-        if problem.code not in ("invalid_media", "unsupported_media"):
-            raise
-        error = t("look_no_svg" if isinstance(problem, SvgRefused) else "look_no_picture")
     changed, posts = msgspec.structs.replace(site, **look), look["posts"]
     if error or fields.get("do") == "edit":
-        return look_page(web, request, changed, error)
+        return look_page(web, request, changed, error, fields.get("posts", "") if error else "")
     unsaved = {**look, "posts": " ".join(posts), "logo_only": "on" if changed.logo_only else ""}
     if changed.accent:
         unsaved["colours"] = OWN

@@ -4,18 +4,22 @@ It reads the rows, because the search index knows neither roles nor suspended ac
 """
 
 import heapq
+import re
 from collections.abc import Iterator
 from datetime import UTC, datetime
-from functools import partial
+from functools import lru_cache, partial
 from itertools import chain, islice
 from typing import Final, Literal, NamedTuple
+from unicodedata import normalize
 
 import msgspec
 import trio
 
 from node.features.accounts.last_sign_in_rows import last_sign_in_ms
+from node.features.accounts.waiting_account_commands import is_declined
 from node.features.discovery.scope import ALL, Scope
 from node.features.discovery.site_index import SiteIndex, index_query
+from node.features.follows.reads import plain_name
 from node.features.member_groups.rows import is_member
 from node.features.site.views import Account, read_account
 from node.runtime.node import Node
@@ -27,6 +31,12 @@ from node.social.visibility import is_retired
 from storage.rows import Reader
 
 NAMES_READ_MAX: Final = 200  # in one step; requests wait meanwhile
+_SEPARATORS: Final = re.compile(r"[\s,;-]+")
+_UMLAUTS: Final = str.maketrans({"ä": "ae", "ö": "oe", "ü": "ue", "ø": "oe", "å": "aa"})
+# These have no decomposition in Unicode.
+_STROKES: Final = str.maketrans(
+    {"ø": "o", "ł": "l", "đ": "d", "\u0131": "i", "æ": "ae", "œ": "oe", "\u2019": "'"}
+)
 
 Role = Literal["user", "moderator", "admin"]
 
@@ -49,22 +59,43 @@ class RosterPage(NamedTuple):
 class AccountFilter(msgspec.Struct, frozen=True):
     """Empty values match everybody."""
 
-    name: str = ""  # occurs in the username or display name
+    name: str = ""  # each of its words occurs in the username or display name
     role: str = ""
-    state: str = ""  # or "retired"; such an account is not "active"
+    state: str = ""  # or "retired", which is not "active"; or a part of "waiting": "declined", "undecided"
     group_id: int = 0
     absent_since_ms: int | None = None  # no sign-in is known from then on
 
     def matches(self, rows: Reader, user: int, account: User) -> bool:
-        name = self.name.casefold()
         states = {account.state, "retired"} - {"active"} if is_retired(account) else {account.state}
+        if account.state == "waiting" and self.state in ("declined", "undecided"):
+            states.add("declined" if is_declined(rows, user) else "undecided")
         return (
             self.role in ("", account.role)
             and self.state in ("", *states)
-            and (name in account.username.casefold() or name in account.display_name.casefold())
+            and (not self.name or _has_words(f"{account.username} {account.display_name}", self.name))
             and (not self.group_id or is_member(rows, self.group_id, user))
             and (self.absent_since_ms is None or last_sign_in_ms(rows, user) < self.absent_since_ms)
         )
+
+
+def _has_words(names: str, typed: str) -> bool:
+    spelled = " ".join(_spellings(names))
+    return all(any(form in spelled for form in forms) for forms in _typed_words(typed))
+
+
+@lru_cache(maxsize=16)
+def _typed_words(typed: str) -> list[tuple[str, ...]]:
+    return [_spellings(word.removeprefix("@")) for word in _SEPARATORS.split(typed)]
+
+
+def _spellings(text: str) -> tuple[str, ...]:
+    """Return the text as people type it without its accents: "muller" and "mueller" for "Müller"."""
+    if text.isascii():
+        return (text.lower(),)
+    letters = normalize("NFC", text.casefold())
+    return plain_name(letters).translate(_STROKES), plain_name(letters.translate(_UMLAUTS)).translate(
+        _STROKES
+    )
 
 
 def day_ms(field: str, text: str) -> int | None:

@@ -15,7 +15,7 @@ from node.runtime.problems import Problem
 from node.runtime.site_settings import SiteView
 from node.social.people import rfc3339
 from node.social.site_texts import ACCEPTED, AGE_MAX, MINIMUM_AGE, NAMES, PAGES, RULES, TEXT_MAX
-from node.web.admin_shell import DONE, STALE, admin_page, error_text
+from node.web.admin_shell import DONE, STALE, Mistake, admin_page, mistake_of, typed_number
 from node.web.shell import ACCEPT, Web, safe_path, version_in
 from storage.rows import Reader
 
@@ -84,7 +84,14 @@ def edit_text(node: Node, web: Web, request: Request, name: str) -> Response:
 
 
 def text_form(
-    node: Node, web: Web, request: Request, name: str, text: str | None = None, error: str = ""
+    node: Node,
+    web: Web,
+    request: Request,
+    name: str,
+    text: str | None = None,
+    error: Mistake | None = None,
+    *,
+    important: bool | None = None,
 ) -> Response:
     """Return the form, with `text` if it could not be saved."""
     if name not in NAMES:
@@ -98,7 +105,7 @@ def text_form(
             text = find_text(rows, site, name).text if name in site.texts else ""
     return admin_page(
         web, request, "admin_text.html", error, name=name, text=text, versions=versions, text_max=TEXT_MAX,
-        is_age=name == MINIMUM_AGE, age_max=AGE_MAX,
+        is_age=name == MINIMUM_AGE, important=not versions if important is None else important,
     )  # fmt: skip
 
 
@@ -106,8 +113,11 @@ def text_form(
 async def save_text(node: Node, web: Web, request: Request, caller: Caller, name: str) -> Response:
     fields = await web.session_form(request, *STALE, bytes_max=FORM_BYTES_MAX)
     text, important = fields.get("text", ""), "important" in fields
+    t = web.words(request)
     try:
-        await publish_version(caller, name, text, important=important)
-    except Refused as refusal:
-        return text_form(node, web, request, name, text, error_text(web, request, refusal))
+        is_age = name == MINIMUM_AGE and text.strip()
+        stored = str(typed_number(t, fields, "text", 0, AGE_MAX)) if is_age else text
+        await publish_version(caller, name, stored, important=important)
+    except (Refused, Problem) as refusal:
+        return text_form(node, web, request, name, text, mistake_of(t, refusal, fields), important=important)
     return web.redirect(f"{TEXTS}?{DONE}")

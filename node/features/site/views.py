@@ -7,6 +7,7 @@ import msgspec
 from cluster.clock import now_ms
 from node.features.accounts.last_sign_in_rows import last_sign_in_ms
 from node.features.accounts.members_only_commands import LOCKED
+from node.features.accounts.waiting_account_commands import is_declined
 from node.features.moderation.decision_messages import shown_reason
 from node.features.moderation.suspension_commands import find_suspension
 from node.features.sign_up.views import inviter_of
@@ -24,7 +25,7 @@ from storage.ids import IdError, parse_id
 from storage.rows import Reader
 
 LOG_PAGE: Final = 50
-LogStream = Literal["", "sign_ups", "failures", "admin"]
+LogStream = Literal["", "sign_ups", "failures", "admin", "reports"]
 
 
 class SiteTextView(msgspec.Struct, frozen=True):
@@ -48,7 +49,7 @@ class TextVersion(msgspec.Struct, frozen=True):
 class LogEntry(msgspec.Struct, frozen=True):
     id: str
     at: str
-    event: str  # "sign_up", "sign_in_failed", or an admin's action
+    event: str  # "sign_up", "sign_in_failed", "report", "appeal", or an admin's action
     actor: str  # a username; empty for the operator, and for somebody who is not signed in
     subject: str
     detail: str
@@ -85,6 +86,7 @@ class Account(msgspec.Struct, frozen=True):
     members_only_locked: bool = False  # its owner cannot change that
     retired: bool = False  # its owner has no access, whatever the `state`
     last_sign_in_at: str | None = None  # or renewal of a session; None if none is known
+    declined: bool = False  # its application was rejected; the `state` stays "waiting" until it is deleted
 
 
 def read_text(rows: Reader, name: str) -> SiteTextView:
@@ -121,7 +123,7 @@ def log_page(node: Node, stream: LogStream, cursor: str, limit: int = LOG_PAGE) 
         after = parse_id(cursor) if cursor else None
     except IdError as error:
         raise Problem("invalid_field", f"after: {error}") from None
-    streams = [audit.STREAMS[stream]] if stream else list(audit.STREAMS.values())
+    streams = [audit.ALL_STREAMS[stream]] if stream else list(audit.ALL_STREAMS.values())
     with node.database.read() as rows:
         stored, last = audit.entries(rows, streams, after, limit)
         known_since_ms = now_ms() - retention(rows).addresses
@@ -173,4 +175,5 @@ def read_account(rows: Reader, user: int) -> Account:
         members_only_locked=account.more is not None and account.more.members_only == LOCKED,
         retired=is_retired(account),
         last_sign_in_at=rfc3339(signed_in_ms) if signed_in_ms else None,
+        declined=account.state == "waiting" and is_declined(rows, user),
     )

@@ -5,6 +5,7 @@ plain forms, which work without scripts: a change is staged, then the plan is sh
 """
 
 from collections.abc import Mapping
+from types import MappingProxyType
 from typing import Final
 
 from cluster.members import meta_rows
@@ -26,14 +27,17 @@ from node.operations.admin.layout_view import PastRow, layout_part, past_rows, p
 from node.operations.admin.letter_views import view_cluster
 from node.operations.admin.move_admin import MoveAdmin
 from node.runtime.caller import Caller
+from node.runtime.database import NOT_UPGRADED
 from node.runtime.node import Node
+from node.web.admin_shell import Mistake
 from node.web.i18n import Words
+from node.web.numbers import read_number
 from node.web.shell import Web
 
 PATH: Final = "/admin/cluster"
 PLAN, APPLIED = "plan", "applied"  # in the query
 STALE: Final = (PATH, "cluster")  # where a stale form leads
-# Why a change of the layout is not possible, by the reason of NotAllowed. Others are shown as they are.
+# Why a change of the layout is not possible, by the reason of NotAllowed.
 WHY: Final = {
     layout_admin.OUTDATED: "cluster_why_outdated",
     layout_admin.PROBLEMS: "cluster_why_problems",
@@ -58,6 +62,7 @@ async def _page(
     web: Web,
     request: Request,
     refusal: Exception | None = None,
+    fields: Mapping[str, str] = MappingProxyType({}),
     *,
     is_planned: bool = False,
 ) -> Response:
@@ -86,7 +91,7 @@ async def _page(
         turns=[ring.turn(number, count) for number in range(count)],
         shape=lambda lane, is_behind: ring.name(min(lane, lanes - 1), is_behind), lanes=lanes, layout=layout,
         plan=plan, past=past, error=_why(web.words(request), refusal), applied=APPLIED in request.query,
-        zone_max=ZONE_BYTES_MAX, weight_max=WEIGHT_MAX,
+        zone_max=ZONE_BYTES_MAX, fields=fields,
     )  # fmt: skip
 
 
@@ -98,7 +103,7 @@ async def stage_change(node: Node, caller: Caller, web: Web, request: Request) -
         node_id, change = read_change(fields)
         await node.get(LayoutAdmin).stage(node_id, change)
     except (NotAllowed, UnknownNode, Refused) as refusal:
-        return await _page(node, web, request, refusal)
+        return await _page(node, web, request, refusal, fields)
     await caller.audit("stage_role", node_id.hex()[:NAME_LETTERS])
     return web.redirect(f"{PATH}?{PLAN}#{PLAN}")
 
@@ -135,7 +140,7 @@ async def change_moves(node: Node, caller: Caller, web: Web, request: Request) -
             rate_mb_s=_number(fields, "rate", *RANGES[RATE]),
         )
     except (NotAllowed, Refused) as refusal:
-        return await _page(node, web, request, refusal)
+        return await _page(node, web, request, refusal, fields)
     await caller.audit("change_moves")
     return web.redirect(f"{PATH}#layout")
 
@@ -166,20 +171,22 @@ def _number(fields: Mapping[str, str], name: str, lowest: int, highest: int) -> 
     text = fields.get(name, "").strip()
     if not text:
         return None
-    if text.isascii() and text.isdecimal() and len(text) < 10 and lowest <= int(text) <= highest:
-        return int(text)
+    if (number := read_number(text)) is not None and lowest <= number <= highest:
+        return int(number)
     raise NotAllowed(f"{text[:40]!r} is not a number from {lowest} to {highest}", name)
 
 
-def _why(words: Words, refusal: Exception | None) -> str:
-    """Say in the reader's language why a change was not possible; empty if there was none."""
+def _why(words: Words, refusal: Exception | None) -> Mistake | None:
+    """Say in the reader's language why a change was not possible."""
+    key, field = "cluster_why_other", ""
     match refusal:
         case None:
-            return ""
+            return None
         case NotAllowed(reason=reason) if reason in WHY:
-            return words(WHY[reason], weight_max=WEIGHT_MAX, rate_max=RANGES[RATE][1])
+            key, field = WHY[reason], reason
         case UnknownNode():
-            return words("cluster_why_unknown_node")
-        case Refused():
-            return refusal.detail
-    return str(refusal)
+            key, field = "cluster_why_unknown_node", "node"
+        case Refused(detail=detail) if detail == NOT_UPGRADED:
+            return Mistake(words("problem_upgrade"))
+    why = words(key, weight_max=WEIGHT_MAX, rate_max=RANGES[RATE][1])
+    return Mistake(words("cluster_refused_change", why=why), field)

@@ -1,13 +1,13 @@
 """Lists servers and changes their rules. The actions raise Problem and Refused."""
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final, Protocol
 
 from cluster.clock import now_ms
 from node.features.federation import policy
 from node.features.federation.addresses import host_of
-from node.features.federation.admin.rule_lists import COMMENT_MAX, domain_of, read_list
-from node.features.federation.admin.views import RulesImported, RuleView, Servers, ServerView
+from node.features.federation.admin.rule_lists import COMMENT_MAX, Unreadable, domain_of, read_list
+from node.features.federation.admin.views import Remark, RulesImported, RuleView, Servers, ServerView
 from node.features.federation.contacts import Contacts
 from node.features.federation.delivery.reads import deliveries_by_host
 from node.features.federation.remote_text import plain
@@ -70,17 +70,33 @@ async def set_rule(
     return True
 
 
-async def import_rules(caller: Caller, federation: Federation, text: str, level: str) -> RulesImported:
+class ListRefused(Problem):
+    def __init__(self, detail: str, remarks: Sequence[Remark]) -> None:
+        super().__init__("invalid_field", detail)
+        self.remarks = remarks
+
+
+async def add_listed_rules(
+    caller: Caller, federation: Federation, text: str, level: str
+) -> tuple[int, list[Remark]]:
+    """Return the number of rules, and what was skipped. Raises ListRefused."""
     try:
         new, skipped = read_list(text, level)
     except ValueError as error:
-        raise Problem("invalid_field", f"no rule was saved: {error}") from None
+        remark = error.remark if isinstance(error, Unreadable) else Remark(str(error), "format")
+        raise ListRefused(f"no rule was saved: {error}", [remark]) from None
     if not new:
-        raise Problem("invalid_field", "; ".join(["the list has no domain", *skipped[:3]]))
+        detail = "; ".join(["the list has no domain", *map(str, skipped[:3])])
+        raise ListRefused(detail, skipped[:3] or [Remark(detail, "format")])
     await _store(caller, federation, new)
     await caller.audit("import_server_rules", f"{len(new)} domains")
+    return len(new), skipped
+
+
+async def import_rules(caller: Caller, federation: Federation, text: str, level: str) -> RulesImported:
+    count, skipped = await add_listed_rules(caller, federation, text, level)
     more = [f"and {len(skipped) - SKIPPED_SHOWN_MAX} more"] if len(skipped) > SKIPPED_SHOWN_MAX else []
-    return RulesImported(len(new), (*skipped[:SKIPPED_SHOWN_MAX], *more))
+    return RulesImported(count, (*map(str, skipped[:SKIPPED_SHOWN_MAX]), *more))
 
 
 async def _store(caller: Caller, federation: Federation, new: Mapping[str, ServerRule | None]) -> None:

@@ -12,6 +12,7 @@ import idna
 
 from node.features.federation import policy
 from node.features.federation.addresses import host_of
+from node.features.federation.admin.views import Remark
 from node.features.federation.remote_text import plain
 from node.features.federation.rows import ServerRule
 from node.runtime.csv_rows import Row, read_rows
@@ -42,7 +43,15 @@ _BOOLEANS: Final = {
 
 class RuleList(NamedTuple):
     rules: dict[str, ServerRule]  # by domain
-    skipped: list[str]  # columns and lines, each with the reason
+    skipped: list[Remark]  # columns and lines, each with the reason
+
+
+class Unreadable(ValueError):
+    """A line or a list is not understood."""
+
+    def __init__(self, detail: str, code: str, name: str = "", line: int = 0) -> None:
+        super().__init__(detail)
+        self.remark = Remark(detail, code, name, line)
 
 
 def domain_of(text: str) -> str:
@@ -50,14 +59,14 @@ def domain_of(text: str) -> str:
     scheme, _, rest = text.strip().rpartition("://")
     name, colon, port = rest.partition("/")[0].rpartition("@")[2].removeprefix("*.").strip(".").partition(":")
     if "*" in name:
-        raise ValueError("a part of the name is hidden")
+        raise Unreadable("a part of the name is hidden", "domain", _short(text))
     try:
         name = name if name.isascii() else idna.encode(name, uts46=True).decode()
     except idna.IDNAError:
         name = ""
     host = host_of(f"{scheme or 'https'}://{name}{colon}{port}")
     if not host or ".." in host or host.count(".") >= policy.LABELS_MAX:
-        raise ValueError("want a domain such as photos.example")
+        raise Unreadable("want a domain such as photos.example", "domain", _short(text))
     return host
 
 
@@ -65,7 +74,7 @@ def read_list(text: str, level: str) -> RuleList:
     """`level` is for lines without a severity. Raises ValueError if the list as a whole is not understood."""
     text = re.sub("[\ufeff\u200b]", "", text)
     if re.match(r"\s*(\[\s*)?\{", text):
-        raise ValueError("this is JSON; export the list as CSV or as text")
+        raise Unreadable("this is JSON; export the list as CSV or as text", "format")
     result, lines = RuleList({}, []), dict[str, int]()
     # Lists that were pasted one after the other each have their own headings.
     tables: list[tuple[Row | None, list[Row]]] = [(None, [])]
@@ -84,13 +93,16 @@ def read_list(text: str, level: str) -> RuleList:
             values = dict(zip(columns, cells, strict=False))
             try:
                 if extra := next(filter(None, cells[len(columns) :]), ""):
-                    raise ValueError(f"“{_short(extra)}” has no heading")
+                    raise Unreadable(f"“{_short(extra)}” has no heading", "value", _short(extra))
                 domain, rule = _rule(values, level)
             except ValueError as error:
-                result.skipped.append(f"line {line}: {_short(values.get('domain') or cells[0])}: {error}")
+                name = _short(values.get("domain") or cells[0])
+                remark = error.remark if isinstance(error, Unreadable) else Remark("", "domain", name)
+                result.skipped.append(Remark(f"line {line}: {name}: {error}", remark.code, remark.name, line))
                 continue
             if result.rules.get(domain, rule) != rule:
-                result.skipped.append(f"line {lines[domain]}: {domain}: line {line} has another rule for it")
+                detail = f"line {lines[domain]}: {domain}: line {line} has another rule for it"
+                result.skipped.append(Remark(detail, "repeated", domain, lines[domain]))
             result.rules[domain], lines[domain] = rule, line
     return result
 
@@ -124,7 +136,7 @@ def _is_headings(row: Row) -> bool:
     return "domain" in columns and not may_be_rule
 
 
-def _skip_titles(rows: list[Row], skipped: list[str]) -> None:
+def _skip_titles(rows: list[Row], skipped: list[Remark]) -> None:
     """Remove the rows that precede the first rule. Raises ValueError for unknown headings."""
     are_rules = (
         not row.cells[0].startswith("#")
@@ -136,27 +148,31 @@ def _skip_titles(rows: list[Row], skipped: list[str]) -> None:
     for row in rows[:first]:
         line, names = row.line, [_short(cell) for cell in row.cells if cell]
         if len(names) > 1 and has_columns and not _is_prose(row):
-            raise ValueError(f"line {line}: none of the columns “{'”, “'.join(names[:10])}” is named domain")
+            detail = f"line {line}: none of the columns “{'”, “'.join(names[:10])}” is named domain"
+            raise Unreadable(detail, "no_domains", line=line)
         if not names[0].startswith("#"):
-            skipped.append(f"line {line}: {names[0]}: want a domain such as photos.example")
+            detail = f"line {line}: {names[0]}: want a domain such as photos.example"
+            skipped.append(Remark(detail, "domain", names[0], line))
         elif has_columns:
-            skipped.append(f"line {line}: {names[0]}: read as a comment, and the columns in Mastodon's order")
+            detail = f"line {line}: {names[0]}: read as a comment, and the columns in Mastodon's order"
+            skipped.append(Remark(detail, "comment", names[0], line))
     del rows[:first]
 
 
-def _columns(headings: Row, rows: list[Row], skipped: list[str]) -> list[str]:
+def _columns(headings: Row, rows: list[Row], skipped: list[Remark]) -> list[str]:
     """Return the meaning of each column, which is empty for an unknown one. Raises ValueError."""
     columns = [_COLUMNS.get(_word(cell), "") for cell in headings.cells]
     for column in ("domain", "severity", *_SWITCHES):
         names = [_short(cell) for cell in headings.cells if _COLUMNS.get(_word(cell)) == column]
         if len(names) > 1:
-            raise ValueError(f"the columns “{names[0]}” and “{names[1]}” both mean {column}; delete one")
+            detail = f"the columns “{names[0]}” and “{names[1]}” both mean {column}; delete one"
+            raise Unreadable(detail, "twice", names[1])
     comments = [at for at, column in enumerate(columns) if column == "public_comment"]
     comments.sort(key=lambda at: _word(headings.cells[at]) != "publiccomment")
     for at in comments[1:]:
         columns[at] = "unused"
-        used = _short(headings.cells[comments[0]])
-        skipped.append(f"column “{_short(headings.cells[at])}”: the comments are taken from “{used}”")
+        name, used = _short(headings.cells[at]), _short(headings.cells[comments[0]])
+        skipped.append(Remark(f"column “{name}”: the comments are taken from “{used}”", "twice", name))
     unknown: dict[int, set[str]] = {}
     for row in rows:
         for at, (column, cell) in enumerate(zip(columns, row.cells, strict=False)):
@@ -165,10 +181,12 @@ def _columns(headings: Row, rows: list[Row], skipped: list[str]) -> list[str]:
     missing = [column for column in ("severity", *_SWITCHES) if column not in columns]
     for at, values in unknown.items():
         name = f"column “{_short(headings.cells[at])}”" if headings.cells[at] else f"column {at + 1}"
+        heading = _short(headings.cells[at]) or str(at + 1)
         has_levels = any(value.startswith(_LEVEL_STEMS) for value in values)
         if ("severity" in missing and has_levels) or (missing and values <= _BOOLEANS.keys()):
-            raise ValueError(f"{name} is unknown; name it {', '.join(missing)} or comment, or delete it")
-        skipped.append(f"{name}: its heading is unknown")
+            detail = f"{name} is unknown; name it {', '.join(missing)} or comment, or delete it"
+            raise Unreadable(detail, "column", heading)
+        skipped.append(Remark(f"{name}: its heading is unknown", "column", heading))
     return columns
 
 
@@ -176,13 +194,15 @@ def _rule(values: dict[str, str], level: str) -> tuple[str, ServerRule]:
     """Return the domain of a line, and its rule. Raises ValueError."""
     name, severity = values.get("domain", ""), values.get("severity") or level
     if re.search(r"[\s,;|]", name):  # after the path of a URL, a severity would go unnoticed
-        raise ValueError("want one domain, and the same separator in all lines")
+        raise Unreadable("want one domain, and the same separator in all lines", "domain", _short(name))
     domain = domain_of(name)
     if severity.lower() not in _LEVELS:
-        raise ValueError(f"the severity “{_short(severity)}” is unknown; want one of {', '.join(_LEVELS)}")
+        detail = f"the severity “{_short(severity)}” is unknown; want one of {', '.join(_LEVELS)}"
+        raise Unreadable(detail, "value", _short(severity))
     for column in _SWITCHES:
         if values.get(column, "").lower() not in _BOOLEANS:
-            raise ValueError(f"{column} is “{_short(values[column])}”; want true or false")
+            value = _short(values[column])
+            raise Unreadable(f"{column} is “{value}”; want true or false", "value", value)
     media, reports = (_BOOLEANS[values.get(column, "").lower()] for column in _SWITCHES)
     comment = plain(values.get("public_comment", ""), COMMENT_MAX, lines=False)
     return domain, ServerRule(_LEVELS[severity.lower()], media, reports, comment)

@@ -1,6 +1,6 @@
 """Servers, their rules and the steps of a check, as the API shows them."""
 
-from typing import Literal
+from typing import Literal, Self
 
 import msgspec
 
@@ -54,3 +54,17 @@ class Step(msgspec.Struct, frozen=True):
 class Check(msgspec.Struct, frozen=True):
     ok: bool
     steps: tuple[Step, ...]
+
+
+class Remark(str):
+    """Why a part of a pasted list was skipped, or the list refused: the API's text, and what pages need for
+    theirs, which is `federation_remark_CODE`."""
+
+    code: str
+    name: str  # the cell or column that it is about
+    line: int
+
+    def __new__(cls, detail: str, code: str, name: str = "", line: int = 0) -> Self:
+        remark = super().__new__(cls, detail)
+        remark.code, remark.name, remark.line = code, name, line
+        return remark

@@ -23,7 +23,7 @@ async def test_a_leader_makes_fills_and_archives_a_group(node):
         assert "1 request" in (await ada.get(members)).text
         await ada.send(members, members, do="accept", user=bob_id)
         refusal = await ada.send(members, members, people="@root, nobody")
-        assert "Not found: nobody" in refusal.text and ">@root, nobody</textarea>" in refusal.text
+        assert "Not found: nobody" in refusal.text and ">nobody</textarea>" in refusal.text
         await ada.send(members, members, people="@ROOT;\r\nbob ")
         text = (await bob.get(members)).text
         assert "3 members" in text and "<i>7a" not in text and 'value="promote"' not in text

@@ -112,8 +112,8 @@ async def test_a_forgotten_password_is_replaced_by_a_link_or_a_code(tmp_path):
             assert weak.status_code == 422 and 'value="ada"' in weak.text
             done = await visitor.send(link, path, link=link, password=NEW)
             assert "Your password has been changed" in done.text
-            used = await visitor.send(link, path, link=link, password=NEW)
-            assert used.status_code == 410 and "no longer valid" in used.text
+            used = await visitor.get(link, 410)
+            assert "no longer valid" in used.text
             assert (await visitor.sign_in("ada", NEW)).status_code == 303
             fields = {"username": "ada", "password": PASSWORD}
             path = "/sign-in/recovery-code"

@@ -92,6 +92,9 @@ async def test_the_page_needs_a_tick_below_the_missing_people(node):
         assert "@ben.berg" in page and "Nothing was imported yet" in page
         inputs = {field.get("name"): field.get("value") for field in Elements(page).named("input")}
         done = await submit(inputs["list"], **form, missing_confirmed=inputs["missing_confirmed"])
+        assert "Create 1 account · Retire 1 account</button>" in page
+        summary = (await root.get(done.headers["location"])).text
+        assert "1 account was created." in summary and "1 account was retired." in summary
     assert done.status_code == 303 and await listed(node, state="retired") == ["ben.berg"]
 
 
@@ -104,3 +107,16 @@ async def test_a_pupil_keeps_the_account_after_a_namesake_was_deleted(node):
     report = await send(node, "ID;Name\n3;Anna Alt\n9;Anna Alt\n", create=True)
     assert accounts(report) == ["anna.alt3", "anna.alt"]
     assert [person["state"] for person in report["people"]] == ["waiting", "new"]
+
+
+@pytest.mark.slow
+async def test_the_advice_about_a_namesake_retires_nobody(node):
+    _, group = await old_year(node)
+    dora = await node.sign_up("dora")
+    await dora.call("PATCH", "/v1/users/me", json={"display_name": "Dora Dorn"})
+    await node.admin.post(f"/v1/groups/{group}/members", json={"user_ids": [dora.id]})
+    (advice,) = (await send(node, NEW))["problems"]
+    assert "keep the line and enter dora in a column “Username”" in advice["detail"]
+    followed = "ID;Name;Username\n1;Anna Alt;\n4;Dora Dorn;dora\n"
+    report = await send(node, followed, missing="retire", missing_from=group)
+    assert names(report["missing"]["people"]) == ["ben.berg"] and accounts(report) == ["anna.alt"]

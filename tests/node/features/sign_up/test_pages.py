@@ -115,7 +115,7 @@ async def test_an_admin_imports_a_list_and_people_sign_in_with_their_cards(node)
         assert (await node.admin.get("/v1/admin/accounts/by-name/anna.mueller")).status_code == 404
         [text] = [one["value"] for one in Elements(preview).named("input") if one.get("name") == "list"]
         made = await send_form(root, path, path, {"list": text.encode()}, do="create")
-        assert made.headers["Location"] == f"{path}/links"
+        assert made.headers["Location"].startswith(f"{path}/links?imported=2-")
         cards = (await root.get(f"{path}/links")).text
         assert "These links work only on this computer." in cards
         links = re.findall(r'href="[^"]*(/join/[^"]+)"', cards)
