@@ -72,9 +72,10 @@ class GuestLink(msgspec.Struct, array_like=True, frozen=True):
     may_download: bool
     reviews: bool  # others see added photos only after the author has accepted them
     api_key: int = 0  # that made the link, which ends with it
+    above: int = 0  # the link to the parent album that includes this one. Only from level 14 on
 
 
-GUEST_LINKS: Final = Table(GuestLinkKey, GrownCodec(GuestLink))
+GUEST_LINKS: Final = Table(GuestLinkKey, GrownCodec(GuestLink, times=2))
 LINKS_TO: Final = Table(LinksToKey, Codec(tuple[int, ...]))  # newest first
 LINK_COUNTS: Final = Table(LinkCountKey, Codec(int))
 

@@ -280,10 +280,21 @@ def find_album_link(rows: Reader, album_id: int, album: Album, link: int, now_ms
     row = find_link(rows, link_holder(album_id, album), link, now_ms)
     if row is None or album.hidden or is_outside(rows, album.audience, album.owner):
         return None
+    if row.above and find_link_above(rows, album, row.above, now_ms) is None:
+        return None
     if album.custody and not is_elsewhere(rows, album.owner):
         owner = USERS.get(rows, UserKey(album.owner))
         return None if owner is None or has_left(owner) or is_limited(owner) else row
     return row
+
+
+def find_link_above(rows: Reader, album: Album, link: int, now_ms: int) -> GuestLink | None:
+    """Return a link to the album's present parent, if guests can use it now."""
+    parent = ALBUMS.get(rows, AlbumKey(album.parent)) if album.parent else None
+    if parent is None or parent.owner != album.owner:
+        return None
+    row = find_album_link(rows, album.parent, parent, link, now_ms)
+    return row if row is not None and row.post == album.parent else None
 
 
 def require_album(rows: Reader, album_id: int, viewer: int) -> Album:

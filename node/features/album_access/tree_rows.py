@@ -9,7 +9,14 @@ from collections.abc import Callable, Iterator
 from itertools import islice, takewhile
 from typing import Final
 
-from node.features.album_access.rows import ALBUMS, TRASHED_ALBUMS, Album, TrashedAlbumKey, may_see
+from node.features.album_access.rows import (
+    ALBUMS,
+    TRASHED_ALBUMS,
+    Album,
+    TrashedAlbumKey,
+    album_links,
+    may_see,
+)
 from node.social.album_uses import ALBUM_ROWS, AlbumKey
 from node.social.visibility import GUESTS
 from storage.keys import U64, Id, Key
@@ -60,6 +67,15 @@ def descendants(
         if is_included(child):
             yield child_id, child
             yield from descendants(rows, child_id, owner, is_included)
+
+
+def included_links(
+    rows: Reader, album_id: int, owner: int, link: int, after: int = 0
+) -> Iterator[tuple[int, Album, int]]:
+    """Yield the children that a guest link to the album includes, each with its own link."""
+    for child_id, child in child_albums(rows, album_id, owner, after):
+        links = album_links(rows, child_id, child)
+        yield from ((child_id, child, inner) for inner, row in links if row.above == link)
 
 
 def trashed_below(rows: Reader, album_id: int) -> Iterator[tuple[int, Album]]:

@@ -57,6 +57,7 @@ from node.features.album_access.rows import (
     UserAlbumKey,
     WaitingPhotoKey,
     album_not_found,
+    find_link_above,
     has_photos,
     link_holder,
     outlasts_owner,
@@ -270,6 +271,15 @@ class MakeFullAlbumLink(MakeAlbumLink, frozen=True, tag=2450):
 
     may_add: bool
     may_download: bool
+
+
+class IncludeInAlbumLink(msgspec.Struct, array_like=True, frozen=True, tag=3351):
+    """Makes a link to an album that belongs to the link `above`, to its parent, and returns its id. It has
+    that one's end, password and downloads, and works only while that one does. Refused as `MakeAlbumLink`."""
+
+    owner: int
+    album: int
+    above: int
 
 
 class AgreeToReach(msgspec.Struct, array_like=True, frozen=True, tag=2100):
@@ -551,7 +561,7 @@ def empty_album(apply: Apply, work: EmptyAlbum) -> EmptyAlbum | None:
 
 
 def make_album_link(
-    apply: Apply, command: MakeAlbumLink, *, may_add: bool = False, may_download: bool = False
+    apply: Apply, command: MakeAlbumLink, *, may_add: bool = False, may_download: bool = False, above: int = 0
 ) -> int:
     if partition_of(command.album) != apply.partition:
         raise album_not_found(command.album)
@@ -560,7 +570,14 @@ def make_album_link(
     keep_earlier_consent(apply, command.album, album)
     request_consent(apply, command.album)
     link = guest_links.GuestLink(
-        command.album, apply.now, command.expires_ms, command.password_hash, may_add, may_download, may_add
+        command.album,
+        apply.now,
+        command.expires_ms,
+        command.password_hash,
+        may_add,
+        may_download,
+        may_add,
+        above=above,
     )
     link_id = guest_links.add_link(apply, link_holder(command.album, album), link)
     if album.custody:
@@ -569,12 +586,28 @@ def make_album_link(
     return link_id
 
 
-def make_full_album_link(apply: Apply, command: MakeFullAlbumLink) -> int:
-    link = make_album_link(apply, command, may_add=command.may_add, may_download=command.may_download)
+def make_full_album_link(apply: Apply, command: MakeFullAlbumLink, above: int = 0) -> int:
+    link = make_album_link(
+        apply, command, may_add=command.may_add, may_download=command.may_download, above=above
+    )
     album = require_own_album(apply, command.album, command.owner)
     if not album.full_links_from:
         ALBUMS.put(apply, AlbumKey(command.album), replace(album, full_links_from=link))
     return link
+
+
+def include_in_album_link(apply: Apply, command: IncludeInAlbumLink) -> int:
+    if partition_of(command.album) != apply.partition:
+        raise album_not_found(command.album)
+    album = require_own_album(apply, command.album, command.owner)
+    above = find_link_above(apply, album, command.above, apply.now)
+    if above is None or album.hidden:
+        raise album_not_found(command.album)
+    link = MakeFullAlbumLink(
+        command.owner, command.album, above.expires_ms, above.password_hash, may_add=False,
+        may_download=above.may_download,
+    )  # fmt: skip
+    return make_full_album_link(apply, link, command.above)
 
 
 # --- contributors --------------------------------------------------------------------------------------
@@ -886,6 +919,7 @@ COMMANDS: Final[_Functions] = {
     CreateAlbumPost: create_album_post,
     MakeAlbumLink: make_album_link,
     MakeFullAlbumLink: make_full_album_link,
+    IncludeInAlbumLink: include_in_album_link,
     AgreeToReach: agree_to_reach,
     AgreeForGuests: agree_to_reach,
 }

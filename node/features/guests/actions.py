@@ -13,8 +13,9 @@ from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.blobs.receiver import Received, UploadReceiver
 from node.features.album_access.rows import AlbumPhotoMore, album_not_found
+from node.features.album_access.tree_rows import child_albums, included_links
 from node.features.albums.actions import before_widening, check_with_owner
-from node.features.albums.commands import MakeAlbumLink, MakeFullAlbumLink
+from node.features.albums.commands import IncludeInAlbumLink, MakeAlbumLink, MakeFullAlbumLink
 from node.features.albums.custody_commands import RenewAlbumLink, RevokeAlbumLink
 from node.features.albums.upload_actions import GuestSender, Upload, UploadPost, store_upload
 from node.features.albums.upload_commands import DECIDED_MAX, DecideGuestUploads
@@ -65,9 +66,18 @@ async def make_link(
 
 
 async def make_album_link(
-    caller: Caller, album: int, *, days: float | None, password: str | None, may_add: bool, may_download: bool
+    caller: Caller,
+    album: int,
+    *,
+    days: float | None,
+    password: str | None,
+    may_add: bool,
+    may_download: bool,
+    with_albums_below: bool = False,
 ) -> int:
     """Make a link with which guests see an album, and return its id. Raises Problem, Refused."""
+    if with_albums_below:
+        caller.node.database.require_level(Level.VERSION_1_4)
     caller.require_session()  # links must end with the API key that made them
     caller.require_accepted_texts()
     password_hash = await caller.node.get(Passwords).hash(password) if password else ""
@@ -80,16 +90,41 @@ async def make_album_link(
     await check_with_owner(caller, album)
     link = await caller.do(partition_of(album), command, int)
     await caller.node.database.require_visible(partition_of(album))
+    if with_albums_below:
+        await _include_children(caller, album, link)
+        await caller.node.database.require_visible(partition_of(album))
     return link
 
 
+async def _include_children(caller: Caller, album_id: int, link: int) -> None:
+    """Give each album below a link of its own, so that the rules of links and consent apply to each. Albums
+    that come later are not included."""
+    with caller.node.database.read() as rows:
+        child_ids = [child_id for child_id, _ in child_albums(rows, album_id, caller.user)]
+    for child_id in child_ids:
+        command = IncludeInAlbumLink(caller.user, child_id, link)
+        try:
+            await check_with_owner(caller, child_id)
+            inner = await caller.do(partition_of(child_id), command, int, step=f"include {child_id}")
+        except Refused as refusal:
+            if refusal.code not in ("not_found", "forbidden", "conflict"):  # It could have no link by itself.
+                raise
+        else:
+            await _include_children(caller, child_id, inner)
+
+
 async def revoke_link(caller: Caller, link: int) -> None:
-    holder, _ = await _own_link(caller, link) or (caller.user, None)
+    """The links that it includes stop with it, and are deleted afterwards."""
+    holder, row = await _own_link(caller, link) or (caller.user, None)
     command = (
         RevokeGuestLink(holder, link) if holder == caller.user else RevokeAlbumLink(caller.user, holder, link)
     )
-    await caller.do(partition_of(holder), command, grows=False)
+    await caller.do(partition_of(holder), command, grows=False, step=f"revoke {link}")
     await caller.node.database.visible(partition_of(holder))
+    with caller.node.database.read() as rows:
+        included = list(included_links(rows, row.post, caller.user, link)) if row and row.post else []
+    for _, _, inner in included:
+        await revoke_link(caller, inner)
 
 
 async def renew_link(caller: Caller, link: int) -> None:

@@ -31,6 +31,7 @@ class NewGuestLink(Body, frozen=True):
     may_download: bool = False  # guests may download everything
     review: bool = False  # others see added photos only after you have accepted them
     album_id: str | None = None  # in place of a post; added photos always need your review
+    albums_below: bool = False  # guests also see the albums that are in the album now
 
 
 class GuestLinks(msgspec.Struct, frozen=True):
@@ -57,6 +58,8 @@ async def list_links(node: Node, viewer: int) -> Response:
 )  # fmt: skip
 async def add_link(node: Node, caller: Caller, body: NewGuestLink) -> Response:
     post = checked_id("post_id", body.post_id) if body.post_id is not None else 0
+    if body.albums_below and body.album_id is None:
+        raise Problem("invalid_field", "albums_below: needs album_id")
     if body.album_id is None:
         link = await actions.make_link(
             caller, post, days=body.days, password=body.password, may_add=body.may_add,
@@ -73,6 +76,7 @@ async def add_link(node: Node, caller: Caller, body: NewGuestLink) -> Response:
             password=body.password,
             may_add=body.may_add,
             may_download=body.may_download,
+            with_albums_below=body.albums_below,
         )
     return render(own_link(node, caller.user, node.urls.own, link), 201)
 

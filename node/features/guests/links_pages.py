@@ -4,6 +4,7 @@ add."""
 from typing import Final
 
 from cluster.partition.commands import Refused
+from node.features.album_access.tree_rows import descendants, included_links
 from node.features.albums.actions import change_album, has_declarations
 from node.features.albums.commands import AlbumChoices
 from node.features.albums.consent_reads import count_restricted
@@ -59,9 +60,11 @@ def show_links(
         links, last = own_links(rows, node, viewer, web.base(request), after, shared_id)
         album = own_album(rows, shared_id, viewer)
         restricted = count_restricted(rows, album, by_link=True) if album else 0
+        below = sum(1 for _ in descendants(rows, shared_id, viewer)) if album else 0
     return web.page(
         request, "guest_links.html", 422 if error else 200, post=post, fields=fields, error=error, days=DAYS,
         made=links, cursor=cursors.next(last), password_min=PASSWORD_MIN, restricted=restricted,
+        albums_below=below if node.database.level >= Level.VERSION_1_4 else 0,
         has_album_rights=node.database.level >= Level.VERSION_1_1,
         may_declare=album and not album[1].is_for_guests and has_declarations(node),
     )  # fmt: skip
@@ -83,6 +86,7 @@ async def make_link(node: Node, web: Web, request: Request, caller: Caller) -> R
             link = await actions.make_album_link(
                 caller, checked_id("album_id", album), days=days, password=password,
                 may_add="may_add" in fields, may_download="may_download" in fields,
+                with_albums_below="albums_below" in fields,
             )  # fmt: skip
         else:
             link = await actions.make_link(
@@ -101,7 +105,10 @@ async def make_link(node: Node, web: Web, request: Request, caller: Caller) -> R
 @routes.add("GET", f"{PAGE}/<id:link_id>", "A link, to copy or to scan")
 def link_page(node: Node, web: Web, request: Request, link_id: int) -> Response:
     link = own_link(node, request.viewer, web.base(request), link_id)
-    return web.page(request, "guest_link.html", link=link, qr=qr_code(link.url))
+    with node.database.read() as rows:
+        included = included_links(rows, int(link.album_id), request.viewer, link_id) if link.album_id else ()
+        titles = [album.title for _, album, _ in included]
+    return web.page(request, "guest_link.html", link=link, qr=qr_code(link.url), included=titles)
 
 
 @routes.add("POST", f"{PAGE}/<id:link_id>/revoke", "Revoke a link")

@@ -8,7 +8,10 @@ another site does not reveal the address.
 """
 
 import re
-from typing import Final, NamedTuple
+from collections.abc import Iterator
+from functools import partial
+from itertools import islice
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -16,15 +19,18 @@ from cluster.clock import now_ms, now_s
 from cluster.partition.commands import Refused
 from node.blobs.receiver import TooLarge, UploadReceiver
 from node.features.album_access.reads import Listed
-from node.features.album_access.rows import require_album
+from node.features.album_access.rows import Album, find_album_link, link_holder, require_album
+from node.features.album_access.tree_rows import included_links
 from node.features.albums.album_html import wall_values
-from node.features.albums.views import view_slide
+from node.features.albums.photographers import numbered_media
+from node.features.albums.reads import photos_page
+from node.features.albums.views import view_albums, view_photo, view_slide
 from node.features.archives.album_downloads import send_album
 from node.features.archives.album_selection import FORM_BYTES_MAX, FORM_FIELDS_MAX, retry_path, selected_media
 from node.features.archives.bundle_checksums import Checksums
 from node.features.archives.bundle_responses import profile_years, send_post, send_profile
 from node.features.guests import actions
-from node.features.guests.links import Guest, find_guest
+from node.features.guests.links import Guest, find_guest, token_of
 from node.features.guests.page_parts import (
     COOKIE,
     OPEN_S,
@@ -78,8 +84,13 @@ async def open_link(node: Node, web: Web, request: Request, caller: Caller, toke
     password = (await form_fields(request)).get("password", "")
     if not await actions.try_password(caller, guest, password):
         return password_page(web, request, guest, web.words(request)("guest_wrong_password"), 403)
+    return _opened(node, web, request, guest)
+
+
+def _opened(node: Node, web: Web, request: Request, guest: Guest) -> Response:
+    """Lead to the link's page, with the cookie that stands for its password."""
     until_s = now_s() + OPEN_S
-    value = f"{until_s}.{node.signer.sign(OPENED, (token,), until_s)}"
+    value = f"{until_s}.{node.signer.sign(OPENED, (guest.token,), until_s)}"
     cookie = f"{COOKIE}={value}; Path={web.pages.href(guest.path)}; HttpOnly; SameSite=Lax; Max-Age={OPEN_S}"
     secure = "; Secure" if web.cookies.is_secure(request) else ""
     return web.redirect(guest.path).add("Set-Cookie", cookie + secure)
@@ -91,6 +102,11 @@ async def show_shared(node: Node, web: Web, request: Request, token: str) -> Res
     guest = await find_guest(node, token)
     if not is_open(web, request, guest):
         return password_page(web, request, guest)
+    if guest.is_album and "album" in request.query:
+        inner = await find_guest(
+            node, await node.database.with_rows(partial(_inner_token, node, request, guest))
+        )
+        return _opened(node, web, request, inner) if inner.link.password_hash else web.redirect(inner.path)
     if guest.is_album:
         return await node.database.with_rows(lambda rows: _album_page(node, web, request, rows, guest))
     with node.database.read() as rows:
@@ -116,8 +132,38 @@ def _album_page(node: Node, web: Web, request: Request, rows: Reader, guest: Gue
     wall = wall_values(node, request, rows, listed, GUESTS, guest.id, may_download=guest.link.may_download)
     return guest_page(
         web, request, "album.html", album=album, at=guest.path, guest_may_add=guest.link.may_add,
-        has_sent="sent" in request.query, **wall,
+        has_sent="sent" in request.query, **wall, **_inner_albums(node, request, rows, guest),
     )  # fmt: skip
+
+
+def _working_links(rows: Reader, guest: Guest, after: int = 0) -> Iterator[tuple[int, Album, int]]:
+    included = included_links(rows, guest.link.post, guest.owner, guest.id, after)
+    return (inner for inner in included if find_album_link(rows, *inner, now_ms()))
+
+
+def _inner_token(node: Node, request: Request, guest: Guest, rows: Reader) -> str:
+    """Return the token for the album in the query, if the link includes it. Raises Problem not_found."""
+    wanted_id = checked_id("album", request.query["album"])
+    for album_id, album, link in islice(_working_links(rows, guest, max(wanted_id - 1, 0)), 1):
+        if album_id == wanted_id:
+            return token_of(node.signer, link_holder(album_id, album), link)
+    raise Problem("not_found")
+
+
+def _inner_albums(node: Node, request: Request, rows: Reader, guest: Guest) -> dict[str, Any]:
+    """Return a page of the included albums, with the counts and covers that their own links show."""
+    if request.query.get("cursor"):
+        return {}
+    after = checked_id("albums_after", request.query.get("albums_after", "0"))
+    page, cards = list(islice(_working_links(rows, guest, after), PAGE_LIMIT + 1)), []
+    for album_id, album, link in page[:PAGE_LIMIT]:
+        listed = album_id, album
+        shown = numbered_media(node, rows, listed, GUESTS, link)
+        photos, _ = photos_page(rows, listed, GUESTS, None, 1, link, None, shown)
+        cover = view_photo(node, rows, photos[0], GUESTS) if photos else None
+        view = view_albums(node, rows, [listed], GUESTS)[0]
+        cards.append(msgspec.structs.replace(view, photo_count=len(shown), cover=cover))
+    return {"children": cards, "more_children": cards[-1].id if page[PAGE_LIMIT:] else None}
 
 
 @routes.add(

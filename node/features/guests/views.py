@@ -66,6 +66,7 @@ class GuestLinkView(msgspec.Struct, frozen=True):
     album_id: str | None = None
     title: str = ""  # of the album, or the beginning of the post's caption
     stopped: bool = False  # by a hand-over, or because its maker left the album's group; it can be renewed
+    included_in: str | None = None  # the link to the album above, which leads here and ends this one
 
 
 def view_guest_photos(
@@ -182,4 +183,5 @@ def _view(
         works=usable is not None,
         stopped=row.made_ms == guest_links.STOPPED,
         title=_title(rows, user, row.post) if row.post else "",
+        included_in=str(row.above) if row.above else None,
     )
