@@ -50,7 +50,7 @@ def test_an_outing_from_a_dropped_folder_to_a_guests_download(visit, people, tmp
         guest = phone.page()
         link = ada.call("POST", "/v1/guest-links", json={"album_id": album_id, "may_download": True})
         guest.goto(link["url"])
-        expect(guest.get_by_text("No photos yet")).to_be_visible()
+        expect(guest.get_by_text("This link shows no photos")).to_be_visible()
         expect(guest.locator(".album-wall a, [download]")).to_have_count(0)
         author.goto(bens.url + album)
         expect(author.get_by_role("img", name="1 comment")).to_be_visible()
