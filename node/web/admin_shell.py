@@ -19,6 +19,8 @@ DONE: Final = "done"  # in the query after a form was saved
 
 STALE: Final = (SITE, "admin")  # where a stale form leads
 QUEUE: Final = "/admin/queue"
+LEGAL: Final = "/admin/legal"
+CARDS: Final = "/admin/import/links"
 
 _BY_CODE: Final = {
     "conflict": "problem_conflict",

@@ -5,10 +5,8 @@ Admins begin a hold on the page of a case."""
 from typing import Any, Final
 
 from cluster.partition.commands import Refused
-from node.features.moderation import decision_actions, legal_actions
-from node.features.moderation.pages import case_page
-from node.features.moderation.views import HELD_ITEMS_MAX, HOLD_DAYS, view_holds
-from node.http.problems import checked_id
+from node.features.moderation import legal_actions
+from node.features.moderation.views import view_holds
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
@@ -16,10 +14,9 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.site_settings import KEPT_DAYS_MAX, TRASH_DAYS_MAX, SiteChanges
-from node.web.admin_shell import DONE, Mistake, admin_page, mistake_of, typed_number
+from node.web.admin_shell import DONE, LEGAL, Mistake, admin_page, mistake_of, typed_number
 from node.web.shell import Web
 
-LEGAL: Final = "/admin/legal"
 STALE: Final = (LEGAL, "admin")  # where a stale form leads
 PERIODS: Final = ("addresses_days", "log_days", "decisions_days")
 TRASH_PERIOD: Final = "trash_days"  # Forms of version 1.2 lack it.
@@ -43,29 +40,6 @@ def legal_page(
     return admin_page(
         web, request, "admin_legal.html", error, holds=holds, fields={**present, **fields}, periods=PERIODS,
     )  # fmt: skip
-
-
-@routes.add("POST", f"{LEGAL}/holds", "Keep content as evidence", admins_only=True)
-async def begin_hold(node: Node, caller: Caller, web: Web, request: Request) -> Response:
-    fields = await web.session_form(request, *STALE)
-    days, reason = fields.get("days", ""), fields.get("reason", "").strip()
-    try:
-        if days not in map(str, HOLD_DAYS) or not reason:
-            raise Refused("invalid_field", "days: want one of the form's" if reason else "reason: empty")
-        for subject in fields.get("what", "").split(",")[:HELD_ITEMS_MAX]:
-            kind, _, text = subject.partition("-")
-            await legal_actions.hold_content(
-                caller, kind, checked_id("id", text), reason, float(days) or None
-            )
-    except (Refused, Problem) as refusal:
-        error = mistake_of(web.words(request), refusal, fields, conflict="admin_limit_reached")
-        if not fields.get("case"):
-            return legal_page(node, web, request, {}, error)
-        case_id, error = checked_id("case", fields["case"]), error._replace(field="hold")
-        page = case_page(caller, web, request, case_id, {}, error, hold=fields)
-        await decision_actions.log_look(caller, case_id)
-        return page
-    return web.redirect(f"{LEGAL}?{DONE}")
 
 
 @routes.add("POST", f"{LEGAL}/holds/<id:hold_id>/end", "End a legal hold", admins_only=True)

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from cluster.partition.commands import Refused
 from node.features.booking.reads import find_visible
-from node.features.moderation import case_commands, decision_actions
+from node.features.moderation import case_commands, decision_actions, legal_actions
 from node.features.moderation.decision_actions import AdminNeeded, Ruling, needs_admin
 from node.features.moderation.decision_messages import OF_ACCOUNT, OF_CONTENT, REASON_MAX
 from node.features.moderation.groups import members_of
@@ -32,7 +32,7 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.findings import COMMENT, EVENT, POST, USER
 from node.social.hiding import DELETE, DISMISS, RESTORE, SENSITIVE
-from node.web.admin_shell import DONE, QUEUE, Mistake, admin_page, mistake_of
+from node.web.admin_shell import DONE, LEGAL, QUEUE, Mistake, admin_page, mistake_of
 from node.web.i18n import Words
 from node.web.shell import Web
 
@@ -300,6 +300,30 @@ async def remove_event(caller: Caller, web: Web, request: Request, event_id: int
             caller.node, web, request, event_id, reason, _why_undecided(t, refusal, fields)
         )
     return web.message(request, t("admin_removed"), t("admin_removed_more"), back="/events")
+
+
+# --- legal holds ---------------------------------------------------------------------------------------
+@routes.add("POST", f"{LEGAL}/holds", "Keep content as evidence", admins_only=True)
+async def begin_hold(caller: Caller, web: Web, request: Request) -> Response:
+    fields = await web.session_form(request, QUEUE, "queue")
+    days, reason = fields.get("days", ""), fields.get("reason", "").strip()
+    try:
+        if days not in map(str, HOLD_DAYS) or not reason:
+            raise Refused("invalid_field", "days: want one of the form's" if reason else "reason: empty")
+        for subject in fields.get("what", "").split(",")[:HELD_ITEMS_MAX]:
+            kind, _, text = subject.partition("-")
+            await legal_actions.hold_content(
+                caller, kind, checked_id("id", text), reason, float(days) or None
+            )
+    except (Refused, Problem) as refusal:
+        error = mistake_of(web.words(request), refusal, fields, conflict="admin_limit_reached")
+        if not fields.get("case"):
+            return queue_page(caller, web, request, {}, error)
+        case_id, error = checked_id("case", fields["case"]), error._replace(field="hold")
+        page = case_page(caller, web, request, case_id, {}, error, hold=fields)
+        await decision_actions.log_look(caller, case_id)
+        return page
+    return web.redirect(f"{LEGAL}?{DONE}")
 
 
 def hold_choices(view: CaseView) -> list[tuple[str, str]]:

@@ -37,14 +37,13 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.public_urls import is_on_this_machine
-from node.web.admin_shell import STALE, Mistake, admin_page, mistake_of
+from node.web.admin_shell import CARDS, STALE, Mistake, admin_page, mistake_of
 from node.web.file_forms import session_upload
 from node.web.i18n import Words
 from node.web.qr_code import QrCode, qr_code
 from node.web.shell import Web
 
 IMPORT: Final = "/admin/import"
-LINKS: Final = "/admin/import/links"
 SUMMARY: Final = re.compile("-".join(["([0-9]{1,6})"] * len(ImportSummary._fields)))  # in the query
 CODES_MAX: Final = 60  # QR codes on a page: each takes some 10 ms of CPU time
 FORM_BYTES_MAX: Final = 2 * BYTES_MAX  # an older character set may become longer as UTF-8
@@ -98,7 +97,7 @@ async def import_list(node: Node, web: Web, request: Request, caller: Caller) ->
         summary = import_summary(listed, done)
         if remarks := [_remark(found, t) for found in done.findings if found.code != "unlisted_members"]:
             return admin_page(web, request, "admin_import_unfilled.html", remarks=remarks, summary=summary)
-        return web.redirect(f"{LINKS}?imported={'-'.join(map(str, summary))}")
+        return web.redirect(f"{CARDS}?imported={'-'.join(map(str, summary))}")
     findings = findings_of(listed, planned)
     named = [plan for plan in planned.people if plan.username]
     with node.database.read() as rows:
@@ -143,7 +142,7 @@ def _version(plan: ListPlan, choices: ListChoices) -> str:
     return blake3(shown.encode()).hexdigest() if choices.group_column or matches else ""
 
 
-@routes.add("GET", LINKS, "The links of people who have not signed in yet, to print", admins_only=True)
+@routes.add("GET", CARDS, "The links of people who have not signed in yet, to print", admins_only=True)
 async def show_links(node: Node, web: Web, request: Request) -> Response:
     base = web.base(request)
     waiting = await not_joined(node, base)
@@ -166,7 +165,7 @@ def qr_codes(links: list[str]) -> dict[str, QrCode]:
     return {link: qr_code(link) for link in links}
 
 
-@routes.add("GET", f"{LINKS}.csv", "The same list as a table", admins_only=True)
+@routes.add("GET", f"{CARDS}.csv", "The same list as a table", admins_only=True)
 async def links_table(node: Node, web: Web, request: Request) -> Response:
     t = web.words(request)
     waiting = await not_joined(node, web.base(request))

@@ -18,7 +18,6 @@ from node.features.moderation.decision_messages import REASON_MAX
 from node.features.moderation.suspension_commands import find_suspension
 from node.features.moderation.views import view_notice
 from node.features.sign_up.imported_account_commands import has_card
-from node.features.sign_up.lists_pages import LINKS
 from node.features.site import account_actions, roster
 from node.features.site.views import read_account
 from node.http.problems import checked_id
@@ -29,7 +28,7 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import validation
-from node.web.admin_shell import DONE, Mistake, WrongNumber, admin_page, mistake_of
+from node.web.admin_shell import CARDS, DONE, Mistake, WrongNumber, admin_page, mistake_of
 from node.web.i18n import Words
 from node.web.numbers import read_number
 from node.web.shell import Web
@@ -204,7 +203,7 @@ async def change_member(node: Node, web: Web, request: Request, caller: Caller, 
             await retirement_actions.reinstate(caller, [user_id])
         elif wish == "card":
             await account_actions.replace_card(caller, user_id)
-            return web.redirect(f"{LINKS}?{urlencode({'replaced': member.username})}")
+            return web.redirect(f"{CARDS}?{urlencode({'replaced': member.username})}")
         elif wish in _STEPS:
             await account_actions.restrict_to_members(caller, user_id, _STEPS[wish])
         else:
