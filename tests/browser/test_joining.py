@@ -36,7 +36,7 @@ def test_a_closed_club_is_ready_in_a_few_steps(visit, tmp_path):
             expect(admin.get_by_text("Line 6:")).to_be_visible()
             assert not serious_findings(admin)
             admin.get_by_role("button", name="Create 2 accounts").click()
-            expect(admin.get_by_text("anna.mueller")).to_be_visible()
+            expect(admin.get_by_text("2 accounts were created.")).to_be_visible()
             assert not serious_findings(admin)
             card = admin.locator(".cards li", has_text="Anna Müller")
             member.goto(f"{url}/sign-up")

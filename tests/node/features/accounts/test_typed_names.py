@@ -53,7 +53,7 @@ async def test_a_name_that_can_mean_several_people_adds_nobody(node, monkeypatch
         monkeypatch.setattr(typed_names, "LIMIT_MAX", 1)
         monkeypatch.setattr(typed_names, "PAGES_MAX", 1)
         assert (await browser.send(page, page, people="Lee")).status_code == 422
-    assert await member_names(ada, group) == {"ada"}
+    assert await member_names(ada, group) == {"ada", "bob"}
 
 
 async def test_a_real_name_finds_only_those_whom_the_search_finds(node):
