@@ -193,7 +193,7 @@ class Club:
         path, rounds = page.replace("@ada", "@{ada}").format(**self.names), cache.statistics().rounds
         answer = await self._node.http.get(path, headers=headers)
         assert answer.status_code == 200, f"{page}: {answer.text}"
-        text = re.sub(r'(csrf" (content|value)="|cursor(=|":)"?)[^"]*', "", answer.text)
+        text = re.sub(r'((csrf|attempt)" (content|value)="|cursor(=|":)"?)[^"]*', "", answer.text)
         return text, cache.statistics().rounds - rounds
 
 

@@ -107,7 +107,7 @@ def _form(
 async def change_chosen_photos(node: Node, caller: Caller, web: Web, request: Request) -> Response:
     """`step` is missing in the library's own form, then `check`, and `act` once a warning was read."""
     fields = await web.session_form(
-        request, LIBRARY, "library", bytes_max=FORM_BYTES_MAX, fields_max=FORM_FIELDS_MAX
+        request, LIBRARY, "library", bytes_max=FORM_BYTES_MAX, fields_max=FORM_FIELDS_MAX, once=caller
     )
     back, step = safe_path(fields.get("back") or LIBRARY), fields.get("step")
 

@@ -76,7 +76,7 @@ export class Keeper {
     const before = keepers.get(this.place);
     // After a refusal, the server's form has the typed values as its defaults.
     /** @type {import("./form_values.js").Values} */
-    this.defaults = before?.defaults ?? defaultsOf(form);
+    this.defaults = before && !before.isEmpty ? before.defaults : defaultsOf(form);
     before?.watching.abort();
     for (const [place, other] of keepers) if (!other.form.isConnected && other.isEmpty) keepers.delete(place);
     keepers.set(this.place, this);
@@ -92,7 +92,7 @@ export class Keeper {
     const values = valuesOf(this.form);
     return {
       values: this.options.creates ? values : differing(values, this.defaults),
-      files: this.missing.length ? this.missing : this.files,
+      files: [...new Set([...this.missing, ...this.files])],
       extra: this.options.extra?.() ?? {},
       hasSecret: this.lacksSecret || secretsOf(this.form).some(({ value }) => value),
     };

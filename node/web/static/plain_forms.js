@@ -1,5 +1,5 @@
 // @ts-check
-// Gives each form that has fields a keeper (form_keeper.js), unless it has `data-unkept`. Sends the plain forms of members,
+// Gives each form that has fields a keeper (form_keeper.js), unless it has `data-unkept`. Sends plain forms,
 // so that the page stays if the network fails, and shows the response as the browser would.
 //
 // A form that creates something has the field `attempt`. With `data-editable`, changes after a lost response are sent to
@@ -64,11 +64,18 @@ async function transmit(path, fields, { isProbe, onprogress, isMultipart }) {
   return { page };
 }
 
-/** @param {string} path */
+/**
+ * Resolves late, so that the form cannot be sent again while the next page loads.
+ * @param {string} path
+ */
 function go(path) {
   const isHere = (ROOT + path).split("#")[0] === location.pathname + location.search;
   location.assign(ROOT + path);
   if (isHere && path.includes("#")) location.reload(); // A fragment alone loads nothing.
+  return new Promise((resolve) => {
+    setTimeout(resolve, ANSWER_MS);
+    addEventListener("pageshow", resolve, { once: true });
+  });
 }
 
 /**
@@ -152,6 +159,7 @@ export async function sendForm(form, data, { path = actionOf(form), onprogress }
   const [keeper, fields] = [keep(form), [...data]];
   const options = { onprogress, isMultipart: form.getAttribute("enctype") === "multipart/form-data" };
   const repeatable = (/** @type {string} */ target, /** @type {Fields} */ sent) => transmit(target, sent, options).catch((error) => Promise.reject(outcomeOf(error)));
+  tell(form, null);
   if (!navigator.onLine) throw new Unreachable("offline");
   if (!keeper.options.creates) return repeatable(path, fields);
   sending.set(form, options);
@@ -172,12 +180,13 @@ async function submit(event) {
   const form = /** @type {HTMLFormElement} */ (event.target);
   const button = event.submitter ?? form;
   const keeper = keeperOf(form);
-  if (event.defaultPrevented || !keeper || !me.id || form.getAttribute("method") !== "post") return;
+  // The service worker and password managers must see a sign-in.
+  const isDoor = !me.id && (secretsOf(form).length > 0 || actionOf(form).startsWith("/sign-"));
+  if (event.defaultPrevented || !keeper || isDoor || form.getAttribute("method") !== "post") return;
   event.preventDefault();
   if (form.ariaBusy) return;
   form.ariaBusy = "true";
   hold(button, true);
-  tell(form, null);
   try {
     const path = pathOf(button.getAttribute("formaction") ?? form.getAttribute("action") ?? "");
     await follow(form, await sendForm(form, new FormData(form, event.submitter), { path }));

@@ -78,4 +78,4 @@ class PushDevice extends HTMLElement {
 
 component("push-device", PushDevice);
 const zone = document.getElementById("time_zone");
-zone.value ||= Intl.DateTimeFormat().resolvedOptions().timeZone;
+zone.defaultValue ||= Intl.DateTimeFormat().resolvedOptions().timeZone;

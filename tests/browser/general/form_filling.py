@@ -59,6 +59,7 @@ SEND = f"""(expected) => {{
     form.requestSubmit(form.querySelector("button:not([type], .link, .quiet, :disabled)"));
     return true;
 }}"""
+UNRELATED = re.compile("/v1/(media|uploads)|/(read|seen|views?)$")  # writes that do not send a form
 CHOOSER = "photo-uploader:not([data-to]) .upload-input, [type=file][required]:not(.upload-input)"
 
 
@@ -87,6 +88,7 @@ class Trial:
         self.page.on("dialog", lambda dialog: dialog.accept())
         self.page.goto(url)
         self.page.wait_for_load_state("networkidle")
+        assert self.page.evaluate("Object.keys(localStorage).filter((name) => name.includes('form-'))") == []
         defaults = self.form.evaluate(READ, ENTRIES)
         self.form.evaluate(FILL, [ENTRIES, TEXTS, MARK, person])
         self.values = self.form.evaluate(READ, ENTRIES)
@@ -106,7 +108,7 @@ class Trial:
         """Enter what cannot be kept. Returns whether the form has a file."""
         self.form.evaluate(FILL, ["[type=password], [name=password], [name=code]", TEXTS, "", ""])
         chooser = self.form.locator(CHOOSER)
-        if chooser.count() and not self.form.locator(".piece, [data-file]").count():
+        if chooser.count() and not self.form.get_by_role("button", name=f"Remove: {PHOTO['name']}").count():
             chooser.set_input_files(PHOTO)
             self.page.wait_for_load_state("networkidle")
         return chooser.count() > 0
@@ -149,11 +151,11 @@ class Trial:
 
     def lose_the_answer(self):
         """Send the form, and again after a reload, which must add nothing. Returns the first status."""
-        statuses = []
+        statuses, losing = [], [True]
 
         def lose(route):
             request = route.request
-            if request.method == "GET" or re.search("/v1/(media|uploads)|/(read|seen|views?)$", request.url):
+            if not losing or request.method == "GET" or UNRELATED.search(request.url):
                 return route.fallback()
             statuses.append(route.fetch().status)
             return route.abort()
@@ -169,7 +171,7 @@ class Trial:
             if statuses[0] >= 300 or self.page.get_by_text(UNKNOWN).count():
                 self.expect_values()
             self.choose_again()
-            self.page.unroute_all(behavior="wait")
+            losing.clear()
             self.page.evaluate(SEND, self.expected)
             self.page.wait_for_load_state("networkidle")
             expect(self.page.get_by_text(UNKNOWN)).to_have_count(0)

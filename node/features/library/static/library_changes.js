@@ -6,6 +6,7 @@ import { href } from "./addresses.js";
 import { ask } from "./announce.js";
 import { Refused, Unreachable, attempt, call, pause } from "./api.js";
 import { h } from "./dom.js";
+import { Keeper, keeperOf } from "./form_keeper.js";
 import { Told, problemText } from "./problems.js";
 import { loadPage } from "./steps.js";
 import { t } from "./words.js";
@@ -66,8 +67,10 @@ async function makeAlbum(form) {
   if (!title) throw new Told(t("library_needs_title"));
   const group = form.new_audience.value.match(/\d+$/)?.[0];
   const body = { title, ...(group ? { group_id: group } : { audience: form.new_audience.value }) };
-  if (form.dataset.album !== JSON.stringify(body)) Object.assign(form.dataset, { album: JSON.stringify(body), key: attempt() });
-  const { id } = await send("/v1/albums", body, form.dataset.key);
+  const keeper = keeperOf(form) ?? new Keeper(form, "album of the library");
+  const earlier = await keeper.settle();
+  const { id } = await (earlier ? call("PATCH", `/v1/albums/${earlier.result.id}`, /** @type {any} */ ({ body })) : keeper.send("/v1/albums", body));
+  keeper.forget();
   form.album_id.prepend(new Option(title, id));
   form.album_id.value = id;
 }
@@ -80,6 +83,8 @@ class Change {
   parts = [];
   /** @type {object} */
   body = {};
+  /** @type {Record<string, string>} the keys of requests whose outcome is unknown, by their bodies */
+  keys = {};
 
   /** @param {string} action @param {string[]} ids */
   constructor(action, ids) {
@@ -137,14 +142,17 @@ class Change {
     const { outcome } = this;
     for (const part of this.parts) {
       this.show(outcome.results.length);
+      const body = { ...this.body, media_ids: part };
+      const text = JSON.stringify(body);
       try {
-        const answer = await send("/v1/library/change", { ...this.body, media_ids: part });
+        const answer = await send("/v1/library/change", body, (this.keys[text] ??= attempt()));
         outcome.results.push(...answer.results);
         outcome.posts.push(...answer.post_ids);
         outcome.undo.push(...answer.undo);
         outcome.done = answer.done ?? outcome.done;
-      } catch (error) {
+      } catch (/** @type {any} */ error) {
         this.progress.hidden = true;
+        if (error.status < 500 && !error.isUnknown) delete this.keys[text]; // Its refusal would be repeated.
         if (!outcome.results.length) throw error;
         outcome.problem = problemText(error);
         return;

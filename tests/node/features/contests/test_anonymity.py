@@ -89,8 +89,8 @@ async def walk(browser, ids, entries, *, writes, token=None):
 
 
 def content(answer):
-    """Return a response without what differs between any two: cursors, CSRF tokens and the ids of errors."""
-    varying = rb'(cursor=|cursor":"|"csrf" \w+=")[^"&]+'
+    """Return a response without what differs between any two: cursors, tokens of forms and ids of errors."""
+    varying = rb'(cursor=|cursor":"|"(?:csrf|attempt)" \w+=")[^"&]+'
     return answer.status_code, answer.is_success and re.sub(varying, b"", answer.content)
 
 

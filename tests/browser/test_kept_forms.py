@@ -1,0 +1,215 @@
+"""What the keeper of forms does beyond `general/test_forms.py`: changes after a lost answer, and its limits."""
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.browser.api_users import speck
+from tests.browser.conftest import PHONE
+from tests.browser.menus import unfold
+from tests.browser.test_own_posts import save, save_post
+from tests.browser.test_trouble import POSTS, UNKNOWN, composing, grid, lose, publish, save_draft, small
+
+pytestmark = [pytest.mark.no_service_worker, pytest.mark.release]
+TROUBLES = ["ERR_FAILED", "status of 4"]
+TIME = "2099-05-06T10:00"
+
+
+def kept(page):
+    return page.evaluate("Object.keys(localStorage).filter((name) => name.includes('form-'))")
+
+
+def submit(page):
+    page.locator("main form").first.locator("button.button:not([type])").last.click()
+
+
+@pytest.mark.parametrize(
+    ("path", "name", "times"),
+    [("/albums", "title", ()), ("/events", "title", ("starts_at",)), ("/contests", "theme", ("deadline",))],
+)
+def test_a_change_after_a_lost_answer_edits_what_was_created(visit, people, path, name, times):
+    ada = people("ada")
+    with visit() as browser:
+        browser.expected = TROUBLES
+        page = browser.sign_in(ada, f"{path}/new")
+        page.fill(f"#{name}", f"First of {ada.name}")
+        for field in times:
+            page.fill(f"#{field}", TIME)
+        page.route(f"**{path}/new", lose)
+        submit(page)
+        expect(page.get_by_text(UNKNOWN)).to_be_visible()
+        page.fill(f"#{name}", f"Second of {ada.name}")
+        page.unroute(f"**{path}/new")
+        submit(page)
+        page.wait_for_url(lambda address: not address.endswith("/new"))
+        listed = page.request.get(browser.url + path).text()
+        assert f"Second of {ada.name}" in listed and f"First of {ada.name}" not in listed
+        assert kept(page) == []
+
+
+def test_a_post_for_close_friends_is_found_after_a_reload(visit, people):
+    ada, bob = people("ada"), people("bobbin")
+    with visit() as browser:
+        browser.expected = TROUBLES
+        page = composing(browser, ada, small(1))
+        page.on("dialog", lambda dialog: dialog.accept())
+        page.select_option("#audience", "close_friends")
+        tag(page, bob)
+        page.route(POSTS, lose)
+        publish(page)
+        expect(page.get_by_text(UNKNOWN)).to_be_visible()
+        page.reload()
+        expect(page.locator("#audience")).to_have_value("close_friends")
+        page.unroute(POSTS)
+        expect(page.get_by_text("What you sent has arrived.")).to_be_visible()
+        expect(page.locator("#caption")).to_have_value("")
+        [post] = grid(ada)
+        assert post["audience"] == "close_friends" and len(tags_of(ada, post)) == 1
+
+
+def tag(page, person):
+    page.get_by_role("button", name="Tag people").click()
+    page.fill("#tag-name", person.name)
+    page.get_by_role("option", name=f"@{person.name}").click()
+    save(page)
+
+
+def tags_of(author, post):
+    return author.call("GET", f"/v1/posts/{post['id']}/people")["people"]
+
+
+def test_a_tag_follows_a_crop_and_both_return_with_their_file(visit, people, url):
+    ada, bob, cem = people("ada"), people("bobbin"), people("cembalo")
+    with visit() as browser:
+        page = composing(browser, ada, small(2))
+        page.on("dialog", lambda dialog: dialog.accept())
+        tag(page, bob)  # in the centre
+        page.get_by_role("button", name="Crop and rotate").click()
+        for _ in range(2):
+            page.get_by_role("button", name="Lower right corner").press("Shift+ArrowLeft")
+        save(page)
+        page.get_by_text("Date, photo details and license").click()
+        page.fill("#publish_at", TIME)
+        page.reload()
+        page.set_input_files("#files", [small(2)])
+        save_draft(page)
+        page.wait_for_url(f"{url}/drafts")
+        [draft] = ada.call("GET", "/v1/drafts")["posts"]
+        assert draft["publish_at"] is None
+        assert ada.call("GET", f"/v1/media/{draft['media'][0]['id']}")["edit"]["crop"]["width"] == 0.8
+        assert [(abs(one["x"] - 50 / 0.8) < 1, one["y"]) for one in tags_of(ada, draft)] == [(True, 50)]
+
+        page.goto(f"{url}/p/{draft['id']}/edit")
+        tag(page, cem)
+        save_post(page)
+        assert {one["user"]["id"] for one in tags_of(ada, draft)} == {bob.id, cem.id}
+
+
+def test_a_message_keeps_what_is_typed_while_it_is_sent_and_arrives_once(visit, people):
+    ada, bob = people("ada"), people("bob")
+    talk = ada.call("POST", f"/v1/users/{bob.id}/messages", json={"text": "Hello"})["conversation_id"]
+    path, held = f"/v1/conversations/{talk}/messages", []
+    with visit() as browser:
+        browser.expected = TROUBLES
+        page = browser.sign_in(ada, f"/messages/{talk}")
+        page.set_input_files('.say [type="file"]', [small(3)])
+        page.fill("#say", "Look")
+        page.route("**/v1/uploads/*", lambda route: held.append(route))
+        with page.expect_request("**/v1/uploads/*"):
+            page.get_by_role("button", name="Send").click()
+        page.locator("#say").press_sequentially(" and moer")
+        held[0].continue_()
+        expect(page.locator("#say")).to_have_value("and moer")
+
+        page.route(f"**{path}", lose)
+        page.get_by_role("button", name="Send").click()
+        expect(page.get_by_text(UNKNOWN)).to_be_visible()
+        page.fill("#say", "and more")
+        page.unroute(f"**{path}")
+        page.get_by_role("button", name="Send").click()
+        expect(page.locator("#say")).to_have_value("")
+        assert [one["text"] for one in bob.call("GET", path)["messages"]] == ["and more", "Look", "Hello"]
+
+
+def test_nothing_returns_without_its_audience(visit, people):
+    ada = people("ada")
+    season = ada.call("POST", "/v1/contests/seasons", json={"title": "Winter"})["id"]
+    with visit() as browser:
+        page = browser.sign_in(ada, "/contests/new")
+        page.fill("#theme", "Only for the season")
+        page.select_option("#season_id", season)
+        ada.call("DELETE", f"/v1/contests/seasons/{season}")
+        page.reload()
+        expect(page.get_by_text("so it was not restored")).to_be_visible()
+        expect(page.locator("#theme")).to_have_value("")
+
+
+def test_a_link_is_not_made_without_the_password_that_was_typed(visit, people):
+    with visit() as browser:
+        page = browser.sign_in(people("ada"), "/settings/links")
+        page.get_by_label("download").check()
+        page.fill("#password", "open sesame")
+        page.reload()
+        expect(page.get_by_text("Enter the password again.")).to_be_visible()
+        assert not page.locator("#password").evaluate("field => field.checkValidity()")
+
+
+def test_entries_outlast_being_offline_and_a_refusal_but_not_signing_out(visit, people, url):
+    ada = people("ada")
+    with visit(PHONE) as browser:
+        browser.expected = [*TROUBLES, "ERR_INTERNET_DISCONNECTED"]
+        page = browser.sign_in(ada, "/messages/new")
+        page.fill("#group-name", "Outing")
+        page.fill("#group-people", "nobody.at.all")
+        browser.context.set_offline(True)
+        page.locator("#group-name").press("Enter")
+        expect(page.get_by_text("No internet connection.")).to_be_visible()
+        browser.context.set_offline(False)
+        page.locator("#group-name").press("Enter")
+        expect(page.get_by_role("alert").filter(has_text="nobody.at.all")).to_be_visible()
+        page.reload()
+        expect(page.locator("#group-name")).to_have_value("Outing")
+        page.fill("#group-name", "Outing in May")
+
+        other = browser.page()
+        other.goto(f"{url}/settings")
+        with browser.ending_session():
+            other.get_by_role("button", name="Sign out").click()
+            other.wait_for_url(f"{url}/")
+            page.goto(f"{url}/sign-in")
+        assert kept(page) == []
+
+
+def test_a_second_tab_does_not_send_the_same_album_again(visit, people, url):
+    ada = people("ada")
+    with visit() as browser:
+        page = browser.sign_in(ada, "/albums/new")
+        page.fill("#title", "Once")
+        other = browser.page()
+        other.goto(f"{url}/albums/new")
+        expect(other.locator("#title")).to_have_value("Once")
+        submit(page)
+        expect(other.get_by_text("What you sent has arrived.")).to_be_visible()
+        expect(other.locator("#title")).to_have_value("")
+
+
+def test_a_dialog_keeps_its_text_through_a_reload_and_entries_can_be_discarded(visit, people, url):
+    ada = people("ada")
+    post = ada.post(speck(4))
+    ada.call("POST", f"/v1/posts/{post['id']}/comments", json={"text": "Short"})
+    with visit() as browser:
+        page = browser.sign_in(ada, f"/p/{post['id']}")
+        edit = page.locator(".comment").get_by_role("button", name="Edit")
+        edit.click()
+        page.fill("#new-text", "Much longer")
+        page.wait_for_function("Object.keys(localStorage).some((name) => name.includes('form-'))")
+        page.reload()
+        edit.click()
+        expect(page.locator("#new-text")).to_have_value("Much longer")
+
+        page.goto(f"{url}/settings")
+        unfold(page, "Appearance")
+        page.get_by_label("Dark").check()
+        page.reload()
+        page.get_by_role("button", name="Discard").click()
+        expect(page.locator(".form-note")).to_have_count(0)
+        expect(page.get_by_label("Dark")).not_to_be_checked()
