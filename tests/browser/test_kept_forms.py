@@ -1,4 +1,4 @@
-"""What the keeper of forms does beyond `general/test_forms.py`: changes after a lost answer, and its limits."""
+"""Changes after a lost answer, and the limits of what forms keep. `general/test_forms.py` has the rest."""
 
 import pytest
 from playwright.sync_api import expect

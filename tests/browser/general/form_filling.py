@@ -35,7 +35,7 @@ FILL = """(form, [entries, texts, mark, person]) => {
             field.checked = Boolean(groups.add(field.name));
         } else if (field.options) field.selectedIndex = (field.selectedIndex + 1) % field.length;
         else if (field.closest("people-picker")) field.value = person;
-        else if (field.type === "number") field[field.value && field.value === field.max ? "stepDown" : "stepUp"]();
+        else if (field.type === "number") field.stepUp(field.value && field.value === field.max ? -1 : 1);
         else field.value = texts[field.name] ?? texts[field.type] ?? mark;
         field.dispatchEvent(new Event("input", { bubbles: true }));
     }
