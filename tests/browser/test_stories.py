@@ -46,7 +46,7 @@ def test_a_story_is_posted_and_seen_on_phones(visit, people, url):
         expect(page.get_by_text("Sent.")).to_be_visible()
         page.get_by_role("textbox", name="Reply to Ada Lovelace").fill("Where is that?")
         page.get_by_role("button", name="Send", exact=True).click()
-        expect(page.get_by_text("Sent.")).to_have_count(2)
+        expect(page.get_by_role("textbox", name="Reply to Ada Lovelace")).to_have_value("")
         page.keyboard.press("ArrowRight")
         expect(page.get_by_alt_text("Hills 1")).to_be_visible()
         page.keyboard.press("ArrowLeft")
@@ -86,8 +86,45 @@ def test_a_highlight_waits_while_its_author_is_asked(visit, people, url):
         page.get_by_role("button", name="Remove from highlight").first.click()
         page.get_by_role("dialog").get_by_role("button", name="Remove from highlight").click()
         expect(page.locator("story-player.playing .slide")).to_have_count(2)
-        page.get_by_role("button", name="Delete highlight").press("Enter")
+        page.get_by_role("button", name="Delete highlight").click()
+        expect(page.get_by_role("dialog")).to_contain_text("Delete the highlight “Hills”?")
         expect(page.locator(".bars .running")).to_have_css("animation-play-state", "paused")
         page.get_by_role("dialog").get_by_role("button", name="Delete highlight").click()
         page.wait_for_url(f"{url}/@{ada.name}")
         expect(page.get_by_role("link", name="Hills", exact=True)).to_have_count(0)
+
+
+def test_stories_are_kept_in_one_highlight_which_is_renamed(visit, people, url):
+    ada = people("ada")
+    media = ada.album_of([speck(number) for number in range(4)])["media"]
+    stories = [ada.call("POST", "/v1/stories", json={"media_id": medium["id"]})["id"] for medium in media]
+
+    def highlights():
+        return ada.call("GET", f"/v1/users/{ada.id}/highlights")["highlights"]
+
+    with visit(PHONE) as phone:
+        page = phone.sign_in(ada, f"/@{ada.name}/stories#story-{stories[0]}")
+        dialog = page.get_by_role("dialog")
+        for title in ("Hills", None, "hills"):  # None: the one that was used last
+            page.get_by_role("button", name="Keep on profile").click()
+            if title:
+                dialog.get_by_label("Highlights").select_option(label="New highlight")
+                dialog.get_by_label("Title").fill(title)
+            dialog.get_by_role("button", name="Save").click()
+            expect(dialog).to_have_count(0)
+            page.keyboard.press("ArrowRight")
+        [highlight] = highlights()
+        assert (highlight["title"], highlight["story_ids"]) == ("Hills", stories[:3])
+
+        body = {"title": "Hills", "story_ids": stories[:3], "cover_id": stories[1]}
+        ada.call("PUT", f"/v1/highlights/{highlight['id']}", json=body)
+        page.goto(f"{url}/@{ada.name}/highlights/{highlight['id']}")
+        ada.call("PUT", f"/v1/highlights/{highlight['id']}", json={**body, "story_ids": stories})
+        cover = highlights()[0]["cover_url"].partition("?")[0]
+        page.get_by_role("button", name="Rename").click()
+        expect(dialog.get_by_label("Title")).to_have_value("Hills")
+        dialog.get_by_label("Title").fill("Peaks")
+        dialog.get_by_role("button", name="Save").click()
+        expect(page.get_by_role("link", name="Peaks", exact=True)).to_be_visible()
+        [renamed] = highlights()
+        assert renamed["story_ids"] == stories and renamed["cover_url"].startswith(cover)

@@ -11,7 +11,6 @@ from node.features.stories.views import (
     find_viewers,
     story_path,
     view_authors,
-    view_highlights,
     view_stories,
 )
 from node.http.pagination import PAGE_LIMIT
@@ -42,10 +41,7 @@ def stories_page(
         if other.user not in (author, viewer) and not other.is_seen
     ]
     following = next(iter(view_authors(node, rows, others[:1])), None)
-    own: dict[str, Any] = {"highlights": ()}
-    if author == viewer:
-        own["highlights"] = view_highlights(node, rows, author, viewer, now)
-    return _page(web, request, rows, user, stories, following=following, highlight=None, **own)
+    return _page(web, request, rows, user, stories, following=following, highlight=None)
 
 
 @routes.add("GET", "/@<username>/highlights/<id:highlight_id>", "Stories that a user keeps on the profile")
@@ -63,8 +59,8 @@ def highlight_page(
     stories = view_stories(node, rows, highlight.stories, viewer, now_ms()) if highlight else ()
     if highlight is None or not stories:
         raise Problem("not_found")
-    shown = {"id": str(highlight_id), "title": highlight.title}
-    return _page(web, request, rows, user, stories, following=None, highlight=shown, highlights=())
+    shown = {"id": str(highlight_id), "title": highlight.title, "cover": str(highlight.cover)}
+    return _page(web, request, rows, user, stories, following=None, highlight=shown)
 
 
 def _page(

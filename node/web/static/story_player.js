@@ -3,13 +3,12 @@
 // A tap on the right or an arrow key goes on, holding pauses. The bars at the top are animations, whose end shows the next
 // story; if somebody prefers reduced motion, there are none, and nothing moves by itself.
 
-import { href } from "./addresses.js";
 import { announce, ask } from "./announce.js";
-import { call } from "./api.js";
-import { component, h, hold, icon, isHeld } from "./dom.js";
+import { attempt, call } from "./api.js";
+import { component, h, hold, icon, isHeld, me } from "./dom.js";
 import { Keeper, keeperOf } from "./form_keeper.js";
 import { sendMessage } from "./message_sending.js";
-import { problemText } from "./problems.js";
+import { Told, problemText } from "./problems.js";
 import { tellTimes } from "./times.js";
 import { forward, language, t } from "./words.js";
 
@@ -138,6 +137,9 @@ class StoryPlayer extends HTMLElement {
       else if (act === "delete") await this.delete_();
       else if (act === "keep") await this.keep();
       else if (act === "leave-out") await this.leaveOut();
+      else if (act === "rename") await this.rename();
+      else if (act === "first") await this.showFirst();
+      else if (act === "delete-highlight") await this.deleteHighlight(button.textContent);
     } catch (error) {
       announce(problemText(error), { wrong: true });
     }
@@ -196,52 +198,64 @@ class StoryPlayer extends HTMLElement {
     });
   }
 
-  /** Add the story to a highlight, or to a new one. */
+  /** Add the story to a highlight, or to a new one. A title that exists means that highlight. */
   async keep() {
     const { post } = this.slide.dataset;
-    const titles = JSON.parse(this.dataset.highlights);
-    const ids = this.dataset.highlightIds.split(",").filter(Boolean);
-    const chosen = h("select", { id: "highlight" }, titles.map((title, at) => h("option", { value: ids[at] }, title)), h("option", { value: NEW }, t("story_highlight_new")));
-    const title = h("input", { id: "title", maxlength: 30, dir: "auto" });
-    const named = h("div", { hidden: titles.length > 0 }, h("label", { for: "title" }, t("story_highlight_title")), title);
+    const highlights = await ownHighlights();
+    const options = highlights.map(({ id, title }) => h("option", { value: id, selected: id === this.keptIn }, title));
+    const chosen = h("select", { id: "highlight" }, options, h("option", { value: NEW }, t("story_highlight_new")));
+    const field = titleField("");
+    const named = h("div", { hidden: highlights.length > 0 }, titleLabel(), field);
     chosen.addEventListener("change", () => (named.hidden = chosen.value !== NEW));
     const act = async () => {
-      if (chosen.value === NEW) {
-        await call("POST", "/v1/highlights", { body: { title: title.value.trim() || t("highlights"), story_ids: [post] } });
-        return;
-      }
-      const author = this.slide.dataset.author;
-      const { stories } = await call("GET", `/v1/users/${author}/highlights/${chosen.value}`);
-      const stays = stories.map(({ id }) => id);
-      const body = { title: chosen.selectedOptions[0].textContent, story_ids: [...new Set([...stays, post])] };
-      await call("PUT", `/v1/highlights/${chosen.value}`, { body });
+      const title = field.value.trim() || t("highlights");
+      const isMeant = (other) => (chosen.value === NEW ? other.title.toLowerCase() === title.toLowerCase() : other.id === chosen.value);
+      const known = (await ownHighlights()).find(isMeant); // An attempt whose response was lost may have made it.
+      if (known) await changeHighlight({ highlight: known.id, title: known.title }, (ids) => [...new Set([...ids, post])]);
+      else if (chosen.value !== NEW) throw new Told(t("story_highlight_gone"));
+      this.keptIn = (known ?? (await call("POST", "/v1/highlights", { body: { title, story_ids: [post] }, key: attempt() }))).id;
     };
     const fields = [h("label", { for: "highlight" }, t("highlights")), chosen, named];
     if (await ask({ title: t("story_keep"), detail: t("story_keep_more"), confirm: t("save"), fields, act })) announce(t("saved"));
   }
 
+  // --- the author's highlight
   async leaveOut() {
-    const { highlight, title } = this.dataset;
-    const rest = this.slides.filter((slide) => slide !== this.slide).map((slide) => slide.dataset.post);
-    const act = () => call("PUT", `/v1/highlights/${highlight}`, { body: { title, story_ids: rest } });
-    if (await askBeforeLeaving(t("story_leave_out"), act)) location.reload();
+    const { post } = this.slide.dataset;
+    const act = () => changeHighlight(this.dataset, (ids) => ids.filter((id) => id !== post));
+    if (await askBeforeLeaving(t("story_leave_out"), t("story_leave_out"), act)) location.reload();
   }
+
+  async rename() {
+    const field = Object.assign(titleField(this.dataset.title), { required: true, pattern: ".*\\S.*" });
+    const act = () => changeHighlight({ ...this.dataset, title: field.value.trim() });
+    if (await ask({ title: t("story_highlight_rename"), confirm: t("save"), fields: [titleLabel(), field], act })) this.leave();
+  }
+
+  async showFirst() {
+    await call("PUT", "/v1/highlights", { body: { highlight_ids: [this.dataset.highlight] } });
+    this.leave();
+  }
+
+  async deleteHighlight(confirm) {
+    const { highlight, title } = this.dataset;
+    const act = () => call("DELETE", `/v1/highlights/${highlight}`);
+    if (await askBeforeLeaving(t("story_highlight_delete_sure", { title }), confirm, act)) this.leave();
+  }
+}
+
+const titleLabel = () => h("label", { for: "title" }, t("story_highlight_title"));
+const titleField = (value) => h("input", { id: "title", value, maxlength: 30, dir: "auto" });
+const ownHighlights = async () => (await call("GET", `/v1/users/${me.id}/highlights`)).highlights;
+
+/** `change` gets the present stories: the page may lack one, and an ended story that is left out is deleted. */
+async function changeHighlight({ highlight, title, cover }, change = (ids) => ids) {
+  const { stories } = await call("GET", `/v1/users/${me.id}/highlights/${highlight}`);
+  const ids = change(stories.map(({ id }) => id));
+  await call("PUT", `/v1/highlights/${highlight}`, { body: { title, story_ids: ids, cover_id: ids.includes(cover) ? cover : null } });
 }
 
 /** Take stories out of a highlight with `act`, if their author confirms it. */
-const askBeforeLeaving = (title, act) => ask({ title, detail: t("story_ended_more"), confirm: title, danger: true, act });
-
-class HighlightTools extends HTMLElement {
-  connectedCallback() {
-    this.addEventListener("click", async ({ target }) => {
-      const { highlight, back } = this.dataset;
-      const act = target.closest("[data-act]")?.dataset.act;
-      if (act === "first") await call("PUT", "/v1/highlights", { body: { highlight_ids: [highlight] } });
-      else if (act === "delete" && !(await askBeforeLeaving(target.textContent, () => call("DELETE", `/v1/highlights/${highlight}`)))) return;
-      if (act) location.assign(href(back));
-    });
-  }
-}
+const askBeforeLeaving = (title, confirm, act) => ask({ title, detail: t("story_ended_more"), confirm, danger: true, act });
 
 component("story-player", StoryPlayer);
-component("highlight-tools", HighlightTools);
