@@ -1,5 +1,7 @@
 """Two people write to each other, on a phone and at a desk: live, with a photo, and with what was read."""
 
+from playwright.sync_api import expect
+
 from tests.browser.api_users import speck
 from tests.browser.conftest import PHONE
 
@@ -48,3 +50,21 @@ def test_two_people_write_to_each_other(url, people, visit):
         mine.wait_for_selector(".message:has-text('Number 3!')")
         numbers = mine.eval_on_selector_all(".message", "all => all.map((one) => Number(one.dataset.number))")
         assert numbers == [*range(1, len(numbers) + 1)]
+
+
+def test_a_request_appears_in_the_open_list_and_refused_files_make_one_notice(people, visit):
+    ada, bob = people("ada"), people("bob")
+    with visit(PHONE) as phone:
+        page = phone.sign_in(ada, "/messages")
+        page.wait_for_selector("html[data-live]", state="attached")
+        expect(page.get_by_text("No messages yet")).to_be_visible()
+        bob.call("POST", f"/v1/users/{ada.id}/messages", json={"text": "Hello"})
+        request = page.get_by_role("link", name="1 request")
+        expect(request).to_be_visible()
+        expect(page.get_by_text("No messages yet")).to_be_hidden()
+        request.click()
+        page.click(".talk-entry a")
+        page.wait_for_selector("html[data-ready] message-thread", state="attached")
+        files = [{"name": f"{number}.txt", "mimeType": "text/plain", "buffer": b"x"} for number in range(10)]
+        page.set_input_files(".say input[type=file]", files)
+        expect(page.locator(".notice")).to_contain_text("9 other files weren’t added either.")

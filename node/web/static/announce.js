@@ -8,9 +8,13 @@ import { t } from "./words.js";
 const SHOWN_MS = 4000;
 const WRONG_SHOWN_MS = 12000; // longer, because people may be looking elsewhere
 
-/** Show a notice; `wrong` for a failure. Returns a function that removes it early. */
+/**
+ * Show a notice; `wrong` for a failure. Returns a function that removes it early. It replaces the earlier notice, so that
+ * they never cover a form. Only a failure stays next to a later success, because it may not have been read.
+ */
 export function announce(text, { wrong = false } = {}) {
-  const notice = h("div", { class: "notice" }, text);
+  const notice = h("div", { class: "notice", "data-wrong": wrong }, text);
+  for (const earlier of notices.querySelectorAll(wrong ? ".notice" : ".notice:not([data-wrong])")) earlier.remove();
   notices.append(notice);
   setTimeout(() => notice.remove(), wrong ? WRONG_SHOWN_MS : SHOWN_MS);
   return () => notice.remove();

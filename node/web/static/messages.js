@@ -85,12 +85,11 @@ class MessageThread extends HTMLElement {
   }
 
   async add(files) {
-    for (const file of files) {
-      await look(file);
-      if (!typeOf(file)) {
-        announce(notTaken(file), { wrong: true });
-        continue;
-      }
+    await Promise.all(files.map(look));
+    const refused = files.filter((file) => !typeOf(file));
+    const others = refused.length > 1 ? ` ${t("messages_more_refused", { count: refused.length - 1 })}` : "";
+    if (refused.length) announce(notTaken(refused[0]) + others, { wrong: true });
+    for (const file of files.filter((file) => typeOf(file))) {
       const url = URL.createObjectURL(file);
       const row = h("li", {}, h("img", { src: url, alt: file.name, width: 88, height: 88 }));
       const drop = () => {
@@ -296,7 +295,12 @@ class TalkList extends HTMLElement {
     if (location.search) return; // a later page of the list
     const page = await call("GET", `/v1/conversations?requests=${this.dataset.requests}`);
     this.querySelector("ul").replaceChildren(...page.conversations.map((talk) => entryView(talk, this.dataset.open)));
-    this.querySelector(".empty-line").hidden = page.conversations.length > 0;
+    const requests = this.querySelector(".requests"); // The list of requests has no such link.
+    if (requests) {
+      requests.hidden = !page.requests;
+      requests.firstChild.textContent = t("messages_requests_waiting", { count: page.requests });
+    }
+    this.querySelector(".empty-line").hidden = page.conversations.length > 0 || requests?.hidden === false;
     tellTimes(this);
     tellMessages(page.unread_with_requests);
   }

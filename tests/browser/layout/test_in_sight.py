@@ -62,7 +62,8 @@ def test_a_notice_stays_above_viewers_dialogs_and_the_full_screen(visit, people)
         page.route("**/like", lambda route: route.fulfill(**REFUSAL))
         page.evaluate("0")  # waits until the page has the route, which a key could overtake
         page.keyboard.press("l")
-        require_in_sight(page.locator(".notice").nth(1))
+        require_in_sight(page.locator(".notice[data-wrong]"))
+        page.evaluate(ANNOUNCE)
         page.locator(".viewer .close").click()
         page.wait_for_function("() => !document.fullscreenElement && !history.state?.isViewing")
         require_in_sight(notice)
@@ -155,3 +156,21 @@ def test_main_buttons_are_in_sight_with_tall_pictures(visit, people, url, device
         page.get_by_role("link", name="Choose from your photos").click()
         page.get_by_role("dialog").get_by_role("checkbox").check()
         require_in_sight(page.get_by_role("button", name="Add", exact=True), "album")
+
+
+def test_ten_failed_uploads_make_one_notice(visit, people):
+    with visit(SMALL_PHONE) as browser:
+        browser.expected = ["422"]
+        page = browser.sign_in(people("ada"), "/new")
+        requests = []
+        page.route("**/v1/media/upload", lambda route: requests.append(route))
+        page.set_input_files("#files", portraits(10))
+        page.fill("#caption", "Herons")
+        for number in range(10):
+            for _ in range(PATIENCE_MS // POLL_MS):
+                if len(requests) <= number:
+                    page.wait_for_timeout(POLL_MS)
+            requests[number].fulfill(**REFUSAL)
+            expect(page.locator(".chosen .wrong:visible")).to_have_count(number + 1)
+        expect(page.locator(".notice").first).to_be_visible()
+        assert page.locator(".notice").count() == 1
