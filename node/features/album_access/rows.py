@@ -125,6 +125,7 @@ class AlbumPhotoMore(msgspec.Struct, frozen=True, omit_defaults=True):
     guest: Published | None = None  # the name, maybe empty, of the guest who sent it; its post is the owner's
     is_listed: bool = False  # it was uploaded for feeds, mails and the search, too. Only from level 12 on
     day: int = 0  # of its card, if it is listed; the album's partition sets it
+    sender: bytes = b""  # a hash of the key with which its guest can change `guest`. Only from level 14 on
 
 
 class AlbumPhoto(msgspec.Struct, array_like=True, frozen=True):

@@ -9,6 +9,7 @@ from itertools import islice
 from typing import Final, NamedTuple
 
 import trio
+from blake3 import blake3
 from msgspec.structs import replace
 
 from cluster.clock import now_ms, now_s
@@ -48,6 +49,7 @@ WAIT_S_MAX: Final = 30.0  # proxies and our scripts give up after a minute
 BACKLOG_MAX: Final = 8  # unprocessed uploads of an account, besides those that have a turn
 UNFINISHED_READ_MAX: Final = 200  # posts among which they are counted
 CANCELLED_S: Final = 5.0  # to add the file of a request that was cancelled; a stopping node waits for it
+GUEST_KEY_LENGTH: Final = 32
 FAILURES: Final = "failed_album_uploads"  # a rate limit
 
 
@@ -57,6 +59,12 @@ class GuestSender(NamedTuple):
     album: int
     link: int
     address_key: str
+
+    def hash_of(self, guest_key: str) -> bytes:
+        """Return `AlbumPhotoMore.sender`. Raises Problem for a key that others could guess."""
+        if len(guest_key) != GUEST_KEY_LENGTH:
+            raise Problem("invalid_field", f"guest_key: want {GUEST_KEY_LENGTH} random characters")
+        return blake3(f"{self.link} {guest_key}".encode()).digest(16)
 
 
 class Upload(NamedTuple):
@@ -69,6 +77,7 @@ class Upload(NamedTuple):
     batch: str = ""  # as in `AlbumPhotoMore`
     rank: int = 0
     guest_name: str = ""
+    guest_key: str = ""  # a secret with which the guest can send the name later
     entry: ForEntry | None = None
     file_texts: bool | None = None  # publish the file's caption and keywords; None: the caller's default
     for_guests: bool = False  # the caller acknowledges that the album is shared with guests
@@ -244,8 +253,10 @@ async def _create_guest_post(owner: Caller, upload: Upload, mime: str, guest: Gu
         _, album = require_room_for_guest(rows, owner.user, guest.link, now_ms())
     if album.custody:  # The custodian's photos use the space of the album's owner.
         await receiver.quota.check_room(album.owner, upload.file.size)
-    blob = await receiver.store(upload.file, owner.user)
     more = replace(details_of(owner, upload), guest=upload.guest_name)
+    if upload.guest_key and owner.node.database.level >= Level.VERSION_1_4:
+        more = replace(more, sender=guest.hash_of(upload.guest_key))
+    blob = await receiver.store(upload.file, owner.user)
     command = AddGuestUpload(
         owner.user, blob.hash, mime, blob.size, blob.media, "", guest.link, allowed_details(owner, more)
     )

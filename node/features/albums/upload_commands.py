@@ -29,7 +29,7 @@ from node.features.album_access.rows import (
     require_own_album,
     stored_order,
 )
-from node.features.albums.batch_rows import join_batch
+from node.features.albums.batch_rows import join_batch, leave_batch
 from node.features.albums.commands import (
     PHOTOS_MAX,
     CreateAlbumPost,
@@ -56,16 +56,17 @@ from node.social.library_rows import mark_media
 from node.social.media import check_text, has_room
 from node.social.media_jobs import FAILED_UPLOADS, is_failed_upload
 from node.social.post_states import is_gone
-from node.social.published_texts import PublishedProse
+from node.social.published_texts import Published, PublishedProse
 from node.social.records import POSTS
 from node.social.space_sums import outdate_sums
 from node.social.stored_notifications import STORED_NOTIFICATIONS, notify
 from storage.ids import time_of
-from storage.rows import PRESENT, Reader
+from storage.rows import PRESENT, Reader, Table
 
 DELETED_MAX: Final = 20  # failed uploads of one command
 WAITING_MAX: Final = 1000  # uploads of guests for one album; each new one reads them all
 DECIDED_MAX: Final = 100  # of them in one command
+NAMING_MS: Final = 24 * 3600 * 1000  # after an upload; the owner does not review a later name
 QUIET_MS: Final = 3600 * 1000  # between two notifications about one person's uploads to an album
 
 
@@ -113,6 +114,16 @@ class AddGuestUpload(CreateAlbumPost, frozen=True, tag=2451):
     more: AlbumPhotoMore
 
     COUNTS_AS: ClassVar[str] = ""  # guests must not use up the posts of the owner
+
+
+class NameGuestUploads(msgspec.Struct, array_like=True, frozen=True, tag=3400):
+    """Changes the guest's name on the recent uploads of one sender, waiting or accepted, as far as one apply
+    can. Returns whether all have it. Refused `link_ended`."""
+
+    holder: int  # of the link
+    link: int
+    sender: bytes  # as in `AlbumPhotoMore`
+    name: Published
 
 
 class DecideGuestUploads(msgspec.Struct, array_like=True, frozen=True, tag=2452):
@@ -218,15 +229,20 @@ def _was_notified(apply: Apply, owner: int, user: int, album_id: int) -> bool:
     return any((row.kind, row.by, row.subject) == ("album_photos", user, album_id) for _, row in recent)
 
 
-def require_room_for_guest(rows: Reader, owner: int, link: int, now_ms: int) -> tuple[int, Album]:
-    """Return the album to which the link can add a photo. Raises Refused `link_ended`, `conflict`."""
+def _require_guest_album(rows: Reader, owner: int, link: int, now_ms: int) -> tuple[int, Album]:
     row = find_link(rows, owner, link, now_ms)
     album = ALBUMS.get(rows, AlbumKey(row.post)) if row and row.may_add else None
     if row is None or album is None or not find_album_link(rows, row.post, album, link, now_ms):
         raise Refused("link_ended", "nobody can add photos to an album with this link")
-    if count_waiting(rows, row.post) >= min(WAITING_MAX, PHOTOS_MAX - album.photos):
-        raise Refused("conflict", f"the album is full, or {WAITING_MAX} photos wait for its owner")
     return row.post, album
+
+
+def require_room_for_guest(rows: Reader, owner: int, link: int, now_ms: int) -> tuple[int, Album]:
+    """Return the album to which the link can add a photo. Raises Refused `link_ended`, `conflict`."""
+    album_id, album = _require_guest_album(rows, owner, link, now_ms)
+    if count_waiting(rows, album_id) >= min(WAITING_MAX, PHOTOS_MAX - album.photos):
+        raise Refused("conflict", f"the album is full, or {WAITING_MAX} photos wait for its owner")
+    return album_id, album
 
 
 def add_guest_upload(apply: Apply, command: AddGuestUpload) -> tuple[int, int]:
@@ -245,6 +261,29 @@ def add_guest_upload(apply: Apply, command: AddGuestUpload) -> tuple[int, int]:
         send_name(apply, media, AlbumPhoto(post, owner, command.more))
         ALBUM_USES.put(apply, AlbumUseKey(post, album_id, media), PRESENT)
     return post, media
+
+
+def name_guest_uploads(apply: Apply, command: NameGuestUploads) -> bool:
+    album_id, _ = _require_guest_album(apply, command.holder, command.link, apply.now)
+    check_text("name", command.name, NAME_MAX)
+    tables: tuple[Table[Any, AlbumPhoto], ...] = (WAITING_PHOTOS, ALBUM_PHOTOS)
+    for table in tables:
+        newest = table.scan(apply, album_id, reverse=True)
+        for key, photo in list(takewhile(lambda row: time_of(row[0].media) > apply.now - NAMING_MS, newest)):
+            is_own = photo.more and command.sender and photo.more.sender == command.sender
+            if not (photo.more and is_own and photo.by == command.holder) or photo.guest == command.name:
+                continue
+            if not has_room(apply):
+                return False
+            more = msgspec.structs.replace(photo.more, guest=command.name)
+            if not _credit_guest(apply, photo.post, more):
+                continue
+            named = msgspec.structs.replace(photo, more=more)
+            table.put(apply, key, named)
+            if table is ALBUM_PHOTOS:  # The name is a part of the batch's key.
+                leave_batch(apply, key, photo)
+                join_batch(apply, key, named)
+    return True
 
 
 def decide_guest_uploads(apply: Apply, command: DecideGuestUploads) -> int:
@@ -289,6 +328,7 @@ COMMANDS: Final[dict[type, Callable[..., Any]]] = {
     AddAlbumUpload: add_album_upload,
     AddAlbumUploadForGuests: add_album_upload,
     AddGuestUpload: add_guest_upload,
+    NameGuestUploads: name_guest_uploads,
     DecideGuestUploads: decide_guest_uploads,
     DeleteFailedUploads: delete_failed_uploads,
 }

@@ -18,7 +18,7 @@ from node.features.albums.actions import before_widening, check_with_owner
 from node.features.albums.commands import IncludeInAlbumLink, MakeAlbumLink, MakeFullAlbumLink
 from node.features.albums.custody_commands import RenewAlbumLink, RevokeAlbumLink
 from node.features.albums.upload_actions import GuestSender, Upload, UploadPost, store_upload
-from node.features.albums.upload_commands import DECIDED_MAX, DecideGuestUploads
+from node.features.albums.upload_commands import DECIDED_MAX, DecideGuestUploads, NameGuestUploads
 from node.features.guests.commands import AddGuestPhoto
 from node.features.guests.links import Guest
 from node.features.media.actions import wait_for_variants
@@ -221,6 +221,16 @@ async def upload_to_album(owner: Caller, sender: GuestSender, upload: Upload) ->
         if refusal.code in ("quota_reached", "conflict"):  # their details are for the owner alone
             raise Problem("conflict", "there is no room for more photos of guests") from None
         raise
+
+
+async def name_uploads(owner: Caller, sender: GuestSender, guest_key: str, name: str) -> None:
+    """Change the name on the files that a guest has sent with this key. Raises Problem, Refused."""
+    command = NameGuestUploads(
+        owner.user, sender.link, sender.hash_of(guest_key), await checked_name(owner, name)
+    )
+    while not await owner.do(owner.home, command, bool, checked=command, retry=None):
+        pass
+    await owner.node.database.visible(owner.home)
 
 
 async def decide_uploads(caller: Caller, album: int, media: Sequence[int], *, accepts: bool) -> None:

@@ -1,6 +1,6 @@
 """The pages on which guests send photos to an album, and on which its owner accepts or rejects them."""
 
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from typing import Final, Literal
 
 import msgspec
@@ -10,7 +10,7 @@ from cluster.routing.router import StorageFull
 from node.features.album_access.rows import require_own_album
 from node.features.albums.page_parts import ALBUM, ALBUMS, explain
 from node.features.albums.reads import waiting_page
-from node.features.albums.upload_actions import GuestSender, Upload, admitted
+from node.features.albums.upload_actions import GUEST_KEY_LENGTH, GuestSender, Upload, admitted
 from node.features.albums.upload_files import add_files, form_events, form_values
 from node.features.albums.upload_form import TEXTS_MAX, received_upload
 from node.features.albums.views import view_photo, view_reach
@@ -26,7 +26,7 @@ from node.features.guests.page_parts import (
 )
 from node.http import problems
 from node.http.bodies import Field
-from node.http.request import Request, Response, render
+from node.http.request import Request, Response, empty, render
 from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.caller import Caller
@@ -34,13 +34,18 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.guest_photos import NAME_MAX
 from node.web.lists import list_of
-from node.web.shell import Web
+from node.web.shell import Web, form_fields
 
 routes = Routes(WEB)
 
 PAGE_PHOTOS: Final = 500  # that wait
 FORM_BYTES_MAX: Final = 32 << 10  # with all photos of a page
-GUEST_TEXTS_MAX: Final = {"guest_name": NAME_MAX, "batch": TEXTS_MAX["batch"], "index": TEXTS_MAX["index"]}
+GUEST_TEXTS_MAX: Final = {
+    "guest_name": NAME_MAX,
+    "guest_key": GUEST_KEY_LENGTH,
+    "batch": TEXTS_MAX["batch"],
+    "index": TEXTS_MAX["index"],
+}
 DONE: Final = {"accept": "guest_album_accepted", "reject": "guest_album_rejected"}
 
 
@@ -109,20 +114,46 @@ async def send_guest_files(node: Node, web: Web, request: Request, token: str) -
     limit="album_uploads",
 )  # fmt: skip
 async def send_guest_file(node: Node, web: Web, request: Request, token: str) -> Response:
-    """It answers like the API, but is below the link's path, to which browsers send the password's cookie."""
-    try:
-        guest = await adding_guest(node, web, request, token, to_album=True)
-        owner, sender = _owner_and_sender(node, request, guest)
+    async def add(owner: Caller, sender: GuestSender) -> Response:
         with admitted(owner, sender):
             async with received_upload(node, request, GUEST_TEXTS_MAX, is_guest=True) as upload:
                 stored = await actions.upload_to_album(owner, sender, upload)
+        sent = SentFile(upload.file.hash.hex(), "processing" if stored.is_processing else "waiting")
+        return render(sent, 201)
+
+    return await _answer_script(node, web, request, token, add)
+
+
+@routes.add(
+    "POST", f"{PATH}/name", "Name the photos that you have sent to a shared album, for scripts",
+    sign_in="ignored", limit="album_uploads",
+)  # fmt: skip
+async def name_guest_files(node: Node, web: Web, request: Request, token: str) -> Response:
+    async def name(owner: Caller, sender: GuestSender) -> Response:
+        fields = await form_fields(request)
+        await actions.name_uploads(owner, sender, fields.get("guest_key", ""), fields.get("guest_name", ""))
+        return empty()
+
+    return await _answer_script(node, web, request, token, name)
+
+
+async def _answer_script(
+    node: Node,
+    web: Web,
+    request: Request,
+    token: str,
+    act: Callable[[Caller, GuestSender], Awaitable[Response]],
+) -> Response:
+    """Answer like the API, but below the link's path, to which browsers send the password's cookie."""
+    try:
+        guest = await adding_guest(node, web, request, token, to_album=True)
+        return await act(*_owner_and_sender(node, request, guest))
     except Problem as problem:
         return problems.answer(problem)
     except Refused as refusal:
         return problems.answer(problems.refusal(refusal.code, refusal.detail))
     except StorageFull:
         return problems.answer(Problem("storage_full"))
-    return render(SentFile(upload.file.hash.hex(), "processing" if stored.is_processing else "waiting"), 201)
 
 
 # --- for the owner -------------------------------------------------------------------------------------

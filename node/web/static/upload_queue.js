@@ -3,13 +3,14 @@
 // Files and folders whose names match `data-ignored` are skipped.
 // The server adds no file twice, so each is sent again until it is accepted or refused for good.
 // With `data-single`, the server knows no batches, and the files keep their order by being sent one at a time.
-// The form of a guest has the field `guest_name`, which is sent with each file. Photos of the library go to `data-album`.
+// The form of a guest has the field `guest_name`, which guest_name.js sends. Photos of the library go to `data-album`.
 // If the page says that the album is shared with guests, its field `for_guests` acknowledges that for both.
 // With `data-offer`, a tree can keep its folders (upload_tree.js).
 
 import { href } from "./addresses.js";
 import { ENDED, Unreachable, attempt, call, calm, transferSigned } from "./api.js";
 import { h } from "./dom.js";
+import { GuestName } from "./guest_name.js";
 import { isVideo, look } from "./photo_types.js";
 import { Told, failureText, problemLine, problemText } from "./problems.js";
 import { ENTRIES_MAX, listFiles, selectFiles } from "./upload_files.js";
@@ -26,6 +27,7 @@ import { language, t } from "./words.js";
  *   folder?: import("./upload_tree.js").Folder,
  * }} Upload
  */
+/** @typedef {{ cause: string, names: string[], line: Element, retries: (() => void)[] }} Refusal files that failed alike */
 
 const AT_ONCE = 3; // leaves half of a browser's HTTP/1.1 connections to other pages
 const AGAIN_MS = 1000; // before the first retry; doubles with each
@@ -66,8 +68,8 @@ export class UploadQueue {
   waiting = [];
   /** @type {Set<Upload>} */
   sending = new Set();
-  /** @type {{ line: Element, retry: () => void }[]} failures that may pass */
-  retries = [];
+  /** @type {Refusal[]} */
+  refusals = [];
   chosen = 0;
   failed = 0;
   /** @type {Record<string, number>} */
@@ -81,7 +83,8 @@ export class UploadQueue {
     /** @type {(selector: string) => any} */
     this.part = (selector) => uploader.querySelector(selector);
     this.dataset = /** @type {Record<string, string>} */ (uploader.dataset);
-    this.guestName = /** @type {HTMLInputElement | null} */ (uploader.closest("form")?.querySelector('[name="guest_name"]') ?? null);
+    const nameField = uploader.closest("form")?.querySelector('[name="guest_name"]');
+    this.guestName = nameField instanceof HTMLInputElement ? new GuestName(nameField) : null;
     this.isForGuests = Boolean(uploader.closest("form")?.querySelector('[name="for_guests"]'));
     this.part("[data-retry] button").addEventListener("click", () => this.retry());
   }
@@ -117,6 +120,7 @@ export class UploadQueue {
 
   /** @param {(File | FileSystemEntry)[]} entries files and dropped folders */
   add(entries) {
+    this.guestName?.settle();
     this.reading += 1;
     this.show();
     this.listed = this.listed.then(async () => {
@@ -139,7 +143,6 @@ export class UploadQueue {
     for (const [reason, count] of Object.entries(skipped)) this.skipped[reason] += count;
     const batch = batchOf(selected.map(({ file }) => file));
     const fields = {
-      guest_name: this.guestName?.value ?? "",
       file_texts: String(this.part("[data-file-texts]")?.checked ?? ""),
       for_guests: this.isForGuests ? "true" : "",
     };
@@ -148,14 +151,18 @@ export class UploadQueue {
   }
 
   /**
-   * @param {string[]} names
+   * Files with the same cause share a line.
+   * @param {string[]} files their names
    * @param {string} cause
-   * @param {() => void} [retry]
+   * @param {() => void} [retry] for a failure that may pass
    */
-  refuse(names, cause, retry) {
+  refuse(files, cause, retry) {
+    let refusal = this.refusals.find((other) => other.cause === cause && Boolean(other.retries.length) === Boolean(retry));
+    if (!refusal) this.refusals.push((refusal = { cause, names: [], line: this.report([]), retries: [] }));
+    const names = (refusal.names = refusal.names.concat(files));
     const listed = names.length > NAMES_MAX ? t("albums_files_from", { first: names[0], count: names.length - 1 }) : names.join(", ");
-    const line = this.report([h("bdi", {}, listed), `: ${cause}`]);
-    if (retry) this.retries.push({ line, retry });
+    refusal.line.replaceChildren(h("bdi", {}, listed), `: ${cause}`);
+    if (retry) refusal.retries.push(retry);
   }
 
   /** @param {(string | Node)[]} text */
@@ -166,10 +173,12 @@ export class UploadQueue {
 
   retry() {
     this.part(".upload-input").focus();
-    for (const { line, retry } of this.retries.splice(0)) {
+    const passing = this.refusals.filter(({ retries }) => retries.length);
+    this.refusals = this.refusals.filter(({ retries }) => !retries.length);
+    for (const { line, retries } of passing) {
       this.failed -= 1;
       line.remove();
-      retry();
+      for (const retry of retries) retry();
     }
     this.advance();
   }
@@ -181,7 +190,7 @@ export class UploadQueue {
     while (this.sending.size < atOnce && isNext(this.waiting[0])) this.carry(this.waiting.splice(0, 1)[0]);
     for (const type of ["beforeunload", "heliograph-ended"]) (this.sending.size ? addEventListener : removeEventListener)(type, stay);
     this.show();
-    const hasNews = this.failed || this.skipped.raw || this.skipped.live || !this.added.size;
+    const hasNews = this.failed || this.skipped.raw || this.skipped.live || !this.added.size || this.guestName?.isFinished === false;
     if (!this.sending.size && !this.reading && !hasNews && this.dataset.next) location.assign(href(this.dataset.next));
   }
 
@@ -189,8 +198,9 @@ export class UploadQueue {
   async carry(upload) {
     this.sending.add(upload);
     const removeThumbnail = showThumbnail(this.part(".upload-previews"), upload.file);
+    const guest = this.guestName?.fields();
     try {
-      this.added.add((await this.send(upload)).id);
+      this.added.add((await this.send(upload, guest)).id);
     } catch (thrown) {
       const error = /** @type {Failure} */ (thrown);
       const isFinal = FINAL.includes(error.code);
@@ -205,15 +215,19 @@ export class UploadQueue {
       }
     }
     removeThumbnail();
+    if (guest) this.guestName?.uploaded(guest.guest_name);
     this.sending.delete(upload);
     this.advance();
   }
 
-  /** @param {Upload} upload */
-  async send(upload) {
+  /**
+   * @param {Upload} upload
+   * @param {Record<string, string>} [guest] further fields
+   */
+  async send(upload, guest) {
     const form = new FormData();
     const place = "single" in this.dataset ? {} : { batch: upload.folder ? "" : upload.batch, index: String(upload.index) };
-    for (const [name, value] of Object.entries({ ...place, ...upload.fields })) if (value) form.append(name, value);
+    for (const [name, value] of Object.entries({ ...place, ...upload.fields, ...guest })) if (value) form.append(name, value);
     form.append("photo", upload.file);
     const onprogress = (/** @type {number} */ bytes) => {
       upload.share = Math.min(1, bytes / upload.file.size);
@@ -288,7 +302,7 @@ export class UploadQueue {
     const skipped = Object.entries(this.skipped).flatMap(([reason, count]) => (count ? t(SKIPPED[reason], { count }) : [])).join(" ");
     const note = this.part(".upload-skipped");
     if (note.textContent !== skipped) note.textContent = skipped; // screen readers would repeat it
-    this.part("[data-retry]").hidden = !this.retries.length;
+    this.part("[data-retry]").hidden = !this.refusals.some(({ retries }) => retries.length);
     this.part('[role="status"]').replaceChildren(count, ...(line ? [" · ", ...line] : []));
   }
 }

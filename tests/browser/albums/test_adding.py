@@ -52,12 +52,8 @@ def test_an_upload_outlasts_the_connection_and_names_unusable_files(visit, peopl
         phone.context.set_offline(False)
         page.evaluate(DROP, list(picture()))
         expect(status).to_have_text("9 photos were added.", timeout=PATIENCE_MS)
-        for line in (
-            "cut.png: The file is damaged",
-            "film.mp4: The file is damaged",
-            "none.jpg: The file is empty",
-        ):
-            expect(page.locator(".upload-errors")).to_contain_text(line)
+        for name, cause in (("cut.png", "damaged"), ("film.mp4", "damaged"), ("none.jpg", "empty")):
+            expect(page.locator(".upload-errors p", has_text=name)).to_contain_text(f": The file is {cause}")
         assert order(ada, album) == "123456789" and not serious_findings(page)
 
 
@@ -179,7 +175,8 @@ def test_a_guest_drops_a_folder_and_sees_thumbnails(visit, people, tmp_path):
         expect(page.locator(".upload-previews img")).to_have_count(2)
         assert not serious_findings(page)
         page.unroute(UPLOADS)
-        page.wait_for_url("**?sent=1", timeout=PATIENCE_MS)
+        status = page.locator("photo-uploader [role=status]")
+        expect(status).to_contain_text("4 photos were sent", timeout=PATIENCE_MS)
     assert len(ada.call("GET", f"/v1{album}/waiting")["photos"]) == 4
 
 

@@ -112,3 +112,35 @@ def test_photos_for_an_album_that_is_shared_with_guests_are_in_a_later_link(visi
         with author.expect_response("**/consent"):
             author.get_by_role("button", name="Agree, also for later links").click()
         expect_in_new_link(4)
+
+
+@pytest.mark.parametrize("when", ["during", pytest.param("after", marks=pytest.mark.release)])
+def test_a_name_that_is_typed_after_choosing_files_reaches_them(visit, people, when):
+    ada = people("ada")
+    album = new_album(ada)
+    link = ada.call("POST", "/v1/guest-links", json={"album_id": album.rpartition("/")[2], "may_add": True})
+    held = []
+    with visit(PHONE) as phone:
+        page = phone.page()
+        page.goto(f"{link['url']}/add")
+        status = page.locator("photo-uploader [role=status]")
+        if when == "during":
+            page.route("**/uploads", lambda route: held.append(route), times=1)
+        page.set_input_files("#photo", FILES[:4])
+        expect(status).to_contain_text("4 photos were sent" if when == "after" else "4 of 4")
+        page.get_by_label("Your name").fill("Eve")
+        expect(page.get_by_text("Your photos are sent as “Eve”.")).to_be_visible()
+        for route in held:
+            with page.expect_response("**/name"):
+                route.continue_()
+        expect(status).to_contain_text("4 photos were sent")
+        assert [photo["guest"] for photo in ada.call("GET", f"/v1{album}/waiting")["photos"]] == ["Eve"] * 4
+
+
+def test_files_that_fail_alike_share_a_line(visit, people):
+    ada = people("ada")
+    with visit(PHONE) as phone:
+        page = phone.sign_in(ada, f"{new_album(ada)}/add")
+        page.set_input_files("#photo", [file(f"{number}.jpg", b"") for number in range(10)])
+        expect(page.locator(".upload-errors p")).to_contain_text("9.jpg")
+        expect(page.locator(".upload-errors p")).to_contain_text("0.jpg")
