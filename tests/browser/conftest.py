@@ -138,7 +138,7 @@ class Watched:
                 reload(**options) if options else self._ready(page, reload())
             )
         page.wait_for_load_state = lambda state="load", wait=page.wait_for_load_state: (
-            self._idle(page) if state == "networkidle" else wait(state)
+            self.wait_until_idle(page) if state == "networkidle" else wait(state)
         )
         return page
 
@@ -147,12 +147,12 @@ class Watched:
         page.wait_for_selector("html[data-ready]", state="attached")
         return answer
 
-    def _idle(self, page):
+    def wait_until_idle(self, page, idle_ms=IDLE_MS):
         """Return when nothing was loaded for a while."""
         until, quiet_ms = time.monotonic() + IDLE_TIMEOUT_S, 0
-        while quiet_ms < IDLE_MS:
+        while quiet_ms < idle_ms:
             assert time.monotonic() < until, [request.url for request in self._loading]
-            page.wait_for_timeout(POLL_MS)
+            page.wait_for_timeout(min(POLL_MS, idle_ms))
             quiet_ms = 0 if self._loading else quiet_ms + POLL_MS
 
     def sign_in(self, person, path="/"):
