@@ -93,7 +93,11 @@ def test_each_dialog_can_be_read_and_used(visit, site, tmp_path):
         for path in [*add_rare_things(url, clip), *telling_paths(site.pages)]:
             tour.visit(path)
     unreached = [(place[0], line) for place, line in openers() if place not in tour.reached]
-    excused = {key: [line for name, line in unreached if name == key[0] and key[1] in line] for key in UNREACHED}
-    unexcused = [(name, line) for name, line in unreached if not any(line in lines for lines in excused.values())]
+    excused = {
+        key: [line for name, line in unreached if name == key[0] and key[1] in line] for key in UNREACHED
+    }
+    unexcused = [
+        (name, line) for name, line in unreached if not any(line in lines for lines in excused.values())
+    ]
     assert (tour.faults, unexcused) == ({}, [])
     assert all(excused.values()), "UNREACHED lists a dialog that was reached, or that no longer exists"
