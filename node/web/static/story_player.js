@@ -10,13 +10,11 @@ import { Keeper, keeperOf } from "./form_keeper.js";
 import { sendMessage } from "./message_sending.js";
 import { Told, problemText } from "./problems.js";
 import { tellTimes } from "./times.js";
-import { forward, language, t } from "./words.js";
+import { forward, t } from "./words.js";
 
 const TAP_MS = 300; // a longer touch pauses
 const BACK_SHARE = 1 / 3; // of the screen's width: a tap there shows the previous story
 const NEW = "new"; // in the list of highlights
-
-await import(`./words/${language}-story.js`);
 
 class StoryPlayer extends HTMLElement {
   connectedCallback() {
