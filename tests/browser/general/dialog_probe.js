@@ -2,6 +2,7 @@
 (() => {
   const CONTROLS = 'a[href], button, summary, select, textarea, input:not([type="hidden"])';
   const LAYERS = "dialog[open], :popover-open, details[open]";
+  const MENUS = ":popover-open, details.menu[open], details.talk-menu[open]"; // They cover their page on purpose.
   // Some dialogs need an upload or a preview first. Neither changes what pages show.
   const HARMLESS = /^\/v1\/(media\/|uploads|library\/preview)/;
   const stacks = [];
@@ -22,13 +23,14 @@
   };
   // Headless browsers have nobody to answer these.
   navigator.share = undefined;
+  Element.prototype.requestFullscreen = async () => {}; // On a phone, players fill the screen anyway.
   window.print = () => {};
   if (navigator.clipboard) navigator.clipboard.writeText = () => Promise.reject(new Error("blocked"));
   document.execCommand = () => false;
 
   const all = (root, selector) => [...root.querySelectorAll(selector)];
   const front = () => all(document, "dialog:modal").at(-1) ?? document.body;
-  const describe = (element) => `<${element.localName} ${element.className}> ${(element.ariaLabel ?? element.textContent).trim().slice(0, 40)}`;
+  const describe = (element) => `<${element.localName} ${element.className}> ${(element.ariaLabel ?? element.textContent).trim().replace(/\s+/g, " ").slice(0, 40)}`;
 
   function isShown(element) {
     const { width, height } = element.getBoundingClientRect();
@@ -37,19 +39,25 @@
 
   /** The same for controls that do the same to other things. */
   function kindOf(control) {
-    const owner = control.parentElement.closest("[class]:not(body)");
+    const details = control.matches("summary") ? control.parentElement : null;
+    const owner = (details ?? control).parentElement.closest("[class]");
     const words = control.href ? [] : (control.ariaLabel ?? control.textContent).split(/[:@]/)[0].trim().split(/\s+/);
-    const purpose = words.slice(0, 2).join(" "); // Names and titles come later.
     const { act, action, state } = { ...control.parentElement.dataset, ...control.dataset };
-    const parts = [document.body.className, front().className, owner?.classList[0], control.type === "checkbox" ? "checkbox" : control.localName, control.classList[0], act, action, state];
-    return [...parts, Object.keys(control.dataset), control.matches("button") && control.value, purpose].filter(Boolean).join(" ").replace(/\d+/g, "0");
+    const parts = [
+      ...[document.body.className, front().classList[0], owner?.classList[0]],
+      ...[control.type === "checkbox" ? "checkbox" : control.localName, control.classList[0], act, action, state, Object.keys(control.dataset)],
+      ...[control.matches("button") && control.value, ...words.slice(0, 2)], // Names and titles come later.
+      control.search && [...new URLSearchParams(control.search).keys()],
+    ];
+    const kind = parts.filter(Boolean).join(" ").replace(/\d+/g, "0");
+    return details?.matches(".menu") ? `${kind} ${all(details, "button").length}` : kind;
   }
 
   function triggers() {
     const isSubmit = (control) => control.form && control.type === "submit" && front() !== document.body; // would confirm
     const controls = all(front(), 'a[href]:not([download], [target]), button:enabled, summary, [type="checkbox"]:not(:checked)');
     const isOpen = (control) => control.matches("details[open] > summary");
-    const closes = (control) => /^(Close|Cancel)$/.test(control.ariaLabel ?? control.textContent); // `close` does that in the end.
+    const closes = (control) => /^(Close|Cancel|Hide comments)$/.test(control.ariaLabel ?? control.textContent); // `close` does that in the end.
     return controls.filter((control) => {
       const isReachable = control.checkVisibility({ visibilityProperty: true }) && !control.closest("[inert]");
       return isReachable && !isSubmit(control) && !isOpen(control) && !closes(control);
@@ -140,9 +148,12 @@
         const kind = kindOf(control);
         if (pressed.includes(kind) || kinds.includes(kind)) continue;
         kinds.push(kind);
+        const details = control.closest("details");
         hasNavigated = false;
         control.click();
-        if (!hasNavigated || control.hash) break;
+        if (hasNavigated && !control.hash) continue;
+        if (!details) known.delete(control.closest("dialog, #main")); // It may show a panel or a bar now.
+        break;
       }
       return kinds;
     },
@@ -150,7 +161,8 @@
     /** Go to a layer that has not been examined, and return its description. The first is the page. */
     next() {
       const layers = [document.getElementById("main") ?? document.body, ...all(document, LAYERS)];
-      layer = layers.find((other) => !known.has(other) && front().contains(other) && other.checkVisibility());
+      const isUnderMenu = (other) => other.querySelector(MENUS);
+      layer = layers.find((other) => !known.has(other) && front().contains(other) && other.checkVisibility() && !isUnderMenu(other));
       if (!layer) return null;
       for (const part of [layer, ...all(layer, LAYERS)]) known.add(part);
       finishAnimations();
@@ -171,11 +183,11 @@
       return faintTexts(layer);
     },
 
-    coveredControls: () => coveredControls(layer),
+    coveredControls: () => (front().contains(layer) ? coveredControls(layer) : []), // A dialog may have opened since.
 
     /** Close the foremost dialog, or else the menus. Returns whether there was one. */
     close() {
-      const open = all(document, "dialog[open], :popover-open, details.menu[open], details.talk-menu[open]").at(-1);
+      const open = all(document, `dialog[open], ${MENUS}`).at(-1);
       if (open?.popover) open.hidePopover();
       else if (open?.close) open.close();
       else if (open) open.open = false;

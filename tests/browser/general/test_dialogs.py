@@ -38,7 +38,7 @@ def add_story(author, post=None):
 
 
 def add_rare_things(url, clip):
-    """Add what the demo's admin lacks, and return the paths of its pages."""
+    """Add what the demo lacks. Returns paths for the admin, a member, and paths for the member."""
     admin, bob, eve = Admin(url), Person(url, "tour_bob", "Bob"), Person(url, "tour_eve", "Eve")
     admin.follow(bob)
     admin.follow(eve)
@@ -55,10 +55,11 @@ def add_rare_things(url, clip):
     guest_path = httpx.URL(link["url"]).path
     bob.call("POST", f"{guest_path}/uploads", files={"photo": ("b.jpg", speck(3))})
     bob.call("POST", f"/v1/posts/{photo['post_id']}/comments", json={"text": "Where is that?"})
-    return [
+    of_admin = [
         f"/p/{post['id']}", f"/@{bob.name}/stories", f"/@{eve.name}", f"/@{bob.name}", f"/events/{event}",
         f"/albums/{album}", f"/albums/{album}/waiting", guest_path, f"{guest_path}/add",
     ]  # fmt: skip
+    return of_admin, eve, [f"/albums/{album}", f"/p/{post['id']}"]  # Members report what admins remove.
 
 
 def test_stories_highlights_and_their_dialogs_can_be_read_and_used(visit, people):
@@ -90,14 +91,21 @@ def test_each_dialog_can_be_read_and_used(visit, site, tmp_path):
         browser.expected = TROUBLES
         browser.open_session(ADMIN)
         tour = Tour(browser)
-        for path in [*add_rare_things(url, clip), *telling_paths(site.pages)]:
+        of_admin, member, of_member = add_rare_things(url, clip)
+        for path in [*of_admin, *telling_paths(site.pages)]:
+            tour.visit(path)
+        browser.forget_session()
+        browser.open_session(member)
+        tour.pressed.clear()
+        for path in of_member:
             tour.visit(path)
     unreached = [(place[0], line) for place, line in openers() if place not in tour.reached]
-    excused = {
-        key: [line for name, line in unreached if name == key[0] and key[1] in line] for key in UNREACHED
+    listed = {
+        (name, line): key
+        for name, line in unreached
+        for key in UNREACHED
+        if key[0] == name and key[1] in line
     }
-    unexcused = [
-        (name, line) for name, line in unreached if not any(line in lines for lines in excused.values())
-    ]
-    assert (tour.faults, unexcused) == ({}, [])
-    assert all(excused.values()), "UNREACHED lists a dialog that was reached, or that no longer exists"
+    assert not tour.faults
+    assert not set(unreached) - set(listed), "extend add_rare_things, or else UNREACHED"
+    assert set(listed.values()) == set(UNREACHED), "a listed dialog was reached, or no longer exists"
