@@ -147,6 +147,10 @@ class Watched:
         page.wait_for_selector("html[data-ready]", state="attached")
         return answer
 
+    @property
+    def is_loading(self):
+        return bool(self._loading)
+
     def wait_until_idle(self, page, idle_ms=IDLE_MS):
         """Return when nothing was loaded for a while."""
         until, quiet_ms = time.monotonic() + IDLE_TIMEOUT_S, 0

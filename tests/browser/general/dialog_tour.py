@@ -17,6 +17,9 @@ QUIET_MS = 25
 _IMPORT = re.compile(r'import \{([^}]*)\} from "./announce.js"')
 _PART = re.compile(r"<(button|summary|details|dialog|script|\w+-[\w-]+)\b([^>]*)>")
 _TRAIT = re.compile(r'(?:class|src|data-(?:act|state|private))="[^"]*"|data-[\w-]+')
+# A dialog that opens late takes the focus away.
+_IS_UNFILLED = "(field) => !field.value && field === document.activeElement"
+_PAUSE = "(ms) => new Promise((done) => setTimeout(() => setTimeout(done), ms))"
 _REVEALS = re.compile(r"\b(checkbox|summary)\b")  # kinds of controls without which others stay hidden
 _FRAME = re.compile(r"/(\w+\.js)(?:\?\d+)?:(\d+):")
 
@@ -91,16 +94,23 @@ class Tour:
                 return offered
             self.examine()
 
+    def _settle(self) -> None:
+        """Wait by the page's own timer, which a busy machine delays like the page's scripts."""
+        self.page.evaluate(_PAUSE, QUIET_MS)
+        while self.browser.is_loading:
+            self.browser.wait_until_idle(self.page, QUIET_MS)
+            self.page.evaluate(_PAUSE, QUIET_MS)
+
     def examine(self) -> None:
         """Note the faults of the layers that have opened since the last call."""
-        self.browser.wait_until_idle(self.page, QUIET_MS)
+        self._settle()
         while layer := self.page.evaluate("probe.next()"):
             self.layers.append(layer)
             faults = self.page.evaluate("probe.coveredControls()")
             while field := self.page.evaluate_handle("probe.emptyField()").as_element():
                 field.focus()
                 self.page.keyboard.insert_text(TYPED)
-                if not field.input_value():
+                if field.evaluate(_IS_UNFILLED):
                     faults.append("a field takes no text")
             for theme in ("dark", "light"):
                 self.page.emulate_media(color_scheme=theme)
