@@ -15,6 +15,7 @@ pytestmark = pytest.mark.no_service_worker
 TROUBLES = ["Failed to load resource", "blocked"]
 # A script, a part of its line that opens a dialog, and why the tour does not get there.
 UNREACHED = {
+    ("album_viewer.js", "this.dialog.showModal()"): "shows the open viewer again, after it fills the screen",
     ("newcomer.js", "ask(text)"): "needs another account's sign-in in a second tab; it has only texts",
     ("cluster.js", "cluster_drop_sure"): "needs a cluster with an unreachable node; it has only texts",
 }
