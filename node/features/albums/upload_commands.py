@@ -29,7 +29,7 @@ from node.features.album_access.rows import (
     require_own_album,
     stored_order,
 )
-from node.features.albums.batch_rows import join_batch, leave_batch
+from node.features.albums.batch_rows import join_batch
 from node.features.albums.commands import (
     PHOTOS_MAX,
     CreateAlbumPost,
@@ -61,12 +61,11 @@ from node.social.records import POSTS
 from node.social.space_sums import outdate_sums
 from node.social.stored_notifications import STORED_NOTIFICATIONS, notify
 from storage.ids import time_of
-from storage.rows import PRESENT, Reader, Table
+from storage.rows import PRESENT, Reader
 
 DELETED_MAX: Final = 20  # failed uploads of one command
 WAITING_MAX: Final = 1000  # uploads of guests for one album; each new one reads them all
 DECIDED_MAX: Final = 100  # of them in one command
-NAMING_MS: Final = 24 * 3600 * 1000  # after an upload; the owner does not review a later name
 QUIET_MS: Final = 3600 * 1000  # between two notifications about one person's uploads to an album
 
 
@@ -117,8 +116,8 @@ class AddGuestUpload(CreateAlbumPost, frozen=True, tag=2451):
 
 
 class NameGuestUploads(msgspec.Struct, array_like=True, frozen=True, tag=3400):
-    """Changes the guest's name on the recent uploads of one sender, waiting or accepted, as far as one apply
-    can. Returns whether all have it. Refused `link_ended`."""
+    """Changes the guest's name on the waiting uploads of one sender, as far as one apply can. The owner has
+    accepted the others with their name. Returns whether all have it. Refused `link_ended`."""
 
     holder: int  # of the link
     link: int
@@ -266,23 +265,15 @@ def add_guest_upload(apply: Apply, command: AddGuestUpload) -> tuple[int, int]:
 def name_guest_uploads(apply: Apply, command: NameGuestUploads) -> bool:
     album_id, _ = _require_guest_album(apply, command.holder, command.link, apply.now)
     check_text("name", command.name, NAME_MAX)
-    tables: tuple[Table[Any, AlbumPhoto], ...] = (WAITING_PHOTOS, ALBUM_PHOTOS)
-    for table in tables:
-        newest = table.scan(apply, album_id, reverse=True)
-        for key, photo in list(takewhile(lambda row: time_of(row[0].media) > apply.now - NAMING_MS, newest)):
-            is_own = photo.more and command.sender and photo.more.sender == command.sender
-            if not (photo.more and is_own and photo.by == command.holder) or photo.guest == command.name:
-                continue
-            if not has_room(apply):
-                return False
-            more = msgspec.structs.replace(photo.more, guest=command.name)
-            if not _credit_guest(apply, photo.post, more):
-                continue
-            named = msgspec.structs.replace(photo, more=more)
-            table.put(apply, key, named)
-            if table is ALBUM_PHOTOS:  # The name is a part of the batch's key.
-                leave_batch(apply, key, photo)
-                join_batch(apply, key, named)
+    for key, photo in list(WAITING_PHOTOS.scan(apply, album_id)):
+        is_own = photo.more and command.sender and photo.more.sender == command.sender
+        if not (photo.more and is_own and photo.by == command.holder) or photo.guest == command.name:
+            continue
+        if not has_room(apply):
+            return False
+        more = msgspec.structs.replace(photo.more, guest=command.name)
+        if _credit_guest(apply, photo.post, more):
+            WAITING_PHOTOS.put(apply, key, msgspec.structs.replace(photo, more=more))
     return True
 
 

@@ -3,7 +3,6 @@
 import pytest
 
 from cluster.members import meta_rows
-from node.features.albums import upload_commands
 from tests.node.features.albums.test_uploads import new_album
 from tests.node.features.checks.test_site_checks import WORDS
 from tests.node.features.guests.test_albums import decide, link_to, offer, revoke_newest, waiting
@@ -32,7 +31,7 @@ async def test_a_later_name_reaches_only_the_senders_photos(node):
         await offer(guest, link, 3)
         await offer(guest, link, 0, guest_key=MAL)  # Eve's file
         await offer(guest, link, 4, 422, guest_key="short")
-        assert await decide(ada, album, "accept", (await waiting(ada, album))[1:]) == 204
+        assert await decide(ada, album, "accept", (await waiting(ada, album))[1:]) == 204  # as they are
 
         assert await rename(guest, link, MAL, "Mal") == await rename(guest, other_link, EVE, "Mal") == 204
         assert await rename(guest, link, "", "Mal") == 422
@@ -43,16 +42,16 @@ async def test_a_later_name_reaches_only_the_senders_photos(node):
         await decide(ada, album, "accept", await waiting(ada, album))
         photos = (await ada.call("GET", f"{album}/photos"))["photos"]
         assert [(photo["name"], photo["guest"]) for photo in photos] == [
-            ("0.jpg", "Eve M."), ("2.jpg", "Eve M."), ("a.jpg", ""),
+            ("2.jpg", ""), ("a.jpg", ""), ("0.jpg", "Eve M."),
         ]  # fmt: skip
-        assert (await ada.call("GET", f"/v1/library/{photos[1]['id']}"))["guest"] == "Eve M."
+        assert (await ada.call("GET", f"/v1/library/{photos[2]['id']}"))["guest"] == "Eve M."
 
         await revoke_newest(ada)
         await revoke_newest(ada)
         assert await rename(guest, link, EVE, "Late") == 410
 
 
-async def test_forbidden_words_and_old_uploads_keep_the_name(node, monkeypatch):
+async def test_a_forbidden_word_keeps_the_name(node):
     ada = await node.sign_up("ada")
     album = await new_album(ada)
     link = await link_to(ada, album, may_add=True)
@@ -60,8 +59,6 @@ async def test_forbidden_words_and_old_uploads_keep_the_name(node, monkeypatch):
     async with Visitor(node) as guest:
         await offer(guest, link, 0, guest_key=EVE, guest_name="Eve")
         assert await rename(guest, link, EVE, "rude") == 422
-        monkeypatch.setattr(upload_commands, "NAMING_MS", -1000)
-        assert await rename(guest, link, EVE, "Late") == 204
         assert names(await waiting(ada, album)) == ["Eve"]
 
 
