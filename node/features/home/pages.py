@@ -224,7 +224,7 @@ def _show_post(
         entered_in=is_own_upload and entered_in(rows, post_id), is_author=row.author == viewer,
         takes_guests=visibility.is_addressed(rows, row, visibility.GUESTS), reaches_further=reaches_further,
         title=title, view=post, threads=comments.threads, comments_cursor=cursors.next(comments.after),
-        og=graph,
+        og=graph, is_public=is_public,
         embed_url=f"{web.base(request)}/p/{post_id}" if is_embeddable else "",
         indexable=is_public and not values and visibility.allows_indexing(rows, row.author),
         people=people_in(rows, post_id, row, viewer, node.avatar_url),
