@@ -34,7 +34,7 @@ COMPRESSED: Final = (".css", ".js", ".svg")
 WORDS: Final = b'import { learn } from "../words.js"; learn(%s);'  # the module of a language
 # Texts that only some pages load: those about the cluster, about archives, with videos, of explore, for
 # messages, of stories, about notifications on devices, of events, of live matches, of the composer, of
-# albums, of contests, of the uploader, and of the library. Their keys begin with these words.
+# albums, of contests, of the uploader, of the library, and of forms. Their keys begin with these words.
 PARTS: Final = (
     *("cluster", "archives", "video", "explore", "found", "messages", "push", "story", "booking", "live"),
     "compose",
@@ -42,7 +42,11 @@ PARTS: Final = (
     "contests",
     "uploader",
     "library",
+    "form",
 )
+# Texts that these scripts and their imports do not use are in the part "form", which all other pages load.
+FEED_SCRIPTS: Final = ("app.js", "why_here.js", "trash_notice.js")
+IMPORTED: Final = re.compile(r'"\./(\w+\.js)"')
 QUOTED: Final = re.compile(r"""["'](\w+)["']""")  # in scripts: among others, all keys of texts
 PUT_TOGETHER: Final = re.compile(r"`(\w+_)\$\{")  # beginnings of keys that scripts put together
 # Indentation, and comments that begin a line, are not sent: they would add 6 KB before the first photo.
@@ -62,7 +66,7 @@ class Assets:
 
     def __init__(self, catalogue: Catalogue, folders: Iterable[Path] = FOLDERS) -> None:
         files = _read_files(folders)
-        scripts = "".join(data.decode() for name, data in files.items() if name.endswith(".js"))
+        scripts = {name: data.decode() for name, data in files.items() if name.endswith(".js")}
         for ending, keys in _keys_by_module(scripts).items():
             for language, words in catalogue.languages.items():
                 texts = {key: words.texts[key] for key in keys}
@@ -108,11 +112,17 @@ def texts_of(scripts: str, texts: Mapping[str, Text]) -> dict[str, Text]:
     return {key: text for key, text in texts.items() if key in quoted or key.startswith(beginnings)}
 
 
-def _keys_by_module(scripts: str) -> dict[str, list[str]]:
+def _keys_by_module(scripts: Mapping[str, str]) -> dict[str, list[str]]:
     """Return the keys in each module of a language, by the ending of its name."""
     parts = {f"-{part}": [key for key in originals() if key.startswith(f"{part}_")] for part in PARTS}
     in_parts = {key for keys in parts.values() for key in keys}
-    return {**parts, "": [key for key in texts_of(scripts, originals()) if key not in in_parts]}
+    of_feed = list(FEED_SCRIPTS)
+    for name in of_feed:  # It grows by the modules that these import.
+        of_feed += set(IMPORTED.findall(scripts.get(name, ""))) - set(of_feed)
+    early = texts_of("".join(scripts.get(name, "") for name in of_feed), originals())
+    others = [key for key in texts_of("".join(scripts.values()), originals()) if key not in in_parts]
+    parts["-form"] += [key for key in others if key not in early]
+    return {**parts, "": [key for key in others if key in early]}
 
 
 def _read_files(folders: Iterable[Path]) -> dict[str, bytes]:

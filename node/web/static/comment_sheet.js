@@ -7,7 +7,7 @@ import { call } from "./api.js";
 import "./comments.js";
 import { h, icon, me } from "./dom.js";
 import { threadView } from "./post_view.js";
-import { t } from "./words.js";
+import { language, t } from "./words.js";
 
 let isOpen = false;
 
@@ -41,7 +41,7 @@ export async function showComments(post) {
   if (isOpen) return;
   isOpen = true;
   const { post: id = "", author } = post.dataset;
-  const loads = [call("GET", `/v1/posts/${id}/threads`), call("GET", `/v1/posts/${id}/switches`), styled("pages.css"), styled("comment_sheet.css")];
+  const loads = [call("GET", `/v1/posts/${id}/threads`), call("GET", `/v1/posts/${id}/switches`), styled("pages.css"), styled("comment_sheet.css"), import(`./words/${language}-form.js`)];
   const [page, switches] = await Promise.all(loads).catch(() => []);
   if (page) {
     /** @type {{threads: Parameters<typeof threadView>[0][], next_cursor: string | null}} */

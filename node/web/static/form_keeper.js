@@ -243,7 +243,7 @@ export class Keeper {
   }
 
   unsure() {
-    return new Unsure(t(this.request?.body ? "form_unknown" : "form_unknown_again"));
+    return new Unsure(t(this.request?.body ? "form_unknown" : "problem_unknown"));
   }
 
   async probe() {

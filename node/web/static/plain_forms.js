@@ -82,17 +82,21 @@ function go(path) {
  * Show a response in place of this page.
  * @param {Document} page
  */
-async function show(page, isRefusal = false) {
+async function show(page) {
   const isLoaded = (/** @type {string} */ address) => document.querySelector(`[href="${address}"], [src="${address}"]`);
   const addresses = (/** @type {string} */ selector, /** @type {string} */ name) => [...page.querySelectorAll(selector)].map((element) => element.getAttribute(name) ?? "");
   const sheets = addresses('link[rel="stylesheet"]', "href").filter((href) => !isLoaded(href));
   await Promise.all(sheets.map((href) => new Promise((onload) => document.head.append(h("link", { rel: "stylesheet", href, onload, onerror: onload })))));
   for (const element of page.querySelectorAll("noscript")) element.remove();
   const main = /** @type {HTMLElement} */ (document.adoptNode(page.getElementById("main") ?? page.body));
-  if (!isRefusal) history.pushState(history.state, "");
+  history.pushState(history.state, "");
   shownPages += 1;
   [document.title, document.body.className] = [page.title, page.body.className];
   document.getElementById("main")?.replaceWith(main);
+  // A preview has another logo and other colours.
+  document.querySelector("header.top")?.replaceWith(page.querySelector("header.top") ?? "");
+  document.documentElement.dataset.colours = page.documentElement.dataset.colours ?? "";
+  for (const link of document.querySelectorAll('link[href*="/accent-"]')) if (!page.querySelector(`[href="${link.getAttribute("href")}"]`)) link.remove();
   // Scripts of one page find their elements when they run, so they run again.
   for (const src of addresses("script[src]", "src").filter((src) => !src.endsWith("/app.js"))) {
     await import(src.includes("/words/") ? src : `${src}?${shownPages}`).catch((error) => console.warn("a script is missing:", error.message));
@@ -193,7 +197,7 @@ async function submit(event) {
   } catch (/** @type {any} */ error) {
     if (!error.page) tell(form, error);
     else {
-      await show(error.page, true);
+      await show(error.page);
       if (keeper.response) keeper.forget(); // The page edits what the form has created.
     }
   } finally {

@@ -72,7 +72,7 @@ export class Told extends Error {}
 export class Unsure extends Told {}
 
 /** The error of a write that may be repeated, as `Unsure` if it may have taken effect. */
-export const outcomeOf = (error) => (error.isUnknown && navigator.onLine ? new Unsure(t("form_unknown_again")) : error);
+export const outcomeOf = (error) => (error.isUnknown && navigator.onLine ? new Unsure(t("problem_unknown")) : error);
 
 export function problemText(error) {
   if (error instanceof Told) return error.message;

@@ -43,7 +43,7 @@ def test_a_draft_and_its_refusal_stay_with_their_photo(visit, people):
         viewer.get_by_label("Next photo").click()
         at_photo(page, 2)
         field.fill("Second")
-        held[0].abort()
+        held[0].fulfill(status=503, json={"code": "unavailable"})
         expect(viewer.locator(".notice")).to_contain_text("photo 1 was not sent")
         viewer.get_by_label("Previous photo").click()
         expect(field).to_have_value("fls +-0")
