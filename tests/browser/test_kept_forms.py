@@ -213,3 +213,81 @@ def test_a_dialog_keeps_its_text_through_a_reload_and_entries_can_be_discarded(v
         page.get_by_role("button", name="Discard").click()
         expect(page.locator(".form-note")).to_have_count(0)
         expect(page.get_by_label("Dark")).not_to_be_checked()
+
+
+def test_two_tabs_send_different_things(visit, people, url):
+    ada = people("ada")
+    with visit() as browser:
+        browser.expected = ["403"]  # The first tab renews its token, because the second one signs in again.
+        pages = [composing(browser, ada, small(number), caption="") for number in (5, 6)]
+        for page in pages:
+            publish(page)
+            page.wait_for_url(f"{url}/")
+        post, _ = grid(ada)
+        for page in pages:
+            page.goto(f"{url}/p/{post['id']}")
+        for page, text in zip(pages, ("First", "Second"), strict=True):
+            page.fill("#say", text)
+            page.get_by_role("button", name="Send").click()
+            expect(page.locator(".comment:not(.sending)", has_text=text)).to_be_visible()
+        assert len(ada.call("GET", f"/v1/posts/{post['id']}/comments")["comments"]) == 2
+
+
+@pytest.mark.parametrize(
+    ("answer", "titles"), [("Send as a new one", ["Public", "Private"]), ("Replace", ["Public"])]
+)
+def test_later_entries_replace_what_has_arrived_only_on_request(visit, people, answer, titles):
+    ada = people("ada")
+    with visit() as browser:
+        browser.expected = TROUBLES
+        page = browser.sign_in(ada, "/albums/new")
+        page.fill("#title", "Private")
+        page.route(
+            "**/albums/new", lambda route: lose(route) if route.request.method == "POST" else route.fallback()
+        )
+        submit(page)
+        expect(page.get_by_text(UNKNOWN)).to_be_visible()
+        page.fill("#title", "Public")
+        page.unroute("**/albums/new")
+        page.reload()
+        expect(page.get_by_text("without your latest changes")).to_be_visible()
+        submit(page)
+        expect(page.get_by_role("dialog")).to_contain_text("Private")
+        page.get_by_label(answer).check()
+        page.get_by_role("dialog").get_by_role("button", name="Send").click()
+        page.wait_for_url(lambda address: not address.endswith("/new"))
+        assert [album["title"] for album in ada.call("GET", f"/v1/users/{ada.id}/albums")["albums"]] == titles
+
+
+def test_a_comment_that_was_typed_after_an_unanswered_one_stays_apart(visit, people):
+    ada = people("ada")
+    path, held = f"/v1/posts/{(post := ada.post(speck(8)))['id']}/comments", []
+    with visit() as browser:
+        browser.expected = TROUBLES
+        page = browser.sign_in(ada, f"/p/{post['id']}")
+        page.route(f"**{path}", lambda route: held.append(route), times=1)
+        page.fill("#say", "First")
+        with page.expect_request(f"**{path}"):
+            page.get_by_role("button", name="Send").click()
+        page.fill("#say", "Second")
+        lose(held[0])
+        expect(page.get_by_role("alert")).to_contain_text("arrived")
+        page.get_by_role("button", name="Send").click()
+        expect(page.locator(".comment:not(.sending)")).to_have_count(2)
+        assert {one["text"] for one in ada.call("GET", path)["comments"]} == {"First", "Second"}
+
+
+def test_abandoned_changes_do_not_undo_later_ones(visit, people, url):
+    ada = people("ada")
+    album = ada.call("POST", "/v1/albums", json={"title": "Walk", "audience": "followers"})["id"]
+    with visit() as browser:
+        page = browser.sign_in(ada, f"/albums/{album}/edit")
+        page.select_option("#audience", "everyone")
+        page.fill("#text", "Abandoned")
+        page.goto(f"{url}/albums")
+        ada.call("PATCH", f"/v1/albums/{album}", json={"audience": "me", "text": "Later"})
+        page.goto(f"{url}/albums/{album}/edit")
+        expect(page.locator("#text")).to_have_value("Later")
+        page.get_by_role("button", name="Bring it back").click()
+        expect(page.locator("#text")).to_have_value("Abandoned")
+        expect(page.locator("#audience")).to_have_value("me")

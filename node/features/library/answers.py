@@ -64,6 +64,7 @@ class LibraryPreview(msgspec.Struct, frozen=True):
     failures: tuple[LibraryResult, ...]
     shared_with_guests: bool = False  # the album is, and is not yours: say so, and then send `for_guests`
     erased: int = 0  # photos that would lose their caption, time or keywords to an empty value
+    undo: tuple[LibraryChange, ...] = ()  # as in the results, which lack it if a request is repeated
 
 
 def _result(media_id: int, photos: Mapping[int, Photo], refusal: Refused | None) -> LibraryResult:
@@ -88,6 +89,7 @@ def view_preview(node: Node, change: LibraryChange, planned: Planned) -> Library
         failures=tuple(_result(id, planned.photos, refusal) for id, refusal in planned.failures.items()),
         shared_with_guests=any(plan.meets_guests for plan in plans),
         erased=count_erased(change, planned),
+        undo=undoing_changes(change, (planned.photos[media_id] for media_id in planned.plans)),
     )
 
 

@@ -120,6 +120,13 @@ class PostComments extends HTMLElement {
     tellProblem(this.wrong, null);
     try {
       const earlier = keeper.request && (await keeper.settle());
+      if (earlier && this.joined && typed.startsWith(this.joined)) {
+        keeper.forget();
+        [this.field.value, this.joined] = [typed.slice(this.joined.length), ""];
+        this.answer(null);
+        this.arrived(earlier.result, earlier.body.reply_to);
+        return !this.field.value.trim() || (await this.send());
+      }
       const body = to ? { text, reply_to: to.id } : { text, album_id: this.dataset.album };
       let sending = earlier ? earlier.result : keeper.send(`/v1/posts/${this.dataset.post}/comments`, body);
       if (earlier && earlier.body.text !== text) sending = call("PATCH", `/v1/comments/${earlier.result.id}`, { body: { text } });
@@ -130,6 +137,7 @@ class PostComments extends HTMLElement {
       keeper.forget();
       this.field.value = value;
       this.arrived(comment, to?.id, draft);
+      if (earlier) this.recount();
       return true;
     } catch (error) {
       if (draft) {
@@ -161,6 +169,7 @@ class PostComments extends HTMLElement {
   /** Put a text back into the field, before what was typed since. */
   putBack(typed, to) {
     this.sending = undefined;
+    this.joined = typed && this.field.value ? `${typed}\n` : ""; // If it has arrived, the rest is another comment.
     this.field.value = [typed, this.field.value].filter(Boolean).join("\n");
     this.answer(to ?? this.to);
   }
@@ -178,7 +187,15 @@ class PostComments extends HTMLElement {
     }
     this.place_(commentView(comment, this.dataset.author), to);
     this.count(1);
+    if (!draft) this.recount();
     tellTimes(this);
+  }
+
+  /** A comment that the page learns of late may have been counted by a live event. */
+  async recount() {
+    const count = !this.photo && document.querySelector(`#post-${this.dataset.post} .talk .count`); // not in a viewer
+    const post = count && (await call("GET", `/v1/posts/${this.dataset.post}`).catch(() => null));
+    if (post) this.count(post.comment_count - Number(count.textContent));
   }
 
   fail(error) {

@@ -6,10 +6,11 @@
 // (node/http/idempotency.py), which returns the result, or else makes sure that the request never takes effect.
 
 import { STORED, href } from "./addresses.js";
+import { ask } from "./announce.js";
 import { ENDED, Unreachable, attempt, call, calm } from "./api.js";
 import { lastHere, recall, retain } from "./device.js";
 import { h, me } from "./dom.js";
-import { defaultsOf, differing, fill, offersAudience, secretsOf, valuesOf } from "./form_values.js";
+import { baseOf, defaultsOf, differing, fill, offersAudience, secretsOf, valuesOf, withLaterAudience } from "./form_values.js";
 import { Told, Unsure } from "./problems.js";
 import { t } from "./words.js";
 
@@ -20,7 +21,9 @@ import { t } from "./words.js";
  * @property {any} body null if it has a password or a file; then only its key prevents a second one
  * @property {string} entries of the form when it was sent
  * @property {number} at
+ * @property {boolean} [isDoubtful] Other entries may be meant for something new, and not as its correction.
  */
+/** @typedef {Keeper["entries"] & { request: Request | null, base: import("./form_values.js").Values, at: number }} Kept */
 /** @typedef {{ body: any, result: any, isChanged: boolean }} Arrival of an earlier request */
 /**
  * @typedef {object} Options
@@ -37,8 +40,11 @@ import { t } from "./words.js";
 const DAY_MS = 24 * 3600 * 1000;
 const KEPT_MS = 14 * DAY_MS;
 const KNOWN_MS = DAY_MS; // how long the server remembers a key
+const CORRECTION_MS = 5 * 60 * 1000; // after which other entries may be meant for something new
+const ABANDONED_MS = 3600 * 1000; // after which changes return only on request, because they replace saved values
 const PROBE_MS = 3000; // before the first probe; doubles with each
 const PROBE_MS_MAX = 30000;
+const QUOTED_MAX = 200; // characters
 const REUSED = "idempotency_key_reused";
 const PREFIX = `${STORED}form-`;
 const store = me.id ? localStorage : sessionStorage;
@@ -98,23 +104,54 @@ export class Keeper {
     };
   }
 
-  get isEmpty() {
+  get hasEntries() {
     const { values, files, extra } = this.entries;
-    return !(this.request || files.length || Object.keys({ ...differing(values, this.defaults), ...extra }).length);
+    return files.length + Object.keys({ ...differing(values, this.defaults), ...extra }).length > 0;
+  }
+
+  get isEmpty() {
+    return !this.request && !this.hasEntries;
   }
 
   // --- entries
   /** Restore the entries, and keep them from now on. */
   start() {
     const kept = recall(store, this.place);
-    if (kept) this.restore(kept);
+    const isOffered = kept && this.isOutdated(kept);
+    if (isOffered) this.offerEntries(kept);
+    else if (kept) this.restore(kept);
     for (const type of ["input", "change"]) this.form.addEventListener(type, () => this.save());
+    if (isOffered) return this;
     if (Object.keys(differing(valuesOf(this.form), { ...this.defaults, ...kept?.values })).length) this.save(); // typed before this script
     if (kept && this.isEmpty) store.removeItem(this.place); // The server has them.
     return this;
   }
 
-  /** @param {Keeper["entries"] & { request: Request | null }} kept */
+  /** @param {Kept} kept Whether it has changes that may be abandoned, or older than the saved values. */
+  isOutdated({ values, extra, base, at }) {
+    const { defaults, options } = this;
+    if (options.creates || !Object.keys({ ...differing(values, defaults), ...extra }).length) return false;
+    return Date.now() - at > ABANDONED_MS || Object.keys(differing(base, defaults)).some((name) => name in differing({ ...base, ...values }, defaults));
+  }
+
+  /** @param {Kept} kept */
+  offerEntries(kept) {
+    const onclick = () => {
+      this.restore({ ...kept, values: withLaterAudience(kept.values, differing(kept.base, this.defaults)) });
+      this.save();
+    };
+    this.say(t("form_outdated"), h("button", { type: "button", class: "link", onclick }, t("form_restore")), this.discarder());
+  }
+
+  discarder() {
+    const onclick = () => {
+      this.forget();
+      location.replace(location.href.split("#")[0]); // A reload would let the browser restore the fields.
+    };
+    return h("button", { type: "button", class: "link", onclick }, t("form_discard"));
+  }
+
+  /** @param {Kept} kept */
   restore({ values, files, extra, hasSecret, request }) {
     const { options, form } = this;
     if (!offersAudience(form, values)) this.say(t("form_audience_gone"));
@@ -138,11 +175,7 @@ export class Keeper {
   showNote() {
     const names = this.missing.filter((name) => !this.files.includes(name)).join(", ");
     const texts = [this.isRestored && t("form_restored"), names && t("form_files", { names }), this.lacksSecret && t("form_password")].filter(Boolean);
-    const discard = () => {
-      this.forget();
-      location.replace(location.href.split("#")[0]); // A reload would let the browser restore the fields.
-    };
-    if (texts.length) this.say(texts.join(" "), h("button", { type: "button", class: "link", onclick: discard }, t("form_discard")));
+    if (texts.length) this.say(texts.join(" "), this.discarder());
     else this.note.remove();
   }
 
@@ -157,9 +190,11 @@ export class Keeper {
       if (this.missing.every((name) => this.files.includes(name))) this.missing = [];
       this.showNote();
     }
+    if (this.request && !this.hasEntries) this.request.isDoubtful = true;
     this.isOwn = !this.isEmpty;
     if (me.id && lastHere() !== me.id) return; // The user has signed out in another tab.
-    if (this.isOwn) retain(store, this.place, { ...this.entries, request: this.request, at: Date.now() });
+    const { entries, request } = this;
+    if (this.isOwn) retain(store, this.place, { ...entries, request, base: baseOf(this.defaults, entries.values), at: Date.now() });
     else store.removeItem(this.place);
   }
 
@@ -223,17 +258,21 @@ export class Keeper {
   }
 
   /**
-   * Resolves with what an earlier request has created, or with null. Throws Unsure while that is unknown.
+   * Resolves with what an earlier request has created, if the entries are meant for that, or else with null. Throws Unsure
+   * while that is unknown.
    * @returns {Promise<Arrival | null>}
    */
-  async settle() {
+  async settle(isEditable = true) {
     this.watching.abort();
-    try {
-      return await this.probe();
-    } catch (/** @type {any} */ error) {
+    const arrival = await this.probe().catch((error) => {
       this.watch(false);
       throw ENDED.includes(error.code) ? error : this.unsure();
-    }
+    });
+    const { request } = this;
+    if (!request || !arrival?.isChanged || !isEditable || !(request.isDoubtful || Date.now() - request.at > CORRECTION_MS)) return arrival;
+    if (await isCorrection(JSON.parse(request.entries), this.form)) return arrival;
+    this.drop();
+    return null;
   }
 
   /** The request has created nothing, or that was deleted again. */
@@ -267,11 +306,28 @@ export class Keeper {
       const arrival = await calm(delayMs, signal).then(() => this.probe()).catch(() => undefined);
       if (signal.aborted) return;
       if (arrival === undefined) continue;
-      if (arrival?.isChanged === false) this.options.arrived?.(arrival, isRestored);
+      if (this.request && isRestored) this.request.isDoubtful = true;
+      if (arrival && !(arrival.isChanged && this.hasEntries)) this.options.arrived?.(arrival, isRestored || arrival.isChanged);
       else this.options.tell?.(arrival ? new Unsure(t("form_arrived_changed")) : new Told(t("form_not_sent")));
       return;
     }
   }
+}
+
+/**
+ * Ask whether the entries replace those that have arrived. Throws Unsure if the question is cancelled.
+ * @param {Keeper["entries"]} sent
+ * @param {HTMLFormElement} form
+ */
+async function isCorrection({ values, files }, form) {
+  const field = /** @type {HTMLInputElement | null} */ (form.querySelector(":is(textarea, input:not([type]))[name]"));
+  const quoted = String(values[field?.name ?? ""] || files.join(", ")).slice(0, QUOTED_MAX);
+  const choice = (/** @type {string} */ text) => h("label", { class: "tick" }, h("input", { type: "radio", name: "meaning", required: true }), h("span", {}, text));
+  const fields = [choice(t("form_replace")), choice(t("form_send_as_new"))];
+  const read = () => ({ replaces: fields[0].control.checked });
+  const answer = await ask(/** @type {any} */ ({ title: t("form_arrived"), detail: quoted, confirm: t("send"), fields, read }));
+  if (!answer) throw new Unsure(t("form_arrived_changed"));
+  return answer.replaces;
 }
 
 /** @param {any} error Whether the server has judged the request itself, and not its session or its moment. */
@@ -287,7 +343,7 @@ addEventListener("storage", ({ key, newValue }) => {
   const keeper = keepers.get(key ?? "");
   if (!keeper) return;
   const kept = JSON.parse(newValue ?? "null");
-  const isSame = kept?.request && JSON.stringify(kept.values) === JSON.stringify(keeper.entries.values);
-  if (isSame && kept.request.key !== keeper.request?.key) Object.assign(keeper, { request: kept.request, response: null, isOwn: false, isShared: true });
+  const isSame = !keeper.request && keeper.hasEntries && kept?.request?.entries === JSON.stringify(keeper.entries);
+  if (isSame) Object.assign(keeper, { request: { ...kept.request, isDoubtful: true }, response: null, isOwn: false, isShared: true });
   else if (!kept && keeper.isShared && !keeper.isOwn) keeper.watch(true);
 });

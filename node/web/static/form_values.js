@@ -3,7 +3,7 @@
 
 /** @typedef {Record<string, string | boolean>} Values by the names of fields; boxes have `name=value` */
 
-const SECRET = '[type="password"], [name*="password"], [autocomplete*="password"], [autocomplete="one-time-code"]';
+const SECRET = '[type="password"], [name*="password"], [autocomplete*="password"], [name="code"]';
 const AUDIENCE = /^(audience|visibility|local_only|season_id)\b/; // fields that decide who sees the rest
 
 /** @param {HTMLInputElement} field */
@@ -68,6 +68,21 @@ export function offersAudience(form, values) {
   const fields = fieldsOf(form);
   return Object.entries(values).every(([name, value]) => !value || !AUDIENCE.test(name) || offers(fields.get(name), value));
 }
+
+/**
+ * The defaults on which changes rest: those of the changed fields, and the audience.
+ * @param {Values} defaults
+ * @param {Values} changes
+ */
+export const baseOf = (defaults, changes) => Object.fromEntries(Object.entries(defaults).filter(([name]) => name in changes || AUDIENCE.test(name)));
+
+/**
+ * The values without an audience that somebody has changed since.
+ * @param {Values} values
+ * @param {Values} changedSince
+ */
+export const withLaterAudience = (values, changedSince) =>
+  Object.fromEntries(Object.entries(values).filter(([name]) => !(AUDIENCE.test(name) && name in changedSince)));
 
 /**
  * Fill the fields that nobody has changed yet.

@@ -18,6 +18,7 @@ import { t } from "./words.js";
 /** @typedef {{ path: string, page?: undefined } | { page: Document, path?: undefined }} Answer a redirect or a page */
 
 const ANSWER_MS = 45000; // for a form without files
+const ID_MAX = 40; // characters; a longer hidden value is content, such as a list of members
 const CHANGING = /^(csrf|attempt|back|next|media_id|shown_\w+|\w+_utc)$/; // hidden fields that do not say what the form is about
 /** @type {() => Promise<unknown>} */
 let loadModules = async () => {};
@@ -41,7 +42,7 @@ function nameOf(form) {
   const hidden = /** @type {HTMLInputElement[]} */ ([...form.querySelectorAll('[type="hidden"]')]).filter(({ name }) => !CHANGING.test(name));
   const filled = [...new URLSearchParams(location.search)].filter(([name]) => names.includes(name));
   const path = form.getAttribute("method") === "dialog" ? location.pathname : actionOf(form);
-  return [path, form.querySelector(":is(input, select, textarea)[id]")?.id ?? "", ...hidden.map(({ name, value }) => [name, value]), ...filled].join(" ");
+  return [path, form.querySelector(":is(input, select, textarea)[id]")?.id ?? "", ...hidden.map(({ name, value }) => [name, value.length > ID_MAX ? value.length : value]), ...filled].join(" ");
 }
 
 /**
@@ -167,12 +168,12 @@ export async function sendForm(form, data, { path = actionOf(form), onprogress }
   if (!navigator.onLine) throw new Unreachable("offline");
   if (!keeper.options.creates) return repeatable(path, fields);
   sending.set(form, options);
-  const earlier = await keeper.settle();
+  const before = new URLSearchParams(keeper.request?.body ?? []);
+  const isEditable = form.dataset.editable?.split(" ").every((name) => before.get(name) === data.get(name)) ?? false;
+  const earlier = await keeper.settle(isEditable);
   if (!earlier) return keeper.send(path, fields, { isStorable: !options.isMultipart && !secretsOf(form).some(({ value }) => value) });
   if (!earlier.isChanged) return earlier.result;
   const [id] = earlier.result.path?.match(/(?<=\/)\d+/) ?? [];
-  const before = new URLSearchParams(earlier.body);
-  const isEditable = form.dataset.editable?.split(" ").every((name) => before.get(name) === data.get(name));
   if (id && isEditable) return repeatable(path.replace(/new$/, `${id}/edit`), fields);
   keeper.drop();
   if (earlier.result.path) keeper.link(earlier.result.path);

@@ -173,8 +173,13 @@ class StoryPlayer extends HTMLElement {
   }
 
   keepReply(form) {
-    const tell = (error) => error && announce(problemText(error), { wrong: true });
+    let remove;
+    const tell = (error) => {
+      remove?.();
+      if (error) remove = announce(problemText(error), { wrong: true });
+    };
     const arrived = () => {
+      tell(null);
       keeper.forget();
       announce(t("story_sent"));
     };

@@ -22,7 +22,7 @@ TEXTS = {
     "date": "2031-05-06", "datetime-local": "2031-05-06T10:00", "ends_at": "2031-05-06T12:00",
     "closes_at": "2031-05-05T10:00", "opens_at": "2031-05-01T10:00", "url": f"https://example.org/{MARK}",
     "website": f"https://example.org/{MARK}", "email": f"{MARK}@example.org", "color": "#336699",
-    "password": SECRET, "code": "123456", "aisles": "2", "topic": "", "types": "",
+    "password": SECRET, "code": SECRET[:8], "aisles": "2", "topic": "", "types": "",
 }  # fmt: skip
 FILL = """(form, [entries, texts, mark, person]) => {
     for (const details of document.querySelectorAll("details:not(.menu)")) details.open = true;
@@ -115,7 +115,7 @@ class Trial:
 
     def reload(self):
         has_file = self.choose_again()
-        assert SECRET not in self.page.evaluate("JSON.stringify([localStorage, sessionStorage])")
+        assert SECRET[:8] not in self.page.evaluate("JSON.stringify([localStorage, sessionStorage])")
         self.page.reload()
         self.expect_values()
         if has_file:

@@ -171,7 +171,7 @@ async def test_a_partial_language_works_everywhere(tmp_path, service, soon):  # 
             assert Elements(page).named("html") == [{"lang": "pt-BR"}]
             assert 'Agora <a class="by" href="/@bob" dir="auto">bob</a> segue você' in page
             assert "Início" in page and "Explore" in page
-            script = (await browser.get(re.search(r'src="([^"]*/words/[^"]*)"', page)[1])).text
+            script = (await browser.get(re.search(r'src="([^"]*/words/pt-BR.js)"', page)[1])).text
             assert '"now":"agora"' in script and '"cancel":"Cancel"' in script
             of_other_node = await browser.get("/assets/0/words/sr-Latn-video.js", 303)
             assert of_other_node.headers["location"].endswith("/words/en-video.js")

@@ -85,6 +85,8 @@ class Change {
   body = {};
   /** @type {Record<string, string>} the keys of requests whose outcome is unknown, by their bodies */
   keys = {};
+  /** @type {Record<string, object[]>} from before the first try, which may have arrived; by the same texts */
+  undos = {};
 
   /** @param {string} action @param {string[]} ids */
   constructor(action, ids) {
@@ -117,6 +119,7 @@ class Change {
         preview = await send("/v1/library/preview", { ...body, media_ids: part });
       }
       this.parts.push(part);
+      this.undos[JSON.stringify({ ...body, media_ids: part })] ??= preview.undo;
       for (const id of preview.other_ids) if (!selected.has(id)) others.add(id);
       isForGuests ||= preview.shared_with_guests;
       counts.widened += preview.widened;
@@ -148,7 +151,7 @@ class Change {
         const answer = await send("/v1/library/change", body, (this.keys[text] ??= attempt()));
         outcome.results.push(...answer.results);
         outcome.posts.push(...answer.post_ids);
-        outcome.undo.push(...answer.undo);
+        outcome.undo.push(...(answer.undo.length || answer.failed ? answer.undo : (this.undos[text] ?? [])));
         outcome.done = answer.done ?? outcome.done;
       } catch (/** @type {any} */ error) {
         this.progress.hidden = true;
@@ -201,7 +204,7 @@ export async function changePhotos(action, title, ids, place) {
       form.album_id.value = "new";
       form.new_title.focus();
     });
-    const options = { title, confirm: t("library_continue"), fields: [fields, change.progress] };
+    const options = { title, confirm: t("library_continue"), fields: [fields, change.progress], kept: `library ${action} ${ids.length} ${ids[0]} ${ids.at(-1)}` };
     if (!(await watched(change, (form) => makeAlbum(form).then(() => checkAndAct(changeOf(action, form))), options))) change.warnings = [];
   }
   if (change.warnings.length) {

@@ -138,7 +138,7 @@ async def test_the_page_shows_groups_and_matches_before_it_imports(node):
         page = (await send_form(root, PAGE, PAGE, files)).text
         assert "21 names will be public" in page
         page = await submit(page)
-        assert "Nothing was imported yet" in page and "The group is new" in page and " checked" not in page
+        assert "since the preview" in page and "The group is new" in page and " checked" not in page
         await eve.call("POST", "/v1/groups", json={"name": "7A", "joining": "open"})
         page = await submit(page)
         assert "Anybody can join it" in page and "Leaders: eve" in page
