@@ -47,6 +47,7 @@ class Request:
 
     is_socket = False  # whether it is the handshake of a WebSocket, which the response may accept
     form: Mapping[str, str] = _NO_PARAMETERS  # the fields of a form with a key, once it has been read
+    form_page: str = ""  # the path of the page that has sent the form
 
     def __init__(
         self,

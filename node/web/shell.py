@@ -23,10 +23,10 @@ from node.runtime.problems import Problem, Restoring
 from node.runtime.site_settings import APPROVAL, INVITATION, OPEN, SiteView
 from node.social import people
 from node.social.people import ShortUser, Signed, UserView
-from node.social.space_claims import TRASH_ADVICE
 from node.social.visibility import allows_indexing
 from node.web import packing
 from node.web.i18n import Words
+from node.web.mistakes import StaleForm, field_of, sentence_of
 from node.web.packing import Piece
 from node.web.rendering import Pages
 from storage.rows import Reader
@@ -51,16 +51,6 @@ POPUP_PATHS: Final = frozenset({
 })  # fmt: skip
 FORM: Final = "application/x-www-form-urlencoded"
 FIELDS_MAX: Final = 128  # of a form; the longest one has a list of 100 people
-
-
-class StaleForm(Problem):
-    """A form that does not come from a page of the current session. `back` is the path of a new one, `action`
-    the key of its name."""
-
-    def __init__(self, back: str, action: str) -> None:
-        super().__init__("forbidden", "this form is from an old page; reload the page")
-        self.back = back
-        self.action = action
 
 
 class Web:
@@ -267,7 +257,7 @@ class Web:
     def problem(self, request: Request, problem: Problem) -> Response:
         """Render an error as a page, or redirect to the sign-in form if the session has ended."""
         if request.is_form_of_script:
-            return answer(problem)
+            return answer(self.worded(request, problem))
         if problem.code == "unauthenticated":
             return self.redirect(f"/sign-in?next={quote(return_path(request), safe='')}")
         t = self.words(request)
@@ -298,33 +288,47 @@ class Web:
             case "link_ended":
                 heading, detail = t("link_ended"), t("link_ended_more")
                 values.update(back="/sign-in/forgotten", action=t("forgot_password"))
+            case "not_found" if request.method not in SAFE:
+                heading, detail = t("problem_gone"), t("not_found_more")
+                if not any(map(str.isdecimal, request.form_page)):  # otherwise that page may be gone too
+                    values.update(self._way_back(request))
             case "not_found":
                 heading, detail = t("not_found"), t("not_found_more")
             case "forbidden":
                 heading, detail = t("forbidden"), t("forbidden_more")
             case "unavailable" if isinstance(problem, Restoring):
                 heading, detail = t("restoring"), t("restoring_more")
-            case "outcome_unknown" if request.method not in SAFE:
-                heading, detail = t("problem"), t("problem_outcome_unknown")
             case "idempotency_key_reused":
                 fields = {name: text for name, text in request.form.items() if name != KEY_FIELD}
                 return private_page(self, request, "repeated_form.html", problem.status, fields=fields)
-            case "text_not_allowed" if "not allowed on this site" not in problem.detail:
-                heading, detail = t("problem"), problem.detail  # the admins' own message
-            case "texts_not_accepted" | "text_not_allowed":
-                heading, detail = t("problem"), t(problem.code)
-            case "new_account_limit":
-                heading, detail = t("problem"), t("problem_new_account")
             case "quota_reached" if STORAGE_PAGE in problem.detail:  # topics and events have other quotas
-                heading, detail = t("problem"), quota_text(t, problem.detail)
+                heading, detail = t("problem"), sentence_of(t, problem)
                 values.update(back=STORAGE_PAGE, action=t("space_title"))
             case "rate_limited":
                 heading, detail = t("rate_limited"), ""
-            case _:
+            case _ if problem.status >= 500 and request.method in SAFE:
                 heading, detail = t("problem"), t("problem_more")
+            case _:
+                heading, detail = t("problem"), sentence_of(t, problem)
+                values.update(self._way_back(request))
         response = self.message(request, heading, detail, problem.status, **values)
         response.headers += problem.headers.items()
         return response
+
+    def _way_back(self, request: Request) -> dict[str, str]:
+        return (
+            {"back": request.form_page, "action": self.words(request)("go_back")} if request.form_page else {}
+        )
+
+    def worded(self, request: Request, problem: Problem) -> Problem:
+        """Return the problem, with `message` and `field` for `problems.js` if a page's script has sent the
+        write. Programs get it unchanged."""
+        if not request.is_form_of_script and request.header(CSRF_HEADER.lower()) is None:
+            return problem
+        worded = Problem(problem.code, problem.detail, problem.headers)
+        message = sentence_of(self.words(request), problem)
+        worded.members = {**problem.members, "message": message, "field": field_of(problem)}
+        return worded
 
     # --- forms -----------------------------------------------------------------------------------------
     async def session_form(
@@ -349,6 +353,7 @@ class Web:
 
     def check_form(self, request: Request, fields: Mapping[str, str], back: str, action: str) -> None:
         """Raises StaleForm unless a page of this session sent the form."""
+        request.form_page = back
         if request.signed is None:  # on routes that visitors may use, too
             raise Problem("unauthenticated", "sign in first")
         token = request.header(CSRF_HEADER.lower()) or fields.get("csrf", "")  # scripts renew theirs
@@ -427,11 +432,3 @@ def private_page(web: Web, request: Request, template: str, status: int = 200, *
     response = web.page(request, template, status, **values)
     response.headers = [header for header in response.headers if header[0] != "Cache-Control"]
     return response.add("Cache-Control", "no-store")
-
-
-def quota_text(t: Words, detail: str) -> str:
-    """Explain a refusal for an account's full quota."""
-    if advice := TRASH_ADVICE.search(detail):
-        megabytes = max(1, round(int(advice[1]) / 10**6))
-        return f"{t('problem_quota')} {t('problem_quota_trash', megabytes=megabytes)}"
-    return t("problem_quota")

@@ -10,23 +10,18 @@ from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
+from node.web.mistakes import mistake_of
 from node.web.shell import Web
 
 PAGE: Final = "/settings/username"
 LIMITS: Final = {"changes": CHANGES_MAX, "days": PERIOD_DAYS, "names": NAMES_MAX}
-WHY: Final = {
-    "username_taken": "rename_taken",
-    "invalid_field": "rename_invalid",
-    "text_not_allowed": "rename_forbidden",
-    "conflict": "rename_limit",
-}
 
 routes = Routes(WEB)
 
 
 @routes.add("GET", PAGE, "The form for a new username")
 def username_page(web: Web, request: Request) -> Response:
-    return web.page(request, "username.html", typed="", why="", limits=LIMITS)
+    return web.page(request, "username.html", typed="", limits=LIMITS)
 
 
 @routes.add("POST", PAGE, "Change the username")
@@ -36,7 +31,6 @@ async def rename_form(caller: Caller, web: Web, request: Request) -> Response:
     try:
         await change_username(caller, username)
     except (Problem, Refused) as error:
-        if error.code not in WHY:
-            raise
-        return web.page(request, "username.html", 422, typed=username, why=WHY[error.code], limits=LIMITS)
+        mistake = mistake_of(web.words(request), error, {}, "username", text_not_allowed="rename_forbidden")
+        return web.page(request, "username.html", 422, typed=username, error=mistake, limits=LIMITS)
     return web.redirect(f"/@{username}")

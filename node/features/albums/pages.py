@@ -8,7 +8,7 @@ from node.features.album_access.rows import album_not_found, require_own_album
 from node.features.albums import actions
 from node.features.albums.commands import CONTRIBUTORS_MAX, PHOTOS_MAX, TEXT_MAX, TITLE_MAX, AlbumChoices
 from node.features.albums.consent_reads import count_restricted
-from node.features.albums.page_parts import ALBUM, ALBUMS, explain
+from node.features.albums.page_parts import ALBUM, ALBUMS
 from node.features.albums.views import view_album
 from node.features.member_groups.audience_views import (
     form_audience,
@@ -23,6 +23,7 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.audiences import BY_NAME, ME, group_of
 from node.social.feature_levels import Level
+from node.web.mistakes import Mistake, mistake_of
 from node.web.shell import Web, safe_path
 from storage.ids import partition_of
 
@@ -45,7 +46,9 @@ def _limits(node: Node) -> dict[str, Any]:
     }  # fmt: skip
 
 
-def _new_page(node: Node, web: Web, request: Request, fields: dict[str, str], error: str = "") -> Response:
+def _new_page(
+    node: Node, web: Web, request: Request, fields: dict[str, str], error: Mistake | None = None
+) -> Response:
     with node.database.read() as rows:
         parent = None
         if parent_id := _parent(fields):
@@ -72,7 +75,7 @@ async def new_album(caller: Caller, web: Web, request: Request) -> Response:
     try:
         album_id = await actions.create_album(caller, _choices(fields), group_of(fields.get("audience", "")))
     except (Refused, Problem) as refusal:
-        return _new_page(caller.node, web, request, fields, explain(web, request, refusal))
+        return _new_page(caller.node, web, request, fields, mistake_of(web.words(request), refusal, fields))
     return web.redirect(f"{ALBUMS}/{album_id}")
 
 
@@ -109,7 +112,7 @@ def _edit_page(node: Node, web: Web, request: Request, album_id: int, **values: 
     fields = {"title": album.title, "text": album.text, "audience": audience, "order": album.order}
     fields |= {"date": album.date} | ({"open": "on"} if album.open else {})
     fields |= {"shared_with_guests": "on"} if album.shared_with_guests else {}
-    shown = {"fields": fields, "error": "", **_limits(node), **values}
+    shown = {"fields": fields, **_limits(node), **values}
     status = 422 if values else 200
     return web.page(
         request, "album_form.html", status, album=album, restricted=restricted, groups=groups, **shown
@@ -123,7 +126,8 @@ async def edit_album(node: Node, caller: Caller, web: Web, request: Request, alb
     try:
         await actions.change_album(caller, album_id, _choices(fields), group_of(fields.get("audience", "")))
     except (Refused, Problem) as refusal:
-        return _edit_page(node, web, request, album_id, fields=fields, error=explain(web, request, refusal))
+        error = mistake_of(web.words(request), refusal, fields)
+        return _edit_page(node, web, request, album_id, fields=fields, error=error)
     return web.redirect(page)
 
 
@@ -143,9 +147,9 @@ async def change_contributors(
         for user in user_ids:
             await actions.invite(caller, album_id, user)
     except (Refused, Problem) as refusal:
-        error = t("picker_nobody") if refusal.code == "not_found" else explain(web, request, refusal)
+        error = mistake_of(t, refusal, {}, not_found="picker_nobody").text
     if error:
-        return _edit_page(node, web, request, album_id, person=typed, person_error=error)
+        return _edit_page(node, web, request, album_id, person=typed, error=Mistake(error, "person"))
     return web.redirect(f"{page}#contributors")
 
 

@@ -9,7 +9,7 @@ from node.features.album_access.tree_rows import ancestors
 from node.features.albums import actions, tree_actions
 from node.features.albums.commands import TITLE_MAX, AlbumChoices
 from node.features.albums.list_reads import albums_titled
-from node.features.albums.page_parts import ALBUM, ALBUMS, explain
+from node.features.albums.page_parts import ALBUM, ALBUMS
 from node.features.albums.tree_views import view_preview
 from node.features.albums.views import view_album
 from node.features.member_groups.audience_views import form_audience, group_choices
@@ -21,6 +21,7 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.audiences import BY_NAME, group_of
+from node.web.mistakes import Mistake, mistake_of
 from node.web.shell import Web
 from storage.ids import partition_of
 
@@ -34,7 +35,9 @@ def move_album_form(node: Node, web: Web, request: Request, album_id: int) -> Re
     return _move_page(node, web, request, album_id)
 
 
-def _move_page(node: Node, web: Web, request: Request, album_id: int, error: str = "") -> Response:
+def _move_page(
+    node: Node, web: Web, request: Request, album_id: int, error: Mistake | None = None
+) -> Response:
     text, user = request.query.get("q", "").strip()[:TITLE_MAX], request.viewer
     with node.database.read() as rows:
         require_own_album(rows, album_id, user)
@@ -62,7 +65,8 @@ async def move_album(node: Node, caller: Caller, web: Web, request: Request, alb
     try:
         await actions.change_album(caller, album_id, AlbumChoices(parent=parent))
     except (Refused, Problem) as refusal:
-        return _move_page(node, web, request, album_id, explain(web, request, refusal))
+        error = mistake_of(web.words(request), refusal, fields, not_found="refusal_gone")
+        return _move_page(node, web, request, album_id, error)
     return web.redirect(page)
 
 
@@ -76,7 +80,7 @@ def _audience(chosen: str) -> str | None:
 
 
 def _audience_page(
-    node: Node, web: Web, request: Request, album_id: int, chosen: str, error: str = ""
+    node: Node, web: Web, request: Request, album_id: int, chosen: str, error: Mistake | None = None
 ) -> Response:
     with node.database.read() as rows:
         album = view_album(node, rows, album_id, request.viewer)
@@ -100,5 +104,6 @@ async def choose_tree_audience(
     try:
         await tree_actions.apply_audience(caller, album_id, _audience(chosen), fields.get("version", ""))
     except (Refused, Problem) as refusal:
-        return _audience_page(node, web, request, album_id, chosen, explain(web, request, refusal))
+        error = mistake_of(web.words(request), refusal, fields)
+        return _audience_page(node, web, request, album_id, chosen, error)
     return web.redirect(page)

@@ -7,7 +7,6 @@ from typing import Any, Final
 from cluster.clock import now_s
 from cluster.partition.commands import Refused
 from node.features.albums.commands import PHOTOS_MAX
-from node.features.albums.page_parts import explain
 from node.features.albums.upload_actions import (
     GuestSender,
     Upload,
@@ -25,7 +24,8 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.feature_levels import Level
 from node.social.media import VIDEO_SECONDS_MAX
-from node.web.shell import StaleForm, Web
+from node.web.mistakes import StaleForm, mistake_of
+from node.web.shell import Web
 
 AT_ONCE_MAX: Final = 50  # files of one form without scripts
 PARTS_MAX: Final = 4 * AT_ONCE_MAX  # each may have a sidecar, and a Mac adds a hidden file to both
@@ -47,11 +47,7 @@ CAUSES: Final = (
     ("invalid_media", "no pictures, only sound", "film_no_picture"),
     ("invalid_media", "sound that cannot be decoded", "film_sound"),
     ("invalid_media", "codec that is not supported", "film_codec"),
-    ("invalid_field", "is empty", "albums_file_empty"),
     *(("unsupported_media", detail, key) for key, detail in VIDEO_REFUSALS.items()),
-    ("conflict", "photos of guests", "albums_guest_full"),
-    ("text_not_allowed", "", "albums_guest_other_name"),
-    ("rate_limited", "", "rate_limited"),
 )
 
 
@@ -140,7 +136,9 @@ async def add_files(
 
 def upload_cause(web: Web, request: Request, refusal: Refused | Problem) -> str:
     """Say why a file was not added. Raises the refusal if it is not about the file."""
+    if refusal.code == "text_not_allowed" and request.signed is None:  # a guest types only a name
+        return web.words(request)("albums_guest_other_name")
     for code, words, key in CAUSES:
         if refusal.code == code and words in refusal.detail:
             return web.words(request)(key, hours=VIDEO_SECONDS_MAX // 3600)
-    return explain(web, request, refusal)
+    return mistake_of(web.words(request), refusal, {}, invalid_media="photo_unreadable").text

@@ -12,7 +12,8 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.web.admin_shell import DONE, Mistake, admin_page, mistake_of
+from node.web.admin_shell import DONE, admin_mistake, admin_page
+from node.web.mistakes import Mistake
 from node.web.shell import Web
 
 PAGE: Final = "/admin/announcements"
@@ -48,7 +49,7 @@ async def make_announcement(node: Node, caller: Caller, web: Web, request: Reque
             web,
             request,
             fields,
-            mistake_of(web.words(request), refusal, fields, conflict="admin_limit_reached"),
+            admin_mistake(web.words(request), refusal, fields, conflict="admin_limit_reached"),
         )
     return web.redirect(f"{PAGE}?{DONE}")
 

@@ -15,7 +15,6 @@ from node.features.booking.event_commands import (
     MESSAGE_MAX,
     TEXT_MAX,
     TITLE_MAX,
-    TOO_FEW_SEATS,
     VENUE_MAX,
 )
 from node.features.booking.guest_list import FORMS, usual_form, write_guest_list
@@ -50,10 +49,10 @@ from node.features.member_groups.audience_views import (
     form_audience,
     group_choices,
 )
-from node.features.member_groups.sharing_commands import ARCHIVED, NOT_A_MEMBER
 from node.features.posts.reads import grid_page
 from node.http.moments import read_time
 from node.http.pagination import PAGE_LIMIT
+from node.http.problems import of_validation
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
@@ -62,7 +61,9 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.audiences import group_of
 from node.social.feature_levels import Level
+from node.web.i18n import Words
 from node.web.lists import list_of
+from node.web.mistakes import Mistake, mistake_of
 from node.web.shell import Web
 from storage.rows import Reader
 
@@ -92,7 +93,7 @@ def form_page(
     request: Request,
     rows: Reader,
     fields: dict[str, Any],
-    error: str = "",
+    error: Mistake | None = None,
     event: EventView | None = None,
 ) -> Response:
     """Return the form, with `fields` that could not be saved."""
@@ -116,7 +117,7 @@ async def create_event(node: Node, web: Web, request: Request, caller: Caller) -
         body = msgspec.convert(read_form(fields), NewEvent)
         event_id = await actions.create_event(caller, *parse_new_event(body))
     except (msgspec.ValidationError, Problem, Refused) as wrong:
-        error = explain(web, request, wrong)
+        error = _mistake(web.words(request), wrong, fields)
         with node.database.read() as rows:
             return form_page(node, web, request, rows, fields, error)
     return web.redirect(f"{EVENTS}/{event_id}/manage")
@@ -145,7 +146,7 @@ async def change_event(
         body = msgspec.convert(read_form(fields), EventChange)
         await actions.change_event(caller, event_id, *parse_event_change(body))
     except (msgspec.ValidationError, Problem, Refused) as wrong:
-        error = explain(web, request, wrong)
+        error = _mistake(web.words(request), wrong, fields)
         with node.database.read() as rows:
             event = view_event(node, rows, viewer, event_id)
             return form_page(node, web, request, rows, fields, error, event)
@@ -187,50 +188,11 @@ def number(fields: dict[str, str], name: str) -> int:
     return int(text)
 
 
-def explain(web: Web, request: Request, wrong: Exception) -> str:
-    """Return what is wrong with a form, in the reader's language. Raises what forms cannot cause."""
-    t = web.words(request)
-    if isinstance(wrong, Refused) and wrong.detail in (ARCHIVED, NOT_A_MEMBER):
-        return t("groups_cannot_share")
-    if isinstance(wrong, Problem | Refused) and wrong.code not in ("invalid_field", "conflict"):
-        if wrong.code == "new_account_limit":
-            return t("problem_new_account")
-        if wrong.code != "text_not_allowed":
-            raise wrong
-        return t("booking_not_allowed")
-    if isinstance(wrong, Problem | Refused) and wrong.code == "conflict":
-        if " events; " in wrong.detail:
-            return t("booking_event_limit", coming=EVENTS_MAX, kept=KEPT_EVENTS_MAX)
-        if wrong.detail.startswith(TOO_FEW_SEATS):
-            return t("booking_too_few_seats", seats=int(wrong.detail.removeprefix(TOO_FEW_SEATS)))
-        return t("booking_conflict")
-    detail = wrong.detail if isinstance(wrong, Problem | Refused) else str(wrong)
-    if "before closes_at" in detail:
-        return t("booking_opens_late")
-    if "after starts_at" in detail:
-        return t("event_ends_early")
-    field = next((name for name in FIELDS if name in detail), "title")
-    return t("booking_past" if "in the future" in detail else "booking_wrong", field=t(FIELDS[field]))
-
-
-# By the names in the details of the API, the longest first; `$.title` of msgspec contains them, too.
-FIELDS: Final = {
-    "starts_at": "booking_starts",
-    "ends_at": "event_ends",
-    "opens_at": "booking_opens",
-    "closes_at": "booking_closes",
-    "per_account": "booking_per_account",
-    "row_seats": "booking_row_seats",
-    "aisles": "booking_aisles",
-    "offer_s": "booking_offer",
-    "hold_s": "booking_hold",
-    "seats": "booking_seats",
-    "plan": "booking_plan",
-    "rows": "booking_rows",
-    "place": "booking_place",
-    "title": "booking_title",
-    "text": "booking_text",
-}
+def _mistake(t: Words, wrong: msgspec.ValidationError | Problem | Refused, fields: dict[str, str]) -> Mistake:
+    refusal = of_validation(wrong) if isinstance(wrong, msgspec.ValidationError) else wrong
+    if refusal.code == "conflict" and " events; " in refusal.detail:
+        return Mistake(t("booking_event_limit", coming=EVENTS_MAX, kept=KEPT_EVENTS_MAX))
+    return mistake_of(t, refusal, fields, "rows" if refusal.detail.startswith("plan") else "")
 
 
 # --- who comes -----------------------------------------------------------------------------------------

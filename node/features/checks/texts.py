@@ -20,6 +20,14 @@ MESSAGE: Final = "this text contains words that are not allowed on this site"
 TURN_CHARACTERS: Final = 1000
 
 
+class ForbiddenText(Problem):
+    """Names its field apart from the detail, which may be the admins' own message."""
+
+    def __init__(self, field: str, detail: str) -> None:
+        super().__init__("text_not_allowed", detail)
+        self.field = field
+
+
 class TextChecks:
     """`rows_changed` and `wake` receive the engine's events."""
 
@@ -69,7 +77,7 @@ class TextChecks:
             for entry, word in self._words().find(text):
                 if word.rejects:
                     self.rejected += 1
-                    raise Problem("text_not_allowed", word.message or MESSAGE)
+                    raise ForbiddenText(field, word.message or MESSAGE)
                 if mark.is_reviewed:
                     holding[entry] = field
         if not holding:

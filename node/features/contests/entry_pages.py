@@ -27,6 +27,7 @@ from node.features.posts.commands import ALBUM_MAX
 from node.features.reuse.views import Picked, view_chosen
 from node.http.idempotency import KEY_FIELD, form_retry
 from node.http.problems import checked_id
+from node.http.problems import text as checked_text
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
@@ -35,6 +36,7 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.feature_levels import Level
 from node.social.findings import TEXT_MAX
+from node.web.mistakes import Mistake, mistake_of
 from node.web.shell import Web, form_fields
 from storage.rows import Reader
 
@@ -116,16 +118,16 @@ async def _submit(
                 await entry_actions.save_entry(caller, contest_id, entry_id, changes.fields(), photo)
         return web.redirect(back)
     except FileTooLarge as refusal:
-        error = t("albums_file_large", megabytes=refusal.bytes_max // 10**6)
+        error = Mistake(t("albums_file_large", megabytes=refusal.bytes_max // 10**6))
     except (Refused, Problem) as refusal:
-        error = explain_refusal(web, request, refusal)
+        error = explain_refusal(web, request, refusal, fields)
     with node.database.read() as rows:
         return _entry_page(node, web, request, rows, contest_id, entry_id, fields, error)
 
 
 def _entry_page(
     node: Node, web: Web, request: Request, rows: Reader, contest_id: int, entry_id: int | None,
-    typed: dict[str, str] | None = None, error: str = "",
+    typed: dict[str, str] | None = None, error: Mistake | None = None,
 ) -> Response:  # fmt: skip
     viewer, obstacle = request.viewer, ""
     access = require_contest(rows, contest_id, viewer)
@@ -133,7 +135,7 @@ def _entry_page(
     try:
         require_room(rows, contest_id, viewer, entry_id or 0, now_ms())
     except Refused as refusal:
-        obstacle = explain_refusal(web, request, refusal)
+        obstacle = explain_refusal(web, request, refusal).text
     up = f"/contests/{contest_id}", access.contest.terms.theme
     form = typed or form
     media_ids = [checked_id("media_id", form["media_id"])] if form.get("media_id") else chosen_ids(request)
@@ -160,7 +162,7 @@ def _report_addresses(request: Request, contest_id: int) -> tuple[str, str]:
 
 
 def _report_page(
-    web: Web, request: Request, contest_id: int, fields: dict[str, str], error: str = ""
+    web: Web, request: Request, contest_id: int, fields: dict[str, str], error: Mistake | None = None
 ) -> Response:
     back, query = _report_addresses(request, contest_id)
     return web.page(
@@ -186,9 +188,12 @@ async def submit_entry_report(
     t, (back, _) = web.words(request), _report_addresses(request, contest_id)
     fields = await (form_fields(request) if access.judge else web.session_form(request, back, "go_back"))
     category, text = fields.get("category", ""), fields.get("text", "").replace("\r\n", "\n").strip()
-    if category not in USER_CATEGORIES or len(text) > TEXT_MAX:
-        return _report_page(web, request, contest_id, fields, t("report_choose"))
-    await report_entry(caller, access, entry_id, entry, category, text)
+    if category not in USER_CATEGORIES:
+        return _report_page(web, request, contest_id, fields, Mistake(t("report_choose")))
+    try:
+        await report_entry(caller, access, entry_id, entry, category, checked_text(text, "text", TEXT_MAX))
+    except (Refused, Problem) as refusal:
+        return _report_page(web, request, contest_id, fields, mistake_of(t, refusal, fields))
     return web.message(
         request, t("report_sent"), t("contests_entry_reported"), back=back, action=t("go_back")
     )

@@ -18,8 +18,8 @@ from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
-from node.web.admin_shell import Mistake, mistake_of
 from node.web.lists import list_of
+from node.web.mistakes import Mistake
 from node.web.shell import Web
 from storage.rows import Reader
 
@@ -71,8 +71,7 @@ async def send_season_organiser(node: Node, caller: Caller, web: Web, request: R
     try:
         await actions.name_organiser(caller, checked_id("season", form.get("season", "")), user_ids[0])
     except Refused as error:
-        text = explain_refusal(web, request, error)
-        if error.detail in text:  # it has no translation
-            text = mistake_of(t, error, form).text
+        is_gone = error.code == "not_found"
+        text = t("admin_gone") if is_gone else explain_refusal(web, request, error).text
         return _admin_page(node, web, request, form, text)
     return web.redirect(f"{ADMIN_PAGE}?done=1")

@@ -110,7 +110,7 @@ async def contest_marking_form(caller: Caller, web: Web, request: Request, conte
         if error.code == "not_found":
             cause, typed = web.words(request)("contests_marking_withdrawn"), None
         else:
-            cause, typed = explain_refusal(web, request, error), fields.get("comment")
+            cause, typed = explain_refusal(web, request, error).text, fields.get("comment")
         return await caller.node.database.with_rows(
             lambda rows: _render(web, request, rows, access, cause, typed)
         )

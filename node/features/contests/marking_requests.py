@@ -75,7 +75,7 @@ def refusal_page(web: Web, request: Request, access: ContestAccess, error: Refus
     if error.code == "forbidden" and terms.judging == "judges":
         detail = t("contests_marking_by_judges")
     else:
-        detail = explain_refusal(web, request, error)
+        detail = explain_refusal(web, request, error).text
     back, action = f"/contests/{access.id}", t("contests_marking_back")
     if access.judge:
         back += f"/marking{marker_query(web.node, access, 0)}"

@@ -107,7 +107,7 @@ async def contest_import_form(caller: Caller, web: Web, request: Request, contes
     except BadSheet as error:
         return _import_page(web, request, access, judge_id, error.lines)
     except Refused as error:
-        return _import_page(web, request, access, judge_id, [explain_refusal(web, request, error)])
+        return _import_page(web, request, access, judge_id, [explain_refusal(web, request, error).text])
     except Problem as error:
         if error.code != "too_large":
             raise

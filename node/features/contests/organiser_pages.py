@@ -29,6 +29,7 @@ from node.runtime.problems import Problem
 from node.social.audiences import group_of
 from node.social.people import rfc3339
 from node.web.lists import list_of
+from node.web.mistakes import Mistake
 from node.web.shell import Web, private_page, return_path, safe_path
 from storage.rows import Reader
 
@@ -59,7 +60,7 @@ def edit_contest_form(node: Node, web: Web, request: Request, rows: Reader, cont
 
 def _form_page(
     node: Node, web: Web, request: Request, form: Mapping[str, Any], access: ContestAccess | None = None,
-    error: str = "",
+    error: Mistake | None = None,
 ) -> Response:  # fmt: skip
     with node.database.read() as rows:
         seasons = {} if access else _season_choices(rows, request.viewer, form.get("season_id", ""))
@@ -91,7 +92,7 @@ async def send_new_contest(caller: Caller, web: Web, request: Request) -> Respon
         body = body_of(NewContest, form | {"classes": "", "audience": ""} if form.get("season_id") else form)
         contest_id = await actions.create_contest(caller, body.changes(), **body.placement())
     except (Refused, Problem) as error:
-        return _form_page(caller.node, web, request, form, None, explain_refusal(web, request, error))
+        return _form_page(caller.node, web, request, form, None, explain_refusal(web, request, error, form))
     return web.redirect(f"/contests/{contest_id}")
 
 
@@ -107,7 +108,7 @@ async def send_contest_changes(caller: Caller, web: Web, request: Request, conte
             changes.pop("deadline_ms", None)
         await actions.change_contest(caller, contest_id, changes, body.classes)
     except (Refused, Problem) as error:
-        return _form_page(caller.node, web, request, form, access, explain_refusal(web, request, error))
+        return _form_page(caller.node, web, request, form, access, explain_refusal(web, request, error, form))
     return web.redirect(f"/contests/{contest_id}")
 
 
@@ -124,7 +125,9 @@ def manage_contest_page(node: Node, web: Web, request: Request, contest_id: int)
     return _manage_page(node, web, request, contest_id)
 
 
-def _manage_page(node: Node, web: Web, request: Request, contest_id: int, error: str = "") -> Response:
+def _manage_page(
+    node: Node, web: Web, request: Request, contest_id: int, error: Mistake | None = None, name: str = ""
+) -> Response:
     cursors, start = list_of(node, request, f"entries/{contest_id}", int)
     with node.database.read() as rows:
         access = require_contest(rows, contest_id, request.viewer, organised=True)
@@ -132,7 +135,7 @@ def _manage_page(node: Node, web: Web, request: Request, contest_id: int, error:
         return private_page(
             web, request, "contest_manage.html", 422 if error else 200, rows=rows, error=error, limits=LIMITS,
             contest=view_contest(node, rows, access), entries=entries, cursor=cursors.next(end),
-            base=web.base(request),
+            base=web.base(request), judge_name=name,
         )  # fmt: skip
 
 
@@ -156,7 +159,8 @@ async def send_contest_step(caller: Caller, web: Web, request: Request, contest_
                 judge_id = checked_id("judge", form.get("judge", ""))
                 await actions.change_judge(caller, contest_id, judge_id, step)
     except (Refused, Problem) as error:
-        return _manage_page(caller.node, web, request, contest_id, explain_refusal(web, request, error))
+        mistake = explain_refusal(web, request, error, form)
+        return _manage_page(caller.node, web, request, contest_id, mistake, form.get("name", ""))
     return web.redirect(request.path)
 
 

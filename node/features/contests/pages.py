@@ -30,6 +30,7 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.feature_levels import Level
 from node.web.lists import list_of, user_named
+from node.web.mistakes import Mistake
 from node.web.shell import Web
 from storage.rows import Reader
 
@@ -83,7 +84,7 @@ def contest_entry_page(node: Node, web: Web, request: Request, contest_id: int, 
 
 def _entry_page(
     node: Node, web: Web, request: Request, contest_id: int, entry_id: int,
-    form: Mapping[str, str] | None = None, error: str = "",
+    form: Mapping[str, str] | None = None, error: Mistake | None = None,
 ) -> Response:  # fmt: skip
     with node.database.read() as rows:
         access = access_of(node, rows, request, contest_id)
@@ -103,7 +104,7 @@ async def send_entry_decision(
         await actions.decide_entry(caller, contest_id, entry_id, **asdict(body_of(EntryDecision, form)))
     except (Refused, Problem) as error:
         return _entry_page(
-            caller.node, web, request, contest_id, entry_id, form, explain_refusal(web, request, error)
+            caller.node, web, request, contest_id, entry_id, form, explain_refusal(web, request, error, form)
         )
     is_correction = (await actions.current_contest(caller, contest_id)).contest.state == "published"
     return web.redirect(f"/contests/{contest_id}/{'preview' if is_correction else 'manage'}")

@@ -27,6 +27,7 @@ from node.social.people import usernames
 from node.social.visibility import account_access
 from node.web.i18n import Words
 from node.web.lists import list_of
+from node.web.mistakes import Mistake
 from node.web.shell import Web
 from storage.rows import Reader
 
@@ -62,7 +63,12 @@ def edit_season_form(node: Node, web: Web, request: Request, season_id: int) -> 
 
 
 def _form_page(
-    node: Node, web: Web, request: Request, season_id: int, typed: Mapping[str, str], error: str = ""
+    node: Node,
+    web: Web,
+    request: Request,
+    season_id: int,
+    typed: Mapping[str, str],
+    error: Mistake | None = None,
 ) -> Response:
     viewer, (cursors, after) = request.viewer, list_of(node, request, f"classes/{season_id}", int)
     form, view, members, last = form_of(SeasonTerms()), None, list[AssignedClass](), None
@@ -90,7 +96,7 @@ async def send_new_season(caller: Caller, web: Web, request: Request) -> Respons
             caller, body.changes(), group_id=group_id, classes=body.classes
         )
     except (Refused, Problem) as error:
-        return _form_page(caller.node, web, request, 0, form, explain_refusal(web, request, error))
+        return _form_page(caller.node, web, request, 0, form, explain_refusal(web, request, error, form))
     return web.redirect(f"/contests/seasons/{season_id}")
 
 
@@ -107,10 +113,10 @@ async def send_season_changes(
             await actions.lift_restrictions(caller, season_id)
             return web.redirect(f"/contests/seasons/{season_id}")
         is_assignment = form.get("do") == "assign"
-        typed = form.get("members" if is_assignment else "organisers", "")
-        user_ids, reason = await _users_named(caller, season_id, typed, web.words(request))
+        field = "members" if is_assignment else "organisers"
+        user_ids, reason = await _users_named(caller, season_id, form.get(field, ""), web.words(request))
         if reason:
-            return _form_page(node, web, request, season_id, form, reason)
+            return _form_page(node, web, request, season_id, form, Mistake(reason, field))
         if is_assignment:
             for user in user_ids:
                 await actions.assign_class(caller, season_id, user, form.get("class_name", ""))
@@ -120,7 +126,7 @@ async def send_season_changes(
             caller, season_id, body.changes(), classes=body.classes, organisers=organisers
         )
     except (Refused, Problem) as error:
-        return _form_page(node, web, request, season_id, form, explain_refusal(web, request, error))
+        return _form_page(node, web, request, season_id, form, explain_refusal(web, request, error, form))
     return web.redirect(f"/contests/seasons/{season_id}" if caller.user in organisers else "/contests")
 
 

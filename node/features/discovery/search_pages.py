@@ -28,8 +28,9 @@ from node.runtime.caller import Caller, is_moderator
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.visibility import NOBODY
-from node.web.admin_shell import DONE, Mistake, admin_page, mistake_of
+from node.web.admin_shell import DONE, admin_mistake, admin_page
 from node.web.lists import list_of
+from node.web.mistakes import Mistake
 from node.web.shell import Web
 from storage.rows import Reader
 
@@ -198,7 +199,7 @@ async def set_rule(node: Node, caller: Caller, web: Web, request: Request) -> Re
     try:
         await actions.set_tag_rule(caller, tag, fields.get("rule", ""))
     except (Refused, Problem) as refusal:
-        error = mistake_of(
+        error = admin_mistake(
             web.words(request), refusal, fields, tag="tag_rule_wrong", conflict="admin_limit_reached"
         )
         return rules_page(node, web, request, tag, error, fields.get("rule", ""))

@@ -11,10 +11,6 @@ from node.features.member_groups import actions
 from node.features.member_groups.commands import (
     ADDED_MAX,
     DESCRIPTION_MAX,
-    LAST_LEADER,
-    LEADERS_MAX,
-    MEMBERS_MAX,
-    OWN_GROUPS_MAX,
     GroupChoices,
     may_make,
 )
@@ -36,29 +32,20 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.social.visibility import remote_among
+from node.web.i18n import Words
 from node.web.lists import list_of
+from node.web.mistakes import Mistake, mistake_of
 from node.web.shell import Web
 from storage.rows import Reader
 
 GROUP: Final = "/groups/<id:group_id>"
 FORM_BYTES_MAX: Final = 64 << 10  # the longest texts, as forms encode them
 PAGE_PEOPLE: Final = 100
-REFUSALS: Final = {
-    "invalid_field": "groups_invalid",
-    "group_name_taken": "groups_name_taken",
-    "text_not_allowed": "text_not_allowed",
-    "new_account_limit": "problem_new_account",
-}
 routes = Routes(WEB)
 
 
-def _explain(web: Web, request: Request, refusal: Refused | Problem, conflict: str) -> str:
-    """`conflict` is the key of the text for that code. Raises the refusal if no form can explain it."""
-    conflict = "groups_last_leader" if refusal.detail == LAST_LEADER else conflict
-    key = {**REFUSALS, "conflict": conflict}.get(refusal.code)
-    if key is None:
-        raise refusal
-    return web.words(request)(key, members=MEMBERS_MAX, leaders=LEADERS_MAX, groups=OWN_GROUPS_MAX)
+def _mistake(t: Words, refusal: Refused | Problem, fields: dict[str, str]) -> Mistake:
+    return mistake_of(t, refusal, fields, "name" if refusal.code == "group_name_taken" else "")
 
 
 def _choice(fields: dict[str, str], name: str, values: Any) -> Any:
@@ -69,7 +56,11 @@ def _choice(fields: dict[str, str], name: str, values: Any) -> Any:
 
 # --- groups --------------------------------------------------------------------------------------------
 def _form(
-    web: Web, request: Request, fields: dict[str, Any], error: str = "", group: MemberGroupView | None = None
+    web: Web,
+    request: Request,
+    fields: dict[str, Any],
+    error: Mistake | None = None,
+    group: MemberGroupView | None = None,
 ) -> Response:
     kinds = get_args(Joining)
     return web.page(
@@ -103,7 +94,7 @@ async def new_group(caller: Caller, web: Web, request: Request) -> Response:
     try:
         group_id = await actions.create_group(caller, _choices(fields))
     except (Refused, Problem) as refusal:
-        return _form(web, request, fields, _explain(web, request, refusal, "groups_not_made"))
+        return _form(web, request, fields, _mistake(web.words(request), refusal, fields))
     return web.redirect(f"/groups/{group_id}/members")
 
 
@@ -113,7 +104,12 @@ def edit_group_form(caller: Caller, web: Web, request: Request, group_id: int) -
 
 
 def _edit_page(
-    caller: Caller, web: Web, request: Request, group_id: int, typed: dict[str, str], error: str = ""
+    caller: Caller,
+    web: Web,
+    request: Request,
+    group_id: int,
+    typed: dict[str, str],
+    error: Mistake | None = None,
 ) -> Response:
     with caller.node.database.read() as rows:
         stored = require_group(rows, group_id)
@@ -129,7 +125,7 @@ async def edit_group(caller: Caller, web: Web, request: Request, group_id: int) 
     try:
         await actions.change_group(caller, group_id, _choices(fields))
     except (Refused, Problem) as refusal:
-        error = _explain(web, request, refusal, "groups_never_more_open")
+        error = _mistake(web.words(request), refusal, fields)
         return _edit_page(caller, web, request, group_id, fields, error)
     return web.redirect(page)
 
@@ -140,9 +136,7 @@ async def delete_own_group(caller: Caller, web: Web, request: Request, group_id:
     try:
         await actions.delete_group(caller, group_id)
     except Refused as refusal:
-        return _edit_page(
-            caller, web, request, group_id, {}, _explain(web, request, refusal, "groups_in_use")
-        )
+        return _edit_page(caller, web, request, group_id, {}, mistake_of(web.words(request), refusal, {}))
     return web.redirect("/groups")
 
 
@@ -168,7 +162,7 @@ def group_members_page(caller: Caller, web: Web, request: Request, group_id: int
 
 
 def _members_page(
-    caller: Caller, web: Web, request: Request, group_id: int, error: str = "", typed: str = ""
+    caller: Caller, web: Web, request: Request, group_id: int, error: Mistake | None = None, typed: str = ""
 ) -> Response:
     cursors, after = list_of(caller.node, request, f"members/{group_id}", int)
     with caller.node.database.read() as rows:
@@ -213,10 +207,10 @@ async def change_group_members(caller: Caller, web: Web, request: Request, group
                     error = f"{web.words(request)('groups_added_some', count=len(added))} {error}"
                     typed = "\n".join(rest)
                 if error:
-                    return _members_page(caller, web, request, group_id, error, typed)
+                    return _members_page(caller, web, request, group_id, Mistake(error, "people"), typed)
     except (Refused, Problem) as refusal:
-        error = _explain(web, request, refusal, "groups_full")
-        return _members_page(caller, web, request, group_id, error, typed)
+        mistake = mistake_of(web.words(request), refusal, {}, "people" if typed else "")
+        return _members_page(caller, web, request, group_id, mistake, typed)
     return web.redirect(page if user == caller.user and not typed else f"{page}/members")
 
 

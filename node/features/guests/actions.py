@@ -113,8 +113,8 @@ async def _include_children(caller: Caller, album_id: int, link: int) -> None:
             await _include_children(caller, child_id, inner)
 
 
-async def revoke_link(caller: Caller, link: int) -> None:
-    """The links that it includes stop with it, and are deleted afterwards."""
+async def revoke_link(caller: Caller, link: int) -> bool:
+    """Return whether the link existed. The links that it includes stop with it, and are deleted after it."""
     holder, row = await _own_link(caller, link) or (caller.user, None)
     command = (
         RevokeGuestLink(holder, link) if holder == caller.user else RevokeAlbumLink(caller.user, holder, link)
@@ -125,6 +125,7 @@ async def revoke_link(caller: Caller, link: int) -> None:
         included = list(included_links(rows, row.post, caller.user, link)) if row and row.post else []
     for _, _, inner in included:
         await revoke_link(caller, inner)
+    return row is not None
 
 
 async def renew_link(caller: Caller, link: int) -> None:

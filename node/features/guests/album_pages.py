@@ -8,7 +8,7 @@ import msgspec
 from cluster.partition.commands import Refused
 from cluster.routing.router import StorageFull
 from node.features.album_access.rows import require_own_album
-from node.features.albums.page_parts import ALBUM, ALBUMS, explain
+from node.features.albums.page_parts import ALBUM, ALBUMS
 from node.features.albums.reads import waiting_page
 from node.features.albums.upload_actions import GUEST_KEY_LENGTH, GuestSender, Upload, admitted
 from node.features.albums.upload_files import add_files, form_events, form_values
@@ -35,6 +35,7 @@ from node.runtime.problems import Problem
 from node.social.guest_photos import NAME_MAX
 from node.web.lists import list_of
 from node.web.shell import Web, form_fields
+from node.web.mistakes import Mistake, mistake_of
 
 routes = Routes(WEB)
 
@@ -149,9 +150,9 @@ async def _answer_script(
         guest = await adding_guest(node, web, request, token, to_album=True)
         return await act(*_owner_and_sender(node, request, guest))
     except Problem as problem:
-        return problems.answer(problem)
+        return problems.answer(web.worded(request, problem))
     except Refused as refusal:
-        return problems.answer(problems.refusal(refusal.code, refusal.detail))
+        return problems.answer(web.worded(request, problems.refusal(refusal.code, refusal.detail)))
     except StorageFull:
         return problems.answer(Problem("storage_full"))
 
@@ -162,7 +163,9 @@ def waiting_form(node: Node, web: Web, request: Request, album_id: int) -> Respo
     return _waiting_page(node, web, request, album_id)
 
 
-def _waiting_page(node: Node, web: Web, request: Request, album_id: int, error: str = "") -> Response:
+def _waiting_page(
+    node: Node, web: Web, request: Request, album_id: int, error: Mistake | None = None
+) -> Response:
     cursors, after = list_of(node, request, f"waiting/{album_id}", tuple[int, int, int])
     with node.database.read() as rows:
         album = require_own_album(rows, album_id, request.viewer)
@@ -184,9 +187,9 @@ async def decide_waiting(node: Node, caller: Caller, web: Web, request: Request,
     selected = [name.removeprefix("photo_") for name in fields if name.startswith("photo_")]
     media, do = [problems.checked_id("photo", text) for text in selected], fields.get("do", "")
     if not media or do not in DONE:
-        return _waiting_page(node, web, request, album_id, web.words(request)("albums_select_some"))
+        return _waiting_page(node, web, request, album_id, Mistake(web.words(request)("albums_select_some")))
     try:
         await actions.decide_uploads(caller, album_id, media, accepts=do == "accept")
     except Refused as refusal:
-        return _waiting_page(node, web, request, album_id, explain(web, request, refusal))
+        return _waiting_page(node, web, request, album_id, mistake_of(web.words(request), refusal, {}))
     return web.redirect(f"{page}?done={do}")

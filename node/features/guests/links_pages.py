@@ -12,7 +12,6 @@ from node.features.albums.reads import own_album
 from node.features.guests import actions
 from node.features.guests.actions import PASSWORD_MIN
 from node.features.guests.views import own_link, own_links
-from node.features.member_groups.custody_reads import OUTSIDE
 from node.features.sign_in.passwords import PASSWORD_MAX
 from node.http.problems import checked_id
 from node.http.request import Request, Response
@@ -25,6 +24,7 @@ from node.social.feature_levels import Level
 from node.social.visibility import find_post
 from node.web.admin_shell import QUEUE
 from node.web.lists import list_of
+from node.web.mistakes import Mistake, mistake_of
 from node.web.qr_code import qr_code
 from node.web.shell import Web
 from storage.ids import IdError, parse_id, partition_of
@@ -46,7 +46,7 @@ def links_page(node: Node, web: Web, request: Request) -> Response:
 
 
 def show_links(
-    node: Node, web: Web, request: Request, post: str, fields: dict[str, str], error: str = ""
+    node: Node, web: Web, request: Request, post: str, fields: dict[str, str], error: Mistake | None = None
 ) -> Response:
     """Raises Problem not_found if the post is not the user's."""
     viewer, (cursors, after) = request.viewer, list_of(node, request, "guest links", int)
@@ -77,7 +77,7 @@ async def make_link(node: Node, web: Web, request: Request, caller: Caller) -> R
     days = int(fields["days"]) if fields.get("days", "") in map(str, DAYS) else 0
     password = fields.get("password")
     if password and not PASSWORD_MIN <= len(password) <= PASSWORD_MAX:
-        error = t("guest_short_password", count=PASSWORD_MIN)
+        error = Mistake(t("guest_short_password", count=PASSWORD_MIN), "password")
         return show_links(node, web, request, post, fields, error)
     try:
         if album := fields.get("album"):
@@ -94,11 +94,7 @@ async def make_link(node: Node, web: Web, request: Request, caller: Caller) -> R
                 may_add="may_add" in fields, may_download="may_download" in fields, review="review" in fields,
             )  # fmt: skip
     except Refused as refusal:
-        if refusal.detail == OUTSIDE:
-            return show_links(node, web, request, post, fields, t("albums_outside_group"))
-        if refusal.code != "conflict":
-            raise
-        return show_links(node, web, request, post, fields, t("guest_links_conflict"))
+        return show_links(node, web, request, post, fields, mistake_of(t, refusal, fields))
     return web.redirect(f"{PAGE}/{link}")
 
 
@@ -114,7 +110,8 @@ def link_page(node: Node, web: Web, request: Request, link_id: int) -> Response:
 @routes.add("POST", f"{PAGE}/<id:link_id>/revoke", "Revoke a link")
 async def revoke_link(web: Web, request: Request, caller: Caller, link_id: int) -> Response:
     await web.session_form(request, *STALE)
-    await actions.revoke_link(caller, link_id)
+    if not await actions.revoke_link(caller, link_id):
+        return show_links(caller.node, web, request, "", {}, Mistake(web.words(request)("refusal_revoked")))
     return web.redirect(PAGE)
 
 
@@ -124,9 +121,7 @@ async def renew_link(node: Node, web: Web, request: Request, caller: Caller, lin
     try:
         await actions.renew_link(caller, link_id)
     except Refused as refusal:
-        if refusal.detail != OUTSIDE:
-            raise
-        return show_links(node, web, request, "", {}, web.words(request)("albums_outside_group"))
+        return show_links(node, web, request, "", {}, mistake_of(web.words(request), refusal, {}))
     album_id = own_link(node, caller.user, "", link_id).album_id
     return web.redirect(f"{PAGE}?album={album_id}#made" if album_id else PAGE)
 

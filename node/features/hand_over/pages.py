@@ -13,6 +13,7 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.web.mistakes import Mistake
 from node.web.shell import Web
 
 ALBUM_PAGE: Final = "/albums/<id:album_id>/hand-over"
@@ -48,7 +49,7 @@ def _page(
     kind: SharedKind,
     shared_id: int,
     person: str = "",
-    error: str = "",
+    error: Mistake | None = None,
 ) -> Response:
     with node.database.read() as rows:
         return web.page(
@@ -79,6 +80,6 @@ async def _submit(caller: Caller, web: Web, request: Request, kind: SharedKind, 
                 is_unknown = refusal.code == "not_found"
                 error = t("picker_nobody") if is_unknown else t("hand_over_does_not_see", name=typed)
             if error:
-                return _page(node, web, request, kind, shared_id, typed, error)
+                return _page(node, web, request, kind, shared_id, typed, Mistake(error, "person"))
             return web.redirect(f"{shown}/hand-over")
     return web.redirect(shown)

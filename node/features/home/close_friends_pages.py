@@ -16,6 +16,7 @@ from node.runtime.problems import Problem
 from node.social.validation import HANDLE, check_username
 from node.web.i18n import Words
 from node.web.lists import list_of
+from node.web.mistakes import Mistake, sentence_of
 from node.web.shell import Web
 from storage.ids import IdError, parse_id
 
@@ -41,14 +42,16 @@ def mutes_page(node: Node, web: Web, request: Request) -> Response:
     return people_page(node, web, request, MUTES)
 
 
-def people_page(node: Node, web: Web, request: Request, path: str, error: str = "") -> Response:
+def people_page(
+    node: Node, web: Web, request: Request, path: str, error: Mistake | None = None, typed: str = ""
+) -> Response:
     cursors, after = list_of(node, request, path, int)
     read = reads.close_friends if path == FRIENDS else reads.mutes
     with node.database.read() as rows:
         page = read(rows, request.viewer, after, PAGE_LIMIT, node.avatar_url)
         return web.page(
             request, "chosen_people.html", 422 if error else 200, rows=rows, users=page.users, error=error,
-            cursor=cursors.next(page.after), is_friends=path == FRIENDS,
+            cursor=cursors.next(page.after), is_friends=path == FRIENDS, typed=typed,
         )  # fmt: skip
 
 
@@ -68,7 +71,9 @@ async def change_people(node: Node, caller: Caller, web: Web, request: Request) 
     except (Problem, Refused) as error:
         if at or error.code not in ("not_found", "conflict", "invalid_field"):
             raise
-        return people_page(node, web, request, FRIENDS, t("close_friend_unknown"))
+        is_full = "close friends: remove" in error.detail
+        mistake = Mistake(sentence_of(t, error) if is_full else t("close_friend_unknown"), "username")
+        return people_page(node, web, request, FRIENDS, mistake, fields.get("username", ""))
     if at in ("", MUTES):
         return web.redirect(at or FRIENDS)
     if not HANDLE.fullmatch(at):

@@ -15,7 +15,6 @@ from cluster.partition.commands import Refused
 from node.features.albums.actions import create_album
 from node.features.albums.commands import TITLE_MAX, AlbumChoices
 from node.features.albums.list_reads import albums_titled
-from node.features.albums.page_parts import explain
 from node.features.library import actions
 from node.features.library.answers import view_preview, view_results
 from node.features.library.changes import Action, LibraryUndo
@@ -44,6 +43,7 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.audiences import BY_NAME, ME, group_of
 from node.social.custody import with_held
+from node.web.mistakes import Mistake, mistake_of
 from node.web.shell import Web, safe_path
 
 CHANGE: Final = f"{LIBRARY}/change"
@@ -126,7 +126,7 @@ async def change_chosen_photos(node: Node, caller: Caller, web: Web, request: Re
     try:
         if fields.get("album_id") == NEW_ALBUM:
             if not fields.get("new_title", "").strip():
-                return await form(422, error=web.words(request)("library_needs_title"))
+                return await form(422, error=Mistake(web.words(request)("library_needs_title"), "new_title"))
             fields["album_id"] = str(await _create_album(caller, fields))
         change = change_of(fields)
         if step != "act":
@@ -136,8 +136,9 @@ async def change_chosen_photos(node: Node, caller: Caller, web: Web, request: Re
                 return await form(preview=preview)
         changed = await actions.change_photos(caller, change)
     except (Refused, Problem) as refusal:
-        is_invalid = refusal.code == "invalid_field"
-        error = web.words(request)("library_invalid") if is_invalid else explain(web, request, refusal)
+        field = "new_title" if fields.get("album_id") == NEW_ALBUM else fields.get("action", "")
+        shown = {name: text for name, text in fields.items() if name != "title"}  # that one is a filter
+        error = mistake_of(web.words(request), refusal, shown, field, not_found="refusal_gone")
         return await form(422, error=error)
     results = view_results(changed, change)
     if changed.failures or results.undo:

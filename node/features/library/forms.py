@@ -9,7 +9,7 @@ import msgspec
 
 from node.features.library.changes import CHANGED_MAX, LibraryChange
 from node.features.library.queries import LibraryQuery
-from node.http.problems import checked_id
+from node.http.problems import checked_id, of_validation
 from node.http.request import Request
 from node.runtime.problems import Problem
 
@@ -61,5 +61,7 @@ def change_of(fields: Mapping[str, str]) -> LibraryChange:
             values["shift_s"] = -shift_s if fields["direction"] == "earlier" else shift_s
         values["media_ids"] = [str(media_id) for media_id in ticked_ids(fields)]
         return msgspec.convert(values, LibraryChange, strict=False)
-    except (ValueError, msgspec.ValidationError) as error:
-        raise Problem("invalid_field", str(error)) from None
+    except msgspec.ValidationError as error:
+        raise of_validation(error) from None
+    except ValueError:
+        raise Problem("invalid_field", "shift_s: expected a number") from None

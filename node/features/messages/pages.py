@@ -10,7 +10,6 @@ from typing import Any, Final
 from cluster.partition.commands import Refused
 from node.features.accounts.directory import SEARCH_MAX, find_followed, find_people
 from node.features.accounts.typed_names import typed_people
-from node.features.checks.texts import MESSAGE
 from node.features.messages import actions
 from node.features.messages.actions import Content
 from node.features.messages.attachments import view_attachment
@@ -18,6 +17,7 @@ from node.features.messages.reads import find_conversation, is_member, message_p
 from node.features.messages.views import ConversationView, read_conversation, read_list, view_messages
 from node.http.pagination import PAGE_LIMIT
 from node.http.problems import checked_id
+from node.http.problems import text as checked_text
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
@@ -29,7 +29,6 @@ from node.social.conversation_rows import (
     NAME_MAX,
     POST,
     TEXT_MAX,
-    TOO_MANY,
     Attachment,
     pair_id,
 )
@@ -37,6 +36,7 @@ from node.social.people import UserView
 from node.social.validation import HANDLE_MAX
 from node.social.visibility import require_published_post, retired_among
 from node.web.lists import list_of, user_named
+from node.web.mistakes import Mistake, mistake_of
 from node.web.shell import PRIVACY, Web
 from storage.ids import IdError, parse_id, partition_of
 from storage.rows import Reader
@@ -44,11 +44,6 @@ from storage.rows import Reader
 FORM_BYTES_MAX: Final = 64 << 10  # a message of the longest characters, as forms encode them
 HOME: Final = "/messages"
 REQUESTS: Final = "/messages/requests"
-# Errors that the page explains next to what was typed.
-EXPLAINED: Final = (
-    "not_found", "invalid_field", "forbidden", "conflict", "new_account_limit", "rate_limited",
-    "text_not_allowed", "recipient_retired",
-)  # fmt: skip
 
 routes = Routes(WEB)
 
@@ -98,7 +93,7 @@ def messages_page(
         page = message_page(rows, listed, after, PAGE_LIMIT)
         messages = view_messages(node, rows, viewer, listed.id, page.messages)[::-1]
         older = cursors.next(page.after)
-    shown: dict[str, Any] = {"makes_group": False, "fields": {}, "error": "", "shared": None, **values}
+    shown: dict[str, Any] = {"makes_group": False, "fields": {}, "error": None, "shared": None, **values}
     with suppress(IdError):
         if post := shown["fields"].get("post"):
             attached = Attachment(POST, parse_id(post))
@@ -122,13 +117,11 @@ async def post_message(
             return web.redirect(await press(caller, conversation_id, fields))
         await actions.send_message(caller, conversation_id, content_of(fields))
     except (Refused, Problem) as refusal:
-        if refusal.code not in EXPLAINED:
-            raise
         with node.database.read() as rows:
             talk = read_conversation(node, rows, request.viewer, conversation_id)
             return messages_page(
                 node, web, request, rows, request.viewer, talk=talk, requests=talk.request,
-                fields=fields, error=explain(web, request, refusal),
+                fields=fields, error=explain(web, request, refusal, fields),
             )  # fmt: skip
     return web.redirect(place)
 
@@ -136,8 +129,7 @@ async def post_message(
 def content_of(fields: dict[str, str]) -> Content:
     """Raises Problem invalid_field."""
     text, post = fields.get("text", "").replace("\r\n", "\n").strip(), fields.get("post")
-    if len(text) > TEXT_MAX:
-        raise Problem("invalid_field", "text: too long")
+    checked_text(text, "text", TEXT_MAX)
     return Content(text, attachment=Attachment(POST, checked_id("post_id", post)) if post else None)
 
 
@@ -162,24 +154,10 @@ async def press(caller: Caller, conversation_id: int, fields: dict[str, str]) ->
     return HOME if button in ("decline", "clear", "leave") else f"{HOME}/{conversation_id}"
 
 
-def explain(web: Web, request: Request, refusal: Refused | Problem) -> str:
-    t = web.words(request)
-    match refusal.code:
-        case "new_account_limit" | "forbidden":
-            return t("messages_only_followers")
-        case "rate_limited":
-            return t("rate_limited")
-        case "conflict" if TOO_MANY in refusal.detail:
-            return t("messages_full")
-        case "conflict":
-            return t("messages_wait")
-        case "text_not_allowed":
-            return t("text_not_allowed") if refusal.detail == MESSAGE else refusal.detail
-        case "recipient_retired":
-            return t("messages_retired")
-        case "not_found":
-            return t("messages_nobody")
-    return t("messages_invalid")
+def explain(web: Web, request: Request, refusal: Refused | Problem, fields: dict[str, str]) -> Mistake:
+    only_followers = dict.fromkeys(("new_account_limit", "forbidden"), "messages_only_followers")
+    keys = {"not_found": "messages_nobody", **only_followers}
+    return mistake_of(web.words(request), refusal, fields, "people" if "people" in fields else "text", **keys)
 
 
 # --- writing to somebody new ---------------------------------------------------------------------------
@@ -220,10 +198,8 @@ async def write_to(node: Node, caller: Caller, web: Web, request: Request, usern
     try:
         conversation_id, _ = await actions.send_to_user(caller, int(user.id), content_of(fields))
     except (Refused, Problem) as refusal:
-        if refusal.code not in EXPLAINED:
-            raise
         with node.database.read() as rows:
-            error = explain(web, request, refusal)
+            error = explain(web, request, refusal, fields)
             return messages_page(
                 node, web, request, rows, request.viewer, to=user, fields=fields, error=error
             )
@@ -266,15 +242,14 @@ def group_form(node: ReadNode, web: Web, request: Request, rows: Reader, viewer:
 async def new_group(node: Node, caller: Caller, web: Web, request: Request) -> Response:
     fields = await web.session_form(request, f"{HOME}/new", "messages", once=caller)
     typed, t = fields.get("people", ""), web.words(request)
-    user_ids, error = await typed_people(node, caller.user, typed, t, most=MEMBERS_MAX)
+    user_ids, reason = await typed_people(node, caller.user, typed, t, most=MEMBERS_MAX)
+    error = Mistake(reason, "people") if reason else None
     try:
         if not error:
             others = [user for user in user_ids if user != caller.user]
             group = await actions.create_group(caller, others, fields.get("name", ""))
     except (Refused, Problem) as refusal:
-        if refusal.code not in EXPLAINED:
-            raise
-        error = explain(web, request, refusal)
+        error = explain(web, request, refusal, fields)
     if error:
         with node.database.read() as rows:
             return messages_page(

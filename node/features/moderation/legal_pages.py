@@ -14,7 +14,8 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.site_settings import KEPT_DAYS_MAX, TRASH_DAYS_MAX, SiteChanges
-from node.web.admin_shell import DONE, LEGAL, Mistake, admin_page, mistake_of, typed_number
+from node.web.admin_shell import DONE, LEGAL, admin_mistake, admin_page
+from node.web.mistakes import Mistake, typed_number
 from node.web.shell import Web
 
 STALE: Final = (LEGAL, "admin")  # where a stale form leads
@@ -59,5 +60,5 @@ async def change_retention(node: Node, caller: Caller, web: Web, request: Reques
         days: dict[str, Any] = {name: typed_number(t, fields, name, 0, most) for name, most in limits.items()}
         await legal_actions.change_retention(caller, SiteChanges(**days))
     except (Refused, Problem) as refusal:
-        return legal_page(node, web, request, fields, mistake_of(t, refusal, fields))
+        return legal_page(node, web, request, fields, admin_mistake(t, refusal, fields))
     return web.redirect(f"{LEGAL}?{DONE}")

@@ -32,8 +32,9 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.findings import COMMENT, EVENT, POST, USER
 from node.social.hiding import DELETE, DISMISS, RESTORE, SENSITIVE
-from node.web.admin_shell import DONE, LEGAL, QUEUE, Mistake, admin_page, mistake_of
+from node.web.admin_shell import DONE, LEGAL, QUEUE, admin_mistake, admin_page
 from node.web.i18n import Words
+from node.web.mistakes import Mistake
 from node.web.shell import Web
 
 DECISIONS: Final = "/admin/decisions"
@@ -178,12 +179,12 @@ async def decide_case(caller: Caller, web: Web, request: Request, case_id: int) 
 def _why_undecided(t: Words, refusal: Refused | Problem, fields: dict[str, str]) -> Mistake:
     if refusal.code != "invalid_field":
         forbidden = "suspension_for_admins" if isinstance(refusal, AdminNeeded) else "decide_not_you"
-        return mistake_of(t, refusal, {}, conflict="decide_late", forbidden=forbidden)
+        return admin_mistake(t, refusal, {}, conflict="decide_late", forbidden=forbidden)
     if not refusal.detail.startswith("reason:"):
         key = "decide_choose" if refusal.detail.startswith("items:") else what_is_missing(fields)
         return Mistake(t(key), "reason" if key == "decide_reason_missing" else "actions")
     if fields.get("reason", "").strip():
-        return mistake_of(t, refusal, fields)
+        return admin_mistake(t, refusal, fields)
     return Mistake(t("decide_reason_missing"), "reason")
 
 
@@ -263,7 +264,9 @@ async def undo_decision(caller: Caller, web: Web, request: Request, decision_id:
         if refusal.code == "forbidden":
             raise
         final = "decision_final"
-        error = mistake_of(web.words(request), refusal, {}, str(decision_id), conflict=final, not_found=final)
+        error = admin_mistake(
+            web.words(request), refusal, {}, str(decision_id), conflict=final, not_found=final
+        )
         return decisions_page(caller, web, request, error)
     return web.redirect(f"{DECISIONS}?{DONE}")
 
@@ -316,7 +319,7 @@ async def begin_hold(caller: Caller, web: Web, request: Request) -> Response:
                 caller, kind, checked_id("id", text), reason, float(days) or None
             )
     except (Refused, Problem) as refusal:
-        error = mistake_of(web.words(request), refusal, fields, conflict="admin_limit_reached")
+        error = admin_mistake(web.words(request), refusal, fields, conflict="admin_limit_reached")
         if not fields.get("case"):
             return queue_page(caller, web, request, {}, error)
         case_id, error = checked_id("case", fields["case"]), error._replace(field="hold")

@@ -8,6 +8,7 @@ from node.features.moderation.decision_commands import APPEAL_MAX
 from node.features.moderation.decision_messages import ALONE
 from node.features.moderation.views import Category, view_own_decisions, view_reports
 from node.http.problems import checked_id
+from node.http.problems import text as checked_text
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
@@ -18,6 +19,7 @@ from node.social import findings
 from node.social.findings import APPEAL, FLOOD
 from node.social.people import is_suspended
 from node.web.lists import user_named
+from node.web.mistakes import Mistake, mistake_of
 from node.web.shell import Web, form_fields
 from storage.rows import Reader
 
@@ -87,7 +89,7 @@ async def report_album(caller: Caller, web: Web, request: Request, album_id: int
 
 
 def report_page(
-    web: Web, request: Request, back: str, fields: dict[str, str] | None = None, error: str = ""
+    web: Web, request: Request, back: str, fields: dict[str, str] | None = None, error: Mistake | None = None
 ) -> Response:
     pages = {"/@": "user", "/messages/": "message", "/events/": "event", "/albums/": "album"}
     kind = next((page_kind for start, page_kind in pages.items() if back.startswith(start)), "post")
@@ -105,11 +107,15 @@ async def report(
 ) -> Response:
     fields, t = await web.session_form(request, back, "go_back"), web.words(request)
     category, text = fields.get("category", ""), fields.get("text", "").replace("\r\n", "\n").strip()
-    if category not in get_args(Category) or len(text) > report_commands.TEXT_MAX:
-        return report_page(web, request, back, fields, t("report_choose"))
-    await actions.report(
-        caller, kind, checked_id("id", subject), category, text, conversation, forward="forward" in fields
-    )
+    if category not in get_args(Category):
+        return report_page(web, request, back, fields, Mistake(t("report_choose")))
+    try:
+        checked_text(text, "text", report_commands.TEXT_MAX)
+        await actions.report(
+            caller, kind, checked_id("id", subject), category, text, conversation, forward="forward" in fields
+        )
+    except (Refused, Problem) as refusal:
+        return report_page(web, request, back, fields, mistake_of(t, refusal, fields))
     return web.message(request, t("report_sent"), t("report_sent_more"), back=back, action=t("go_back"))
 
 
@@ -126,7 +132,13 @@ def show_own_decisions(node: Node, web: Web, request: Request, rows: Reader) -> 
 
 
 def own_decisions_page(
-    node: Node, web: Web, request: Request, rows: Reader, error: str = "", appealed: int = 0, typed: str = ""
+    node: Node,
+    web: Web,
+    request: Request,
+    rows: Reader,
+    error: Mistake | None = None,
+    appealed: int = 0,
+    typed: str = "",
 ) -> Response:
     """`access` in the query is for people who are suspended and cannot sign in. `typed` is an appeal
     against the decision `appealed` that was not accepted."""
@@ -160,26 +172,16 @@ async def appeal(node: Node, caller: Caller, web: Web, request: Request, decisio
     text = fields.get("text", "").replace("\r\n", "\n").strip()
     query = f"access={access}&" if access else ""
     t = web.words(request)
-    error = t("appeal_missing")
-    if text and len(text) <= APPEAL_MAX:
+    error = Mistake(t("appeal_missing"), str(decision_id))
+    if text:
         try:
-            await actions.appeal(caller, user, decision_id, text)
+            await actions.appeal(caller, user, decision_id, checked_text(text, "text", APPEAL_MAX))
             return web.redirect(f"{OWN_DECISIONS}?{query}{DONE}")
         except (Refused, Problem) as refusal:
-            if refusal.code not in ("conflict", "invalid_field"):
-                raise
-            error = t("appeal_refused", reason=t(why_refused(refusal)))
+            reason = mistake_of(t, refusal, {"text": text})
+            error = Mistake(t("appeal_refused", reason=reason), str(decision_id))
     with node.database.read() as rows:
         return own_decisions_page(node, web, request, rows, error, decision_id, text)
-
-
-def why_refused(refusal: Refused | Problem) -> str:
-    """Return the key of the text that explains why an appeal was not accepted."""
-    if refusal.code == "invalid_field":
-        return "appeal_invalid"
-    if "upgrade" in refusal.detail:
-        return "problem_upgrade"
-    return "appeal_later" if "try again later" in refusal.detail else "appeal_closed"
 
 
 @routes.add("GET", "/stories/<id:story_id>/report", "Report a story: the form")

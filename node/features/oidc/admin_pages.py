@@ -12,7 +12,8 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.web.admin_shell import DONE, STALE, Mistake, admin_page, mistake_of
+from node.web.admin_shell import DONE, STALE, admin_mistake, admin_page
+from node.web.mistakes import Mistake
 from node.web.shell import Web
 
 PATH: Final = "/admin/sign-in/provider"
@@ -51,6 +52,6 @@ async def change_provider_link(
         path = await admin_actions.make_permit(caller, user_id, removes_factors="factors" in fields)
     except (Refused, Problem) as refusal:
         conflict = "problem_conflict" if "unlink" in fields else "oidc_admin_imported"
-        error = mistake_of(web.words(request), refusal, {}, "username", conflict=conflict)
+        error = admin_mistake(web.words(request), refusal, {}, "username", conflict=conflict)
         return _page(node, web, request, username, error=error)
     return _page(node, web, request, username, url=web.base(request) + path)

@@ -24,7 +24,8 @@ from node.social.feature_levels import Level
 from node.social.media import NO_MORE, edit_of
 from node.social.post_states import is_gone
 from node.social.records import VARIANTS, PhotoEdit
-from node.web.shell import StaleForm, Web
+from node.web.mistakes import StaleForm
+from node.web.shell import Web
 
 PATH: Final = "/library/<id:media_id>/replace"
 FIELDS_MAX: Final = {"csrf": 200, "edit": EDIT_MAX, "whole": 2}  # characters

@@ -5,7 +5,6 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from cluster.partition.commands import Refused
-from node.features.albums.page_parts import explain
 from node.features.library.finding import Catalogue, Filter
 from node.features.library.forms import chosen_ids
 from node.features.library.views import find_photos
@@ -27,6 +26,7 @@ from node.runtime.problems import Problem
 from node.social.feature_levels import Level
 from node.social.media import ALT_MAX
 from node.web.lists import list_of
+from node.web.mistakes import Mistake, mistake_of
 from node.web.shell import Web, safe_path
 from storage.rows import Reader
 
@@ -56,14 +56,14 @@ def new_page(node: Node, web: Web, request: Request, rows: Reader) -> Response:
 
 def _post_page(
     node: Node, web: Web, request: Request, rows: Reader, media_ids: list[int], typed: Mapping[str, str],
-    error: str = "",
+    error: Mistake | None = None,
 ) -> Response:  # fmt: skip
     viewer, most = request.viewer, album_max(node.database.level)
     values, chosen = _uploader(node, rows, viewer, media_ids[:most]), usual_choices(rows, viewer)
     for photo in values["photos"]:
         photo["alt"] = typed.get(f"alt_{photo['id']}", photo["alt"])
     if left_out := len(media_ids) - len(values["photos"]):
-        error = web.words(request)("uploader_left_out", count=left_out)
+        error = Mistake(web.words(request)("uploader_left_out", count=left_out))
     chosen["audience"] = typed.get("audience", chosen["audience"])
     return web.page(
         request, "new.html", 422 if typed else 200, rows=rows, chosen=chosen, typed=typed, error=error,
@@ -85,10 +85,7 @@ async def post_library_photos(caller: Caller, web: Web, request: Request) -> Res
             caller, alts, typed.get("caption", ""), typed.get("location", ""), choices_of(options_of(options))
         )
     except (Refused, Problem) as refusal:
-        if refusal.code in ("not_found", "conflict", "invalid_field"):
-            error = web.words(request)("problem_other", detail=refusal.detail)
-        else:
-            error = explain(web, request, refusal)
+        error = mistake_of(web.words(request), refusal, typed, not_found="refusal_gone")
         with caller.node.database.read() as rows:
             return _post_page(caller.node, web, request, rows, list(alts), typed, error)
     return web.redirect(f"/p/{post_id}")

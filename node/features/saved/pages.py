@@ -20,6 +20,7 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.web.lists import list_of
+from node.web.mistakes import Mistake, mistake_of
 from node.web.shell import Web
 from storage.rows import Reader
 
@@ -38,7 +39,15 @@ def collection(node: Node, web: Web, request: Request, rows: Reader, collection_
     return _list(node, web, request, rows, collection_id)
 
 
-def _list(node: Node, web: Web, request: Request, rows: Reader, shown: int) -> Response:
+def _list(
+    node: Node,
+    web: Web,
+    request: Request,
+    rows: Reader,
+    shown: int,
+    error: Mistake | None = None,
+    typed: str = "",
+) -> Response:
     """Raises Problem not_found for an unknown collection."""
     overview = view_collections(node, rows, request.viewer)
     current = next((view for view in overview.collections if view.id == str(shown)), None)
@@ -47,7 +56,8 @@ def _list(node: Node, web: Web, request: Request, rows: Reader, shown: int) -> R
     cursors, after = list_of(node, request, list_name(shown), int)
     posts, last = saved_page(node, rows, request.viewer, shown, after, PAGE_LIMIT)
     return web.page(
-        request, "saved.html", rows=rows, overview=overview, current=current, name_max=NAME_MAX,
+        request, "saved.html", 422 if error else 200, rows=rows, overview=overview, current=current,
+        name_max=NAME_MAX, error=error, typed=typed,
         tiles=list(map(decode_post, posts)), cursor=cursors.next(last),
     )  # fmt: skip
 
@@ -59,7 +69,12 @@ async def change_collection(caller: Caller, web: Web, request: Request, collecti
     if fields.get("do") == "delete":
         await actions.delete_collection(caller, collection_id)
         return web.redirect(SAVED)
-    await actions.rename_collection(caller, collection_id, fields.get("name", ""))
+    try:
+        await actions.rename_collection(caller, collection_id, fields.get("name", ""))
+    except (Refused, Problem) as refusal:
+        error = mistake_of(web.words(request), refusal, fields, "name")
+        with caller.node.database.read() as rows:
+            return _list(caller.node, web, request, rows, collection_id, error, fields.get("name", ""))
     return web.redirect(page)
 
 
@@ -69,7 +84,9 @@ def choose(node: Node, web: Web, request: Request, post_id: int) -> Response:
     return _choice(node, web, request, post_id)
 
 
-def _choice(node: Node, web: Web, request: Request, post_id: int, error: str = "") -> Response:
+def _choice(
+    node: Node, web: Web, request: Request, post_id: int, error: Mistake | None = None, typed: str = ""
+) -> Response:
     viewer = request.viewer
     with node.database.read() as rows:
         post = view_post(node, rows, viewer, post_pages.post_page(rows, post_id, viewer))
@@ -77,7 +94,7 @@ def _choice(node: Node, web: Web, request: Request, post_id: int, error: str = "
         overview = view_collections(node, rows, viewer)
         return web.page(
             request, "save.html", 422 if error else 200, rows=rows, view=post, overview=overview, error=error,
-            name_max=NAME_MAX, into=str(state[post_id]) if post_id in state else None,
+            name_max=NAME_MAX, into=str(state[post_id]) if post_id in state else None, typed=typed,
         )  # fmt: skip
 
 
@@ -93,8 +110,9 @@ async def save(caller: Caller, web: Web, request: Request, post_id: int) -> Resp
         if name := fields.get("name", "").strip():
             chosen = await actions.create_collection(caller, name)
         await actions.save_post(caller, post_id, chosen)
-    except Refused as refusal:
-        if refusal.code not in ("conflict", "invalid_field"):
-            raise
-        return _choice(caller.node, web, request, post_id, web.words(request)("saved_refused"))
+    except (Refused, Problem) as refusal:
+        error = mistake_of(
+            web.words(request), refusal, fields, "name" if name else "", not_found="refusal_gone"
+        )
+        return _choice(caller.node, web, request, post_id, error, name)
     return web.redirect(f"{SAVED}/{chosen}" if chosen else SAVED)

@@ -16,7 +16,8 @@ from node.runtime.admin_factor import is_required
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.web.admin_shell import DONE, STALE, Mistake, admin_page, mistake_of
+from node.web.admin_shell import DONE, STALE, admin_mistake, admin_page
+from node.web.mistakes import Mistake
 from node.web.shell import Web
 
 PATH: Final = "/admin/sign-in"
@@ -76,6 +77,6 @@ async def make_link(
     try:
         path, _ = await recovery.make_link(caller, user, removes_factors=removes_factors)
     except Refused as refusal:
-        error = mistake_of(web.words(request), refusal, {}, "username", not_found="admin_no_password")
+        error = admin_mistake(web.words(request), refusal, {}, "username", not_found="admin_no_password")
         return sign_in_page(node, web, request, error, username, removes_factors=removes_factors)
     return sign_in_page(node, web, request, None, username, link=web.base(request) + path)

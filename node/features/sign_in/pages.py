@@ -14,7 +14,8 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.refresh_tokens import RefreshToken
-from node.web.shell import StaleForm, Web, form_fields
+from node.web.mistakes import StaleForm
+from node.web.shell import Web, form_fields
 
 # Clear-Site-Data deletes the pages in the browser's cache and the service worker, before another user signs
 # in.

@@ -14,7 +14,8 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.people import usernames
-from node.web.shell import StaleForm, Web, form_fields
+from node.web.mistakes import StaleForm
+from node.web.shell import Web, form_fields
 
 FORGOTTEN: Final = "/sign-in/forgotten"
 # Problems that the forms explain, with the keys of their texts.

@@ -14,6 +14,7 @@ from node.runtime.caller import Caller, is_recent
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.api_keys import ALL, TOPICS
+from node.web.mistakes import Mistake, mistake_of
 from node.web.qr_code import qr_code
 from node.web.shell import Web, private_page
 from storage.ids import partition_of
@@ -31,7 +32,12 @@ async def show_security(node: Node, web: Web, request: Request) -> Response:
 
 
 async def security_page(
-    node: Node, web: Web, request: Request, error: str = "", status: int = 200
+    node: Node,
+    web: Web,
+    request: Request,
+    error: Mistake | None = None,
+    status: int = 200,
+    typed: dict[str, str] | None = None,
 ) -> Response:
     await node.database.visible(partition_of(request.viewer))
     with node.database.read() as rows:
@@ -40,7 +46,7 @@ async def security_page(
         api_keys = list_keys(rows, request.viewer)
     return web.page(
         request, "security.html", status, view=view, sessions=sessions, api_keys=api_keys, error=error,
-        is_recent=is_recent(node, request.session), done=DONE in request.query,
+        is_recent=is_recent(node, request.session), done=DONE in request.query, typed=typed or {},
     )  # fmt: skip
 
 
@@ -118,7 +124,9 @@ async def set_address(
         texts = {"invalid_field": t("address_wrong"), "rate_limited": t("rate_limited")}
         if problem is None or problem.code not in texts:
             raise
-        return await security_page(node, web, request, texts[problem.code], problem.status)
+        return await security_page(
+            node, web, request, Mistake(texts[problem.code], "address"), problem.status, fields
+        )
     return saved(web)
 
 
@@ -156,10 +164,8 @@ async def make_api_key(
     try:
         key = await security.make_api_key(caller, name, scope)
     except Refused as refusal:
-        if refusal.code not in ("invalid_field", "conflict"):
-            raise
-        text = web.words(request)("api_keys_full" if refusal.code == "conflict" else "api_key_unnamed")
-        return await security_page(node, web, request, text, 422)
+        error = mistake_of(web.words(request), refusal, fields, conflict="api_keys_full")
+        return await security_page(node, web, request, error._replace(field="name"), 422, fields)
     return private_page(
         web, request, "security_key.html", made=new_key_view(node.signer, viewer, name, scope, key)
     )

@@ -13,8 +13,9 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.people import usernames
-from node.web.admin_shell import DONE, Mistake, admin_page, mistake_of
+from node.web.admin_shell import DONE, admin_mistake, admin_page
 from node.web.i18n import Words
+from node.web.mistakes import Mistake
 from node.web.shell import Web
 from storage.rows import Reader
 
@@ -55,7 +56,9 @@ async def decide_applications(node: Node, web: Web, request: Request, caller: Ca
     try:
         decided = await decide_applicants(caller, users, approve=approve, reason=reason)
     except (Refused, Problem) as refusal:
-        return applications_page(node, web, request, mistake_of(web.words(request), refusal, fields), fields)
+        return applications_page(
+            node, web, request, admin_mistake(web.words(request), refusal, fields), fields
+        )
     if sentences := _about_skipped(node, web.words(request), decided):
         return applications_page(node, web, request, Mistake(" ".join(sentences)))
     return web.redirect(f"{APPLICATIONS}?{DONE}")

@@ -20,7 +20,8 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.public_urls import is_on_this_machine
-from node.web.admin_shell import DONE, STALE, Mistake, admin_page, mistake_of, typed_number
+from node.web.admin_shell import DONE, STALE, admin_mistake, admin_page
+from node.web.mistakes import Mistake, mistake_of, typed_number
 from node.web.shell import Web
 
 INVITE: Final = "/settings/invitations"
@@ -35,13 +36,15 @@ def show_own(node: Node, web: Web, request: Request) -> Response:
     return own_page(node, web, request)
 
 
-def own_page(node: Node, web: Web, request: Request, error: str = "") -> Response:
+def own_page(
+    node: Node, web: Web, request: Request, error: Mistake | None = None, note: str = ""
+) -> Response:
     own = own_invitations_view(node, request.viewer, web.base(request))
     if not own.people_max and not own.invitations:
         raise Problem("not_found")
     return web.page(
         request, "own_invitations.html", 422 if error else 200, found=own, error=error, note_max=NOTE_MAX,
-        groups=invitable_groups(node, request.viewer),
+        groups=invitable_groups(node, request.viewer), note=note,
     )  # fmt: skip
 
 
@@ -53,15 +56,13 @@ def _offers_group(node: Node, request: Request, fields: dict[str, str]) -> bool:
 @routes.add("POST", INVITE, "Invite somebody")
 async def invite(node: Node, web: Web, request: Request, caller: Caller) -> Response:
     fields = await web.session_form(request, INVITE, "own_invitations", once=caller)
+    t, note = web.words(request), fields.get("note", "").strip()
     if not _offers_group(node, request, fields):
-        return own_page(node, web, request, web.words(request)("invitation_group_refused"))
+        return own_page(node, web, request, Mistake(t("invitation_group_refused")), note)
     try:
-        await invite_as_member(
-            caller, fields.get("note", "").strip(), parse_group_id(fields.get("group")) or 0
-        )
-    except Refused as refusal:
-        key = "invitations_none_left" if refusal.code == "too_many_invitations" else "admin_invalid"
-        return own_page(node, web, request, web.words(request)(key))
+        await invite_as_member(caller, note, parse_group_id(fields.get("group")) or 0)
+    except (Refused, Problem) as refusal:
+        return own_page(node, web, request, mistake_of(t, refusal, fields), note)
     return web.redirect(INVITE)
 
 
@@ -96,12 +97,12 @@ async def make_invitation(node: Node, web: Web, request: Request, caller: Caller
     if not _offers_group(node, request, fields):
         return invitations_page(node, web, request, fields, Mistake(t("invitation_group_refused"), "group"))
     if days not in map(str, DAYS):
-        return invitations_page(node, web, request, fields, Mistake(t("admin_field_choose"), "days"))
+        return invitations_page(node, web, request, fields, Mistake(t("field_choose"), "days"))
     try:
         uses = typed_number(t, fields, "uses", 1, invitation_commands.USES_MAX)
         await invite_as_admin(caller, uses, int(days), note, parse_group_id(fields.get("group")) or 0)
     except (Refused, Problem) as refusal:
-        error = mistake_of(t, refusal, fields, conflict="admin_limit_reached")
+        error = admin_mistake(t, refusal, fields, conflict="admin_limit_reached")
         return invitations_page(node, web, request, fields, error)
     return web.redirect(f"{INVITATIONS}?{DONE}")
 

@@ -37,9 +37,10 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.runtime.public_urls import is_on_this_machine
-from node.web.admin_shell import CARDS, STALE, Mistake, admin_page, mistake_of
+from node.web.admin_shell import CARDS, STALE, admin_mistake, admin_page
 from node.web.file_forms import session_upload
 from node.web.i18n import Words
+from node.web.mistakes import Mistake
 from node.web.qr_code import QrCode, qr_code
 from node.web.shell import Web
 
@@ -80,7 +81,7 @@ async def import_list(node: Node, web: Web, request: Request, caller: Caller) ->
     except (Refused, Problem) as refusal:
         if refusal.code == "conflict":
             return choice_page(node, web, request, Mistake(t("import_needs_upgrade")))
-        return choice_page(node, web, request, mistake_of(t, refusal, {}, field="list"))
+        return choice_page(node, web, request, admin_mistake(t, refusal, {}, field="list"))
     mistake = None
     if planned.wrong_confirmations:
         mistake = Mistake(explain(planned.wrong_confirmations[0], t), "matches")

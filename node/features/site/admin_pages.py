@@ -21,7 +21,8 @@ from node.runtime.problems import Problem
 from node.runtime.site_settings import MEMBERS_ONLY, MODES, NAME_MAX, QUESTION_MAX, READERS, SiteChanges
 from node.social.feature_levels import Level
 from node.social.validation import INVITATIONS_EACH_MAX
-from node.web.admin_shell import DONE, SITE, STALE, Mistake, admin_page, mistake_of, typed_number
+from node.web.admin_shell import DONE, SITE, STALE, admin_mistake, admin_page
+from node.web.mistakes import Mistake, typed_number
 from node.web.shell import Web
 
 LOG: Final = "/admin/log"
@@ -69,7 +70,7 @@ async def save_site(web: Web, request: Request, caller: Caller) -> Response:
     except (Refused, Problem) as refusal:
         if fields.get("new_accounts") == MEMBERS_ONLY and caller.node.database.level < Level.VERSION_1_2:
             return site_page(web, request, fields, Mistake(t("members_only_upgrade"), "new_accounts"))
-        return site_page(web, request, fields, mistake_of(t, refusal, fields))
+        return site_page(web, request, fields, admin_mistake(t, refusal, fields))
     return web.redirect(f"{SITE}?{DONE}")
 
 
@@ -124,7 +125,7 @@ async def remove(caller: Caller, web: Web, request: Request, kind: str, subject:
     except (Refused, Problem) as refusal:
         if refusal.code == "not_found":
             raise
-        error = mistake_of(web.words(request), refusal, fields, forbidden="decide_not_you")
+        error = admin_mistake(web.words(request), refusal, fields, forbidden="decide_not_you")
         return removal_page(caller.node, web, request, kind, subject, reason, error)
     t = web.words(request)
     return web.message(request, t("admin_removed"), t("admin_removed_more"))

@@ -31,8 +31,9 @@ from node.runtime.site_settings import (
     checked_settings,
 )
 from node.social.photo_sizes import LOGO_NAMES
-from node.web.admin_shell import DONE, STALE, Mistake, admin_page, mistake_of
+from node.web.admin_shell import DONE, STALE, admin_mistake, admin_page
 from node.web.file_forms import session_upload
+from node.web.mistakes import Mistake
 from node.web.shell import Web
 
 LOOK: Final = "/admin/look"
@@ -69,7 +70,7 @@ async def change_look(
             web, request, *STALE, files=PICTURES, bytes_max=2 * LOGO_BYTES_MAX + TEXT_BYTES_MAX
         )
     except Problem as problem:
-        return look_page(web, request, site, mistake_of(t, problem, {}, "picture"))
+        return look_page(web, request, site, admin_mistake(t, problem, {}, "picture"))
     look, error, upload = look_of(node, site, fields), None, ""
     try:
         if not all(POST_ID.search(line) for line in fields.get("posts", "").splitlines() if line.strip()):
@@ -84,7 +85,7 @@ async def change_look(
             return web.redirect(f"{LOOK}?{DONE}")
     except (Refused, Problem) as refusal:
         no_picture = "look_no_svg" if isinstance(refusal, SvgRefused) else "look_no_picture"
-        error = mistake_of(
+        error = admin_mistake(
             t, refusal, fields, upload, posts="look_posts_wrong", accent="look_accent_wrong",
             invalid_media=no_picture, unsupported_media=no_picture, unavailable="problem_more",
         )  # fmt: skip

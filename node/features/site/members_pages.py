@@ -28,8 +28,9 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social import validation
-from node.web.admin_shell import CARDS, DONE, Mistake, WrongNumber, admin_page, mistake_of
+from node.web.admin_shell import CARDS, DONE, admin_mistake, admin_page
 from node.web.i18n import Words
+from node.web.mistakes import Mistake, WrongNumber
 from node.web.numbers import read_number
 from node.web.shell import Web
 from storage.ids import partition_of
@@ -78,7 +79,7 @@ async def list_page(
     try:
         absent_since_ms = roster.day_ms("absent_since", filters["absent_since"])
     except Problem:
-        absent_since_ms, error = None, Mistake(web.words(request)("admin_field_date"), "absent_since")
+        absent_since_ms, error = None, Mistake(web.words(request)("field_date"), "absent_since")
     chosen = roster.AccountFilter(
         name=filters["name"].removeprefix("@"), role=filters["role"],
         state="undecided" if filters["state"] == "waiting" else filters["state"],
@@ -132,11 +133,11 @@ async def change_selected(node: Node, web: Web, request: Request, caller: Caller
         if refusal.detail == retirement_actions.LAST_ADMIN:
             error = Mistake(t("member_last_admin"), "users")
         elif wish in ("add", "remove"):
-            error = mistake_of(
+            error = admin_mistake(
                 t, refusal, {}, "group", conflict="members_group_refused", group="members_group_refused"
             )
         else:
-            error = mistake_of(t, refusal, {}, "users")
+            error = admin_mistake(t, refusal, {}, "users")
         return await list_page(node, web, request, error, users, group)
     return web.redirect(f"{PATH}?{query}&{DONE}" if query else f"{PATH}?{DONE}")
 
@@ -213,7 +214,7 @@ async def change_member(node: Node, web: Web, request: Request, caller: Caller, 
             if quota != member.quota_bytes:
                 await account_actions.set_quota(caller, user_id, quota)
     except (Refused, Problem) as refusal:
-        error = mistake_of(t, refusal, fields, conflict=_CONFLICTS.get(wish, "problem_conflict"))
+        error = admin_mistake(t, refusal, fields, conflict=_CONFLICTS.get(wish, "problem_conflict"))
         return member_page(node, web, request, user_id, error, fields)
     await node.database.visible(partition_of(user_id))
     return web.redirect(f"{page}?{DONE}")

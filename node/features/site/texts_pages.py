@@ -15,7 +15,8 @@ from node.runtime.problems import Problem
 from node.runtime.site_settings import SiteView
 from node.social.people import rfc3339
 from node.social.site_texts import ACCEPTED, AGE_MAX, MINIMUM_AGE, NAMES, PAGES, RULES, TEXT_MAX
-from node.web.admin_shell import DONE, STALE, Mistake, admin_page, mistake_of, typed_number
+from node.web.admin_shell import DONE, STALE, admin_mistake, admin_page
+from node.web.mistakes import Mistake, typed_number
 from node.web.shell import ACCEPT, Web, safe_path, version_in
 from storage.rows import Reader
 
@@ -119,5 +120,7 @@ async def save_text(node: Node, web: Web, request: Request, caller: Caller, name
         stored = str(typed_number(t, fields, "text", 0, AGE_MAX)) if is_age else text
         await publish_version(caller, name, stored, important=important)
     except (Refused, Problem) as refusal:
-        return text_form(node, web, request, name, text, mistake_of(t, refusal, fields), important=important)
+        return text_form(
+            node, web, request, name, text, admin_mistake(t, refusal, fields), important=important
+        )
     return web.redirect(f"{TEXTS}?{DONE}")

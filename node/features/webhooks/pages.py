@@ -15,17 +15,18 @@ from node.features.webhooks.views import (
     webhook_with_attempts,
     webhook_with_secret,
 )
+from node.http.problems import of_validation
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
+from node.web.mistakes import Mistake, mistake_of
 from node.web.shell import Web, private_page
 
 PAGE: Final = "/settings/webhooks"
 STALE: Final = (PAGE, "webhooks")  # where a stale form leads
-PROBLEMS: Final = {"conflict": "webhooks_full", "not_found": "webhook_no_topic"}  # texts
 STATES: Final = {  # why a webhook is paused → its text
     None: "webhook_active",
     "owner": "webhook_paused",
@@ -42,7 +43,9 @@ def webhooks_page(node: Node, web: Web, request: Request) -> Response:
     return _list(node, web, request, {})
 
 
-def _list(node: Node, web: Web, request: Request, fields: dict[str, str], error: str = "") -> Response:
+def _list(
+    node: Node, web: Web, request: Request, fields: dict[str, str], error: Mistake | None = None
+) -> Response:
     with node.database.read() as rows:
         webhooks = own_webhooks(rows, request.viewer)
     return web.page(
@@ -62,12 +65,11 @@ async def make_webhook(node: Node, web: Web, request: Request, caller: Caller) -
     try:
         new = msgspec.convert(values, NewWebhook)
         hook = await actions.create_webhook(caller, new.url, new.topic, types=new.types)
-    except msgspec.ValidationError, Problem:
-        return _list(node, web, request, fields, t("webhook_wrong"))
-    except Refused as refusal:
-        if refusal.code not in PROBLEMS:
-            raise
-        return _list(node, web, request, fields, t(PROBLEMS[refusal.code]))
+    except (msgspec.ValidationError, Problem, Refused) as error:
+        refusal = of_validation(error) if isinstance(error, msgspec.ValidationError) else error
+        field = "topic" if refusal.code == "not_found" else ""
+        keys = {"conflict": "webhooks_full", "not_found": "webhook_no_topic"}
+        return _list(node, web, request, fields, mistake_of(t, refusal, fields, field, **keys))
     created = webhook_with_secret(node, request.viewer, hook)
     return private_page(web, request, "webhook_secret.html", made=created)
 

@@ -29,8 +29,8 @@ from node.operations.admin.move_admin import MoveAdmin
 from node.runtime.caller import Caller
 from node.runtime.database import NOT_UPGRADED
 from node.runtime.node import Node
-from node.web.admin_shell import Mistake
 from node.web.i18n import Words
+from node.web.mistakes import Mistake
 from node.web.numbers import read_number
 from node.web.shell import Web
 

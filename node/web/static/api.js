@@ -42,6 +42,7 @@ export class Refused extends Error {
     super(problem.detail ?? `status ${status}`);
     this.status = status;
     this.code = problem.code ?? "";
+    [this.sentence, this.field] = [problem.message, problem.field]; // in the page's language, for writes
     // Whether a write may have taken effect. A proxy's error has no code.
     this.isUnknown = UNKNOWN.includes(this.code) || (status >= 500 && !this.code);
   }

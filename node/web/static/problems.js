@@ -1,5 +1,5 @@
-// Explains failed requests in the language of the page. The `detail` of the API is in English and for programmers, so it is
-// shown only if there is no better text.
+// Explains failed requests in the language of the page. The server words the refusals of writes (node/web/mistakes.py), and
+// others are explained by their code. The `detail` of the API is in English and for programmers, so it is never shown.
 
 import { href } from "./addresses.js";
 import { ENDED, UPGRADE, Unreachable } from "./api.js";
@@ -35,13 +35,10 @@ const TEXTS = {
   edit_locked: "problem_edit_locked",
   new_account_limit: "problem_new_account",
   too_many_uploads: "problem_uploads",
+  text_not_allowed: "text_not_allowed",
+  request_in_progress: "problem_more",
+  outcome_unknown: "problem_outcome_unknown",
 };
-// In the message about a forbidden word, if the site has no message of its own.
-const USUAL = "not allowed on this site";
-// Fields of the API, and the keys of their names on the page.
-const FIELDS = { display_name: "display_name", bio: "bio", website: "website", caption: "caption", location: "location", alts: "alt", alt: "alt", text: "comment_add" };
-// Fields whose rules need their own explanation.
-const RULES = { date: "problem_date", publish_at: "problem_time", website: "problem_website" };
 
 // Reasons why a photo or video could not be processed, by the texts of node/images/decode.py and node/video. Named groups are
 // values of the text.
@@ -77,19 +74,11 @@ export const outcomeOf = (error) => (error.isUnknown && navigator.onLine ? new U
 export function problemText(error) {
   if (error instanceof Told) return error.message;
   if (error instanceof Unreachable) return t("no_network");
-  if (error.code === "conflict" && error.message.includes("/settings/federation")) return t("problem_opt_in");
-  const trashed = error.code === "quota_reached" && error.message.match(/emptying it frees about (\d+) bytes/);
-  if (trashed) return `${t("problem_quota")} ${t("problem_quota_trash", { megabytes: Math.max(1, Math.round(trashed[1] / 1e6)) })}`;
+  if (error.sentence) return error.sentence;
   if (TEXTS[error.code]) return t(TEXTS[error.code]);
-  if (error.code === "text_not_allowed") return error.message.includes(USUAL) ? t("text_not_allowed") : error.message;
-  const [name] = error.message.split(/[:.[]/);
-  if (error.code === "invalid_field" && RULES[name]) return t(RULES[name]);
-  if (error.code === "invalid_field" && FIELDS[name]) return t("problem_field", { field: t(FIELDS[name]) });
   if (error.status === 413) return t("problem_too_large"); // A proxy sends no code.
   if (error.status === 503 && error.message.includes(UPGRADE)) return t("problem_upgrade");
-  if (error.code === "outcome_unknown") return t("problem_outcome_unknown");
-  if (error.status >= 500 || error.code === "request_in_progress") return t("problem_more");
-  return t("problem_other", { detail: error.message });
+  return t(error.code && error.status < 500 ? "problem_invalid" : "problem_more");
 }
 
 /** Why one medium of a post failed. `failure` has the reasons of all media. */
@@ -108,9 +97,32 @@ export function problemLine(error) {
   return [text, " ", h("a", { href: href("/sign-in") + query, target: "_blank" }, t("sign_in"))];
 }
 
+const tidying = new WeakMap(); // element of an error → what takes it away from its field
+
+/** Mark the field at fault, and put the error below it. A field without a visible label stands next to the error already. */
+function pointAt(place, field) {
+  const [home, hints] = [new Text(), field.getAttribute("aria-describedby") ?? ""];
+  place.before(home);
+  place.id ||= `wrong-${field.id}`;
+  if (!field.labels[0].matches(".unseen")) field.after(place);
+  field.setAttribute("aria-describedby", `${place.id} ${hints}`);
+  field.ariaInvalid = "true";
+  field.closest("details")?.setAttribute("open", "");
+  field.focus();
+  tidying.set(place, () => {
+    tidying.delete(place);
+    home.replaceWith(place);
+    field.setAttribute("aria-describedby", hints);
+    field.ariaInvalid = null;
+  });
+}
+
 /** Show an error, or null for none, in its element. */
 export function tellProblem(place, error) {
+  tidying.get(place)?.();
   place.hidden = !error;
   place.classList.toggle("unsure", error instanceof Unsure);
   place.replaceChildren(...(error ? problemLine(error) : []));
+  const field = place.closest("form")?.elements.namedItem(error?.field ?? error?.cause?.field ?? "");
+  if (field?.labels?.length) pointAt(place, field);
 }

@@ -14,8 +14,9 @@ from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.problems import Problem
 from node.runtime.site_settings import FEDERATION_MODES, SiteChanges
-from node.web.admin_shell import DONE, Mistake, admin_page, mistake_of
+from node.web.admin_shell import DONE, admin_mistake, admin_page
 from node.web.i18n import Words
+from node.web.mistakes import Mistake
 from node.web.shell import Web
 
 PAGE: Final = "/admin/federation"
@@ -55,7 +56,9 @@ async def save_federation(caller: Caller, activation: Activation, web: Web, requ
     try:
         await change_settings(caller, SiteChanges(federation=fields.get("federation", "")))
     except (Problem, Refused) as refusal:
-        error = mistake_of(web.words(request), refusal, fields, "federation", conflict="federation_needs_url")
+        error = admin_mistake(
+            web.words(request), refusal, fields, "federation", conflict="federation_needs_url"
+        )
         return await _page(activation, web, request, error, mode=fields.get("federation", ""))
     return web.redirect(f"{PAGE}?{DONE}")
 
@@ -79,7 +82,7 @@ async def paste_rules(caller: Caller, activation: Activation, web: Web, request:
         error = Mistake(" ".join([t("federation_list_refused"), *_explained(t, refusal.remarks)]), "list")
         return await _page(activation, web, request, error, pasted=text)
     except (Problem, Refused) as refusal:
-        error = mistake_of(t, refusal, {}, "list", conflict="admin_limit_reached")
+        error = admin_mistake(t, refusal, {}, "list", conflict="admin_limit_reached")
         return await _page(activation, web, request, error, pasted=text)
     shown = _explained(t, skipped[: actions.SKIPPED_SHOWN_MAX])
     return await _page(
@@ -133,6 +136,6 @@ async def save_rule(caller: Caller, activation: Activation, web: Web, request: R
             caller, federation, domain, level, comment=fields.get("comment", ""), **switches
         )
     except (Problem, Refused) as refusal:
-        error = mistake_of(web.words(request), refusal, fields, conflict="admin_limit_reached")
+        error = admin_mistake(web.words(request), refusal, fields, conflict="admin_limit_reached")
         return await _server_page(activation, web, request, domain, error, fields)
     return web.redirect(f"{PAGE}/server?domain={domain}&{DONE}")

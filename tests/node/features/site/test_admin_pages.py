@@ -25,15 +25,15 @@ ID = "801234567890123456"
 PERIODS = {"addresses_days": "7", "log_days": "0", "decisions_days": "0"}
 # (page, action, fields, the wrong field, the key of its sentence)
 REFUSALS = [
-    ("site", "site", {"name": "x" * 61, "question": "Why?"}, "name", "admin_field_long"),
-    ("site", "site", {"name": "Club", "question": "a\x07b"}, "question", "admin_field_characters"),
-    ("site", "site", {"name": "Club", "invitations_each": "2,5"}, "invitations_each", "admin_field_number"),
-    ("invitations", "invitations", {"uses": "0", "days": "7", "note": "Choir"}, "uses", "admin_field_number"),
-    ("invitations", "invitations", {"uses": "1", "days": "7", "note": "n" * 999}, "note", "admin_field_long"),
-    ("announcements", "announcements", {"title": " ", "text": "Hello"}, "title", "admin_field_empty"),
+    ("site", "site", {"name": "x" * 61, "question": "Why?"}, "name", "field_long"),
+    ("site", "site", {"name": "Club", "question": "a\x07b"}, "question", "field_characters"),
+    ("site", "site", {"name": "Club", "invitations_each": "2,5"}, "invitations_each", "field_number"),
+    ("invitations", "invitations", {"uses": "0", "days": "7", "note": "Choir"}, "uses", "field_number"),
+    ("invitations", "invitations", {"uses": "1", "days": "7", "note": "n" * 999}, "note", "field_long"),
+    ("announcements", "announcements", {"title": " ", "text": "Hello"}, "title", "field_empty"),
     ("tags", "tags", {"tag": "two words", "rule": "banned"}, "tag", "tag_rule_wrong"),
-    ("texts/minimum-age", "texts/minimum-age", {"text": "1e1"}, "text", "admin_field_number"),
-    ("legal", "legal/retention", PERIODS | {"log_days": "1 year"}, "log_days", "admin_field_number"),
+    ("texts/minimum-age", "texts/minimum-age", {"text": "1e1"}, "text", "field_number"),
+    ("legal", "legal/retention", PERIODS | {"log_days": "1 year"}, "log_days", "field_number"),
     ("sign-in", "sign-in/link", {"username": "nobody"}, "username", "admin_no_account"),
     ("federation", "federation/rules", {"list": "a b"}, "list", "federation_list_refused"),
 ]  # fmt: skip
