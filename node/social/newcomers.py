@@ -20,7 +20,7 @@ from node.social.records import User
 from node.social.visibility import require_active_user
 from storage.keys import Id, Key
 from storage.records import Codec
-from storage.rows import Table
+from storage.rows import Reader, Table
 
 DAY_MS: Final = 24 * 3600 * 1000
 HOUR_MS: Final = 3600 * 1000
@@ -67,20 +67,24 @@ def is_new(user: User, now: int, new_ms: int) -> bool:
 def use_allowance(apply: Apply, command: UseAllowance) -> None:
     if not is_new(require_active_user(apply, command.user), apply.now, command.new_ms):
         return
-    key = AllowanceKey(command.user)
-    held = ALLOWANCES.get(apply, key)
-    if held is None or held.since_ms + DAY_MS <= apply.now:
-        held = Allowance(apply.now, (0,) * len(KINDS))
+    ALLOWANCES.put(apply, AllowanceKey(command.user), allowance_after(apply, command, apply.now))
+
+
+def allowance_after(rows: Reader, command: UseAllowance, now: int) -> Allowance:
+    """Raises Refused `new_account_limit`."""
+    held = ALLOWANCES.get(rows, AllowanceKey(command.user))
+    if held is None or held.since_ms + DAY_MS <= now:
+        held = Allowance(now, (0,) * len(KINDS))
     used = dict(zip(KINDS, held.used, strict=False))
     for use in command.uses:
         if use.kind not in used or use.count < 0:
             raise Refused("invalid_field", f"uses: want some of {', '.join(KINDS)}")
         used[use.kind] += use.count
         if use.count and used[use.kind] > use.most:
-            hours = (held.since_ms + DAY_MS - apply.now) // HOUR_MS + 1
+            hours = (held.since_ms + DAY_MS - now) // HOUR_MS + 1
             detail = f"{use.kind}: a new account can make {use.most} in a day; try again in {hours} h"
             raise Refused("new_account_limit", detail)
-    ALLOWANCES.put(apply, key, Allowance(held.since_ms, tuple(used.values())))
+    return Allowance(held.since_ms, tuple(used.values()))
 
 
 def clear(apply: Apply, user: int) -> None:

@@ -92,7 +92,7 @@ BY_DETAIL: Final[dict[str, dict[str, str]]] = {
         "^url:": "webhook_wrong",
         "mail address": "address_wrong",
         "^username: want": "rename_invalid",
-        r"a value such as (?P<example>[^,]+?)( or |,|$)": "field_example",
+        r"a value such as (.*(, | or ))?(?P<example>.+)": "field_example",
         "can ever be tagged|nobody twice": "tag_too_many",
         "is on another server": "refusal_remote",
         "oneself|yourself": "refusal_yourself",
@@ -103,8 +103,10 @@ BY_DETAIL: Final[dict[str, dict[str, str]]] = {
         r": empty|missing required|needs it|`str` of length >= 1": "field_empty",
         r"(`str` of length <=|characters, at most|characters; \d+ to) (?P<most>\d+)": "field_long",
         r"(at most|1 to) (?P<most>\d+) characters": "field_text",
+        r"^characters of \w+: want \d+ to (?P<most>\d+)": "field_text",
+        r"_ids: (\d+, )?want 1 to (?P<most>\d+)": "field_some",
         "NUL|control character": "field_characters",
-        r"^\w+: want (?P<least>\d+) to (?P<most>\d+)$": "field_number",
+        r"^\w+: want (?P<least>\d+) to (?P<most>\d+)( seats)?$": "field_number",
         r"(`int` >=|`float` >=) (?P<least>\d+)": "field_least",
         r"(`int` <=|`float` <=|the event has) (?P<most>\d+)": "field_most",
         r"(`array` of length <=|at most|1 to) (?P<most>\d+)": "field_many",
@@ -164,7 +166,8 @@ OF_FORMS: Final = frozenset({
     "texts_not_accepted", "new_account_limit", "quota_reached", "rate_limited", "in_review", "edit_locked",
     "group_name_taken", "username_taken", "recipient_retired", "too_many_invitations",
 })  # fmt: skip
-_FIELD: Final = re.compile(r"(?:Object missing required field `|the field )?(\w+)")
+_ANY_VALUE: Final = ("", "field_text", "field_number", "field_whole", "field_time")
+_FIELD: Final = re.compile(r"(?:Object missing required field `|the field |characters of |facts\.)?(\w+)")
 
 
 class Mistake(NamedTuple):
@@ -212,7 +215,7 @@ def text_by_detail(refusal: Refused | Problem) -> tuple[str, dict[str, int | str
 def sentence_of(t: Words, refusal: Refused | Problem, typed: str | None = None) -> str:
     """Say why a request was refused, and what to do. `typed` is the value of the field at fault."""
     key, values = text_by_detail(refusal) or ("", {})
-    if typed is not None and key in ("field_text", "field_whole", "field_time") and is_blank(typed):
+    if typed is not None and refusal.code == "invalid_field" and key in _ANY_VALUE and is_blank(typed):
         key = "field_empty"
     elif typed is not None and key == "field_text":
         key = "field_long" if len(plain_lines(typed).strip()) > int(values["most"]) else "field_characters"
@@ -242,7 +245,7 @@ def mistake_of(
     is_explained = refusal.code in OF_FORMS or refusal.code in keys or text_by_detail(refusal)
     if not is_explained or isinstance(refusal, StaleForm):
         raise refusal
-    if (named := field_of(refusal)) in fields or named in keys:
+    if (named := field_of(refusal)) in fields or named in keys or not field:
         field = named
     key = keys.get(field if refusal.code == "invalid_field" else refusal.code)
     return Mistake(t(key) if key else sentence_of(t, refusal, fields.get(field)), field)

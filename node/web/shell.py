@@ -320,14 +320,17 @@ class Web:
             {"back": request.form_page, "action": self.words(request)("go_back")} if request.form_page else {}
         )
 
+    def script_words(self, request: Request) -> Words | None:
+        """Return the reader's texts if a page's script has sent this write, and None for programs."""
+        is_of_script = request.is_form_of_script or request.header(CSRF_HEADER.lower()) is not None
+        return self.words(request) if is_of_script else None
+
     def worded(self, request: Request, problem: Problem) -> Problem:
-        """Return the problem, with `message` and `field` for `problems.js` if a page's script has sent the
-        write. Programs get it unchanged."""
-        if not request.is_form_of_script and request.header(CSRF_HEADER.lower()) is None:
+        """Return the problem, with `message` and `field` for `problems.js` if a page's script gets it."""
+        if (t := self.script_words(request)) is None:
             return problem
         worded = Problem(problem.code, problem.detail, problem.headers)
-        message = sentence_of(self.words(request), problem)
-        worded.members = {**problem.members, "message": message, "field": field_of(problem)}
+        worded.members = {**problem.members, "message": sentence_of(t, problem), "field": field_of(problem)}
         return worded
 
     # --- forms -----------------------------------------------------------------------------------------

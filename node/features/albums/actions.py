@@ -217,13 +217,13 @@ async def add_photos(
     await caller.node.database.require_visible(caller.home)
 
 
-async def require_room(caller: Caller, album_id: int) -> None:
+async def require_room(caller: Caller, album_id: int, count: int = 1) -> None:
     """Refuse an upload before its file is read, if it could not be added."""
     database = caller.node.database
     if partition_of(album_id) < caller.node.partitions:
         await database.require_current(partition_of(album_id))
     with database.read() as rows:
-        if require_open_album(rows, album_id, caller.user).photos >= PHOTOS_MAX:
+        if require_open_album(rows, album_id, caller.user).photos + count > PHOTOS_MAX:
             raise Problem("conflict", f"an album has at most {PHOTOS_MAX} photos")
 
 

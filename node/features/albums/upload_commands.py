@@ -236,10 +236,14 @@ def _require_guest_album(rows: Reader, owner: int, link: int, now_ms: int) -> tu
     return row.post, album
 
 
+def is_full_for_guests(rows: Reader, album_id: int, album: Album) -> bool:
+    return count_waiting(rows, album_id) >= min(WAITING_MAX, PHOTOS_MAX - album.photos)
+
+
 def require_room_for_guest(rows: Reader, owner: int, link: int, now_ms: int) -> tuple[int, Album]:
     """Return the album to which the link can add a photo. Raises Refused `link_ended`, `conflict`."""
     album_id, album = _require_guest_album(rows, owner, link, now_ms)
-    if count_waiting(rows, album_id) >= min(WAITING_MAX, PHOTOS_MAX - album.photos):
+    if is_full_for_guests(rows, album_id, album):
         raise Refused("conflict", f"the album is full, or {WAITING_MAX} photos wait for its owner")
     return album_id, album
 

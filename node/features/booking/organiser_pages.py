@@ -61,6 +61,7 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.audiences import group_of
 from node.social.feature_levels import Level
+from node.social.validation import plain_lines
 from node.web.i18n import Words
 from node.web.lists import list_of
 from node.web.mistakes import Mistake, mistake_of
@@ -197,9 +198,16 @@ def _mistake(t: Words, wrong: msgspec.ValidationError | Problem | Refused, field
 
 # --- who comes -----------------------------------------------------------------------------------------
 @routes.add("GET", f"{EVENT}/manage", "Who has seats at your event, and who waits")
-def manage_page(node: Node, web: Web, request: Request, rows: Reader, viewer: int, event_id: int) -> Response:
-    _, sale = find_own(rows, event_id, viewer)
-    event = view_event(node, rows, viewer, event_id)
+def manage_page(node: Node, web: Web, request: Request, rows: Reader, event_id: int) -> Response:
+    return _manage_page(node, web, request, rows, event_id)
+
+
+def _manage_page(
+    node: Node, web: Web, request: Request, rows: Reader, event_id: int, error: Mistake | None = None,
+    message: str = "",
+) -> Response:  # fmt: skip
+    _, sale = find_own(rows, event_id, request.viewer)
+    event = view_event(node, rows, request.viewer, event_id)
     cursors, after = list_of(node, request, f"events/{event_id}/bookings", int)
     page, last = read_bookings(rows, event_id, after, PAGE_LIMIT)
     # A cursor belongs to one of the two lists; the other one starts at its beginning.
@@ -207,13 +215,13 @@ def manage_page(node: Node, web: Web, request: Request, rows: Reader, viewer: in
     waiting, following = view_waiting(node, rows, event_id, sale, passed)
     t = web.words(request)
     return web.page(
-        request, "booking_manage.html", rows=rows, event=event, sale=sale, forms=FORMS,
+        request, "booking_manage.html", 422 if error else 200, rows=rows, event=event, sale=sale, forms=FORMS,
         pieces={"plan": [plan_piece(event.plan, t, blocks=True)] if event.plan else []},
         bookings=view_bookings(node, rows, page, names_of(rows, event_id, sale)),
         cursor=cursors.next(last),
         waiting=[(person.user, person.count) for person in waiting],
         waiting_start=passed.shown + 1 if passed else 1, waiting_cursor=waiting_cursors.next(following),
-        usual=usual_form(t.language), message_max=MESSAGE_MAX,
+        usual=usual_form(t.language), message_max=MESSAGE_MAX, error=error, message=message,
     )  # fmt: skip
 
 
@@ -280,7 +288,13 @@ async def block_seats(
 @routes.add("POST", f"{EVENT}/cancel", "Cancel an event, and tell everybody")
 async def cancel_event(web: Web, request: Request, caller: Caller, event_id: int) -> Response:
     fields = await web.session_form(request, f"{EVENTS}/{event_id}/manage", "booking_manage")
-    await actions.end_event(caller, event_id, fields.get("message", "").strip()[:MESSAGE_MAX])
+    message = plain_lines(fields.get("message", "")).strip()[:MESSAGE_MAX]
+    try:
+        await actions.end_event(caller, event_id, message)
+    except (Problem, Refused) as refusal:
+        error = mistake_of(web.words(request), refusal, fields, "message")
+        with caller.node.database.read() as rows:
+            return _manage_page(caller.node, web, request, rows, event_id, error, message)
     return web.redirect(f"{EVENTS}?list=organised")
 
 

@@ -87,6 +87,19 @@ async def use_allowance(
         await node.database.do(partition_of(viewer), command, by=viewer, retry=caller.retry, step=step)
 
 
+def require_allowance(caller: Caller, posts: int) -> None:
+    """Raises Refused new_account_limit if `use_allowance` would for so many posts. Counts nothing."""
+    settings = caller.node.settings.moderation
+    new_ms, uses = (
+        int(settings.new_account_days * DAY_MS),
+        (Use(newcomers.POSTS, posts, settings.new_account_posts),),
+    )
+    with caller.node.database.read() as rows:
+        account = USERS.get(rows, UserKey(caller.user))
+        if account is not None and newcomers.is_new(account, now_ms(), new_ms):
+            newcomers.allowance_after(rows, UseAllowance(caller.user, new_ms, uses), now_ms())
+
+
 def has_links(text: str) -> bool:
     return any(isinstance(link, Address) for link in find_links(text))
 

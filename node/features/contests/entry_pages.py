@@ -144,7 +144,8 @@ def _entry_page(
         obstacle=obstacle, terms=access.contest.terms, is_for_group=bool(access.season.audience),
         entry_id=entry_id, shown=named_entries(node, rows, access, [entry_id] if entry_id else []),
         photos=_chosen_photos(node, rows, viewer, media_ids[:1]), title_max=TITLE_MAX, note_max=NOTE_MAX,
-        has_library=node.database.level >= Level.VERSION_1_3, **choices,
+        has_library=node.database.level >= Level.VERSION_1_3, bytes_max=node.settings.media.photo_bytes_max,
+        **choices,
     )  # fmt: skip
 
 

@@ -24,4 +24,4 @@ def explain_refusal(
         return Mistake(t(f"contests_no_{_BY_DETAIL[error.detail]}"), field_of(error))
     if error.code in ("invalid_media", "unsupported_media"):
         return Mistake(upload_cause(web, request, error))
-    return mistake_of(t, error, form)
+    return mistake_of(t, error, form, "organisers" if field_of(error) == "organiser_ids" else "")

@@ -11,6 +11,7 @@ from node.features.album_access.rows import require_own_album
 from node.features.albums.page_parts import ALBUM, ALBUMS
 from node.features.albums.reads import waiting_page
 from node.features.albums.upload_actions import GUEST_KEY_LENGTH, GuestSender, Upload, admitted
+from node.features.albums.upload_commands import is_full_for_guests
 from node.features.albums.upload_files import add_files, form_events, form_values
 from node.features.albums.upload_form import TEXTS_MAX, received_upload
 from node.features.albums.views import view_photo, view_reach
@@ -78,10 +79,11 @@ def _form_page(
     with node.database.read() as rows:
         listed, album = shared_album(node, rows, guest)
         album = msgspec.structs.replace(album, reach=view_reach(node, rows, listed, guest.owner))
+        is_full = is_full_for_guests(rows, *listed)
     return guest_page(
         web, request, "album_add.html", 422 if errors else 200, album=album, guest=guest, guest_name=name,
         errors=errors, added=added, name_max=NAME_MAX, has_library=False,
-        limits=form_values(node, is_guest=True),
+        limits=form_values(node, is_guest=True), is_full=is_full,
     )  # fmt: skip
 
 

@@ -58,7 +58,7 @@ from node.http.years import year_of
 from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
-from node.social.guest_photos import NAME_MAX
+from node.social.guest_photos import NAME_MAX, PHOTOS_MAX, photos_of
 from node.social.visibility import GUESTS
 from node.web.shell import Web, form_fields
 from storage.rows import Reader
@@ -206,7 +206,8 @@ def post_page(node: Node, web: Web, request: Request, rows: Reader, guest: Guest
     return guest_page(
         web, request, "guest_post.html", guest=guest, view=view, told=told(web, request),
         photos=view_guest_photos(node, rows, post_id, guest.user, GUESTS),
-        at_once_max=AT_ONCE_MAX, name_max=NAME_MAX, reach=reach_of(rows, seen.post),
+        at_once_max=min(AT_ONCE_MAX, PHOTOS_MAX - len(photos_of(rows, post_id))), name_max=NAME_MAX,
+        bytes_max=node.settings.media.photo_bytes_max, reach=reach_of(rows, seen.post),
     )  # fmt: skip
 
 

@@ -4,6 +4,7 @@ from functools import partial
 
 from node.features.album_access.rows import require_open_album
 from node.features.albums import actions
+from node.features.albums.commands import PHOTOS_MAX
 from node.features.albums.page_parts import ALBUM, ALBUMS
 from node.features.albums.upload_files import add_files, checked_events, form_values
 from node.features.albums.views import view_album
@@ -34,7 +35,7 @@ def _add_page(
             request, "album_add.html", 422 if errors else 200, rows=rows, errors=errors, added=added,
             album=view_album(node, rows, album_id, request.viewer), limits=form_values(node, is_guest=False),
             has_library=node.database.level >= Level.VERSION_1_3, is_own=album.owner == request.viewer,
-            file_texts=usual_choices(rows, request.viewer)["file_texts"],
+            file_texts=usual_choices(rows, request.viewer)["file_texts"], is_full=album.photos >= PHOTOS_MAX,
         )  # fmt: skip
 
 

@@ -14,6 +14,8 @@ from node.features.library.step_actions import Planned
 from node.features.trash.actions import Done, has_trash
 from node.runtime.node import Node
 from node.social.media import NO_MORE
+from node.web.i18n import Words
+from node.web.mistakes import sentence_of
 
 NAME_MAX: Final = 80  # characters of a caption that name a photo
 
@@ -34,10 +36,11 @@ REASONS: Final[dict[str, Reason]] = {
 }
 
 
-class LibraryProblem(msgspec.Struct, frozen=True):
+class LibraryProblem(msgspec.Struct, frozen=True, omit_defaults=True):
     code: str
     detail: str
     reason: Reason  # for a text in the user's language
+    message: str = ""  # that text; only for the site's own pages
 
 
 class LibraryResult(msgspec.Struct, frozen=True):
@@ -67,14 +70,18 @@ class LibraryPreview(msgspec.Struct, frozen=True):
     undo: tuple[LibraryChange, ...] = ()  # as in the results, which lack it if a request is repeated
 
 
-def _result(media_id: int, photos: Mapping[int, Photo], refusal: Refused | None) -> LibraryResult:
+def _result(
+    media_id: int, photos: Mapping[int, Photo], refusal: Refused | None, t: Words | None = None
+) -> LibraryResult:
     name, problem = "", None
     if photo := photos.get(media_id):
         captions = (post.caption[:NAME_MAX] for post in photo.posts.values())
         name = (photo.medium.more or NO_MORE).name or next(filter(None, captions), "")
     if refusal:
         reasons = (reason for words, reason in REASONS.items() if words in f"{refusal.code} {refusal.detail}")
-        problem = LibraryProblem(refusal.code, refusal.detail, next(reasons, "other"))
+        reason: Reason = next(reasons, "other")
+        message = t and (sentence_of(t, refusal) if reason == "other" else t(f"library_why_{reason}"))
+        problem = LibraryProblem(refusal.code, refusal.detail, reason, message or "")
     return LibraryResult(str(media_id), name, problem)
 
 
@@ -93,12 +100,12 @@ def view_preview(node: Node, change: LibraryChange, planned: Planned) -> Library
     )
 
 
-def view_results(changed: Changed, change: LibraryChange | None = None) -> LibraryResults:
+def view_results(changed: Changed, t: Words | None, change: LibraryChange | None = None) -> LibraryResults:
     """With the `change`, the results say how to undo it."""
     passed = (photo for id, photo in changed.photos.items() if id not in changed.failures)
     outcomes = changed.trashed.outcomes if changed.trashed else ()
     return LibraryResults(
-        tuple(_result(id, changed.photos, changed.failures.get(id)) for id in changed.media),
+        tuple(_result(id, changed.photos, changed.failures.get(id), t) for id in changed.media),
         len(changed.failures),
         tuple(dict.fromkeys(str(outcome.item.id) for outcome in outcomes if not outcome.code)),
         changed.trashed.done if changed.trashed else None,

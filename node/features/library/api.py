@@ -29,6 +29,7 @@ from node.http.request import Request, Response, render
 from node.http.routes import Routes
 from node.runtime.caller import Caller
 from node.runtime.node import Node
+from node.web.shell import Web
 from storage.rows import Reader
 
 LIBRARY: Final = "/v1/library"
@@ -109,13 +110,13 @@ async def preview_library_change(node: Node, caller: Caller, body: LibraryChange
     body=LibraryChange, answers={200: LibraryResults}, problems=(*_PROBLEMS, *CHECKED),
     idempotent_by_key=True,
 )  # fmt: skip
-async def change_library_photos(caller: Caller, body: LibraryChange) -> Response:
-    return render(view_results(await actions.change_photos(caller, body), body))
+async def change_library_photos(caller: Caller, web: Web, request: Request, body: LibraryChange) -> Response:
+    return render(view_results(await actions.change_photos(caller, body), web.script_words(request), body))
 
 
 @routes.add(
     "POST", f"{LIBRARY}/undo", "Bring back the values that a change of your photos has replaced",
     body=LibraryUndo, answers={200: LibraryResults}, problems=(*_PROBLEMS, *CHECKED), idempotent_by_key=True,
 )  # fmt: skip
-async def undo_library_change(caller: Caller, body: LibraryUndo) -> Response:
-    return render(view_results(await actions.undo_changes(caller, body)))
+async def undo_library_change(caller: Caller, web: Web, request: Request, body: LibraryUndo) -> Response:
+    return render(view_results(await actions.undo_changes(caller, body), web.script_words(request)))

@@ -140,7 +140,7 @@ async def change_chosen_photos(node: Node, caller: Caller, web: Web, request: Re
         shown = {name: text for name, text in fields.items() if name != "title"}  # that one is a filter
         error = mistake_of(web.words(request), refusal, shown, field, not_found="refusal_gone")
         return await form(422, error=error)
-    results = view_results(changed, change)
+    results = view_results(changed, web.words(request), change)
     if changed.failures or results.undo:
         undo = msgspec.json.encode({"changes": results.undo}).decode()
         return await form(results=results, undo=undo, stamps=changed.trashed and changed.trashed.stamps)
@@ -169,6 +169,6 @@ async def undo_chosen_change(node: Node, caller: Caller, web: Web, request: Requ
     if changed.failures:
         shown = {"action": undo.changes[0].action, "back": back}
         return await node.database.whole(
-            partial(_form, node, web, request, shown, results=view_results(changed))
+            partial(_form, node, web, request, shown, results=view_results(changed, web.words(request)))
         )
     return web.redirect(with_parameter(back, "changed", str(len(changed.media))))

@@ -27,6 +27,7 @@ from node.runtime.problems import Problem
 from node.social.conversation_rows import (
     MEMBERS_MAX,
     NAME_MAX,
+    PHOTOS_MAX,
     POST,
     TEXT_MAX,
     Attachment,
@@ -101,7 +102,8 @@ def messages_page(
     return web.page(
         request, "messages.html", 422 if shown["error"] else 200, rows=rows, conversations=conversations,
         requests=requests, talk=talk, to=to, messages=messages, older_messages=older, text_max=TEXT_MAX,
-        name_max=NAME_MAX, photo_bytes_max=node.settings.media.photo_bytes_max, **shown,
+        name_max=NAME_MAX, photos_max=PHOTOS_MAX, photo_bytes_max=node.settings.media.photo_bytes_max,
+        **shown,
     )  # fmt: skip
 
 

@@ -20,6 +20,7 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.feature_levels import Level
+from node.web.mistakes import Mistake
 from node.web.shell import Web
 from storage.ids import partition_of
 
@@ -37,13 +38,16 @@ async def show_page(node: Node, web: Web, request: Request) -> Response:
     return _page(node, web, request)
 
 
-def _page(node: Node, web: Web, request: Request, error: str = "", status: int = 200) -> Response:
+def _page(
+    node: Node, web: Web, request: Request, error: Mistake | None = None, fields: dict[str, str] | None = None
+) -> Response:
     with node.database.read() as rows:
         push = view_push(rows, request.viewer, request.session.session)
         chosen = view_settings(node, rows, request.viewer)
         can_test = node.get(PushSender).can_send(rows)
     return web.page(
-        request, "notification_settings.html", status, push=push, chosen=chosen, can_test=can_test,
+        request, "notification_settings.html", 422 if error else 200, push=push, chosen=chosen,
+        can_test=can_test, typed=fields or {},
         error=error, done=DONE in request.query, has_openings=node.database.level >= Level.VERSION_1_3,
     )  # fmt: skip
 
@@ -55,7 +59,7 @@ async def save(node: Node, web: Web, request: Request, caller: Caller) -> Respon
     if typed := fields.get("person", "").strip():
         user_ids, error = await typed_people(node, caller.user, typed, t)
         if error:
-            return _page(node, web, request, error, 422)
+            return _page(node, web, request, Mistake(error, "person"), fields)
         people += map(str, user_ids)
     topics = {topic: fields[f"topic_{topic}"] for topic in TOPICS if fields.get(f"topic_{topic}") in FROM}
     quiet = _quiet_hours(fields) if "quiet" in fields else None
@@ -70,7 +74,8 @@ async def save(node: Node, web: Web, request: Request, caller: Caller) -> Respon
     except Problem as problem:
         if problem.code != "invalid_field":
             raise
-        return _page(node, web, request, t("push_wrong_time"), problem.status)
+        field = "time_zone" if "zone" in problem.detail else "start"
+        return _page(node, web, request, Mistake(t("push_wrong_time"), field), fields)
     return web.redirect(f"{PATH}?{DONE}")
 
 

@@ -19,6 +19,7 @@ from node.runtime.problems import Problem
 from node.social.mentions import PersonTag
 from node.social.visibility import require_own_post
 from node.web.lists import list_of, user_named
+from node.web.mistakes import Mistake
 from node.web.shell import PRIVACY, Web
 from storage.rows import Reader
 
@@ -57,6 +58,7 @@ def _tagging(node: ReadNode, web: Web, request: Request, post_id: int, refused: 
         people = people_in(rows, post_id, require_own_post(rows, post_id, viewer), viewer, node.avatar_url)
         return web.page(
             request, "tag_people.html", 422 if refused else 200, rows=rows, people=people, refused=refused,
+            error=Mistake(refused["why"], refused["medium"]) if refused else None,
             view=posts_of(node, web, rows, viewer, [post_id])[0],
         )  # fmt: skip
 

@@ -14,10 +14,12 @@ from node.features.posts.fields import choices_of
 from node.features.posts.photo_form import options_of
 from node.features.posts.viewing import bytes_max
 from node.features.reuse import actions
+from node.features.reuse.upload_room import require_room
 from node.features.reuse.views import view_chosen, view_picked
 from node.features.stories.commands import CAPTION_MAX
+from node.http import problems
 from node.http.problems import checked_id
-from node.http.request import Request, Response
+from node.http.request import Request, Response, empty
 from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.caller import Caller
@@ -89,6 +91,24 @@ async def post_library_photos(caller: Caller, web: Web, request: Request) -> Res
         with caller.node.database.read() as rows:
             return _post_page(caller.node, web, request, rows, list(alts), typed, error)
     return web.redirect(f"/p/{post_id}")
+
+
+@routes.add("POST", "/new/room", "Whether a limit would refuse an upload, for scripts")
+async def upload_room(caller: Caller, web: Web, request: Request) -> Response:
+    """Responds with the upload's problem, or with nothing. This request has not failed in either case."""
+    web.check_form(request, {}, "/new", "new_post")
+    size, posts, album_id = (
+        checked_id(name, request.query.get(name, "0")) for name in ("size", "posts", "album")
+    )
+    try:
+        await require_room(
+            caller, size=size, posts=posts, album_id=album_id, is_story="story" in request.query
+        )
+    except (Refused, Problem) as error:
+        if error.code in ("conflict", "quota_reached", "new_account_limit"):  # the upload reports others
+            problem = web.worded(request, problems.refusal(error.code, error.detail))
+            return Response(200, problems.document(problem), [("Content-Type", "application/json")])
+    return empty(204)
 
 
 @routes.add("GET", "/stories/new", "The form for a new story")

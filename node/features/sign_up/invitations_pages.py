@@ -1,5 +1,6 @@
 """The pages on which admins invite people, and members if the admins allow it."""
 
+from collections.abc import Iterable
 from typing import Final
 
 from cluster.partition.commands import Refused
@@ -12,7 +13,12 @@ from node.features.sign_up.invitation_actions import (
     revoke_as_member,
 )
 from node.features.sign_up.invitation_commands import NOTE_MAX
-from node.features.sign_up.views import invitable_groups, invitation_views, own_invitations_view
+from node.features.sign_up.views import (
+    InvitationView,
+    invitable_groups,
+    invitation_views,
+    own_invitations_view,
+)
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
@@ -48,6 +54,10 @@ def own_page(
     )  # fmt: skip
 
 
+def _is_revoked(invitations: Iterable[InvitationView], invitation_id: int) -> bool:
+    return any(view.id == str(invitation_id) and view.state == "revoked" for view in invitations)
+
+
 def _offers_group(node: Node, request: Request, fields: dict[str, str]) -> bool:
     """Return False if the user has lost the chosen group since the form was opened."""
     return not fields.get("group") or fields["group"] in invitable_groups(node, request.viewer)
@@ -69,6 +79,8 @@ async def invite(node: Node, web: Web, request: Request, caller: Caller) -> Resp
 @routes.add("POST", f"{INVITE}/<id:invitation_id>/revoke", "Revoke one of your invitations")
 async def revoke(web: Web, request: Request, caller: Caller, invitation_id: int) -> Response:
     await web.session_form(request, INVITE, "own_invitations")
+    if _is_revoked(own_invitations_view(caller.node, caller.user, "").invitations, invitation_id):
+        return own_page(caller.node, web, request, Mistake(web.words(request)("refusal_revoked")))
     await revoke_as_member(caller, invitation_id)
     return web.redirect(INVITE)
 
@@ -110,5 +122,7 @@ async def make_invitation(node: Node, web: Web, request: Request, caller: Caller
 @routes.add("POST", f"{INVITATIONS}/<id:invitation_id>/revoke", "Revoke an invitation", admins_only=True)
 async def end_invitation(web: Web, request: Request, caller: Caller, invitation_id: int) -> Response:
     await web.session_form(request, *STALE)
+    if _is_revoked(invitation_views(caller.node, ""), invitation_id):
+        return invitations_page(caller.node, web, request, {}, Mistake(web.words(request)("refusal_revoked")))
     await revoke_as_admin(caller, invitation_id)
     return web.redirect(INVITATIONS)

@@ -94,13 +94,18 @@ class EndStories(msgspec.Struct, array_like=True, frozen=True, tag=784):
 
 
 # --- the author ----------------------------------------------------------------------------------------
+def require_room_for_story(rows: Reader, author: int) -> None:
+    """Raises Refused `conflict`."""
+    if sum(1 for _ in islice(STORIES.scan(rows, author), RUNNING_MAX)) == RUNNING_MAX:
+        raise Refused("conflict", f"you have {RUNNING_MAX} stories; delete one, or wait until one has ended")
+
+
 def create_story(apply: Apply, command: CreateStory) -> Created:
     author = command.author
     check_text("caption", command.caption, CAPTION_MAX)
     if command.audience not in AUDIENCES:
         raise Refused("invalid_field", f"audience: want one of {', '.join(AUDIENCES)}")
-    if sum(1 for _ in islice(STORIES.scan(apply, author), RUNNING_MAX)) == RUNNING_MAX:
-        raise Refused("conflict", f"you have {RUNNING_MAX} stories; delete one, or wait until one has ended")
+    require_room_for_story(apply, author)
     more = PostMore(audience=command.audience, story=StoryMore())
     new = pending_post(author=author, caption=command.caption, created_ms=apply.now, more=more)
     story_id, created = make_post(apply, new, (command.media,), command.review)

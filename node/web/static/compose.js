@@ -12,7 +12,7 @@ import { KeptPieces } from "./kept_pieces.js";
 import { saveTags } from "./people_tags.js";
 import { isVideo } from "./photo_types.js";
 import { PieceList, SUBMITS } from "./piece_list.js";
-import { changedOptions, chosenOptions } from "./post_options.js";
+import { changedOptions, checkOptions, chosenOptions } from "./post_options.js";
 import { Told, Unsure, failureText, outcomeOf, problemText } from "./problems.js";
 import { forgetUploads } from "./resumable.js";
 import { showLocalTime } from "./time_fields.js";
@@ -44,6 +44,7 @@ export class NewPost extends PieceList {
       event.preventDefault();
       this.publish();
     });
+    this.form.addEventListener("invalid", ({ target }) => target.closest("details")?.setAttribute("open", ""), true);
     this.form.addEventListener("input", () => this.nameSubmit());
     this.stop.addEventListener("click", (event) => {
       if (event.detail > 1) return; // the second half of a double click on "Post", whose place the button took
@@ -167,6 +168,7 @@ export class NewPost extends PieceList {
 
   /** Upload all photos, and stop once for raw files whose warning the author could not read before posting. */
   async uploadAll() {
+    if (!this.last) checkOptions(this.form, this.isDraft);
     const unread = this.pieces.filter((piece) => !piece.isReady && !piece.note.textContent);
     await this.upload(this.pieces);
     const names = [];
@@ -316,7 +318,7 @@ export class NewPost extends PieceList {
       named.forEach((piece) => piece.blame(t("photo_unusable")));
     }
     if (error instanceof Told || ENDED.includes(error.code)) return error;
-    const why = error.code === "conflict" ? t("photo_unusable") : problemText(error);
+    const why = error.code === "conflict" && error.message.startsWith("medium") ? t("photo_unusable") : problemText(error);
     return new Told(t("post_failed", { why }), { cause: error });
   }
 

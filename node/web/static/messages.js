@@ -4,6 +4,7 @@
 import { href } from "./addresses.js";
 import { announce, ask } from "./announce.js";
 import { attempt, call, pause, put } from "./api.js";
+import { checkTexts, requireRoom } from "./before_upload.js";
 import { component, h, hold, icon, isHeld, me } from "./dom.js";
 import { Keeper } from "./form_keeper.js";
 import { lookAtMessages, tellMessages } from "./message_news.js";
@@ -86,10 +87,14 @@ class MessageThread extends HTMLElement {
 
   async add(files) {
     await Promise.all(files.map(look));
-    const refused = files.filter((file) => !typeOf(file));
+    const refused = files.filter((file) => !typeOf(file) || !file.size);
     const others = refused.length > 1 ? ` ${t("messages_more_refused", { count: refused.length - 1 })}` : "";
     if (refused.length) announce(notTaken(refused[0]) + others, { wrong: true });
-    for (const file of files.filter((file) => typeOf(file))) {
+    for (const file of files.filter((file) => !refused.includes(file))) {
+      if (this.photos.size >= Number(this.dataset.most)) {
+        tellProblem(this.wrong, new Told(t("messages_photos_most", { most: this.dataset.most })));
+        break;
+      }
       const url = URL.createObjectURL(file);
       const row = h("li", {}, h("img", { src: url, alt: file.name, width: 88, height: 88 }));
       const drop = () => {
@@ -107,9 +112,17 @@ class MessageThread extends HTMLElement {
     this.field.focus();
   }
 
+  /** Resolves with the media. Sends nothing unless all can be sent. */
+  async uploadAll(photos, isAgain) {
+    const unsent = photos.filter(({ media }) => isAgain || !media);
+    for (const photo of unsent) photo.file = await fitting(photo.file, Number(this.dataset.bytes));
+    if (unsent.length) await requireRoom({ size: unsent.reduce((sum, { file }) => sum + file.size, 0) });
+    return Promise.all(photos.map((photo) => this.upload(photo, isAgain)));
+  }
+
   async upload(photo, isAgain) {
     if (photo.media && !isAgain) return photo.media;
-    const file = await fitting(photo.file, Number(this.dataset.bytes));
+    const { file } = photo;
     const promise = await call("POST", "/v1/media/upload", { body: { content_type: typeOf(file) || file.type, size: file.size }, key: attempt() });
     await put(promise.upload_url, file, { onprogress: () => {} });
     photo.media = promise.media_id;
@@ -126,7 +139,8 @@ class MessageThread extends HTMLElement {
     tellProblem(this.wrong, null);
     try {
       const path = this.talk ? `/v1/conversations/${this.talk}/messages` : `/v1/users/${this.dataset.to}/messages`;
-      const upload = (isAgain) => Promise.all(photos.map(([, photo]) => this.upload(photo, isAgain)));
+      const upload = (isAgain) => this.uploadAll(photos.map(([, photo]) => photo), isAgain);
+      checkTexts(this.form);
       this.sent(await sendMessage(this.keeper, path, { text: typed.trim(), post_id: post }, upload), typed, photos.map(([row]) => row));
     } catch (error) {
       tellProblem(this.wrong, error.code === "forbidden" || error.code === "new_account_limit" ? new Told(t("messages_only_followers")) : error);

@@ -3,6 +3,7 @@
 import { href } from "./addresses.js";
 import { announce } from "./announce.js";
 import { call, pause } from "./api.js";
+import { checkTexts } from "./before_upload.js";
 import { component, hold, isHeld } from "./dom.js";
 import { Keeper } from "./form_keeper.js";
 import { KeptPieces } from "./kept_pieces.js";
@@ -103,6 +104,7 @@ class NewStory extends HTMLElement {
     hold(this.button, true);
     tellProblem(this.wrong, null);
     try {
+      checkTexts(this.form);
       const earlier = await this.settle();
       this.status.textContent = t("uploading", { done: 1, count: 1 });
       const isUnread = !this.piece.note.textContent;

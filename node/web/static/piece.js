@@ -3,6 +3,7 @@
 import { href } from "./addresses.js";
 import { announce } from "./announce.js";
 import { attempt, call, put } from "./api.js";
+import { requireRoom } from "./before_upload.js";
 import { chooseEdit, edited, loaded, movedSpots } from "./crop.js";
 import { h, hold, icon, isHeld } from "./dom.js";
 import { saveFocus } from "./focus.js";
@@ -329,8 +330,10 @@ export class Piece {
     this.bar.hidden = false;
     this.sentAlt = this.alt.value.trim();
     if (!isVideo(this.file)) this.file = await fitting(this.file, this.bytes);
-    if (this.file.size > RESUMABLE_BYTES || isVideo(this.file)) this.media = await this.uploadLarge(signal);
-    else this.media = await this.uploadSmall(signal);
+    const isLarge = this.file.size > RESUMABLE_BYTES || isVideo(this.file);
+    const { posts, story } = this.form.dataset;
+    await requireRoom({ size: isLarge ? 0 : this.file.size, posts, story }, signal); // a large one claims its space when it begins
+    this.media = await (isLarge ? this.uploadLarge(signal) : this.uploadSmall(signal));
     this.stored = true;
     this.bar.hidden = true;
     // Posting works without both, and reports what is wrong with the file.

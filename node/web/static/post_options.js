@@ -3,7 +3,9 @@
 // Only fields that were changed are sent. So everything else follows from the author's preferences, and nothing new is sent to
 // a cluster that is being upgraded.
 
+import { checkTexts, mistake } from "./before_upload.js";
 import { instantOf } from "./time_fields.js";
+import { t } from "./words.js";
 
 const isSwitched = (box) => box.checked !== box.defaultChecked;
 
@@ -22,6 +24,20 @@ export function changedOptions(form) {
   if (local && isSwitched(local)) wanted.local_only = local.checked;
   if (at && at.value !== at.defaultValue) wanted.publish_at = instantOf(at);
   return wanted;
+}
+
+/** Whether the calendar has a date such as 1954, 1954-07, 1954-07-12 or 1954-07-12T18:30. */
+function exists(date) {
+  const whole = date + "0001-01-01T00:00".slice(date.length);
+  return !whole.startsWith("0000") && Boolean(new Date(`${whole}Z`).toJSON()?.startsWith(whole));
+}
+
+/** Throws Told for a text, date or time that the server would refuse. A draft gets no time. */
+export function checkOptions(form, isDraft) {
+  const { date, publish_at: at } = changedOptions(form);
+  checkTexts(form);
+  if (date && !exists(date)) throw mistake(form.elements.date, t("problem_date"));
+  if (at && !isDraft && Date.parse(at) <= Date.now()) throw mistake(form.elements.publish_at, t("field_future"));
 }
 
 /** The options that are also preferences, as the API takes them. */

@@ -2,7 +2,8 @@
 // Keeps the photos of an uploader until their form is submitted, and sends the form with its progress. After a failure,
 // the photos and the texts are still there, and can be sent again.
 
-import { h, hold, icon } from "./dom.js";
+import { checkTexts, requireRoom } from "./before_upload.js";
+import { h, hold, icon, me } from "./dom.js";
 import { follow, sendForm } from "./plain_forms.js";
 import { problemText } from "./problems.js";
 import { showThumbnail } from "./upload_thumbnail.js";
@@ -20,6 +21,7 @@ export class UploadForm {
     /** @type {(selector: string) => any} */
     this.part = (selector) => uploader.querySelector(selector);
     this.most = Number(uploader.dataset.most) || Infinity;
+    this.bytesMax = Number(uploader.dataset.bytes) || Infinity;
     this.fragment = uploader.dataset.next ?? "";
     this.input = this.part(".upload-input");
     this.isRequired = this.input.required || "chosen" in uploader.dataset;
@@ -35,10 +37,14 @@ export class UploadForm {
   /** @param {File[]} files */
   add(files) {
     if (this.isSending) return;
-    if (this.most === 1) this.chosen.forEach((photo) => this.drop(photo));
-    const taken = files.slice(0, this.most - this.chosen.length);
+    const usable = files.filter(({ size }) => size && size <= this.bytesMax);
+    if (this.most === 1 && usable.length) this.chosen.forEach((photo) => this.drop(photo));
+    const taken = usable.slice(0, this.most - this.chosen.length);
     for (const file of taken) this.keep(file.name, showThumbnail(this.part(".upload-previews"), file), file);
-    this.tell(taken.length < files.length ? t("uploader_most", { count: this.most }) : "");
+    const cause = (/** @type {File} */ { size }) => (size ? t("albums_file_large", { megabytes: Math.floor(this.bytesMax / 1e6) }) : t("albums_file_empty"));
+    const errors = files.filter((file) => !usable.includes(file)).map((file) => `${file.name}: ${cause(file)}`);
+    if (taken.length < usable.length) errors.push(t("uploader_most", { count: this.most }));
+    this.tell(errors.join(" "));
   }
 
   /** @param {Picked[]} photos only one, because no form takes more */
@@ -105,6 +111,8 @@ export class UploadForm {
     show(true);
     status.scrollIntoView({ block: "center" });
     try {
+      checkTexts(this.form);
+      if (me.id) await requireRoom({ size: max - 1 });
       const onprogress = (/** @type {number} */ bytes) => (bar.value = bytes);
       await follow(this.form, await sendForm(this.form, body, { onprogress }), this.fragment);
     } catch (/** @type {any} */ error) {

@@ -9,6 +9,7 @@
 
 import { href } from "./addresses.js";
 import { ENDED, Unreachable, attempt, call, calm, transferSigned } from "./api.js";
+import { lackOfRoom, requireRoom } from "./before_upload.js";
 import { h } from "./dom.js";
 import { GuestName } from "./guest_name.js";
 import { isVideo, look } from "./photo_types.js";
@@ -22,9 +23,10 @@ import { language, t } from "./words.js";
 /** @typedef {Error & { code: string, status: number }} Failure */
 /**
  * A file with its place. `stored` is the medium of a video that is being processed, and `line` says why it waits.
+ * `isTight`: not all files fit, so they go one at a time, and each only if there is room for it.
  * @typedef {import("./upload_files.js").Chosen & {
  *   batch: string, index: number, fields: Record<string, string>, share: number, stored?: string, line?: (string | Node)[] | null,
- *   folder?: import("./upload_tree.js").Folder,
+ *   folder?: import("./upload_tree.js").Folder, isTight?: boolean,
  * }} Upload
  */
 /** @typedef {{ cause: string, names: string[], line: Element, retries: (() => void)[] }} Refusal files that failed alike */
@@ -108,7 +110,7 @@ export class UploadQueue {
     try {
       const { results } = await call("POST", "/v1/library/change", /** @type {any} */ ({ body: this.change(photos), key: attempt() }));
       for (const { id, error } of results) {
-        if (error) this.refuse([names.get(id) ?? id], this.cause(Object.assign(new Error(error.detail), error)));
+        if (error) this.refuse([names.get(id) ?? id], error.message);
         else this.added.add(id);
       }
     } catch (error) {
@@ -146,8 +148,18 @@ export class UploadQueue {
       file_texts: String(this.part("[data-file-texts]")?.checked ?? ""),
       for_guests: this.isForGuests ? "true" : "",
     };
-    this.waiting.push(...selected.map((chosen, index) => ({ ...chosen, batch, index, fields, share: 0, folder: folders.get(chosen) })));
+    const isTight = !this.guestName && Boolean(await lackOfRoom(this.roomFor([...this.sending, ...this.waiting, ...selected], folders.size > 0)));
+    this.waiting.push(...selected.map((chosen, index) => ({ ...chosen, batch, index, fields, isTight, share: 0, folder: folders.get(chosen) })));
     this.chosen += selected.length;
+  }
+
+  /**
+   * The room that files need. Those of a tree go to other albums.
+   * @param {{ file: File }[]} files
+   * @param {boolean} isTree
+   */
+  roomFor(files, isTree) {
+    return { size: files.reduce((sum, { file }) => sum + file.size, 0), posts: files.length, album: isTree ? "" : this.dataset.album };
   }
 
   /**
@@ -185,7 +197,7 @@ export class UploadQueue {
 
   /** Start the next files. A batch waits for the one before it, so that they keep their order, too. */
   advance() {
-    const atOnce = "single" in this.dataset ? 1 : AT_ONCE;
+    const atOnce = "single" in this.dataset || this.waiting[0]?.isTight ? 1 : AT_ONCE;
     const isNext = (/** @type {Upload} */ upload) => upload && [...this.sending].every(({ batch }) => batch === upload.batch);
     while (this.sending.size < atOnce && isNext(this.waiting[0])) this.carry(this.waiting.splice(0, 1)[0]);
     for (const type of ["beforeunload", "heliograph-ended"]) (this.sending.size ? addEventListener : removeEventListener)(type, stay);
@@ -206,7 +218,8 @@ export class UploadQueue {
       const isFinal = FINAL.includes(error.code);
       const unsent = [upload, ...(isFinal ? this.waiting.splice(0) : [])];
       const mayPass = (isFinal || (error.status >= 500 && !upload.raw)) && error.code !== "text_not_allowed";
-      const retry = () => this.waiting.push(...unsent.map((file) => ({ ...file, line: null, share: 0 })));
+      // A file that the server has already needs no room, which only sending it can show.
+      const retry = () => this.waiting.push(...unsent.map((file) => ({ ...file, isTight: false, line: null, share: 0 })));
       this.refuse(unsent.map(({ path }) => path), this.cause(error), mayPass ? retry : undefined);
       if (error.code === "quota_reached") this.part("[data-space]")?.removeAttribute("hidden");
       if (upload.raw && !isFinal) {
@@ -225,6 +238,7 @@ export class UploadQueue {
    * @param {Record<string, string>} [guest] further fields
    */
   async send(upload, guest) {
+    if (upload.isTight) await this.check(upload.file).then(() => requireRoom(this.roomFor([upload], Boolean(upload.folder))));
     const form = new FormData();
     const place = "single" in this.dataset ? {} : { batch: upload.folder ? "" : upload.batch, index: String(upload.index) };
     for (const [name, value] of Object.entries({ ...place, ...upload.fields, ...guest })) if (value) form.append(name, value);
@@ -276,7 +290,7 @@ export class UploadQueue {
 
   /** @param {Failure} error */
   cause(error) {
-    if (error.code === "conflict" && (this.guestName || this.dataset.album)) return t(this.guestName ? "albums_guest_full" : "albums_full");
+    if (error.code === "conflict" && this.guestName) return t("albums_guest_full");
     if (error.code === "link_ended") return t("albums_guest_ended");
     if (error.code === "text_not_allowed" && this.guestName) return t("albums_guest_other_name");
     if (error.code === "invalid_media") return failureText(error.message, error.message.match(/\d+/)?.[0]);

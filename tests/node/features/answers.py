@@ -6,6 +6,8 @@ def problem(answer, status, code):
     assert answer.status_code == status, answer.text
     assert answer.headers["Content-Type"] == "application/problem+json"
     body = answer.json()
-    assert set(body) == {"type", "title", "status", "detail", "code"}
+    is_of_page = {"heliograph-csrf", "heliograph-form"} & answer.request.headers.keys()
+    worded = {"message", "field"} if is_of_page else set()
+    assert set(body) - worded == {"type", "title", "status", "detail", "code"}
     assert (body["status"], body["code"]) == (status, code)
     return body

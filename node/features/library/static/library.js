@@ -234,7 +234,7 @@ class Library {
     const wrong = [failures.length && t("library_failed", { count: failures.length }), outcome.problem && `${t("library_stopped")} ${outcome.problem}`];
     const close = () => ((report.hidden = true), this.control("all").focus());
     const line = (/** @type {import("./library_changes.js").Result} */ { id, name, error }) =>
-      h("li", {}, h("a", { class: "mention", href: href(`/library/${id}`), dir: "auto" }, name || id), ": ", t(`library_why_${error?.reason}`));
+      h("li", {}, h("a", { class: "mention", href: href(`/library/${id}`), dir: "auto" }, name || id), ": ", error?.message);
     const status = h("p", { role: "status", tabindex: -1 }, count ? t(`library_${done}`, { count }) : "", " ", h("strong", {}, wrong.filter(Boolean).join(" ")));
     report.replaceChildren(
       h(

@@ -18,7 +18,7 @@ const TRIES = 5;
 const AGAIN_MS = 3000;
 const UNITS_S = { days: 86400, hours: 3600, minutes: 60, seconds: 1 };
 
-/** @typedef {{id: string, name: string, error: {reason: string, detail: string} | null}} Result */
+/** @typedef {{id: string, name: string, error: {message: string} | null}} Result */
 /** @typedef {{action: string, results: Result[], posts: string[], undo: {media_ids: string[]}[], done: string, problem: string}} Outcome */
 
 /** The body of a change, as `forms.py` reads it. @param {string} action @param {HTMLFormElement} form */
