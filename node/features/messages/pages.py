@@ -159,6 +159,8 @@ async def press(caller: Caller, conversation_id: int, fields: dict[str, str]) ->
 def explain(web: Web, request: Request, refusal: Refused | Problem, fields: dict[str, str]) -> Mistake:
     only_followers = dict.fromkeys(("new_account_limit", "forbidden"), "messages_only_followers")
     keys = {"not_found": "messages_nobody", **only_followers}
+    if refusal.detail.startswith("text: empty"):
+        keys["text"] = "messages_invalid"
     return mistake_of(web.words(request), refusal, fields, "people" if "people" in fields else "text", **keys)
 
 

@@ -81,7 +81,7 @@ def test_every_text_is_used():
         *(
             *("federation_mode_", "federation_is_", "federation_level_", "federation_rejects_"),
             *("hand_over_lead_", "take_over_", "deletion_count_", "groups_kind_"),
-            *("did_", "federation_remark_", "health_"),
+            *("did_", "federation_remark_", "federation_step_", "health_"),
             "oidc_failed_",
             "state_",
             "theme_",

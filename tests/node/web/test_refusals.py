@@ -296,7 +296,7 @@ async def test_a_script_gets_a_sentence_and_its_field_and_a_program_does_not(nod
             t("field_many", most=10),
         ),
         ("POST /v1/library/change", taken, "taken", t("field_example", example="1998-07-12 18:30")),
-        ("POST /v1/saved/collections", {"name": "Later"}, None, t("refusal_name_taken")),
+        ("POST /v1/saved/collections", {"name": "Later"}, None, t("rename_taken")),
         (edit, {"date": "2022-02-30"}, "date", t("problem_date")),
         (edit, {"caption": "x" * 2201}, "caption", t("field_long", most=2200)),
         (edit, {"location": "zqforbidden"}, "location", t("text_not_allowed")),

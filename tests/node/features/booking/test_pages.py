@@ -32,11 +32,13 @@ async def test_seats_are_booked_and_tickets_checked_without_scripts(node):
         await bob.sign_up("bob", display_name="=1+1")
         await eve.sign_up("eve")
         wrong = await ada.send("/events/new", "/events/new", **FORM, **{**PLAN, "rows": "0"})
-        assert wrong.status_code == 422 and "Check this field" in wrong.text and "Concert &lt;3" in wrong.text
+        assert (
+            wrong.status_code == 422 and "This plan is empty" in wrong.text and "Concert &lt;3" in wrong.text
+        )
         past = await ada.send(
             "/events/new", "/events/new", **{**FORM, "starts_at": "2020-01-02T18:00"}, **PLAN
         )
-        assert "Begins: choose a time in the future." in past.text
+        assert "Choose a time in the future." in past.text
         made = await ada.send("/events/new", "/events/new", **FORM, **PLAN)
         assert made.status_code == 303, made.text
         manage = made.headers["Location"]

@@ -26,7 +26,7 @@ async def test_a_webhook_is_made_tested_paused_and_deleted(tmp_path):
             [one] = set(re.findall(rf"{PAGE}/\d+", (await ada.get(PAGE)).text))
             assert "has arrived" in (await ada.send(one, one, do="test")).text
             receiver.answer = lambda _: 500
-            assert "not arrived: status 500" in (await ada.send(one, one, do="test")).text
+            assert "status 500</code>" in (await ada.send(one, one, do="test")).text
             assert (await ada.send(one, one, do="pause")).status_code == 303
             assert "Resume" in (await ada.get(one)).text
             await ada.send(one, one, do="delete")

@@ -1,0 +1,103 @@
+"""Scripts check limits before they upload, and show a refusal next to its field."""
+
+import pytest
+from playwright.sync_api import expect
+
+from tests.browser.api_users import Newcomers, speck
+from tests.browser.conftest import PHONE
+from tests.cli.live import running
+
+pytestmark = pytest.mark.no_service_worker
+
+
+def photos(count):
+    return [
+        {"name": f"{number}.jpg", "mimeType": "image/jpeg", "buffer": speck(number)}
+        for number in range(count)
+    ]
+
+
+def opened(browser, user, address):
+    """Return the page, and the list to which its uploads and posts are added."""
+    page, sent = browser.sign_in(user), []
+    page.on(
+        "request",
+        lambda request: request.method != "GET" and "/v1/" in request.url and sent.append(request.url),
+    )
+    page.goto(address)
+    page.wait_for_selector("html[data-ready]", state="attached")
+    return page, sent
+
+
+def expect_beside(page, field, text):
+    expect(page.locator(f"{field} + .wrong")).to_contain_text(text)
+    expect(page.locator(field)).to_be_focused()
+    assert (
+        page.get_attribute(f"{field} + .wrong", "id") in page.get_attribute(field, "aria-describedby").split()
+    )
+
+
+def test_a_message_takes_no_eleventh_photo(url, people, visit):
+    ada, bob = people("ada"), people("bob")
+    with visit(PHONE) as browser:
+        page, sent = opened(browser, ada, f"{url}/messages/to/{bob.name}")
+        page.set_input_files(".say input[type=file]", photos(11))
+        expect(page.locator("message-thread .wrong")).to_contain_text("up to 10 photos")
+        assert (page.locator(".added-photos li").count(), sent) == (10, [])
+        page.screenshot(path="/tmp/rf/message.png")  # SHOT
+
+
+@pytest.mark.release
+def test_the_composer_checks_its_fields_before_it_posts(url, people, visit):
+    with visit(PHONE) as browser:
+        page, sent = opened(browser, people("ada"), f"{url}/new")
+        page.set_input_files("#files", photos(1))
+        for field, value, text in (
+            ("#caption", "x" * 2201, "The limit is 2200 characters"),
+            ("#date", "2022-02-30", "This date isn’t valid"),
+            ("#publish_at", "2001-01-01T10:00", "Choose a time in the future"),
+        ):
+            page.eval_on_selector(field, "(field, value) => (field.value = value)", value)
+            page.click(".publishing .button")
+            expect_beside(page, field, text)
+            expect(page.locator("[aria-invalid]")).to_have_count(1)
+            page.screenshot(path=f"/tmp/rf/{field[1:]}.png")  # SHOT
+            page.fill(field, "")
+        assert not [address for address in sent if "/posts" in address]
+        page.click(".publishing .button")
+        page.wait_for_url(f"{url}/")
+
+
+@pytest.mark.release
+def test_the_refusal_of_a_script_or_a_page_stands_next_to_its_field(url, people, visit):
+    with visit(PHONE) as browser:
+        browser.expected.append("status of 422")
+        page, _ = opened(browser, people("ada"), f"{url}/settings")
+        page.fill("[name=website]", "a b")
+        page.press("[name=website]", "Enter")
+        expect_beside(page, "[name=website]", "Enter a web address")
+        page.screenshot(path="/tmp/rf/profile.png")  # SHOT
+        page.goto(f"{url}/events/new")
+        page.fill("#title", "Walk")
+        page.fill("#starts_at", "2001-01-01T10:00")
+        page.click(".publishing button")
+        expect_beside(page, "#starts_at", "Choose a time in the future")
+        page.screenshot(path="/tmp/rf/event.png")  # SHOT
+
+
+@pytest.mark.release
+def test_no_file_is_sent_beyond_the_limit_of_a_new_account(visit, tmp_path):
+    limits = "moderation.new_account_days=1", "moderation.new_account_posts=3"
+    with running(tmp_path / "data", *limits) as url, visit(PHONE, at=url) as browser:
+        ada = Newcomers(url)("ada")
+        album = ada.call("POST", "/v1/albums", json={"title": "Walk"})
+        page, sent = opened(browser, ada, f"{url}/albums/{album['id']}/add")
+        page.set_input_files("#photo", photos(5))
+        expect(page.locator(".upload-errors")).to_contain_text(
+            "2.jpg, 3.jpg, 4.jpg: You’ve reached the limit"
+        )
+        page.screenshot(path="/tmp/rf/album.png")  # SHOT
+        page.goto(f"{url}/new")
+        page.set_input_files("#files", photos(1))
+        expect(page.locator(".piece .wrong")).to_contain_text("You’ve reached the limit")
+        assert len(sent) == 2
