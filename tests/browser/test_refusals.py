@@ -30,10 +30,10 @@ def opened(browser, user, address):
 
 
 def expect_beside(page, field, text):
-    expect(page.locator(f"{field} + .wrong")).to_contain_text(text)
+    expect(page.locator(f"{field} ~ .wrong")).to_contain_text(text)
     expect(page.locator(field)).to_be_focused()
     assert (
-        page.get_attribute(f"{field} + .wrong", "id") in page.get_attribute(field, "aria-describedby").split()
+        page.get_attribute(f"{field} ~ .wrong", "id") in page.get_attribute(field, "aria-describedby").split()
     )
 
 
@@ -44,7 +44,6 @@ def test_a_message_takes_no_eleventh_photo(url, people, visit):
         page.set_input_files(".say input[type=file]", photos(11))
         expect(page.locator("message-thread .wrong")).to_contain_text("up to 10 photos")
         assert (page.locator(".added-photos li").count(), sent) == (10, [])
-        page.screenshot(path="/tmp/rf/message.png")  # SHOT
 
 
 @pytest.mark.release
@@ -61,7 +60,6 @@ def test_the_composer_checks_its_fields_before_it_posts(url, people, visit):
             page.click(".publishing .button")
             expect_beside(page, field, text)
             expect(page.locator("[aria-invalid]")).to_have_count(1)
-            page.screenshot(path=f"/tmp/rf/{field[1:]}.png")  # SHOT
             page.fill(field, "")
         assert not [address for address in sent if "/posts" in address]
         page.click(".publishing .button")
@@ -76,13 +74,11 @@ def test_the_refusal_of_a_script_or_a_page_stands_next_to_its_field(url, people,
         page.fill("[name=website]", "a b")
         page.press("[name=website]", "Enter")
         expect_beside(page, "[name=website]", "Enter a web address")
-        page.screenshot(path="/tmp/rf/profile.png")  # SHOT
         page.goto(f"{url}/events/new")
         page.fill("#title", "Walk")
         page.fill("#starts_at", "2001-01-01T10:00")
         page.click(".publishing button")
         expect_beside(page, "#starts_at", "Choose a time in the future")
-        page.screenshot(path="/tmp/rf/event.png")  # SHOT
 
 
 @pytest.mark.release
@@ -96,7 +92,6 @@ def test_no_file_is_sent_beyond_the_limit_of_a_new_account(visit, tmp_path):
         expect(page.locator(".upload-errors")).to_contain_text(
             "2.jpg, 3.jpg, 4.jpg: You’ve reached the limit"
         )
-        page.screenshot(path="/tmp/rf/album.png")  # SHOT
         page.goto(f"{url}/new")
         page.set_input_files("#files", photos(1))
         expect(page.locator(".piece .wrong")).to_contain_text("You’ve reached the limit")

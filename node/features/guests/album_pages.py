@@ -35,8 +35,8 @@ from node.runtime.node import Node
 from node.runtime.problems import Problem
 from node.social.guest_photos import NAME_MAX
 from node.web.lists import list_of
-from node.web.shell import Web, form_fields
 from node.web.mistakes import Mistake, mistake_of
+from node.web.shell import Web, form_fields
 
 routes = Routes(WEB)
 

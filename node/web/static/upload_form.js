@@ -2,10 +2,10 @@
 // Keeps the photos of an uploader until their form is submitted, and sends the form with its progress. After a failure,
 // the photos and the texts are still there, and can be sent again.
 
-import { checkTexts, requireRoom } from "./before_upload.js";
+import { checkTexts, mistake, requireRoom } from "./before_upload.js";
 import { h, hold, icon, me } from "./dom.js";
 import { follow, sendForm } from "./plain_forms.js";
-import { problemText } from "./problems.js";
+import { problemText, tellProblem } from "./problems.js";
 import { showThumbnail } from "./upload_thumbnail.js";
 import { t } from "./words.js";
 
@@ -15,6 +15,7 @@ export class UploadForm {
   /** @type {{ item: Element, remove: () => void, file?: File }[]} */
   chosen = [];
   isSending = false;
+  wrong = h("p", { class: "wrong", role: "alert", hidden: true }); // for a refusal that is about a field
 
   /** @param {HTMLElement} uploader */
   constructor(uploader) {
@@ -26,6 +27,7 @@ export class UploadForm {
     this.input = this.part(".upload-input");
     this.isRequired = this.input.required || "chosen" in uploader.dataset;
     this.form = /** @type {HTMLFormElement} */ (uploader.closest("form"));
+    this.form.append(this.wrong);
     this.form.addEventListener("submit", (event) => {
       if (!this.chosen.some(({ file }) => file)) return;
       event.preventDefault();
@@ -108,6 +110,7 @@ export class UploadForm {
       status.textContent = isSending ? t("uploader_sending") : "";
     };
     this.tell("");
+    tellProblem(this.wrong, null);
     show(true);
     status.scrollIntoView({ block: "center" });
     try {
@@ -116,8 +119,13 @@ export class UploadForm {
       const onprogress = (/** @type {number} */ bytes) => (bar.value = bytes);
       await follow(this.form, await sendForm(this.form, body, { onprogress }), this.fragment);
     } catch (/** @type {any} */ error) {
-      this.tell(error.page ? causeOf(error.page) : problemText(error), true);
-      this.part("[data-retry] button").focus();
+      const text = error.page ? causeOf(error.page) : problemText(error);
+      const name = error.page?.querySelector("[aria-invalid]")?.name ?? error.field;
+      if (name && this.form.querySelector(`[name="${name}"]:not([type="file"], [type="hidden"])`)) tellProblem(this.wrong, mistake({ name }, text));
+      else {
+        this.tell(text, true);
+        this.part("[data-retry] button").focus();
+      }
     }
     show(false);
   }
