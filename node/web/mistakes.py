@@ -27,7 +27,8 @@ BY_DETAIL: Final[dict[str, dict[str, str]]] = {
         r"can be in \d+ albums|in \d+ posts already|too many posts show": "refusal_used_often",
         "since the preview": "trees_outdated",
         "different first owners": "trees_other_partition",
-        "so it takes no albums": "trees_too_deep",
+        "levels deep": "trees_too_deep",
+        "cannot be in itself": "trees_in_itself",
         r"imported \d+ folders": "refusal_folders",
         "the group is archived": "refusal_archived",
         "last leader": "groups_last_leader",
@@ -80,8 +81,6 @@ BY_DETAIL: Final[dict[str, dict[str, str]]] = {
     "quota_reached": {"unused uploads": "problem_uploads"},
     "text_not_allowed": {"not allowed on this site": "text_not_allowed"},
     "invalid_field": {
-        "levels deep": "trees_too_deep",
-        "cannot be in itself": "trees_in_itself",
         "before closes_at": "booking_opens_late",
         "after starts_at": "event_ends_early",
         "^plan: .*(at least one row|places)": "refusal_plan",
