@@ -15,7 +15,7 @@ OF_POSTS = {"Pin to profile", "Turn off reposts", "Send as a message", "Links fo
 
 async def entries(browser, page):
     """Return the texts in a post's menu, after following each of its links."""
-    menu = re.search(r'class="post-menu".*?</details>', (await browser.get(page)).text, re.DOTALL)[0]
+    menu = re.search(r'(?s)class="post-menu".*?</div></details>', (await browser.get(page)).text)[0]
     for link in Elements(menu).named("a"):
         kind = (await browser.get(link["href"])).headers["content-type"]
         assert kind.startswith("image/" if "download" in link else "text/html")
