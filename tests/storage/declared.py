@@ -164,7 +164,7 @@ def map_field_count(value):
     """The number of fields that are stored with their names, in a message and all records in it. Such fields
     are added without a new version."""
     if isinstance(value, tuple | list):
-        return map_field_count(value[0]) if value else 0
+        return max(map(map_field_count, value), default=0)
     if not isinstance(value, msgspec.Struct):
         return 0
     own = 0 if value.__struct_config__.array_like else len(value.__struct_fields__)
