@@ -291,3 +291,36 @@ def test_abandoned_changes_do_not_undo_later_ones(visit, people, url):
         page.get_by_role("button", name="Bring it back").click()
         expect(page.locator("#text")).to_have_value("Abandoned")
         expect(page.locator("#audience")).to_have_value("me")
+
+
+def test_an_abandoned_audience_returns_only_on_request(visit, people, url):
+    ada = people("ada")
+    album = ada.call("POST", "/v1/albums", json={"title": "Walk", "audience": "followers"})["id"]
+    with visit() as browser:
+        page = browser.sign_in(ada, f"/albums/{album}/edit")
+        page.select_option("#audience", "everyone")
+        page.goto(f"{url}/albums")
+        page.goto(f"{url}/albums/{album}/edit")
+        expect(page.get_by_role("button", name="Bring it back")).to_be_visible()
+        expect(page.locator("#audience")).to_have_value("followers")
+
+
+def test_a_correction_of_something_deleted_is_sent_as_new(visit, people):
+    ada = people("ada")
+    path = f"/v1/posts/{(post := ada.post(speck(9)))['id']}/comments"
+    with visit() as browser:
+        browser.expected = TROUBLES
+        page = browser.sign_in(ada, f"/p/{post['id']}")
+        page.route(f"**{path}", lose)
+        page.fill("#say", "Tpyo")
+        page.get_by_role("button", name="Send").click()
+        expect(page.get_by_text(UNKNOWN)).to_be_visible()
+        page.fill("#say", "Typo")
+        page.unroute(f"**{path}")
+        expect(page.get_by_text("without your latest changes")).to_be_visible()
+        ada.call("DELETE", f"/v1/comments/{ada.call('GET', path)['comments'][0]['id']}")
+        page.get_by_role("button", name="Send").click()
+        page.get_by_label("Replace").check()
+        page.get_by_role("dialog").get_by_role("button", name="Send").click()
+        expect(page.locator(".comment:not(.sending)", has_text="Typo")).to_be_visible()
+        assert [one["text"] for one in ada.call("GET", path)["comments"]] == ["Typo"]

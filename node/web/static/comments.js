@@ -5,7 +5,7 @@ import { call } from "./api.js";
 import { component, conceal, h, me } from "./dom.js";
 import { Keeper } from "./form_keeper.js";
 import { commentView, threadView } from "./post_view.js";
-import { Unsure, outcomeOf, tellProblem } from "./problems.js";
+import { Unsure, tellProblem } from "./problems.js";
 import { tellTimes } from "./times.js";
 import { t } from "./words.js";
 
@@ -119,8 +119,9 @@ class PostComments extends HTMLElement {
     let draft;
     tellProblem(this.wrong, null);
     try {
-      const earlier = keeper.request && (await keeper.settle());
-      if (earlier && this.joined && typed.startsWith(this.joined)) {
+      const isJoined = Boolean(this.joined) && typed.startsWith(this.joined);
+      const earlier = keeper.request && (await keeper.settle(!isJoined));
+      if (earlier && isJoined) {
         keeper.forget();
         [this.field.value, this.joined] = [typed.slice(this.joined.length), ""];
         this.answer(null);
@@ -128,8 +129,9 @@ class PostComments extends HTMLElement {
         return !this.field.value.trim() || (await this.send());
       }
       const body = to ? { text, reply_to: to.id } : { text, album_id: this.dataset.album };
-      let sending = earlier ? earlier.result : keeper.send(`/v1/posts/${this.dataset.post}/comments`, body);
-      if (earlier && earlier.body.text !== text) sending = call("PATCH", `/v1/comments/${earlier.result.id}`, { body: { text } });
+      let known = earlier?.result;
+      if (known && earlier.body.text !== text) known = await keeper.correct(call("PATCH", `/v1/comments/${known.id}`, { body: { text } }));
+      const sending = known ?? keeper.send(`/v1/posts/${this.dataset.post}/comments`, body);
       draft = this.showDraft(typed, to);
       const comment = await sending;
       const { value } = this.field; // the next comment
@@ -145,7 +147,7 @@ class PostComments extends HTMLElement {
         this.count(-1);
         this.putBack(typed, to);
       }
-      this.fail(outcomeOf(error));
+      this.fail(error);
       return false;
     } finally {
       keeper.save();

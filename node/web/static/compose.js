@@ -6,6 +6,7 @@
 import { href } from "./addresses.js";
 import { announce } from "./announce.js";
 import { ENDED, Unreachable, call, pause } from "./api.js";
+import { requireRoom } from "./before_upload.js";
 import { component, hold } from "./dom.js";
 import { Keeper } from "./form_keeper.js";
 import { KeptPieces } from "./kept_pieces.js";
@@ -267,8 +268,11 @@ export class NewPost extends PieceList {
     this.status.textContent = t("processing");
     try {
       const isHeld = Boolean(wanted.draft || wanted.publish_at);
-      if (last.media.join() !== wanted.media_ids.join() || (isHeld && !last.post.draft)) await this.withdraw();
-      else {
+      if (last.media.join() !== wanted.media_ids.join() || (isHeld && !last.post.draft)) {
+        checkOptions(this.form, this.isDraft);
+        await requireRoom({ size: 0, posts: 1 }); // The post must not go unless another one can follow.
+        await this.withdraw();
+      } else {
         const before = JSON.parse(last.text);
         const reset = Object.entries(chosenOptions(this.form)).filter(([name]) => name in before);
         const { media_ids: _, ...changes } = { ...Object.fromEntries(reset), ...wanted };

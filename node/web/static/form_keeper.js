@@ -10,8 +10,8 @@ import { ask } from "./announce.js";
 import { ENDED, Unreachable, attempt, call, calm } from "./api.js";
 import { lastHere, recall, retain } from "./device.js";
 import { h, me } from "./dom.js";
-import { baseOf, defaultsOf, differing, fill, offersAudience, secretsOf, valuesOf, withLaterAudience } from "./form_values.js";
-import { Told, Unsure } from "./problems.js";
+import { baseOf, changesAudience, defaultsOf, differing, fill, offersAudience, secretsOf, valuesOf, withLaterAudience } from "./form_values.js";
+import { Told, Unsure, outcomeOf } from "./problems.js";
 import { t } from "./words.js";
 
 /**
@@ -21,9 +21,9 @@ import { t } from "./words.js";
  * @property {any} body null if it has a password or a file; then only its key prevents a second one
  * @property {string} entries of the form when it was sent
  * @property {number} at
- * @property {boolean} [isDoubtful] Other entries may be meant for something new, and not as its correction.
+ * @property {boolean} [isDoubtful] The person may know that it has arrived, so other entries may be for something new.
  */
-/** @typedef {Keeper["entries"] & { request: Request | null, base: import("./form_values.js").Values, at: number }} Kept */
+/** @typedef {Keeper["entries"] & { request: Request | null, base: import("./form_values.js").Values, at: number, isLeft: boolean }} Kept */
 /** @typedef {{ body: any, result: any, isChanged: boolean }} Arrival of an earlier request */
 /**
  * @typedef {object} Options
@@ -34,6 +34,7 @@ import { t } from "./words.js";
  * @property {(extra: any) => void} [restore] gets that back
  * @property {(error: Error | null) => void} [tell] shows what is known about a request
  * @property {(arrival: Arrival, isRestored: boolean) => unknown} [arrived] continues after a lost response
+ * @property {() => void} [parted] The entries are for something new, and the uploads belong to what has arrived.
  * @property {(request: Request, isProbe: boolean) => Promise<any>} [transport]
  */
 
@@ -48,6 +49,8 @@ const QUOTED_MAX = 200; // characters
 const REUSED = "idempotency_key_reused";
 const PREFIX = `${STORED}form-`;
 const store = me.id ? localStorage : sessionStorage;
+const [navigation] = /** @type {PerformanceNavigationTiming[]} */ (performance.getEntriesByType("navigation"));
+const isContinued = navigation?.type === "reload" || document.referrer.includes(href("/sign-in")); // Nobody has left the form on purpose.
 /** @type {Map<string, Keeper>} by their places in the store */
 const keepers = new Map();
 
@@ -128,9 +131,10 @@ export class Keeper {
   }
 
   /** @param {Kept} kept Whether it has changes that may be abandoned, or older than the saved values. */
-  isOutdated({ values, extra, base, at }) {
+  isOutdated({ values, extra, base, at, isLeft }) {
     const { defaults, options } = this;
     if (options.creates || !Object.keys({ ...differing(values, defaults), ...extra }).length) return false;
+    if (isLeft && !isContinued && changesAudience(differing(values, defaults))) return true;
     return Date.now() - at > ABANDONED_MS || Object.keys(differing(base, defaults)).some((name) => name in differing({ ...base, ...values }, defaults));
   }
 
@@ -185,7 +189,7 @@ export class Keeper {
     this.form.before(this.note);
   }
 
-  save() {
+  save(isLeft = false) {
     if (this.missing.length && this.files.length) {
       if (this.missing.every((name) => this.files.includes(name))) this.missing = [];
       this.showNote();
@@ -194,7 +198,7 @@ export class Keeper {
     this.isOwn = !this.isEmpty;
     if (me.id && lastHere() !== me.id) return; // The user has signed out in another tab.
     const { entries, request } = this;
-    if (this.isOwn) retain(store, this.place, { ...entries, request, base: baseOf(this.defaults, entries.values), at: Date.now() });
+    if (this.isOwn) retain(store, this.place, { ...entries, request, base: baseOf(this.defaults, entries.values), at: Date.now(), isLeft });
     else store.removeItem(this.place);
   }
 
@@ -268,11 +272,29 @@ export class Keeper {
       this.watch(false);
       throw ENDED.includes(error.code) ? error : this.unsure();
     });
-    const { request } = this;
-    if (!request || !arrival?.isChanged || !isEditable || !(request.isDoubtful || Date.now() - request.at > CORRECTION_MS)) return arrival;
-    if (await isCorrection(JSON.parse(request.entries), this.form)) return arrival;
+    const { request, files } = this;
+    if (!request || !arrival?.isChanged || !isEditable) return arrival;
+    const sent = JSON.parse(request.entries);
+    const hasOtherFiles = sent.files.length && files.length && !files.some((name) => sent.files.includes(name));
+    const isRetry = !request.isDoubtful && !hasOtherFiles && Date.now() - request.at < CORRECTION_MS;
+    if (isRetry || (await isCorrection(sent, this.form))) return arrival;
+    this.options.parted?.();
     this.drop();
     return null;
+  }
+
+  /**
+   * Resolves with the result of a change to what has arrived, or with null if that was deleted since.
+   * @param {Promise<any>} changing
+   */
+  async correct(changing) {
+    try {
+      return await changing;
+    } catch (/** @type {any} */ error) {
+      if (error.status !== 404) throw outcomeOf(error);
+      this.drop();
+      return null;
+    }
   }
 
   /** The request has created nothing, or that was deleted again. */
@@ -306,7 +328,7 @@ export class Keeper {
       const arrival = await calm(delayMs, signal).then(() => this.probe()).catch(() => undefined);
       if (signal.aborted) return;
       if (arrival === undefined) continue;
-      if (this.request && isRestored) this.request.isDoubtful = true;
+      if (this.request) this.request.isDoubtful = true;
       if (arrival && !(arrival.isChanged && this.hasEntries)) this.options.arrived?.(arrival, isRestored || arrival.isChanged);
       else this.options.tell?.(arrival ? new Unsure(t("form_arrived_changed")) : new Told(t("form_not_sent")));
       return;
@@ -337,7 +359,7 @@ for (const place of Object.keys(store)) {
   if (place.startsWith(PREFIX) && !(Date.now() - recall(store, place)?.at < KEPT_MS)) store.removeItem(place);
 }
 // Two tabs share the place of a form, so each saves again before it is reloaded.
-addEventListener("pagehide", () => keepers.forEach((keeper) => keeper.isOwn && keeper.save()));
+addEventListener("pagehide", () => keepers.forEach((keeper) => keeper.isOwn && keeper.save(true)));
 // A tab that shows the entries which another one sends takes over the request, so that it cannot double them.
 addEventListener("storage", ({ key, newValue }) => {
   const keeper = keepers.get(key ?? "");

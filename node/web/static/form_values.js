@@ -76,6 +76,9 @@ export function offersAudience(form, values) {
  */
 export const baseOf = (defaults, changes) => Object.fromEntries(Object.entries(defaults).filter(([name]) => name in changes || AUDIENCE.test(name)));
 
+/** @param {Values} changes */
+export const changesAudience = (changes) => Object.keys(changes).some((name) => AUDIENCE.test(name));
+
 /**
  * The values without an audience that somebody has changed since.
  * @param {Values} values

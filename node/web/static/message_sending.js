@@ -2,7 +2,6 @@
 // Sends a message so that it arrives once, also if it was changed after a lost response.
 
 import { call } from "./api.js";
-import { outcomeOf } from "./problems.js";
 
 /**
  * Resolves with the message. If an earlier attempt has arrived, that one gets the text, or else is replaced.
@@ -20,12 +19,13 @@ export async function sendMessage(keeper, path, body, upload = async () => []) {
     const keepsPhotos = keeper.missing.length && !photos.length; // after a reload
     try {
       if (keepsPhotos || photos.join() === (earlier.body.media_ids ?? []).join()) {
-        return await call("PATCH", address, /** @type {any} */ ({ body: { text: body.text } }));
+        const edited = await keeper.correct(call("PATCH", address, /** @type {any} */ ({ body: { text: body.text } })));
+        if (edited) return edited;
       }
     } catch (/** @type {any} */ error) {
-      if (error.code !== "invalid_field" || keepsPhotos) throw outcomeOf(error); // Other servers take no changes.
+      if (error.code !== "invalid_field" || keepsPhotos) throw error; // Other servers take no changes.
     }
-    await call("DELETE", address).catch((error) => Promise.reject(outcomeOf(error)));
+    await keeper.correct(call("DELETE", address));
     keeper.drop();
     photos = await upload(true);
   }

@@ -38,6 +38,7 @@ class MessageThread extends HTMLElement {
     this.keeper = new Keeper(this.form, `message ${this.dataset.to || this.talk} ${this.form.elements.post?.value ?? ""}`, {
       creates: true,
       isQuiet: true,
+      parted: () => this.photos.forEach((photo) => (photo.media = null)),
       files: () => [...this.photos.values()].map(({ file }) => file.name),
       tell: (error) => tellProblem(this.wrong, error),
       arrived: ({ result }) => this.sent(result, this.field.value, [...this.photos.keys()]),

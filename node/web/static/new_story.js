@@ -3,7 +3,7 @@
 import { href } from "./addresses.js";
 import { announce } from "./announce.js";
 import { call, pause } from "./api.js";
-import { checkTexts } from "./before_upload.js";
+import { checkTexts, requireRoom } from "./before_upload.js";
 import { component, hold, isHeld } from "./dom.js";
 import { Keeper } from "./form_keeper.js";
 import { KeptPieces } from "./kept_pieces.js";
@@ -33,6 +33,7 @@ class NewStory extends HTMLElement {
     });
     this.keeper = new Keeper(this.form, "story", {
       creates: true,
+      parted: () => this.piece.forget(),
       files: () => (this.piece ? [this.piece.name] : []),
       extra: () => this.kept.of(this.piece ? [this.piece] : []),
       restore: (extra) => (this.kept = new KeptPieces(extra)),
@@ -127,6 +128,7 @@ class NewStory extends HTMLElement {
   async settle() {
     const earlier = await this.keeper.settle();
     if (!earlier?.isChanged) return earlier?.result;
+    await requireRoom({ size: 0, posts: 1 });
     await this.withdraw(earlier.result);
     return null;
   }

@@ -11,6 +11,14 @@ const WRITERS = { focal_length: (mm) => `${mm} mm`, aperture: (stop) => `f/${sto
 
 const written = (facts, name) => (facts?.[name] ? (WRITERS[name] ?? String)(facts[name]) : "");
 
+const wrongFact = ({ labels, value }) => Object.assign(new Told(t("compose_facts_wrong", { field: labels[0].textContent, example: EXAMPLES[value] })), { fact: value });
+
+/** False for a day that no calendar has. The server checks the rest. */
+function isDate(text = "") {
+  const [day] = text.match(/^\s*\d{4}-\d\d-\d\d/) ?? [];
+  return !day || new Date(day.trim()).toJSON()?.startsWith(day.trim());
+}
+
 /** Throws Told, with the `fact`, for a value that the server cannot read. `boxes` are the post's checkboxes. */
 export async function saveFacts(media, facts, boxes, signal) {
   try {
@@ -18,7 +26,7 @@ export async function saveFacts(media, facts, boxes, signal) {
   } catch (error) {
     const box = boxes.find(({ value }) => EXAMPLES[value] && error.message.startsWith(`facts.${value}:`));
     if (!box) throw error;
-    throw Object.assign(new Told(t("compose_facts_wrong", { field: box.labels[0].textContent, example: EXAMPLES[box.value] })), { fact: box.value });
+    throw wrongFact(box);
   }
 }
 
@@ -60,6 +68,7 @@ export function chooseFacts({ id, facts }, title, boxes, unsaved) {
   const read = () => Object.fromEntries(fields.filter(({ input }) => input.value !== input.defaultValue).map(({ name, input }) => [name, input.value]));
   const act = async (changes) => {
     try {
+      if (unsaved && !isDate(changes.taken)) throw wrongFact(boxes.find(({ value }) => value === "taken"));
       if (Object.keys(changes).length && !unsaved) await saveFacts(id, changes, boxes);
     } catch (error) {
       fields.find(({ name }) => name === error.fact)?.input.focus();

@@ -75,8 +75,9 @@ export class PieceList extends HTMLElement {
 
   /** Show why a file was not uploaded, and return the text. */
   notUploaded(piece, error) {
-    const why = t("upload_failed", { name: piece.name, why: problemText(error) });
-    if (error.code === "unsupported_media") piece.refuse(why);
+    const why = error.fact ? `${piece.name}: ${error.message}` : t("upload_failed", { name: piece.name, why: problemText(error) });
+    if (error.fact) piece.detailer.focus();
+    if (error.code === "unsupported_media" || error.fact) piece.refuse(why);
     else piece.blame(why);
     if (error.code === "quota_reached") piece.wrong.replaceChildren(h("a", { href: href("/settings/storage"), target: "_blank" }, h("u", {}, why)));
     return why;

@@ -174,7 +174,7 @@ export async function sendForm(form, data, { path = actionOf(form), onprogress }
   if (!earlier) return keeper.send(path, fields, { isStorable: !options.isMultipart && !secretsOf(form).some(({ value }) => value) });
   if (!earlier.isChanged) return earlier.result;
   const [id] = earlier.result.path?.match(/(?<=\/)\d+/) ?? [];
-  if (id && isEditable) return repeatable(path.replace(/new$/, `${id}/edit`), fields);
+  if (id && isEditable) return (await keeper.correct(repeatable(path.replace(/new$/, `${id}/edit`), fields))) ?? sendForm(form, data, { path, onprogress });
   keeper.drop();
   if (earlier.result.path) keeper.link(earlier.result.path);
   throw new Told(t("form_repeated"));

@@ -4,6 +4,7 @@
 
 import { checkTexts, mistake, requireRoom } from "./before_upload.js";
 import { h, hold, icon, me } from "./dom.js";
+import { keeperOf } from "./form_keeper.js";
 import { follow, sendForm } from "./plain_forms.js";
 import { problemText, tellProblem } from "./problems.js";
 import { showThumbnail } from "./upload_thumbnail.js";
@@ -115,7 +116,7 @@ export class UploadForm {
     status.scrollIntoView({ block: "center" });
     try {
       checkTexts(this.form);
-      if (me.id) await requireRoom({ size: max - 1 });
+      if (me.id && !keeperOf(this.form)?.request) await requireRoom({ size: max - 1 }); // An earlier try may have taken the room.
       const onprogress = (/** @type {number} */ bytes) => (bar.value = bytes);
       await follow(this.form, await sendForm(this.form, body, { onprogress }), this.fragment);
     } catch (/** @type {any} */ error) {

@@ -6,6 +6,7 @@ import { href } from "./addresses.js";
 import { ask } from "./announce.js";
 import { Refused, Unreachable, attempt, call, pause } from "./api.js";
 import { h } from "./dom.js";
+import { mistake } from "./before_upload.js";
 import { Keeper, keeperOf } from "./form_keeper.js";
 import { Told, problemText } from "./problems.js";
 import { loadPage } from "./steps.js";
@@ -64,12 +65,13 @@ async function fieldsOf(action, ids, title = "") {
 async function makeAlbum(form) {
   if (form.album_id?.value !== "new") return;
   const title = form.new_title.value.trim();
-  if (!title) throw new Told(t("library_needs_title"));
+  if (!title) throw mistake(form.new_title, t("library_needs_title"));
   const group = form.new_audience.value.match(/\d+$/)?.[0];
   const body = { title, ...(group ? { group_id: group } : { audience: form.new_audience.value }) };
   const keeper = keeperOf(form) ?? new Keeper(form, "album of the library");
   const earlier = await keeper.settle();
-  const { id } = await (earlier ? call("PATCH", `/v1/albums/${earlier.result.id}`, /** @type {any} */ ({ body })) : keeper.send("/v1/albums", body));
+  const changed = earlier && (await keeper.correct(call("PATCH", `/v1/albums/${earlier.result.id}`, /** @type {any} */ ({ body }))));
+  const { id } = changed ?? (await keeper.send("/v1/albums", body));
   keeper.forget();
   form.album_id.prepend(new Option(title, id));
   form.album_id.value = id;
@@ -128,7 +130,6 @@ class Change {
       counts.for_good += preview.deletes ? preview.photos : 0;
       counts.will_fail += preview.failures.length;
     }
-    this.progress.hidden = true;
     const { widened, erased, will_fail: failing, ...rest } = counts;
     const named = { [action === "trash" ? "others_stay" : "others"]: others.size, [["file_texts", "keywords", "caption"].includes(action) ? "widened_texts" : "widened"]: widened, [`erased_${action}`]: erased, ...rest };
     const told = Object.entries(named).filter(([, count]) => count);
@@ -185,7 +186,7 @@ function watched(change, /** @type {(dialog: HTMLFormElement) => Promise<void>} 
 export async function changePhotos(action, title, ids, place) {
   const change = new Change(action, ids);
   const checkAndAct = async (/** @type {object} */ body) => {
-    await change.check(body);
+    await change.check(body).finally(() => (change.progress.hidden = true));
     if (!change.warnings.length && change.progress.isConnected) await change.act();
   };
   if (action === "trash") {
