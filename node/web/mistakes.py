@@ -107,6 +107,8 @@ BY_DETAIL: Final[dict[str, dict[str, str]]] = {
         r"_ids: (\d+, )?want 1 to (?P<most>\d+)": "field_some",
         "NUL|control character": "field_characters",
         r"^\w+: want (?P<least>\d+) to (?P<most>\d+)( seats)?$": "field_number",
+        r"half points from (?P<least>\d+) to (?P<most>\d+)": "field_half",
+        r" from (?P<least>\d+) to (?P<most>\d+)$": "field_number",
         r"(`int` >=|`float` >=) (?P<least>\d+)": "field_least",
         r"(`int` <=|`float` <=|the event has) (?P<most>\d+)": "field_most",
         r"(`array` of length <=|at most|1 to) (?P<most>\d+)": "field_many",

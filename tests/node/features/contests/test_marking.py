@@ -143,7 +143,7 @@ async def test_a_judge_marks_without_scripts(node, capsys):
         assert shown(await send(2, go="next", show="held")) == 1
         assert shown(await send(3, go="next", show="unmarked")) == 2
         assert "A casino</textarea>" in await send(2, mark="4", comment="A casino")
-        assert "not saved" in await send(3, mark="21")
+        assert "Enter a whole number from 1 to 20." in await send(3, mark="21")
         assert await marks_of(ada, contest) == [(17, "Soft", True), (4, "", False), (None, "", False)]
         await ada.call("DELETE", f"{contest}/judges/{jo['id']}/link")
         assert "Ask the organisers" in (await judge.get(jo["path"], 410)).text

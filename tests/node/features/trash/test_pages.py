@@ -181,7 +181,7 @@ async def test_a_site_without_a_trash_asks_first(tmp_path, monkeypatch, level):
         if not level:
             periods = {"addresses_days": 7, "log_days": 0, "decisions_days": 0, "trash_days": 0}
             saved = await press(browser, await browser.get("/admin/legal"), "Save", **periods)
-            assert 'max="365" required value="0"' in saved.text
+            assert 'name="trash_days" inputmode="numeric" required value="0"' in saved.text
         await node.settled()
         if level:  # The library changes nothing before the upgrade has ended.
             question, label = (

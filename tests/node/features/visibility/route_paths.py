@@ -88,7 +88,7 @@ NOT_VARIED = {
     *("viewer", "expires", "signature", "passing", "avatar", "framed", "again", "edition", "access"),
     *("separator", "class_name", "class", "part", "partition", "key", "number", "next", "done"),
     *("timeline", "exclude_types", "none", "audience", "form", "code", "ended", "state", "request"),
-    *("camera", "lens", "changed", "most", "maxwidth", "maxheight", "format"),
+    *("camera", "lens", "changed", "most", "maxwidth", "maxheight", "format", "albums_after"),
 }
 # Parameters that pages read in a loop or a list, where their source does not show the names.
 READ_INDIRECTLY = {
