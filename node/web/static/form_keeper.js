@@ -125,7 +125,8 @@ export class Keeper {
     else if (kept) this.restore(kept);
     for (const type of ["input", "change"]) this.form.addEventListener(type, () => this.save());
     if (isOffered) return this;
-    if (Object.keys(differing(valuesOf(this.form), { ...this.defaults, ...kept?.values })).length) this.save(); // typed before this script
+    const wasTyped = Object.keys(differing(valuesOf(this.form), { ...this.defaults, ...kept?.values })).length; // before this script
+    if (wasTyped || (kept?.isLeft && isContinued)) this.save();
     if (kept && this.isEmpty) store.removeItem(this.place); // The server has them.
     return this;
   }

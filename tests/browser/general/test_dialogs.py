@@ -17,6 +17,7 @@ TROUBLES = ["Failed to load resource", "blocked"]
 UNREACHED = {
     ("album_viewer.js", "this.dialog.showModal()"): "shows the open viewer again, after it fills the screen",
     ("newcomer.js", "ask(text)"): "needs another account's sign-in in a second tab; it has only texts",
+    ("form_keeper.js", "form_arrived"): "needs a lost answer; `test_kept_forms.py` answers it",
     ("cluster.js", "cluster_drop_sure"): "needs a cluster with an unreachable node; it has only texts",
 }
 
