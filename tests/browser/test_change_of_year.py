@@ -151,7 +151,8 @@ def retire_olga(page):
 def delete_the_account(browser, page):
     page.get_by_role("button", name="Delete account").click()
     dialog = page.get_by_role("dialog")
-    goes, stays, to_hand_over = (dialog.locator("ul").nth(number).locator("li") for number in range(3))
+    goes, stays, named, to_hand_over = (dialog.locator("ul").nth(number).locator("li") for number in range(4))
+    expect(named).to_have_text(["Class trip", PARTY])
     expect(goes).to_have_text(["1 photo or video of yours"])
     expect(stays).to_have_text(["1 photo of a guest", "1 album", "1 event", "1 season or contest"])
     expect(to_hand_over.get_by_role("link")).to_have_text([PARTY, "Class trip"])

@@ -55,8 +55,9 @@ def test_notifications_appear_on_a_phone_until_they_are_read_on_the_desk(visit, 
         page.get_by_label("Person", exact=True).fill("@nobody")
         page.get_by_role("button", name="Save").tap()
         expect(page.get_by_role("alert")).to_contain_text("Not found: @nobody.")
-        page.get_by_label("Comments and replies").select_option("from people you follow")
+        page.get_by_label("Person", exact=True).fill("")
         page.get_by_role("button", name="Save").tap()
+        expect(page.get_by_text("Saved.", exact=True)).to_be_visible()
         expect(page.get_by_label("Comments and replies")).to_have_value("following")
 
         bob.call("POST", f"/v1/posts/{post['id']}/comments", json={"text": "Not sent"})
