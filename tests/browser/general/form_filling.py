@@ -19,7 +19,8 @@ _FORM = re.compile(r'<form\b([^>]*\bmethod="(?:post|dialog)"[^>]*)>(.*?)</form>'
 _FIELD = re.compile(r'<(?:input|select|textarea)\b(?![^>]*hidden)[^>]*\bname="([^"]+)"')
 # By the name of a field, or else its type.
 TEXTS = {
-    "time": "05:30", "date": "2031-05-06", "datetime-local": "2031-05-06T10:00", "ends_at": "2031-05-06T12:00",
+    "date": "2031-05-06", "datetime-local": "2031-05-06T10:00", "ends_at": "2031-05-06T12:00",
+    "time": "05:30",
     "closes_at": "2031-05-05T10:00", "opens_at": "2031-05-01T10:00", "url": f"https://example.org/{MARK}",
     "website": f"https://example.org/{MARK}", "email": f"{MARK}@example.org", "color": "#336699",
     "password": SECRET, "code": SECRET[:8], "aisles": "2", "topic": "", "types": "",
