@@ -173,7 +173,7 @@ _FIELD: Final = re.compile(r"(?:Object missing required field `|the field |chara
 
 
 class Mistake(NamedTuple):
-    """What is wrong with a form, in the reader's language. It stands next to `field`, if the page has that
+    """The reason for a refusal, in the reader's language. It stands next to `field`, if the page has that
     (`mistakes.html`), and otherwise above the form."""
 
     text: str

@@ -3,7 +3,7 @@
 // Each upload carries a random key that only this page knows, and only uploads with that key get the name.
 
 import { href } from "./addresses.js";
-import { Refused, Unreachable } from "./api.js";
+import { Refused, Unreachable, attempt } from "./api.js";
 import { problemText } from "./problems.js";
 import { t } from "./words.js";
 
@@ -11,7 +11,7 @@ const TYPING_MS = 600; // after the last letter
 const AGAIN_MS = 3000;
 
 export class GuestName {
-  key = Array.from(crypto.getRandomValues(new Uint32Array(4)), (part) => part.toString(16).padStart(8, "0")).join("");
+  key = attempt();
   /** @type {string | null} for further uploads; null until files are chosen. A half-typed name could be refused. */
   settled = null;
   wasEdited = false; // since files were chosen
