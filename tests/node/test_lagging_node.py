@@ -175,5 +175,7 @@ async def test_an_archive_has_the_comment_of_a_member_who_is_new_to_its_node(tmp
             bob = await other.sign_up(f"{bob.name}b")
         await bob.call("POST", f"/v1/posts/{post['id']}/comments", json={"text": "Lovely light"})
         lag.end_on_demand()
+        # A follower that gets no messages may forget its leader, as it does during an election.
+        monkeypatch.setattr(Database, "is_reachable", lambda _, partition: partition not in lag.partitions)
         ask = session_at(other, ada).ask
         assert b"Lovely light" in (await opened(ask, await made(ask, "/v1/archives"))).read("posts/0001.json")

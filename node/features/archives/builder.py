@@ -164,10 +164,9 @@ class ArchiveBuilder(LeaderTask):
 
     async def _catch_up(self, owner: int, partitions: Sequence[int]) -> None:
         """Files and commenters have their rows in other partitions. If those lag here, the archive would
-        lack the newest. A partition without a leader is skipped, so that it does not stop all archives."""
-        reachable = list(filter(self.database.is_reachable, partitions))
-        await self.database.relayed(partition_of(owner), reachable)
-        await self.database.require_current(*reachable)
+        lack the newest, so it waits while any of them has no leader. Raises Behind."""
+        await self.database.relayed(partition_of(owner), partitions)
+        await self.database.require_current(*partitions)
 
     async def _build_or_fail(self, due: Due, partitions: Sequence[int]) -> None:
         """An archive that cannot be made fails, so that it does not hold up the archives of others."""
