@@ -9,6 +9,7 @@ The shared node (`url`) serves HTTPS, so browsers use HTTP/2. Tests with nodes o
 import os
 import re
 import shutil
+import sys
 import time
 from base64 import b64encode
 from contextlib import ExitStack, closing, contextmanager
@@ -26,6 +27,8 @@ BROWSER = os.environ.get("HELIOGRAPH_BROWSER", "")
 # The same engine without windows and toolbars, in which a page costs a third of the time.
 SHELL = shutil.which("chromium-headless-shell") or BROWSER
 collect_ignore_glob = [] if BROWSER else ["test_*.py", "*/test_*.py"]
+if not BROWSER:  # Only `make test-web` installs these, so no other run may import them.
+    sys.modules.update(playwright=None, selenium=None)
 
 PHONE = {
     "viewport": {"width": 390, "height": 844},

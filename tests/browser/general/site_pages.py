@@ -14,7 +14,7 @@ from cli.demos.single_node import FLAGS
 from cli.drawings import landscape
 from node.http.routes import PARAMETER
 from tests.browser.conftest import CSRF
-from tests.browser.screenshots import demo
+from tests.browser.screenshots_camera import demo
 from tests.cli.live import running
 from tests.node.all_routes import WEB_APP
 from tests.node.features.visibility.route_paths import template_of
