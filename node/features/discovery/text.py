@@ -19,7 +19,7 @@ because people search while they type.
 
 import re
 import unicodedata
-from collections.abc import Iterator, Sequence
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -280,18 +280,16 @@ def has_corrections(word: str) -> bool:
     return TYPO_LETTERS_MIN <= len(word) <= WORD_MAX and " " not in word and not word.isdecimal()
 
 
-def neighbours(word: str) -> Iterator[str]:
-    """Yield all words with one typing error: a letter that is wrong, missing or too much, or two that are
+def neighbours(word: str) -> list[str]:
+    """Return all words with one typing error: a letter that is wrong, missing or too much, or two that are
     swapped."""
     alphabet = next((letters for letters in _ALPHABETS if word[0] in letters), "")
-    for at in range(len(word)):
-        before, after = word[:at], word[at:]
-        yield before + after[1:]
-        if len(after) > 1 and after[0] != after[1]:
-            yield before + after[1] + after[0] + after[2:]
-        for letter in alphabet:
-            if letter != after[0]:
-                yield before + letter + after[1:]
-            yield before + letter + after
-    for letter in alphabet:
-        yield word + letter
+    words = [word + letter for letter in alphabet]
+    for at, own in enumerate(word):
+        before, after = word[:at], word[at + 1 :]
+        words.append(before + after)
+        if after and own != after[0]:
+            words.append(before + after[0] + own + after[1:])
+        words += [before + letter + after for letter in alphabet if letter != own]
+        words += [before + letter + own + after for letter in alphabet]
+    return words
