@@ -3,7 +3,7 @@
 import msgspec
 
 from node.features.accounts import mention_reads
-from node.features.announcements.rows import announcements, read_by
+from node.features.announcements.rows import Announcement, announcements, read_by
 from node.runtime.node import ReadNode
 from node.social.people import rfc3339
 from storage.ids import time_of
@@ -21,7 +21,7 @@ class AnnouncementView(msgspec.Struct, frozen=True):
 
 def view_announcements(node: ReadNode, rows: Reader, viewer: int) -> tuple[AnnouncementView, ...]:
     """Return all announcements, newest first."""
-    present = announcements(rows)
+    present = node.hot.values_for(rows).get(rows, "announcements", announcements, size=_size)
     read = read_by(rows, viewer) if present else ()
     return tuple(
         AnnouncementView(
@@ -34,3 +34,7 @@ def view_announcements(node: ReadNode, rows: Reader, viewer: int) -> tuple[Annou
         )
         for id, title, text in map(msgspec.structs.astuple, present)
     )
+
+
+def _size(present: tuple[Announcement, ...]) -> int:
+    return len(msgspec.msgpack.encode(present))
