@@ -478,7 +478,7 @@ class IndexSearch:
         own = correctable(term)
         if not own:
             return {}
-        similar = list({word: None for form in own for word in neighbours(form.rstrip("*"))})
+        similar = [word for form in own for word in neighbours(form.rstrip("*"))]
         count, end = "(SELECT public FROM search_vocabulary WHERE word = value)", ""
         if own[0].endswith("*"):
             beginning, end = "word >= value AND word < value || char(1114111)", "*"
