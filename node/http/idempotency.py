@@ -5,6 +5,7 @@ these ids (`cluster/partition/dedup.py`), on whichever node the retry arrives.
 
 Forms that create something have their key in a field. A page that got no response repeats its request as a
 probe, which gets the first response if there was one, and otherwise makes sure that there will be none.
+If its entries have changed since and cannot be edited, it withdraws what it has created, and sends them anew.
 """
 
 import re
@@ -23,6 +24,8 @@ FINGERPRINT_BYTES: Final = 16
 VALID_KEY: Final = re.compile(f"[!-~]{{1,{KEY_CHARACTERS_MAX}}}")  # visible ASCII characters
 KEY_FIELD: Final = "attempt"  # of forms
 PROBE_HEADER: Final = "heliograph-probe"
+# Names the form that withdraws what a form has created: its path, with its fields as the query.
+WITHDRAWAL_HEADER: Final = "Heliograph-Withdrawal"
 
 
 def checked_key(request: Request) -> str | None:

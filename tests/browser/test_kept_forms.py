@@ -1,5 +1,7 @@
 """Changes after a lost answer, and the limits of what forms keep. `general/test_forms.py` has the rest."""
 
+from contextlib import contextmanager
+
 import pytest
 from playwright.sync_api import expect
 
@@ -22,6 +24,31 @@ def submit(page):
     page.locator("main form").first.locator("button.button:not([type])").last.click()
 
 
+@contextmanager
+def changed_after_a_lost_answer(page, path):
+    """Send the form before and after the block. In between, the page gets no answer to its probes."""
+    statuses, held = [], []
+
+    def handle(route):
+        if not statuses:
+            statuses.append(route.fetch().status)
+            route.abort()
+        elif len(statuses) == 1:
+            held.append(route)
+        else:
+            route.fallback()
+
+    page.route(f"**{path}", handle)
+    submit(page)
+    expect(page.get_by_text(UNKNOWN)).to_be_visible()
+    yield
+    submit(page)
+    statuses.append("sent again")
+    for route in held:
+        route.fallback()
+    page.wait_for_url(lambda address: not address.endswith(path))
+
+
 @pytest.mark.parametrize(
     ("path", "name", "times"),
     [("/albums", "title", ()), ("/events", "title", ("starts_at",)), ("/contests", "theme", ("deadline",))],
@@ -34,16 +61,62 @@ def test_a_change_after_a_lost_answer_edits_what_was_created(visit, people, path
         page.fill(f"#{name}", f"First of {ada.name}")
         for field in times:
             page.fill(f"#{field}", TIME)
-        page.route(f"**{path}/new", lose)
-        submit(page)
-        expect(page.get_by_text(UNKNOWN)).to_be_visible()
-        page.fill(f"#{name}", f"Second of {ada.name}")
-        page.unroute(f"**{path}/new")
-        submit(page)
-        page.wait_for_url(lambda address: not address.endswith("/new"))
+        with changed_after_a_lost_answer(page, f"{path}/new"):
+            page.fill(f"#{name}", f"Second of {ada.name}")
         listed = page.request.get(browser.url + path).text()
         assert f"Second of {ada.name}" in listed and f"First of {ada.name}" not in listed
         assert kept(page) == []
+
+
+def test_a_contest_with_another_audience_replaces_the_one_whose_answer_was_lost(visit, people):
+    ada = people("ada")
+    season = ada.call("POST", "/v1/contests/seasons", json={"title": "Winter"})["id"]
+    with visit() as browser:
+        browser.expected = TROUBLES
+        page = browser.sign_in(ada, "/contests/new")
+        page.fill("#theme", f"Snow of {ada.name}")
+        page.fill("#deadline", TIME)
+        with changed_after_a_lost_answer(page, "/contests/new"):
+            page.select_option("#season_id", season)
+        contests = ada.call("GET", "/v1/contests")["contests"]
+        assert [contest["season_id"] for contest in contests if ada.name in contest["theme"]] == [season]
+
+
+@pytest.mark.parametrize("first", ["", "first sesame"])
+def test_a_link_with_another_password_replaces_the_one_whose_answer_was_lost(visit, people, first):
+    ada = people("ada")
+    with visit() as browser, visit() as guest:
+        browser.expected = guest.expected = TROUBLES
+        page = browser.sign_in(ada, "/settings/links")
+        page.fill("#password", first)
+        with changed_after_a_lost_answer(page, "/settings/links"):
+            page.fill("#password", "open sesame")
+            assert "sesame" not in page.evaluate("JSON.stringify(localStorage)")
+        [link] = ada.call("GET", "/v1/guest-links")["links"]
+        door = guest.page()
+        door.goto(link["url"])
+        door.fill("#password", "open sesame")
+        door.press("#password", "Enter")
+        expect(door.get_by_role("heading", name=ada.name)).to_be_visible()
+
+
+def test_a_page_of_buttons_stays_while_offline_and_after_a_lost_answer(visit, people):
+    ada = people("ada")
+    link = ada.call("POST", "/v1/guest-links", json={})["id"]
+    with visit(PHONE) as browser:
+        browser.expected = TROUBLES
+        page = browser.sign_in(ada, f"/settings/links/{link}")
+        page.locator(".question > summary").click()
+        browser.context.set_offline(True)
+        submit(page)
+        expect(page.locator(".notice")).to_have_text("No internet connection.")
+        browser.context.set_offline(False)
+        page.route("**/revoke", lose, times=1)
+        submit(page)
+        expect(page.locator(".notice")).to_contain_text(UNKNOWN)
+        assert ada.call("GET", "/v1/guest-links")["links"] == []
+        submit(page)
+        expect(page.get_by_role("alert").filter(has_text="revoked")).to_be_visible()
 
 
 def test_a_post_for_close_friends_is_found_after_a_reload(visit, people):

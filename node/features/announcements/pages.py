@@ -6,6 +6,7 @@ from cluster.partition.commands import Refused
 from node.features.announcements import actions
 from node.features.announcements.commands import TEXT_MAX, TITLE_MAX
 from node.features.announcements.views import view_announcements
+from node.http.idempotency import WITHDRAWAL_HEADER
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
@@ -42,7 +43,7 @@ async def make_announcement(node: Node, caller: Caller, web: Web, request: Reque
     fields = await web.session_form(request, PAGE, "announcements", once=caller)
     text = fields.get("text", "").replace("\r\n", "\n").strip()
     try:
-        await actions.announce(caller, fields.get("title", "").strip(), text)
+        announcement_id = await actions.announce(caller, fields.get("title", "").strip(), text)
     except (Refused, Problem) as refusal:
         return _page(
             node,
@@ -51,7 +52,7 @@ async def make_announcement(node: Node, caller: Caller, web: Web, request: Reque
             fields,
             admin_mistake(web.words(request), refusal, fields, conflict="admin_limit_reached"),
         )
-    return web.redirect(f"{PAGE}?{DONE}")
+    return web.redirect(f"{PAGE}?{DONE}").add(WITHDRAWAL_HEADER, f"{PAGE}/{announcement_id}")
 
 
 @routes.add("POST", f"{PAGE}/<id:announcement_id>", "Withdraw an announcement", admins_only=True)

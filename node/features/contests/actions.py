@@ -17,7 +17,7 @@ from node.features.contests.access import (
     visible_people,
 )
 from node.features.contests.commands import ChangeContest, CloseContest, CreateContest
-from node.features.contests.deletion_commands import MODERATOR, DeleteContest, DeleteSeason
+from node.features.contests.deletion_commands import MODERATOR, DeleteContest, DeleteSeason, WithdrawContest
 from node.features.contests.entry_commands import DecideEntry, KeepPriorities
 from node.features.contests.handover_commands import HandOverSeason, LiftRestrictions, NameOrganiser
 from node.features.contests.judge_commands import AddJudge, ChangeJudge, JudgeChange, KeepJudgeLink
@@ -127,6 +127,11 @@ async def delete_contest(caller: Caller, contest_id: int) -> None:
         caller.require_admin(moderators=True)
         await send(caller, contest_id, DeleteContest(MODERATOR, contest_id), grows=False, step="moderated")
         await caller.audit("delete_contest", str(contest_id))
+
+
+async def withdraw_contest(caller: Caller, contest_id: int) -> None:
+    """Delete a contest that nobody has entered. Raises Refused `not_found`, `forbidden`, `conflict`."""
+    await send(caller, contest_id, WithdrawContest(caller.user, contest_id), grows=False)
 
 
 async def decide_entry(

@@ -88,6 +88,10 @@ class DeleteContest(msgspec.Struct, array_like=True, frozen=True, tag=2939):
     contest: int
 
 
+class WithdrawContest(DeleteContest, frozen=True, tag=3401):
+    """Also refused `conflict` if somebody has entered."""
+
+
 class DeleteSeason(msgspec.Struct, array_like=True, frozen=True, tag=2940):
     """Deletes a season without contests. Refused `not_found`, `forbidden`, `conflict`."""
 
@@ -139,6 +143,13 @@ def delete_contest(apply: Apply, command: DeleteContest) -> None:
         SEASONS.put(apply, SeasonKey(access.contest.season), replace(access.season, contests=others))
     else:
         _end_season(apply, access.contest.season, access.season)
+
+
+def withdraw_contest(apply: Apply, command: WithdrawContest) -> None:
+    require_contest(apply, command.contest, command.organiser, organised=True)
+    if next(CONTEST_ENTRIES.scan(apply, command.contest), None):
+        raise Refused("conflict", "the contest has entries")
+    delete_contest(apply, command)
 
 
 def delete_season(apply: Apply, command: DeleteSeason) -> None:
@@ -315,7 +326,11 @@ def _without(users: tuple[int, ...], user: int) -> tuple[int, ...]:
 
 
 _Functions = dict[type, Callable[..., Any]]
-COMMANDS: Final[_Functions] = {DeleteContest: delete_contest, DeleteSeason: delete_season}
+COMMANDS: Final[_Functions] = {
+    DeleteContest: delete_contest,
+    WithdrawContest: withdraw_contest,
+    DeleteSeason: delete_season,
+}
 MESSAGES: Final[_Functions] = {ParticipantDeleted: participant_deleted, LeaverDeleted: leaver_deleted}
 WORK: Final[_Functions] = {
     ClearContest: clear_contest,

@@ -18,6 +18,7 @@ from node.features.contests.rows import AWARDS, ContestTerms
 from node.features.contests.scoring import valid_ballots
 from node.features.contests.views import summarise_contest, view_contest
 from node.features.member_groups.audience_views import group_choices, group_fields
+from node.http.idempotency import WITHDRAWAL_HEADER
 from node.http.pagination import PAGE_LIMIT
 from node.http.problems import checked_id
 from node.http.request import Request, Response
@@ -93,7 +94,8 @@ async def send_new_contest(caller: Caller, web: Web, request: Request) -> Respon
         contest_id = await actions.create_contest(caller, body.changes(), **body.placement())
     except (Refused, Problem) as error:
         return _form_page(caller.node, web, request, form, None, explain_refusal(web, request, error, form))
-    return web.redirect(f"/contests/{contest_id}")
+    page = f"/contests/{contest_id}"
+    return web.redirect(page).add(WITHDRAWAL_HEADER, f"{page}/delete?do=withdraw")
 
 
 @routes.add("POST", f"{CONTEST_PAGE}/edit", "Change a contest", publishes=True)
@@ -114,8 +116,9 @@ async def send_contest_changes(caller: Caller, web: Web, request: Request, conte
 
 @routes.add("POST", f"{CONTEST_PAGE}/delete", "Delete a contest")
 async def send_contest_deletion(caller: Caller, web: Web, request: Request, contest_id: int) -> Response:
-    await organiser_form(web, request, f"/contests/{contest_id}")
-    await actions.delete_contest(caller, contest_id)
+    form = await organiser_form(web, request, f"/contests/{contest_id}")
+    delete = actions.withdraw_contest if form.get("do") == "withdraw" else actions.delete_contest
+    await delete(caller, contest_id)
     return web.redirect("/contests")
 
 

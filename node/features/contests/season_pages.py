@@ -16,6 +16,7 @@ from node.features.contests.requests import SEASON_PAGE
 from node.features.contests.rows import SeasonTerms
 from node.features.contests.views import AssignedClass, assigned_classes, view_season
 from node.features.member_groups.audience_views import group_choices, parse_group_id
+from node.http.idempotency import WITHDRAWAL_HEADER
 from node.http.pagination import PAGE_LIMIT
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
@@ -97,7 +98,8 @@ async def send_new_season(caller: Caller, web: Web, request: Request) -> Respons
         )
     except (Refused, Problem) as error:
         return _form_page(caller.node, web, request, 0, form, explain_refusal(web, request, error, form))
-    return web.redirect(f"/contests/seasons/{season_id}")
+    page = f"/contests/seasons/{season_id}"
+    return web.redirect(page).add(WITHDRAWAL_HEADER, f"{page}/edit?do=delete")
 
 
 @routes.add("POST", f"{SEASON_PAGE}/edit", "Change or delete a season, or assign a class", publishes=True)

@@ -13,6 +13,7 @@ from node.features.guests import actions
 from node.features.guests.actions import PASSWORD_MIN
 from node.features.guests.views import own_link, own_links
 from node.features.sign_in.passwords import PASSWORD_MAX
+from node.http.idempotency import WITHDRAWAL_HEADER
 from node.http.problems import checked_id
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
@@ -95,7 +96,7 @@ async def make_link(node: Node, web: Web, request: Request, caller: Caller) -> R
             )  # fmt: skip
     except Refused as refusal:
         return show_links(node, web, request, post, fields, mistake_of(t, refusal, fields))
-    return web.redirect(f"{PAGE}/{link}")
+    return web.redirect(f"{PAGE}/{link}").add(WITHDRAWAL_HEADER, f"{PAGE}/{link}/revoke")
 
 
 @routes.add("GET", f"{PAGE}/<id:link_id>", "A link, to copy or to scan")

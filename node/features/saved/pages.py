@@ -11,6 +11,7 @@ from node.features.saved.commands import NAME_MAX
 from node.features.saved.reads import saved_of
 from node.features.saved.rows import EVERYTHING
 from node.features.saved.views import list_name, saved_page, view_collections
+from node.http.idempotency import WITHDRAWAL_HEADER
 from node.http.pagination import PAGE_LIMIT
 from node.http.problems import checked_id
 from node.http.request import Request, Response
@@ -115,4 +116,5 @@ async def save(caller: Caller, web: Web, request: Request, post_id: int) -> Resp
             web.words(request), refusal, fields, "name" if name else "", not_found="refusal_gone"
         )
         return _choice(caller.node, web, request, post_id, error, name)
-    return web.redirect(f"{SAVED}/{chosen}" if chosen else SAVED)
+    response = web.redirect(f"{SAVED}/{chosen}" if chosen else SAVED)
+    return response.add(WITHDRAWAL_HEADER, f"{SAVED}/{chosen}?do=delete") if name else response

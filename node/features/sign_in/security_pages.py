@@ -6,6 +6,7 @@ from cluster.partition.commands import Refused
 from node.features.sign_in.security_actions import AccountSecurity
 from node.features.sign_in.session_actions import Sessions
 from node.features.sign_in.views import list_keys, list_sessions, new_key_view, security_view
+from node.http.idempotency import WITHDRAWAL_HEADER
 from node.http.problem_mapping import problem_of
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
@@ -168,7 +169,7 @@ async def make_api_key(
         return await security_page(node, web, request, error._replace(field="name"), 422, fields)
     return private_page(
         web, request, "security_key.html", made=new_key_view(node.signer, viewer, name, scope, key)
-    )
+    ).add(WITHDRAWAL_HEADER, f"{PATH}/keys/{key.key}/remove")
 
 
 @routes.add("POST", f"{PATH}/keys/<id:key_id>/remove", "Delete an API key")

@@ -19,6 +19,7 @@ from node.features.sign_up.views import (
     invitation_views,
     own_invitations_view,
 )
+from node.http.idempotency import WITHDRAWAL_HEADER
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
 from node.http.routes import Routes
@@ -70,10 +71,10 @@ async def invite(node: Node, web: Web, request: Request, caller: Caller) -> Resp
     if not _offers_group(node, request, fields):
         return own_page(node, web, request, Mistake(t("invitation_group_refused")), note)
     try:
-        await invite_as_member(caller, note, parse_group_id(fields.get("group")) or 0)
+        invitation_id = await invite_as_member(caller, note, parse_group_id(fields.get("group")) or 0)
     except (Refused, Problem) as refusal:
         return own_page(node, web, request, mistake_of(t, refusal, fields), note)
-    return web.redirect(INVITE)
+    return web.redirect(INVITE).add(WITHDRAWAL_HEADER, f"{INVITE}/{invitation_id}/revoke")
 
 
 @routes.add("POST", f"{INVITE}/<id:invitation_id>/revoke", "Revoke one of your invitations")
@@ -112,11 +113,13 @@ async def make_invitation(node: Node, web: Web, request: Request, caller: Caller
         return invitations_page(node, web, request, fields, Mistake(t("field_choose"), "days"))
     try:
         uses = typed_number(t, fields, "uses", 1, invitation_commands.USES_MAX)
-        await invite_as_admin(caller, uses, int(days), note, parse_group_id(fields.get("group")) or 0)
+        group_id = parse_group_id(fields.get("group")) or 0
+        invitation_id = await invite_as_admin(caller, uses, int(days), note, group_id)
     except (Refused, Problem) as refusal:
         error = admin_mistake(t, refusal, fields, conflict="admin_limit_reached")
         return invitations_page(node, web, request, fields, error)
-    return web.redirect(f"{INVITATIONS}?{DONE}")
+    withdrawal = f"{INVITATIONS}/{invitation_id}/revoke"
+    return web.redirect(f"{INVITATIONS}?{DONE}").add(WITHDRAWAL_HEADER, withdrawal)
 
 
 @routes.add("POST", f"{INVITATIONS}/<id:invitation_id>/revoke", "Revoke an invitation", admins_only=True)

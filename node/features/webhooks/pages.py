@@ -15,6 +15,7 @@ from node.features.webhooks.views import (
     webhook_with_attempts,
     webhook_with_secret,
 )
+from node.http.idempotency import WITHDRAWAL_HEADER
 from node.http.problems import of_validation
 from node.http.request import Request, Response
 from node.http.request_checks import WEB
@@ -71,7 +72,8 @@ async def make_webhook(node: Node, web: Web, request: Request, caller: Caller) -
         keys = {"conflict": "webhooks_full", "not_found": "webhook_no_topic"}
         return _list(node, web, request, fields, mistake_of(t, refusal, fields, field, **keys))
     created = webhook_with_secret(node, request.viewer, hook)
-    return private_page(web, request, "webhook_secret.html", made=created)
+    response = private_page(web, request, "webhook_secret.html", made=created)
+    return response.add(WITHDRAWAL_HEADER, f"{PAGE}/{created.id}?do=delete")
 
 
 @routes.add("GET", f"{PAGE}/<id:webhook_id>", "A webhook with the latest attempts")

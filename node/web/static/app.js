@@ -32,7 +32,7 @@ const TAKES_OVER = {
   "new-passkey": "./security.js",
   "print-button": "./security.js",
 };
-const FIELDS = "form[method]:not([method=get], [data-unkept]) :is(input, select, textarea):not([type=hidden])";
+const FIELDS = "form[method]:not([method=get], [data-unkept]) :is(input:not([type=hidden]), select, textarea, [name=attempt])";
 const LOOK_MS = 2000;
 const page = document.documentElement.dataset; // `kept` is set if the service worker shows a saved copy
 const kept = "kept" in page;
@@ -106,8 +106,18 @@ const loaded = new Promise((resolve) => (document.readyState === "complete" ? re
 loaded.then(afterPhotos);
 const loadModules = () => Promise.all(Object.keys(TAKES_OVER).filter((name) => document.querySelector(name)).map((name) => import(TAKES_OVER[name])));
 const parsed = new Promise((resolve) => addEventListener("DOMContentLoaded", resolve)); // The page's own scripts have run.
+const watchForms = () => import("./plain_forms.js").then((forms) => (forms.watchForms(loadModules), forms));
+// A page whose forms are only buttons loads the script that sends them when one is pressed.
+async function sendFirst(event) {
+  if (event.defaultPrevented || !event.target.matches("[method=post]:not([data-unkept])")) return;
+  event.preventDefault();
+  if (!navigator.onLine) return announce(t("no_network"), { wrong: true });
+  await watchForms().catch((error) => console.warn("a script is missing:", error.message));
+  removeEventListener("submit", sendFirst);
+  setTimeout(() => event.target.requestSubmit(event.submitter)); // after this event
+}
 Promise.all([loadModules(), parsed])
-  .then(() => document.querySelector(FIELDS) && import("./plain_forms.js").then(({ watchForms }) => watchForms(loadModules)))
+  .then(() => (document.querySelector(FIELDS) ? watchForms().then(({ keepForms }) => keepForms()) : addEventListener("submit", sendFirst)))
   .then(() => CSS.supports("field-sizing", "content") || import("./grow.js")) // after drafts have been restored
   .then(() => document.querySelector(".feed-page video-player") && loaded.then(() => import("./video_player.js")))
   .then(() => (page.ready = ""));

@@ -120,7 +120,7 @@ class PostComments extends HTMLElement {
     tellProblem(this.wrong, null);
     try {
       const isJoined = Boolean(this.joined) && typed.startsWith(this.joined);
-      const earlier = keeper.request && (await keeper.settle(!isJoined));
+      const earlier = keeper.request && (await keeper.settle(() => !isJoined));
       if (earlier && isJoined) {
         keeper.forget();
         [this.field.value, this.joined] = [typed.slice(this.joined.length), ""];

@@ -18,8 +18,9 @@ import { t } from "./words.js";
  * @typedef {object} Request
  * @property {string} key
  * @property {string} path
- * @property {any} body null if it has a password or a file; then only its key prevents a second one
+ * @property {any} body null if it has a file, or has a password and was restored; then only its key prevents a second one
  * @property {string} entries of the form when it was sent
+ * @property {string} [secrets] the passwords in its body, with which neither is stored
  * @property {number} at
  * @property {boolean} [isDoubtful] The person may know that it has arrived, so other entries may be for something new.
  */
@@ -103,13 +104,26 @@ export class Keeper {
       values: this.options.creates ? values : differing(values, this.defaults),
       files: [...new Set([...this.missing, ...this.files])],
       extra: this.options.extra?.() ?? {},
-      hasSecret: this.lacksSecret || secretsOf(this.form).some(({ value }) => value),
+      hasSecret: this.lacksSecret || Boolean(this.secrets),
     };
+  }
+
+  get secrets() {
+    return secretsOf(this.form).map(({ value }) => value).join("") || undefined;
   }
 
   get hasEntries() {
     const { values, files, extra } = this.entries;
     return files.length + Object.keys({ ...differing(values, this.defaults), ...extra }).length > 0;
+  }
+
+  get isFilled() {
+    return this.hasEntries || Boolean(this.secrets);
+  }
+
+  /** @param {Request} request */
+  differsFrom({ entries, secrets }) {
+    return entries !== JSON.stringify(this.entries) || secrets !== this.secrets;
   }
 
   get isEmpty() {
@@ -195,10 +209,11 @@ export class Keeper {
       if (this.missing.every((name) => this.files.includes(name))) this.missing = [];
       this.showNote();
     }
-    if (this.request && !this.hasEntries) this.request.isDoubtful = true;
+    if (this.request && !this.isFilled && this.differsFrom(this.request)) this.request.isDoubtful = true;
     this.isOwn = !this.isEmpty;
     if (me.id && lastHere() !== me.id) return; // The user has signed out in another tab.
-    const { entries, request } = this;
+    const { entries } = this;
+    const request = this.request?.secrets ? { ...this.request, body: null, secrets: undefined } : this.request;
     if (this.isOwn) retain(store, this.place, { ...entries, request, base: baseOf(this.defaults, entries.values), at: Date.now(), isLeft });
     else store.removeItem(this.place);
   }
@@ -241,12 +256,12 @@ export class Keeper {
    * @param {any} body
    * @returns {Promise<any>}
    */
-  async send(path, body, { isStorable = true } = {}) {
+  async send(path, body, { hasFiles = false } = {}) {
     if (!navigator.onLine) throw new Unreachable("offline");
     this.watching.abort();
     const before = this.request;
-    const request = { key: before?.key ?? attempt(), path, body, entries: JSON.stringify(this.entries), at: Date.now() };
-    this.request = { ...request, body: isStorable ? body : null };
+    const request = { key: before?.key ?? attempt(), path, body, entries: JSON.stringify(this.entries), secrets: this.secrets, at: Date.now() };
+    this.request = { ...request, body: hasFiles ? null : body };
     this.save();
     try {
       this.response = { result: await (this.options.transport ?? post)(request, false) };
@@ -265,16 +280,17 @@ export class Keeper {
   /**
    * Resolves with what an earlier request has created, if the entries are meant for that, or else with null. Throws Unsure
    * while that is unknown.
+   * @param {(arrival: Arrival) => boolean} isCorrectable
    * @returns {Promise<Arrival | null>}
    */
-  async settle(isEditable = true) {
+  async settle(isCorrectable = () => true) {
     this.watching.abort();
     const arrival = await this.probe().catch((error) => {
       this.watch(false);
       throw ENDED.includes(error.code) ? error : this.unsure();
     });
     const { request, files } = this;
-    if (!request || !arrival?.isChanged || !isEditable) return arrival;
+    if (!request || !arrival?.isChanged || !isCorrectable(arrival)) return arrival;
     const sent = JSON.parse(request.entries);
     const hasOtherFiles = sent.files.length && files.length && !files.some((name) => sent.files.includes(name));
     const isRetry = !request.isDoubtful && !hasOtherFiles && Date.now() - request.at < CORRECTION_MS;
@@ -314,7 +330,7 @@ export class Keeper {
     try {
       const response = this.response ?? { result: await (this.options.transport ?? post)(request, true) };
       if (request === this.request) this.response = response;
-      return { body: request.body, result: response.result, isChanged: request.entries !== JSON.stringify(this.entries) };
+      return { body: request.body, result: response.result, isChanged: this.differsFrom(request) };
     } catch (error) {
       if (!isRefusal(error)) throw error;
       if (request === this.request) this.drop();
@@ -330,7 +346,7 @@ export class Keeper {
       if (signal.aborted) return;
       if (arrival === undefined) continue;
       if (this.request) this.request.isDoubtful = true;
-      if (arrival && !(arrival.isChanged && this.hasEntries)) this.options.arrived?.(arrival, isRestored || arrival.isChanged);
+      if (arrival && !(arrival.isChanged && this.isFilled)) this.options.arrived?.(arrival, isRestored || arrival.isChanged);
       else this.options.tell?.(arrival ? new Unsure(t("form_arrived_changed")) : new Told(t("form_not_sent")));
       return;
     }
@@ -354,7 +370,7 @@ async function isCorrection({ values, files }, form) {
 }
 
 /** @param {any} error Whether the server has judged the request itself, and not its session or its moment. */
-const isRefusal = ({ status, isUnknown, code }) => status < 500 && status !== 429 && !isUnknown && !ENDED.includes(code) && code !== "session_too_old";
+export const isRefusal = ({ status, isUnknown, code }) => status < 500 && status !== 429 && !isUnknown && !ENDED.includes(code) && code !== "session_too_old";
 
 for (const place of Object.keys(store)) {
   if (place.startsWith(PREFIX) && !(Date.now() - recall(store, place)?.at < KEPT_MS)) store.removeItem(place);

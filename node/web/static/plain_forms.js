@@ -3,19 +3,21 @@
 // so that the page stays if the network fails, and shows the response as the browser would.
 //
 // A form that creates something has the field `attempt`. With `data-editable`, changes after a lost response are sent to
-// `…/ID/edit` in place of `…/new`; the attribute's value names the fields that cannot be changed there.
+// `…/ID/edit` in place of `…/new`; the attribute's value names the fields that cannot be changed there. Otherwise what it has
+// created is withdrawn, if the response says how, and created anew.
 
 import { ROOT, parsePage } from "./addresses.js";
+import { announce } from "./announce.js";
 import { Refused, Unreachable, transferSigned } from "./api.js";
 import { h, hold, me } from "./dom.js";
-import { Keeper, keeperOf } from "./form_keeper.js";
+import { Keeper, isRefusal, keeperOf } from "./form_keeper.js";
 import { entriesOf, secretsOf } from "./form_values.js";
-import { Told, outcomeOf, tellProblem } from "./problems.js";
+import { Told, outcomeOf, problemLine, tellProblem } from "./problems.js";
 import { tellTimes } from "./times.js";
 import { t } from "./words.js";
 
 /** @typedef {[string, FormDataEntryValue][]} Fields */
-/** @typedef {{ path: string, page?: undefined } | { page: Document, path?: undefined }} Answer a redirect or a page */
+/** @typedef {({ path: string, page?: undefined } | { page: Document, path?: undefined }) & { withdrawal?: string | null }} Answer a redirect or a page */
 
 const ANSWER_MS = 45000; // for a form without files
 const ID_MAX = 40; // characters; a longer hidden value is content, such as a list of members
@@ -58,11 +60,12 @@ async function transmit(path, fields, { isProbe, onprogress, isMultipart }) {
   const headers = { "Heliograph-Form": "true", ...(isProbe && { "Heliograph-Probe": "true" }) };
   const options = { headers, onprogress, answerMs: isMultipart ? undefined : ANSWER_MS };
   const response = await transferSigned("POST", path, body, /** @type {any} */ (options));
-  const location = response.getResponseHeader("Location");
-  if (location) return { path: pathOf(location) + (location.includes("#") ? "" : new URL(path, origin).hash) };
+  const [location, withdrawal] = ["Location", "Heliograph-Withdrawal"].map((name) => response.getResponseHeader(name));
+  if (location && URL.canParse(location)) return { path: location }; // of an identity provider
+  if (location) return { path: pathOf(location) + (location.includes("#") ? "" : new URL(path, origin).hash), withdrawal };
   const page = parsePage(response.responseText);
   if (response.status >= 400) throw Object.assign(new Refused(response.status, {}), { page });
-  return { page };
+  return { page, withdrawal };
 }
 
 /**
@@ -71,7 +74,7 @@ async function transmit(path, fields, { isProbe, onprogress, isMultipart }) {
  */
 function go(path) {
   const isHere = (ROOT + path).split("#")[0] === location.pathname + location.search;
-  location.assign(ROOT + path);
+  location.assign(URL.canParse(path) ? path : ROOT + path);
   if (isHere && path.includes("#")) location.reload(); // A fragment alone loads nothing.
   return new Promise((resolve) => {
     setTimeout(resolve, ANSWER_MS);
@@ -116,6 +119,7 @@ async function show(page) {
  * @param {Error | null} error
  */
 function tell(form, error) {
+  if (!entriesOf(form).length) return void (error && announce(problemLine(error), { wrong: true })); // A button has no room for a sentence.
   let place = form.querySelector(".wrong.outcome");
   if (!place && error) place = form.appendChild(h("p", { class: "wrong outcome", role: "alert" }));
   if (place) tellProblem(place, error);
@@ -154,6 +158,20 @@ function keep(form) {
 const sending = new WeakMap();
 
 /**
+ * Resolves with whether the thing is gone; others may depend on it by now.
+ * @param {string} address
+ */
+async function withdraw(address) {
+  const [path, query] = address.split("?");
+  try {
+    return Boolean(await transmit(path, [...new URLSearchParams(query)], {}));
+  } catch (/** @type {any} */ error) {
+    if (!isRefusal(error)) throw outcomeOf(error);
+    return error.status === 404;
+  }
+}
+
+/**
  * Send a form. Throws like `Keeper.send`, or with the `page` of a refusal.
  * @param {HTMLFormElement} form
  * @param {FormData} data
@@ -170,12 +188,14 @@ export async function sendForm(form, data, { path = actionOf(form), onprogress }
   sending.set(form, options);
   const before = new URLSearchParams(keeper.request?.body ?? []);
   const isEditable = form.dataset.editable?.split(" ").every((name) => before.get(name) === data.get(name)) ?? false;
-  const earlier = await keeper.settle(isEditable);
-  if (!earlier) return keeper.send(path, fields, { isStorable: !options.isMultipart && !secretsOf(form).some(({ value }) => value) });
+  const earlier = await keeper.settle(({ result }) => isEditable || Boolean(result.withdrawal));
+  if (!earlier) return keeper.send(path, fields, { hasFiles: options.isMultipart });
   if (!earlier.isChanged) return earlier.result;
   const [id] = earlier.result.path?.match(/(?<=\/)\d+/) ?? [];
   if (id && isEditable) return (await keeper.correct(repeatable(path.replace(/new$/, `${id}/edit`), fields))) ?? sendForm(form, data, { path, onprogress });
+  const isWithdrawn = earlier.result.withdrawal && (await withdraw(earlier.result.withdrawal));
   keeper.drop();
+  if (isWithdrawn) return sendForm(form, data, { path, onprogress });
   if (earlier.result.path) keeper.link(earlier.result.path);
   throw new Told(t("form_repeated"));
 }
@@ -184,10 +204,10 @@ export async function sendForm(form, data, { path = actionOf(form), onprogress }
 async function submit(event) {
   const form = /** @type {HTMLFormElement} */ (event.target);
   const button = event.submitter ?? form;
-  const keeper = keeperOf(form);
+  const isOwn = keeperOf(form) || !(entriesOf(form).length || form.matches("[data-unkept]"));
   // The service worker and password managers must see a sign-in.
-  const isDoor = !me.id && (secretsOf(form).length > 0 || actionOf(form).startsWith("/sign-"));
-  if (event.defaultPrevented || !keeper || isDoor || form.getAttribute("method") !== "post") return;
+  const isDoor = (!me.id && secretsOf(form).length > 0) || actionOf(form).startsWith("/sign-");
+  if (event.defaultPrevented || !isOwn || isDoor || form.getAttribute("method") !== "post") return;
   event.preventDefault();
   if (form.ariaBusy) return;
   form.ariaBusy = "true";
@@ -198,6 +218,7 @@ async function submit(event) {
   } catch (/** @type {any} */ error) {
     if (!error.page) tell(form, error);
     else {
+      const keeper = keep(form);
       await show(error.page);
       if (keeper.response) keeper.forget(); // The page edits what the form has created.
     }
@@ -208,17 +229,17 @@ async function submit(event) {
 }
 
 /** The editor of a post makes its keeper when it has loaded the photos. */
-function keepForms() {
+export function keepForms() {
   for (const form of document.querySelectorAll("form")) {
     const isSignIn = !me.id && form.querySelector('[autocomplete="current-password"]');
-    if (form.matches('[method="post"], [method="dialog"]') && !form.matches("[data-unkept], :is(dialog, edit-post) *") && !isSignIn && entriesOf(form).length) keep(form);
+    const hasState = entriesOf(form).length || form.querySelector('[name="attempt"]');
+    if (form.matches('[method="post"], [method="dialog"]') && !form.matches("[data-unkept], :is(dialog, edit-post) *") && !isSignIn && hasState) keep(form);
   }
 }
 
 /** @param {typeof loadModules} load loads the modules of the elements that the page has */
 export function watchForms(load) {
   loadModules = load;
-  keepForms();
   addEventListener("submit", submit);
   // A shown response has no address of its own, and may contain a secret.
   addEventListener("popstate", () => shownPages && !location.hash && location.reload());

@@ -1,8 +1,13 @@
 """A form that creates something takes effect once, and a probe finds out whether a request has arrived."""
 
+import re
+from urllib.parse import parse_qsl
+
 import pytest
 
 from tests.node.features.answers import problem
+from tests.node.features.contests.clubs import enter
+from tests.node.features.sign_up.test_pages import admin_visitor
 from tests.node.web.visitors import Elements, Visitor
 
 SCRIPT = {"Heliograph-Form": "true"}
@@ -18,6 +23,20 @@ CREATING = {
     "/messages/new": {"name": "Walk", "people": "bob"},
     "/messages/to/bob": {"text": "Walk"},
 }
+# Forms whose results cannot be edited: where they go, their page, their entries, and where they are listed.
+WITHDRAWN = [
+    *((path, path, CREATING[path], "/contests") for path in ("/contests/new", "/contests/seasons/new")),
+    ("/settings/links", "/settings/links", {}, "/settings/links"),
+    ("/settings/security/keys", "/settings/security", {"name": "Walk"}, "/settings/security"),
+    ("/settings/webhooks", "/settings/webhooks", {"url": "https://example.org/"}, "/settings/webhooks"),
+    ("/admin/invitations", "/admin/invitations", {"days": "7", "uses": "1"}, "/admin/invitations"),
+    (
+        "/admin/announcements",
+        "/admin/announcements",
+        {"title": "Walk", "text": "Now"},
+        "/admin/announcements",
+    ),
+]
 
 
 def hidden_fields(page):
@@ -53,6 +72,35 @@ async def test_a_form_that_is_sent_again_creates_nothing(node, path):
         assert kept == changed | {"attempt": kept["attempt"]}
         second = await ada.http.post(path, data=kept)
         assert "Talk" in (await ada.get(second.headers["Location"])).text
+
+
+def withdrawal_of(response, fields):
+    path, _, query = response.headers["Heliograph-Withdrawal"].partition("?")
+    return {"url": path, "data": {"csrf": fields["csrf"], **dict(parse_qsl(query))}, "headers": SCRIPT}
+
+
+@pytest.mark.parametrize(("path", "page", "entries", "listed"), WITHDRAWN)
+async def test_a_response_says_how_to_withdraw_what_its_form_has_created(node, path, page, entries, listed):
+    async with Visitor(node) as ada:
+        await admin_visitor(node, ada)
+        fields = hidden_fields(await ada.get(page)) | entries
+        created = await ada.http.post(path, data=fields, headers=SCRIPT)
+        withdrawal = withdrawal_of(created, fields)
+        [created_id] = re.findall(r"\d+", withdrawal["url"])
+        assert f"/{created_id}" in (await ada.get(listed)).text
+        assert (await ada.http.post(**withdrawal)).status_code == 204
+        assert f"/{created_id}" not in (await ada.get(listed)).text
+
+
+async def test_a_contest_is_not_withdrawn_once_somebody_has_entered(node):
+    bob = await node.sign_up("bob")
+    async with Visitor(node) as ada:
+        await ada.sign_up("ada")
+        fields = hidden_fields(await ada.get("/contests/new")) | CREATING["/contests/new"]
+        created = await ada.http.post("/contests/new", data=fields, headers=SCRIPT)
+        await enter(bob, f"/v1{created.headers['Location']}", "Swan")
+        problem(await ada.http.post(**withdrawal_of(created, fields)), 409, "conflict")
+        assert len((await bob.call("GET", "/v1/contests"))["contests"]) == 1
 
 
 async def test_a_script_gets_redirects_and_problems_as_data(node):

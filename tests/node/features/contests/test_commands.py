@@ -6,7 +6,7 @@ from msgspec.structs import replace
 from node.features.contests import rows as tables
 from node.features.contests.access import require_contest, require_season, shown_entries
 from node.features.contests.commands import ChangeContest, CloseContest, CloseDueContests, CreateContest
-from node.features.contests.deletion_commands import DeleteContest, DeleteSeason
+from node.features.contests.deletion_commands import DeleteContest, DeleteSeason, WithdrawContest
 from node.features.contests.entry_commands import (
     DecideEntry,
     EntryFields,
@@ -87,6 +87,7 @@ def test_only_organisers_run_a_contest(network, ann, bob):
     for step in (
         (CloseContest,), (EndMarking,), (PublishResults,), (DeleteContest,), (ChangeContest, show.terms),
         (DecideEntry, entry), (KeepPriorities, 1), (AddJudge, "Me"), (ChangeJudge, judge, "renew"),
+        (WithdrawContest,),
     ):  # fmt: skip
         refused("forbidden", show.do, *step, by=bob)
     for command in (
