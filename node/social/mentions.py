@@ -79,9 +79,18 @@ class TellTagged(msgspec.Struct, array_like=True, frozen=True, tag=1300):
     post: int
 
 
+class FormerMentions(msgspec.Struct, array_like=True, frozen=True):
+    """The mentions of a caption that the library has replaced, for its *Undo*."""
+
+    caption: bytes  # its digest
+    waiting: tuple[int, ...]
+    times: tuple[tuple[str, int], ...]  # as in `MentionTimes`
+
+
 class PostMentions(msgspec.Struct, array_like=True, frozen=True):
     waiting: tuple[int, ...]
     notified: tuple[int, ...]
+    former: FormerMentions | None = None  # until the next caption. Only from level 14 on
 
 
 class CommentLinks(msgspec.Struct, array_like=True, frozen=True):
@@ -92,17 +101,17 @@ class CommentLinks(msgspec.Struct, array_like=True, frozen=True):
     parent: int = 0  # the answered comment, unless that is `first`. Only from level 11 on
 
 
-POST_MENTIONS: Final = Table(PostMentionsKey, Codec(PostMentions))
+POST_MENTIONS: Final = Table(PostMentionsKey, GrownCodec(PostMentions))
 PEOPLE_TAGS: Final = Table(PeopleTagsKey, Codec(PeopleTags))
 COMMENT_LINKS: Final = Table(CommentLinksKey, GrownCodec(CommentLinks))
 REPLIES: Final = Table(ReplyKey, Codec(Present))
-_NOBODY: Final = PostMentions((), ())
+NO_MENTIONS: Final = PostMentions((), ())
 
 
 # --- captions ------------------------------------------------------------------------------------------
 def set_mentions(apply: Apply, post_id: int, people: tuple[int, ...]) -> None:
     """Store whom a new caption mentions."""
-    before = POST_MENTIONS.get(apply, PostMentionsKey(post_id)) or _NOBODY
+    before = POST_MENTIONS.get(apply, PostMentionsKey(post_id)) or NO_MENTIONS
     new = [person for person in dict.fromkeys(people[:MENTIONS_MAX]) if person not in before.notified]
     _put(
         apply,
@@ -152,7 +161,7 @@ def tell_tagged_later(apply: Apply, post_id: int) -> None:
 def _put(apply: Apply, post_id: int, before: PostMentions, after: PostMentions) -> None:
     if after == before:
         return
-    if after == _NOBODY:
+    if after == NO_MENTIONS:
         POST_MENTIONS.delete(apply, PostMentionsKey(post_id))
     else:
         POST_MENTIONS.put(apply, PostMentionsKey(post_id), after)

@@ -18,6 +18,7 @@ from cluster.partition.apply import Apply
 from cluster.partition.commands import Refused
 from node.features.album_access.rows import ALBUM_PHOTOS, AlbumPhoto, AlbumPhotoKey, require_open_album
 from node.features.albums.upload_commands import add_many
+from node.features.library.caption_rows import replace_caption
 from node.features.library.reads import (
     Photo,
     check_reusable,
@@ -193,8 +194,6 @@ def edit_posts(apply: Apply, command: EditPosts) -> list[Step]:
     check_text("caption", command.caption or "", CAPTION_MAX)
     choices = Choices(license=command.license, audience=command.audience)
     changed_more(PostMore(), choices, apply.level)
-    if command.caption is not None:  # One request must not notify somebody a thousand times.
-        choices = replace(choices, mentions=())
     edit_each = EditPost(0, 0, command.caption, command.hashtags, None, (), choices=choices)
 
     def edit(post_id: int) -> None:
@@ -202,9 +201,12 @@ def edit_posts(apply: Apply, command: EditPosts) -> list[Step]:
         author = acting_author(apply, post_id, command.user)
         if author != command.user and (command.license, command.audience) != (None, None):
             raise Refused("forbidden", IS_HELD)
-        require_own_post(apply, post_id, author)
+        post = require_own_post(apply, post_id, author)
         require_unlocked(apply, post_id)
-        edit_post(apply, replace(edit_each, actor=author, post=post_id))
+        if command.caption is None:
+            edit_post(apply, replace(edit_each, actor=author, post=post_id))
+        else:
+            replace_caption(apply, post, replace(edit_each, actor=author, post=post_id))
         if command.audience is not None:
             end_claim(apply, post_id)
 
