@@ -8,6 +8,7 @@ from playwright.sync_api import expect
 from tests.browser.conftest import DESK, PHONE
 from tests.browser.test_explore import PICTURES
 from tests.browser.test_quality import serious_findings
+from tests.browser.test_trouble import lose
 from tests.node.features.library.test_api import photo
 from tests.node.features.video.sample_videos import video
 
@@ -200,6 +201,56 @@ def test_a_change_reaches_only_this_search_and_can_be_undone(visit, people, url)
         page.get_by_role("button", name="Continue").tap()
         expect(report).to_contain_text("1 photo is in the album.")
         assert [use["title"] for use in ada.call("GET", f"/v1/library/{own}")["uses"]] == ["Birds"]
+
+
+def described(people):
+    """Return a photographer, the id of her photo, and a function that reads its caption and time."""
+    ada, files = people("ada", "Ada"), {"photo": ("Coot.jpg", photo(1, taken="2020:03:01 10:00:00"))}
+    own = ada.call("POST", "/v1/library", files=files, data={"caption": "Coot"})["id"]
+    return ada, own, lambda: [ada.call("GET", f"/v1/library/{own}")[name] for name in ("caption", "taken")]
+
+
+@pytest.mark.release
+@pytest.mark.parametrize(("action", "label"), [("Set caption", "Caption"), ("Set time taken", "Time taken")])
+def test_the_dialog_undoes_from_its_preview_after_a_lost_answer(visit, people, action, label):
+    ada, _, values = described(people)
+    before = values()
+    with visit() as browser:
+        browser.expected = ["ERR_FAILED"]
+        page = browser.sign_in(ada, "/library")
+        page.get_by_label("Select: Coot.jpg").click()
+        page.locator(".library-actions summary").click()
+        page.get_by_role("button", name=action).click()
+        page.get_by_role("dialog").get_by_label(label, exact=True).fill("1998-07-12 18:30")
+        page.route("**/v1/library/change", lose, times=1)
+        page.get_by_role("button", name="Continue").click()
+        report = page.locator(".library-report")
+        expect(report).to_contain_text("1 photo was changed.")
+        assert values() != before
+        report.get_by_role("button", name="Undo").click()
+        expect(report).to_contain_text("1 photo was restored.")
+        assert values() == before
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("has_scripts", [True, False])
+def test_the_page_undoes_after_a_lost_answer(visit, people, has_scripts):
+    ada, own, values = described(people)
+    before = values()
+    with visit(java_script_enabled=has_scripts) as browser:
+        browser.expected = ["ERR_FAILED"]
+        page = browser.sign_in(ada, f"/library/change?action=caption&media={own}")
+        page.get_by_label("Caption", exact=True).fill("Heron")
+        page.route("**/library/change", lose, times=1)
+        with page.expect_event("requestfailed"):
+            page.get_by_role("button", name="Continue").click()
+        assert values()[0] == "Heron"
+        if not has_scripts:
+            page.wait_for_url("chrome-error://**")
+        page.reload()  # The browser or the form's keeper sends the form again.
+        page.get_by_role("button", name="Undo").click()
+        page.wait_for_url("**/library?changed=1")
+        assert values() == before
 
 
 @pytest.mark.release

@@ -26,7 +26,6 @@ from node.features.library.commands import (
 )
 from node.features.library.reads import Photo
 from node.features.library.step_actions import Failures, Planned, Planner, fail, plan_photos, send_items
-from node.features.media.typed_facts import TypedFacts, stored_values
 from node.features.posts.choices import checked_license
 from node.features.posts.text_actions import publish_file_texts, set_keywords
 from node.features.trash import actions as trash
@@ -91,17 +90,14 @@ async def _planner(caller: Caller, change: LibraryChange, selected: set[int]) ->
             checked_license(_given("license", change.license))
             return plans.for_license
         case "taken":
-            _taken(change)
+            _given("taken", change.taken)
+            change.stored_time()
             return plans.for_medium
         case "keywords":
             adds = _given("keywords", change.keywords) and change.keyword_mode != "remove"
             return plans.for_keywords if adds else plans.for_medium
         case _:
             return partial(plans.for_caption, _given("caption", change.caption))
-
-
-def _taken(change: LibraryChange) -> str:
-    return str(stored_values(TypedFacts(taken=_given("taken", change.taken)))["taken"])
 
 
 async def change_photos(caller: Caller, change: LibraryChange) -> Changed:
@@ -120,11 +116,11 @@ async def change_photos(caller: Caller, change: LibraryChange) -> Changed:
         case "file_texts":
             failures |= await publish_file_texts(caller, ids, bool(change.file_texts))
         case "taken" | "shift":
-            taken = _taken(change) if change.action == "taken" else None
+            taken = change.stored_time() if change.action == "taken" else None
             await _set_times(caller, planned, SetTimesTaken(caller.user, (), taken, change.shift_s or 0))
         case "caption":
             caption = change.caption or ""
-            # The form opens with the present caption, and writing that again would drop its mentions.
+            # The form opens with the present caption, and below level 14 that would drop its mentions.
             if any(
                 post.caption != caption for plan in planned.plans.values() for post in plan.posts.values()
             ):

@@ -8,7 +8,7 @@ import msgspec
 from cluster.partition.commands import Refused
 from node.features.library.actions import Changed
 from node.features.library.changes import LibraryChange
-from node.features.library.present_values import count_erased, undoing_changes
+from node.features.library.present_values import Value, count_erased, undoing_changes
 from node.features.library.reads import Photo
 from node.features.library.step_actions import Planned
 from node.features.trash.actions import Done, has_trash
@@ -100,8 +100,13 @@ def view_preview(node: Node, change: LibraryChange, planned: Planned) -> Library
     )
 
 
-def view_results(changed: Changed, t: Words | None, change: LibraryChange | None = None) -> LibraryResults:
-    """With the `change`, the results say how to undo it."""
+def view_results(
+    changed: Changed,
+    t: Words | None,
+    change: LibraryChange | None = None,
+    earlier: Mapping[int, Value] | None = None,
+) -> LibraryResults:
+    """With the `change`, the results say how to undo it. `earlier` is that of `undoing_changes`."""
     passed = (photo for id, photo in changed.photos.items() if id not in changed.failures)
     outcomes = changed.trashed.outcomes if changed.trashed else ()
     return LibraryResults(
@@ -109,5 +114,5 @@ def view_results(changed: Changed, t: Words | None, change: LibraryChange | None
         len(changed.failures),
         tuple(dict.fromkeys(str(outcome.item.id) for outcome in outcomes if not outcome.code)),
         changed.trashed.done if changed.trashed else None,
-        undoing_changes(change, passed) if change else (),
+        undoing_changes(change, passed, earlier) if change else (),
     )

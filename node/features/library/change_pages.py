@@ -3,7 +3,7 @@
 With scripts, `static/library_changes.js` shows the fields of this form in a dialog, and calls the API.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from functools import partial
 from itertools import islice
 from typing import Any, Final, get_args
@@ -27,8 +27,8 @@ from node.features.library.forms import (
     chosen_ids,
     ticked_ids,
 )
-from node.features.library.present_values import present_fields
-from node.features.library.reads import photos_among
+from node.features.library.present_values import Value, present_fields, values_by_id
+from node.features.library.reads import Photo, photos_among
 from node.features.library.viewers import Uses
 from node.features.library.views import view_album_choice
 from node.features.member_groups.audience_views import group_choices
@@ -50,6 +50,8 @@ CHANGE: Final = f"{LIBRARY}/change"
 ALBUMS_OFFERED_MAX: Final = 100  # a filter finds the others
 NEW_ALBUM: Final = "new"  # in place of an album's id
 UNDO_BYTES_MAX: Final = 1 << 20  # enough for long captions of all photos of a page
+# The field with the values from before the change. Scripts know a form again although its `shown_…` differ.
+EARLIER: Final = "shown_values"
 
 routes = Routes(WEB)
 
@@ -92,6 +94,7 @@ def _form(
             fields = {
                 **present_fields(action, photos),
                 **{name: text for name, text in fields.items() if text},
+                EARLIER: _earlier_field(action, photos),
             }
         uses = Uses(rows, user)
         return web.page(
@@ -103,13 +106,31 @@ def _form(
         )  # fmt: skip
 
 
+def _earlier_field(action: str, photos: Iterable[Photo]) -> str:
+    """Return "" if the values would make the form too large. A browser sends up to three bytes for each."""
+    values = msgspec.json.encode(values_by_id(action, photos))
+    return values.decode() if 3 * len(values) <= UNDO_BYTES_MAX else ""
+
+
+def _earlier_values(fields: Mapping[str, str]) -> Mapping[int, Value]:
+    """Raises Problem invalid_field."""
+    shape = dict[int, tuple[str, ...]] if fields.get("action") == "keywords" else dict[int, str]
+    try:
+        values: Mapping[int, Value] = msgspec.json.decode(fields.get(EARLIER) or "{}", type=shape)
+    except msgspec.DecodeError as error:
+        raise Problem("invalid_field", f"{EARLIER}: {error}") from None
+    return values
+
+
 @routes.add("POST", CHANGE, "Change selected photos, after asking for what is needed")
 async def change_chosen_photos(node: Node, caller: Caller, web: Web, request: Request) -> Response:
     """`step` is missing in the library's own form, then `check`, and `act` once a warning was read."""
     fields = await web.session_form(
-        request, LIBRARY, "library", bytes_max=FORM_BYTES_MAX, fields_max=FORM_FIELDS_MAX, once=caller
-    )
+        request, LIBRARY, "library", bytes_max=FORM_BYTES_MAX + UNDO_BYTES_MAX, fields_max=FORM_FIELDS_MAX,
+        once=caller,
+    )  # fmt: skip
     back, step = safe_path(fields.get("back") or LIBRARY), fields.get("step")
+    earlier = _earlier_values(fields)
 
     async def form(status: int = 200, **values: Any) -> Response:
         return await node.database.whole(partial(_form, node, web, request, fields, status, **values))
@@ -140,7 +161,7 @@ async def change_chosen_photos(node: Node, caller: Caller, web: Web, request: Re
         shown = {name: text for name, text in fields.items() if name != "title"}  # that one is a filter
         error = mistake_of(web.words(request), refusal, shown, field, not_found="refusal_gone")
         return await form(422, error=error)
-    results = view_results(changed, web.words(request), change)
+    results = view_results(changed, web.words(request), change, earlier)
     if changed.failures or results.undo:
         undo = msgspec.json.encode({"changes": results.undo}).decode()
         return await form(results=results, undo=undo, stamps=changed.trashed and changed.trashed.stamps)
@@ -160,7 +181,7 @@ async def _create_album(caller: Caller, fields: Mapping[str, str]) -> int:
 
 @routes.add("POST", f"{LIBRARY}/undo", "Bring back the values that a change has replaced")
 async def undo_chosen_change(node: Node, caller: Caller, web: Web, request: Request) -> Response:
-    fields = await web.session_form(request, LIBRARY, "library", bytes_max=UNDO_BYTES_MAX)
+    fields = await web.session_form(request, LIBRARY, "library", bytes_max=UNDO_BYTES_MAX, once=caller)
     try:
         undo = msgspec.json.decode(fields.get("undo", ""), type=LibraryUndo)
     except msgspec.DecodeError as error:

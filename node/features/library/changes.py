@@ -4,7 +4,7 @@ from typing import Annotated, Final, Literal
 
 from msgspec import Meta, Struct
 
-from node.features.media.typed_facts import Text
+from node.features.media.typed_facts import Text, TypedFacts, stored_values
 from node.features.posts.commands import CAPTION_MAX
 from node.features.posts.text_actions import KEYWORDS_MAX
 from node.runtime.problems import Problem
@@ -48,6 +48,10 @@ class LibraryChange(Struct, frozen=True, forbid_unknown_fields=True, omit_defaul
 
     def album(self) -> int:
         return _parsed("album_id", self.album_id or "")
+
+    def stored_time(self) -> str:
+        """Return `taken` as a photo stores it."""
+        return str(stored_values(TypedFacts(taken=self.taken or ""))["taken"])
 
 
 class LibraryUndo(Struct, frozen=True, forbid_unknown_fields=True):

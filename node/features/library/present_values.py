@@ -1,7 +1,7 @@
 """The values that photos have before a change. Its form opens with them, and its *Undo* restores them."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import batched
 from typing import Any
 
@@ -9,6 +9,7 @@ from node.features.library.changes import CHANGED_MAX, LibraryChange
 from node.features.library.reads import Photo, time_taken
 from node.features.library.step_actions import Planned
 from node.features.posts.choices import ALL_RIGHTS_RESERVED
+from node.features.posts.text_actions import keywords_after
 from node.social.audiences import NAMES, audience_of
 from node.social.media import keywords_of
 from node.social.post_kinds import is_album_only
@@ -53,6 +54,15 @@ def present_fields(action: str, photos: Sequence[Photo]) -> dict[str, str]:
     return {action: value.replace("T", " ") if action == "taken" else value}
 
 
+def values_by_id(action: str, photos: Iterable[Photo]) -> dict[int, Value]:
+    """Return what an *Undo* of the action needs, by the id of the post or medium."""
+    return {
+        post_id or photo.id: value
+        for photo in (photos if action != "audience" else ())
+        for post_id, value in values_of(action, photo).items()
+    }
+
+
 def count_erased(change: LibraryChange, planned: Planned) -> int:
     """Count the photos that would lose their caption, time or keywords to an empty field."""
     is_replaced = change.action != "keywords" or change.keyword_mode == "set"
@@ -63,17 +73,30 @@ def count_erased(change: LibraryChange, planned: Planned) -> int:
     return sum(any(values_of(change.action, planned.photos[id]).values()) for id in planned.plans)
 
 
-def undoing_changes(change: LibraryChange, photos: Iterable[Photo]) -> tuple[LibraryChange, ...]:
+def _is_replaced(value: Value, change: LibraryChange) -> bool:
+    if change.action == "keywords":
+        return value != keywords_after(value, change.keywords or (), change.keyword_mode)
+    return value != (change.stored_time() if change.action == "taken" else getattr(change, change.action))
+
+
+def undoing_changes(
+    change: LibraryChange, photos: Iterable[Photo], earlier: Mapping[int, Value] | None = None
+) -> tuple[LibraryChange, ...]:
     """Return the changes that give the photos the values that they had before this one. An audience has
-    none, because a wider one needs its warning."""
+    none, because a wider one needs its warning.
+
+    A photo that has the new value already may have got it from a request whose answer was lost. Then its
+    `earlier` value counts, which the client has kept from before that request (`values_by_id`)."""
     if change.action == "shift":
         ids = tuple(str(photo.id) for photo in photos)
         return (LibraryChange(ids, "shift", shift_s=-change.shift_s),) if ids and change.shift_s else ()
     places = defaultdict[Value, list[tuple[int, int]]](list)
     for photo in photos if change.action != "audience" else ():
-        for post_id, value in values_of(change.action, photo).items():
-            if change.action == "keywords" or value != getattr(change, change.action):
-                places[value].append((photo.id, post_id))
+        for post_id, present in values_of(change.action, photo).items():
+            for value in present, (earlier or {}).get(post_id or photo.id, present):
+                if _is_replaced(value, change):
+                    places[value].append((photo.id, post_id))
+                    break
 
     def restoring(value: Any, part: Sequence[tuple[int, int]]) -> LibraryChange:
         media, posts = (tuple(dict.fromkeys(str(id) for id in ids if id)) for ids in zip(*part, strict=True))

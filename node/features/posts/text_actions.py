@@ -58,17 +58,12 @@ async def set_keywords(
     caller: Caller, media_ids: Sequence[int], keywords: Sequence[str], mode: Literal["set", "add", "remove"]
 ) -> dict[int, Refused]:
     """Keywords stay private, unless a post already publishes those of the medium."""
-    given = _by_folded(cleaned(keyword, KEYWORD_MAX) for keyword in keywords)
 
     def plan(rows: Reader, media_id: int) -> tuple[NewKeywords, _Effect]:
         medium = described_medium(rows, caller.user, media_id)
-        kept = {} if mode == "set" else _by_folded(keywords_of(medium))
         if mode != "set" and medium.state != READY:
             raise Refused("conflict", f"the medium is {medium.state}; wait until it is ready")
-        if mode == "remove":
-            after = tuple(keyword for folded, keyword in kept.items() if folded not in given)
-        else:
-            after = tuple(_by_folded((*kept.values(), *given.values())).values())
+        after = keywords_after(keywords_of(medium), keywords, mode)
         if len(after) > KEYWORDS_MAX:
             raise Refused("invalid_field", f"keywords: a photo has at most {KEYWORDS_MAX}")
         posts = publishing_posts(rows, media_id, medium)
@@ -78,6 +73,17 @@ async def set_keywords(
         return NewKeywords(media_id, after, bool(posts)), _Effect(changed, FileTexts(keywords=new))
 
     return await _change(caller, media_ids, plan, partial(SetKeywords, caller.user))
+
+
+def keywords_after(
+    present: Iterable[str], keywords: Iterable[str], mode: Literal["set", "add", "remove"]
+) -> tuple[str, ...]:
+    """Return the keywords that `set_keywords` gives a medium with the `present` ones."""
+    given = _by_folded(cleaned(keyword, KEYWORD_MAX) for keyword in keywords)
+    kept = {} if mode == "set" else _by_folded(present)
+    if mode == "remove":
+        return tuple(keyword for folded, keyword in kept.items() if folded not in given)
+    return tuple(_by_folded((*kept.values(), *given.values())).values())
 
 
 def _by_folded(keywords: Iterable[str]) -> dict[str, str]:

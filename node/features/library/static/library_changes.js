@@ -77,6 +77,17 @@ async function makeAlbum(form) {
   form.album_id.value = id;
 }
 
+/**
+ * A photo that had the new value already may have got it from a request whose answer was lost, so its `earlier` value
+ * counts. `undoing_changes` does the same for the page.
+ * @param {Pick<Outcome, "results" | "undo">} answer @param {Outcome["undo"]} earlier
+ */
+function undoOf({ results, undo }, earlier) {
+  const settled = new Set([...undo.flatMap(({ media_ids: ids }) => ids), ...results.filter(({ error }) => error).map(({ id }) => id)]);
+  const rest = earlier.map((change) => ({ ...change, media_ids: change.media_ids.filter((id) => !settled.has(id)) }));
+  return [...undo, ...rest.filter(({ media_ids: ids }) => ids.length)];
+}
+
 class Change {
   progress = /** @type {HTMLProgressElement} */ (h("progress", { "aria-label": t("library_progress"), hidden: true }));
   /** @type {string[]} */
@@ -87,7 +98,7 @@ class Change {
   body = {};
   /** @type {Record<string, string>} the keys of requests whose outcome is unknown, by their bodies */
   keys = {};
-  /** @type {Record<string, object[]>} from before the first try, which may have arrived; by the same texts */
+  /** @type {Record<string, Outcome["undo"]>} from before the first try, which may have arrived; by the same texts */
   undos = {};
 
   /** @param {string} action @param {string[]} ids */
@@ -152,7 +163,7 @@ class Change {
         const answer = await send("/v1/library/change", body, (this.keys[text] ??= attempt()));
         outcome.results.push(...answer.results);
         outcome.posts.push(...answer.post_ids);
-        outcome.undo.push(...(answer.undo.length || answer.failed ? answer.undo : (this.undos[text] ?? [])));
+        outcome.undo.push(...undoOf(answer, this.undos[text] ?? []));
         outcome.done = answer.done ?? outcome.done;
       } catch (/** @type {any} */ error) {
         this.progress.hidden = true;

@@ -135,7 +135,7 @@ async def test_forms_open_with_the_present_values(node):
             assert value in (await ada.get(f"{CHANGE}?action={action}&media={own}")).text
         assert '<option value="">Choose' in (await begun(ada, "audience", own, other)).text
         mixed = await begun(ada, "caption", own, other)
-        assert "may differ" in mixed.text and "Dawn" not in mixed.text
+        assert "may differ" in mixed.text and '"auto"></textarea>' in mixed.text
         assert "1 photo will lose its caption" in (await answer(ada, mixed, caption="", step="check")).text
     await node.sign_up("ben")
     async with Visitor(node) as ben:
