@@ -137,8 +137,13 @@ def users_not_joined(node: Node, rows: Reader) -> list[int]:
 
 async def not_joined(node: Node, base: str) -> list[ImportedPerson]:
     """Return the same people with their links, ordered by group and name."""
-    planned = []
     users = await node.database.with_rows(lambda rows: users_not_joined(node, rows))
+    return await cards_of(node, base, users)
+
+
+async def cards_of(node: Node, base: str, users: list[int]) -> list[ImportedPerson]:
+    """Return the cards of accounts that have one, ordered by group and name."""
+    planned = []
     with node.database.read() as rows:
         accounts = USERS.get_many(rows, map(UserKey, users))
         for key, account in accounts.items():

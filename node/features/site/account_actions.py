@@ -83,6 +83,7 @@ async def reset_password(caller: Caller, user: int, password: str) -> None:
 async def replace_card(caller: Caller, user: int) -> None:
     """End the card of an imported account, which then has a new one. Raises Refused conflict without one."""
     caller.require_admin()
+    await _require_account(caller, user)
     await _change(caller, user, ReplaceCard(user, now_ms() + DAYS * DAY_MS))
     await caller.node.database.require_visible(partition_of(user))
     await caller.audit("replace_card", _subject(caller, user))

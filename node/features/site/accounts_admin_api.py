@@ -9,6 +9,7 @@ from node.features.accounts.members_only_commands import AdminStep
 from node.features.accounts.retirement_actions import Retirement
 from node.features.moderation import suspension_actions
 from node.features.moderation.decision_messages import REASON_MAX
+from node.features.sign_up.list_views import ImportedPerson, cards_of
 from node.features.site import account_actions, roster
 from node.features.site.roster import Role
 from node.features.site.views import Account, read_account
@@ -193,6 +194,17 @@ async def delete(caller: Caller, user_id: int) -> Response:
 async def give_password(caller: Caller, body: GivenPassword, user_id: int) -> Response:
     await account_actions.reset_password(caller, user_id, body.password)
     return empty()
+
+
+@routes.add(
+    "POST", "/v1/admin/accounts/<id:user_id>/card",
+    "End the unused link and one-time password of an imported account, and get new ones",
+    answers={200: ImportedPerson}, problems=("not_found", "conflict"),
+)  # fmt: skip
+async def replace_card(node: Node, caller: Caller, user_id: int) -> Response:
+    await account_actions.replace_card(caller, user_id)
+    [card] = await cards_of(node, node.urls.own, [user_id])
+    return render(card)
 
 
 @routes.add(

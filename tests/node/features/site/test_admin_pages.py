@@ -114,7 +114,9 @@ async def test_a_lost_card_is_replaced(node):
     page = f"/admin/members/{(await node.admin.get(f'{ACCOUNTS}/by-name/pia.pupil')).json()['id']}"
     async with Visitor(node) as root:
         await admin_visitor(node, root)
-        assert "Replace the card" in (await root.get(page)).text
+        question = re.search(r'<details class="question">.*?</details>', (await root.get(page)).text, re.S)[0]
+        assert "Replace the card of Pia Pupil?" in question and "one-time password" in question
+        assert 'name="do" value="card"' in question
         card = (await root.get((await root.send(page, page, do="card")).headers["location"])).text
         assert old["password"] not in card and other["password"] not in card
         claim = {"username": "pia.pupil", "password": PASSWORD}
@@ -122,6 +124,22 @@ async def test_a_lost_card_is_replaced(node):
         link = re.search(r'href="([^"]*/join/[^"]*)"', card)[1]
         assert (await node.http.post("/v1/users", json=claim | {"invitation": link})).is_success
         assert "no unused card" in (await root.send(page, page, do="card")).text
+
+
+@pytest.mark.slow
+async def test_the_api_replaces_a_card_for_admins(node):
+    [old], bob = (await send(node, "Name\nPia Pupil\n", create=True))["people"], await node.sign_up("bob")
+    path = f"{ACCOUNTS}/{(await node.admin.get(f'{ACCOUNTS}/by-name/pia.pupil')).json()['id']}/card"
+    assert (await bob.ask("POST", path)).status_code == 403
+    card = (await node.admin.post(path)).json()
+    assert card["username"] == "pia.pupil" and card["password"] not in ("", old["password"])
+    claim = {"username": "pia.pupil", "password": PASSWORD}
+    assert (await node.http.post("/v1/users", json=claim | {"invitation": old["url"]})).is_client_error
+    assert (await node.http.post("/v1/users", json=claim | {"invitation": card["url"]})).is_success
+    assert (await node.admin.post(path)).json()["code"] == "conflict"
+    assert (await node.admin.post(f"{ACCOUNTS}/{int(bob.id) + 1}/card")).json()["code"] == "not_found"
+    log = (await node.admin.get("/v1/admin/log")).json()["entries"]
+    assert [entry["subject"] for entry in log if entry["event"] == "replace_card"] == ["pia.pupil"]
 
 
 @pytest.mark.slow
