@@ -56,6 +56,7 @@ def share() -> None:
 @share.command("create")
 @click.argument("post", required=False)
 @click.option("--album", help="Share this album; give its link or id.")
+@click.option("--albums-below", is_flag=True, help="Guests also see the albums that are in the album now.")
 @click.option("--profile", is_flag=True, help="Share your whole profile.")
 @click.option(
     "--days",
@@ -77,6 +78,7 @@ def create(
     api: ApiClient,
     post: str | None,
     album: str | None,
+    albums_below: bool,
     profile: bool,
     days: float | None,
     password: bool,
@@ -92,6 +94,8 @@ def create(
         raise click.UsageError("name a post, or use --profile or --album")
     if shared_with_guests and not album:
         raise click.UsageError("--shared-with-guests needs --album")
+    if albums_below and not album:
+        raise click.UsageError("--albums-below needs --album")
     body = {
         **({"album_id": album_id(album)} if album else {"post_id": post_id(post) if post else None}),
         "days": days,
@@ -99,6 +103,7 @@ def create(
         "may_add": add,
         "may_download": may_download,
         "review": review,
+        **({"albums_below": True} if albums_below else {}),  # Older nodes reject the field.
     }
     if shared_with_guests:
         api.call("PATCH", f"/v1/albums/{body['album_id']}", dict, json={"shared_with_guests": True})

@@ -123,6 +123,16 @@ def test_an_import_or_a_link_declares_an_album_as_shared_with_guests(tmp_path):
 
 
 @pytest.mark.slow
+def test_a_link_includes_the_albums_below_on_request(tmp_path):
+    with member(tmp_path) as ada:
+        top = call(ada, "POST", "/v1/albums", json={"title": "Club"})["id"]
+        call(ada, "POST", "/v1/albums", json={"title": "Spring", "parent_id": top})
+        ada.type("share", "--profile", "--albums-below", code=2)
+        links = [ada.json("share", "--album", top, *flags)["url"] for flags in ((), ("--albums-below",))]
+        assert ["Spring" in httpx.get(link, trust_env=False).text for link in links] == [False, True]
+
+
+@pytest.mark.slow
 def test_a_scan_skips_the_same_clips_as_the_upload_page(tmp_path):
     folder, kept, clips = live_export(tmp_path)
     report = Report(folder)
