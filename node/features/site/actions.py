@@ -22,10 +22,12 @@ from node.runtime.site_settings import OFF, SiteChanges
 from node.social.feature_levels import Level
 from node.social.keys import SITE_PARTITION
 from node.social.people import NOBODY
-from node.social.site_texts import AcceptTexts
+from node.social.site_texts import AcceptTexts, versions
+from node.social.validation import plain_lines
 
 LOGO_BYTES_MAX: Final = 16 << 20  # of an upload; a photo of the club's flag will do
 SVG_HEAD_BYTES: Final = 4096  # editors write declarations and comments before `<svg`
+REPEATED_MS: Final = 3600 * 1000  # after which the same text is a new version
 
 
 class SvgRefused(Problem):
@@ -109,10 +111,24 @@ async def _with_federation_url(node: Node, changes: SiteChanges) -> SiteChanges:
 async def publish_version(caller: Caller, name: str, text: str, *, important: bool) -> None:
     """Publish a new version of a text, which the admin who wrote it accepts. Raises Refused invalid_field."""
     caller.require_admin()
-    number = await caller.node.site.publish_text(caller.user, name, text, important=important)
+    repeated = await _repeated_version(caller.node, name, text, important=important)
+    number = repeated or await caller.node.site.publish_text(caller.user, name, text, important=important)
     if caller.user != NOBODY:
         await accept_version(caller, number)
-    await caller.audit("publish_text", name, f"version {number}")
+    await caller.audit_if(not repeated, "publish_text", name, f"version {number}")
+
+
+async def _repeated_version(node: Node, name: str, text: str, *, important: bool) -> int | None:
+    """Return the number of the version in force, if it has just published this text. A request that is sent
+    again after a lost response must not make members accept the text twice."""
+    in_force = (await node.site.current_view()).texts_version
+    with node.database.read() as rows:
+        known = versions(rows, SITE_PARTITION)
+    for number, row in known:
+        if row.name == name and number <= in_force:
+            is_same = row.text == plain_lines(text).strip() and row.important >= important
+            return number if is_same and row.at_ms >= now_ms() - REPEATED_MS else None
+    return None
 
 
 async def accept_version(caller: Caller, version: int) -> None:

@@ -2,7 +2,6 @@
 
 from typing import Any, Final
 
-from cluster.clock import now_ms
 from cluster.partition.commands import Refused
 from node.features.accounts.mention_reads import in_site_text
 from node.features.site.actions import accept_version, publish_version
@@ -14,11 +13,8 @@ from node.runtime.caller import Caller
 from node.runtime.node import Node, ReadNode
 from node.runtime.problems import Problem
 from node.runtime.site_settings import SiteView
-from node.social.keys import SITE_PARTITION
 from node.social.people import rfc3339
 from node.social.site_texts import ACCEPTED, AGE_MAX, MINIMUM_AGE, NAMES, PAGES, RULES, TEXT_MAX
-from node.social.site_texts import versions as stored_versions
-from node.social.validation import plain_lines
 from node.web.admin_shell import DONE, STALE, admin_mistake, admin_page
 from node.web.mistakes import Mistake, typed_number
 from node.web.shell import ACCEPT, Web, safe_path, version_in
@@ -26,7 +22,6 @@ from storage.rows import Reader
 
 TEXTS: Final = "/admin/texts"
 FORM_BYTES_MAX: Final = 12 * TEXT_MAX  # a letter such as ü has six characters in a form, an emoji twelve
-REPEATED_MS: Final = 3600 * 1000  # after which the same text is a new version
 
 routes = Routes(WEB)
 
@@ -115,17 +110,6 @@ def text_form(
     )  # fmt: skip
 
 
-def _is_repeated(node: Node, name: str, text: str, *, important: bool) -> bool:
-    """A form that is sent again after a lost answer must not make members accept the text twice."""
-    in_force = node.site.view().texts_version
-    with node.database.read() as rows:
-        known = stored_versions(rows, SITE_PARTITION)
-    newest = next((row for number, row in known if row.name == name and number <= in_force), None)
-    if newest is None or newest.at_ms < now_ms() - REPEATED_MS:
-        return False
-    return newest.text == plain_lines(text).strip() and newest.important >= important
-
-
 @routes.add("POST", f"{TEXTS}/<name>", "Publish a new version of a text", admins_only=True)
 async def save_text(node: Node, web: Web, request: Request, caller: Caller, name: str) -> Response:
     fields = await web.session_form(request, *STALE, bytes_max=FORM_BYTES_MAX)
@@ -134,8 +118,7 @@ async def save_text(node: Node, web: Web, request: Request, caller: Caller, name
     try:
         is_age = name == MINIMUM_AGE and text.strip()
         stored = str(typed_number(t, fields, "text", 0, AGE_MAX)) if is_age else text
-        if not _is_repeated(node, name, stored, important=important):
-            await publish_version(caller, name, stored, important=important)
+        await publish_version(caller, name, stored, important=important)
     except (Refused, Problem) as refusal:
         return text_form(
             node, web, request, name, text, admin_mistake(t, refusal, fields), important=important

@@ -269,3 +269,18 @@ async def test_invalid_input_about_joining_is_refused_with_a_reason(tmp_path):
             assert answer.json()["code"] in ("invalid_media", "unsupported_media"), answer.text
         assert (await node.http.get("/media/site/00/logo.png")).status_code == 404
         assert (await node.http.get("/")).status_code == 200
+
+
+@pytest.mark.slow
+async def test_a_text_that_is_sent_again_stays_one_version(node, monkeypatch):
+    async def publish(text, **fields):
+        answer = await node.admin.post("/v1/admin/site/texts/terms", json={"text": text, **fields})
+        return answer.json()["version"]
+
+    assert [await publish("Be kind."), await publish("Be kind.\r\n")] == [1, 1]
+    assert [await publish("Be kind.", important=important) for important in (True, True, False)] == [2, 2, 2]
+    assert [await publish("Be fair."), await publish("Be kind.")] == [3, 4]
+    monkeypatch.setattr("node.features.site.actions.REPEATED_MS", -1000)
+    assert await publish("Be kind.") == 5
+    log = (await node.admin.get("/v1/admin/log", params={"stream": "admin"})).json()["entries"]
+    assert [entry["event"] for entry in log] == ["publish_text"] * 5
