@@ -11,8 +11,9 @@ pytestmark = pytest.mark.no_service_worker
 
 
 def photos(count):
+    """Their sizes differ, as those of real photos do."""
     return [
-        {"name": f"{number}.jpg", "mimeType": "image/jpeg", "buffer": speck(number)}
+        {"name": f"{number}.jpg", "mimeType": "image/jpeg", "buffer": speck(number) + bytes(1000 * number)}
         for number in range(count)
     ]
 
@@ -95,4 +96,27 @@ def test_no_file_is_sent_beyond_the_limit_of_a_new_account(visit, tmp_path):
         page.goto(f"{url}/new")
         page.set_input_files("#files", photos(1))
         expect(page.locator(".piece .wrong")).to_contain_text("You’ve reached the limit")
+        assert len(sent) == 2
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("limit", ["quota", "new_account"])
+def test_a_known_file_is_accepted_without_room_and_no_other_is_sent(visit, tmp_path, limit):
+    files = photos(4)
+    known = files[1], files[3]
+    limits = {
+        "quota": [f"media.account_bytes_max={sum(len(photo['buffer']) for photo in known)}"],
+        "new_account": ["moderation.new_account_days=1", "moderation.new_account_posts=2"],
+    }
+    with running(tmp_path / "data", *limits[limit]) as url, visit(PHONE, at=url) as browser:
+        ada = Newcomers(url)("ada")
+        for photo in known:
+            ada.call("POST", "/v1/library", files={"photo": (photo["name"], photo["buffer"], "image/jpeg")})
+        page, sent = opened(browser, ada, f"{url}/library/upload")
+        page.set_input_files("#photo", files)
+        expect(page.locator("photo-uploader [role=status]")).to_contain_text("2 photos")
+        expect(page.locator(".upload-errors bdi")).to_have_text("0.jpg, 2.jpg")
+        with page.expect_response("**/new/sizes"):
+            page.get_by_role("button", name="Try again").click()
+        expect(page.locator(".upload-errors bdi")).to_have_text("0.jpg, 2.jpg")
         assert len(sent) == 2

@@ -14,12 +14,12 @@ from node.features.posts.fields import choices_of
 from node.features.posts.photo_form import options_of
 from node.features.posts.viewing import bytes_max
 from node.features.reuse import actions
-from node.features.reuse.upload_room import require_room
+from node.features.reuse.upload_room import require_room, stored_sizes
 from node.features.reuse.views import view_chosen, view_picked
 from node.features.stories.commands import CAPTION_MAX
 from node.http import problems
 from node.http.problems import checked_id
-from node.http.request import Request, Response, empty
+from node.http.request import Request, Response, empty, render
 from node.http.request_checks import WEB
 from node.http.routes import Routes
 from node.runtime.caller import Caller
@@ -109,6 +109,12 @@ async def upload_room(caller: Caller, web: Web, request: Request) -> Response:
             problem = web.worded(request, problems.refusal(error.code, error.detail))
             return Response(200, problems.document(problem), [("Content-Type", "application/json")])
     return empty(204)
+
+
+@routes.add("POST", "/new/sizes", "The sizes of your files, for scripts", limit="uploads")
+async def upload_sizes(caller: Caller, web: Web, request: Request) -> Response:
+    web.check_form(request, {}, "/new", "new_post")
+    return render(await stored_sizes(caller))
 
 
 @routes.add("GET", "/stories/new", "The form for a new story")

@@ -9,7 +9,7 @@
 
 import { href } from "./addresses.js";
 import { ENDED, Unreachable, attempt, call, calm, transferSigned } from "./api.js";
-import { lackOfRoom, requireRoom } from "./before_upload.js";
+import { lackOfRoom } from "./before_upload.js";
 import { h } from "./dom.js";
 import { GuestName } from "./guest_name.js";
 import { isVideo, look } from "./photo_types.js";
@@ -23,7 +23,7 @@ import { language, t } from "./words.js";
 /** @typedef {Error & { code: string, status: number }} Failure */
 /**
  * A file with its place. `stored` is the medium of a video that is being processed, and `line` says why it waits.
- * `isTight`: not all files fit, so they go one at a time, and each only if there is room for it.
+ * `isTight`: not all files fit, so they go one at a time, and each only if there is room for it or it may need none.
  * @typedef {import("./upload_files.js").Chosen & {
  *   batch: string, index: number, fields: Record<string, string>, share: number, stored?: string, line?: (string | Node)[] | null,
  *   folder?: import("./upload_tree.js").Folder, isTight?: boolean,
@@ -36,7 +36,9 @@ const AGAIN_MS = 1000; // before the first retry; doubles with each
 const AGAIN_MS_MAX = 15000;
 const FAULTS_MAX = 3; // responses with status 500 for one file, which may be their cause
 const NAMES_MAX = 20; // of files that were not sent, in one message
-// After these, no later file would be accepted.
+// These do not apply to a file that the server has already.
+const NO_ROOM = ["quota_reached", "new_account_limit"];
+// After these, no later file would be accepted, with that exception.
 const FINAL = ["conflict", "quota_reached", "storage_full", "new_account_limit", "forbidden", "not_found", "suspended", "texts_not_accepted",
   "link_ended", "text_not_allowed"];
 /** @type {Record<string, string>} */
@@ -79,6 +81,8 @@ export class UploadQueue {
   reading = 0; // selections whose files are not listed yet
   listed = Promise.resolve(); // keeps them in order
   added = new Set(); // ids of photos; equal files have the same
+  /** @type {Promise<Set<number> | null> | null} of the member's files, once room is short; null if they are unknown */
+  sizes = null;
 
   /** @param {HTMLElement} uploader */
   constructor(uploader) {
@@ -123,6 +127,7 @@ export class UploadQueue {
   /** @param {(File | FileSystemEntry)[]} entries files and dropped folders */
   add(entries) {
     this.guestName?.settle();
+    this.sizes = null;
     this.reading += 1;
     this.show();
     this.listed = this.listed.then(async () => {
@@ -163,6 +168,17 @@ export class UploadQueue {
   }
 
   /**
+   * Resolves with a test for the files that may be accepted despite a refusal, because the server may have them already.
+   * @param {{ code: string }} refusal
+   * @returns {Promise<(upload: Upload) => boolean>}
+   */
+  async exemptFrom({ code }) {
+    if (this.guestName || !NO_ROOM.includes(code)) return () => false;
+    const sizes = await (this.sizes ??= call("POST", "/new/sizes").then((listed) => listed && new Set(listed), () => null));
+    return ({ file }) => sizes?.has(file.size) ?? true;
+  }
+
+  /**
    * Files with the same cause share a line.
    * @param {string[]} files their names
    * @param {string} cause
@@ -185,6 +201,7 @@ export class UploadQueue {
 
   retry() {
     this.part(".upload-input").focus();
+    this.sizes = null;
     const passing = this.refusals.filter(({ retries }) => retries.length);
     this.refusals = this.refusals.filter(({ retries }) => !retries.length);
     for (const { line, retries } of passing) {
@@ -216,10 +233,11 @@ export class UploadQueue {
     } catch (thrown) {
       const error = /** @type {Failure} */ (thrown);
       const isFinal = FINAL.includes(error.code);
-      const unsent = [upload, ...(isFinal ? this.waiting.splice(0) : [])];
+      const isExempt = await this.exemptFrom(error);
+      const unsent = [upload, ...(isFinal ? this.waiting.filter((other) => !isExempt(other)) : [])];
+      if (isFinal) this.waiting = this.waiting.filter(isExempt);
       const mayPass = (isFinal || (error.status >= 500 && !upload.raw)) && error.code !== "text_not_allowed";
-      // A file that the server has already needs no room, which only sending it can show.
-      const retry = () => this.waiting.push(...unsent.map((file) => ({ ...file, isTight: false, line: null, share: 0 })));
+      const retry = () => this.waiting.push(...unsent.map((file) => ({ ...file, line: null, share: 0 })));
       this.refuse(unsent.map(({ path }) => path), this.cause(error), mayPass ? retry : undefined);
       if (error.code === "quota_reached") this.part("[data-space]")?.removeAttribute("hidden");
       if (upload.raw && !isFinal) {
@@ -238,7 +256,8 @@ export class UploadQueue {
    * @param {Record<string, string>} [guest] further fields
    */
   async send(upload, guest) {
-    if (upload.isTight) await this.check(upload.file).then(() => requireRoom(this.roomFor([upload], Boolean(upload.folder))));
+    const refusal = upload.isTight && (await this.check(upload.file).then(() => lackOfRoom(this.roomFor([upload], Boolean(upload.folder)))));
+    if (refusal && !(await this.exemptFrom(refusal))(upload)) throw refusal;
     const form = new FormData();
     const place = "single" in this.dataset ? {} : { batch: upload.folder ? "" : upload.batch, index: String(upload.index) };
     for (const [name, value] of Object.entries({ ...place, ...upload.fields, ...guest })) if (value) form.append(name, value);

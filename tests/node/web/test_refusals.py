@@ -335,6 +335,21 @@ async def test_a_page_learns_of_a_limit_before_it_uploads(tmp_path, monkeypatch)
 
 
 @pytest.mark.slow
+async def test_a_page_learns_the_sizes_of_own_files_unless_they_are_too_many(node, monkeypatch):
+    monkeypatch.setattr("node.features.reuse.upload_room.MEDIA_AT_ONCE", 2)
+    ada, bob = await node.sign_up("ada"), await node.sign_up("bob")
+    files = [picture(size=(side, side)) for side in (20, 60, 100, 140)]
+    for user, file in zip((ada, ada, ada, bob), files, strict=True):
+        await user.call("POST", "/v1/library", files={"photo": ("a.jpg", file, "image/jpeg")})
+    async with Visitor(node) as visitor:
+        await visitor.sign_in("ada")
+        sizes = (await script_call(visitor, "POST", "/new/sizes")).json()
+        assert sorted(sizes) == sorted(map(len, files[:3]))
+        monkeypatch.setattr("node.features.reuse.upload_room.MEDIA_READ_MAX", 2)
+        assert (await script_call(visitor, "POST", "/new/sizes")).json() is None
+
+
+@pytest.mark.slow
 async def test_a_button_says_that_its_subject_has_gone(node):
     ada = await node.sign_up("ada")
     await node.admin.post("/v1/admin/site", json={"invitations_each": 1})
