@@ -324,3 +324,23 @@ def test_the_details_of_each_photo_are_edited(visit, people, url, device):
             ["All photos: Nikon F3", "Photo 1: 135 mm · f/2.8 · Portra 400", "Photo 2: 50 mm"]
         )
         take(page, f"facts-post-{name}")
+
+
+@pytest.mark.release
+def test_a_day_that_no_calendar_has_is_refused_in_the_dialog_of_details(visit, people):
+    ada = people("ada")
+    post = ada.post()
+    with visit() as browser:
+        page = browser.sign_in(ada, f"/p/{post['id']}/edit")
+        page.get_by_role("button", name="Details: Photo").click()
+        dialog = page.get_by_role("dialog")
+        for day in ("2023-02-29", " 2024-13-01 18:30"):
+            page.fill("#fact-taken", day)
+            dialog.get_by_role("button", name="Save").click()
+            expect(page.locator("#fact-taken")).to_be_focused()
+            expect(dialog.get_by_role("alert")).to_contain_text("enter a value such as 1998-07-12 18:30")
+        page.fill("#fact-taken", "2024-02-29 18:30")
+        save(page)
+        save_post(page)
+        facts = ada.call("GET", f"/v1/media/{post['media'][0]['id']}")["facts"]
+        assert facts["taken"].startswith("2024-02-29T18:30")

@@ -76,6 +76,7 @@ export class NewPost extends PieceList {
     this.keeper = new Keeper(this.form, "post", {
       ...this.keeping,
       creates: true,
+      parted: () => this.pieces.forEach((piece) => piece.forget()),
       arrived: ({ body, result }, isRestored) => (isRestored ? this.offer(body, result) : this.resume(body)),
     }).start();
   }
@@ -270,7 +271,8 @@ export class NewPost extends PieceList {
       const isHeld = Boolean(wanted.draft || wanted.publish_at);
       if (last.media.join() !== wanted.media_ids.join() || (isHeld && !last.post.draft)) {
         checkOptions(this.form, this.isDraft);
-        await requireRoom({ size: 0, posts: 1 }); // The post must not go unless another one can follow.
+        const size = this.pieces.reduce((sum, { file, stored, storing }) => sum + (stored || storing ? 0 : file.size), 0);
+        await requireRoom({ size, posts: 1 }); // The post must not go unless another one can follow.
         await this.withdraw();
       } else {
         const before = JSON.parse(last.text);
