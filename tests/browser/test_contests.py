@@ -271,8 +271,12 @@ def test_the_viewer_goes_on_with_the_next_page_of_results(visit, people):
             entrant.call("POST", f"{contest}/uploads", files=files, data={"title": title})
     ada.call("POST", f"{contest}/close")
     ada.call("POST", f"{contest}/publish")
-    titles = [entry["title"] for entry in ada.call("GET", f"{contest}/results?limit=50")["entries"]]
+    entries = ada.call("GET", f"{contest}/results?limit=50")["entries"]
+    titles = [entry["title"] for entry in entries]
     with visit(PHONE) as phone:
+        for entry in entries:  # The viewer skips a photo that is still being made.
+            while phone.context.request.get(phone.url + entry["photo_url"]).status == 503:
+                pass
         page = phone.sign_in(ada, contest.removeprefix("/v1"))
         ready(page)
         page.locator("#results [data-photo]").last.click()

@@ -610,7 +610,7 @@ def test_photos_can_be_chosen_and_dropped(visit, people, url):
         expect(rows).to_have_count(4)
         page.route("**/v1/posts", lambda route: held.append(route))
         with page.expect_request("**/v1/posts", timeout=60_000):  # a busy machine resizes slowly
-            publish(page)
+            page.get_by_role("button", name="Post", exact=True).click(timeout=60_000)
         page.evaluate(DROP, list(speck(28)))
         expect(page.get_by_text("can’t add files while posting")).to_be_visible()
         held[1].continue_()

@@ -109,7 +109,7 @@ def test_photos_for_an_album_that_is_shared_with_guests_are_in_a_later_link(visi
         assert not serious_findings(owner)
         author.goto(phone.url + album)
         assert not serious_findings(author)
-        with author.expect_response("**/consent"):
+        with author.expect_navigation():
             author.get_by_role("button", name="Agree, also for later links").click()
         expect_in_new_link(4)
 

@@ -31,6 +31,7 @@ ANNOUNCE = """async () => {
     window.setTimeout = setTimeout;
 }"""
 REFUSAL = {"status": 422, "json": {"code": "text_not_allowed", "detail": "Mind your words."}}
+NOT_ALLOWED = "words that aren’t allowed"
 
 
 def require_in_sight(locator, picture=""):
@@ -99,7 +100,7 @@ def test_the_error_of_a_comment_is_in_sight(visit, people, device):
         page.locator(".expand").click()
         expect(page.locator(".viewer")).to_be_visible()
         request.fulfill(**REFUSAL)
-        require_in_sight(page.locator(".notice", has_text="Mind your words."), "behind")
+        require_in_sight(page.locator(".notice", has_text=NOT_ALLOWED), "behind")
 
 
 def test_a_failed_upload_leaves_the_field_in_sight_in_which_somebody_types(visit, people):
@@ -115,7 +116,7 @@ def test_a_failed_upload_leaves_the_field_in_sight_in_which_somebody_types(visit
             if not requests:
                 page.wait_for_timeout(POLL_MS)
         requests[0].fulfill(**REFUSAL)
-        require_in_sight(page.locator(".notice", has_text="Mind your words."))
+        require_in_sight(page.locator(".notice", has_text=NOT_ALLOWED))
         expect(field).to_be_in_viewport()
         for request in requests[1:]:
             request.fulfill(**REFUSAL)
