@@ -19,11 +19,11 @@ def send_and_lose(page, pattern, send):
     expect(page.get_by_text(UNKNOWN)).to_be_visible()
 
 
-def send_as_new(page, pattern, send):
+def send_as_new(page, pattern, send, answer="Send as a new one"):
     page.unroute(pattern)
     expect(page.get_by_text("without your latest changes")).to_be_visible()
     send(page)
-    page.get_by_label("Send as a new one").check()
+    page.get_by_label(answer).check()
     page.get_by_role("dialog").get_by_role("button", name="Send").click()
 
 
@@ -48,6 +48,45 @@ def test_a_post_is_not_withdrawn_unless_another_can_follow(visit, tmp_path, limi
         publish(page)
         expect(page.locator(".posting > .wrong")).to_contain_text(refusal)
         assert [len(post["media"]) for post in grid(ada)] == [2]
+
+
+@pytest.mark.parametrize(("answer", "counts"), [("Replace", [2]), ("Send as a new one", [1, 1])])
+def test_a_photo_that_was_added_after_a_lost_answer_takes_its_room_once(visit, tmp_path, answer, counts):
+    quota = f"media.account_bytes_max={len(speck(1) + speck(2))}"
+    with running(tmp_path / "data", quota) as url, visit(at=url) as browser:
+        browser.expected = TROUBLES
+        ada = Newcomers(url)("ada")
+        page = composing(browser, ada, small(1))
+        send_and_lose(page, POSTS, publish)
+        with page.expect_response("**/temporary"):
+            page.set_input_files("#files", [small(2)])
+        if answer != "Replace":
+            page.get_by_role("button", name="Remove: photo1.jpg").click()
+        send_as_new(page, POSTS, publish, answer)
+        page.wait_for_url(f"{url}/")
+        assert [len(post["media"]) for post in grid(ada)] == counts
+
+
+def test_details_for_a_new_post_leave_the_one_that_has_arrived(visit, people, url):
+    def name_camera(name):
+        page.get_by_role("button", name="Details").click()
+        page.fill("#fact-camera", name)
+        page.locator("#fact-camera + label input").check()
+        save(page)
+
+    ada = people("ada")
+    with visit() as browser:
+        browser.expected = TROUBLES
+        page = composing(browser, ada, small(1), caption="First")
+        name_camera("Leica")
+        send_and_lose(page, POSTS, publish)
+        page.fill("#caption", "Second")
+        name_camera("Nikon")
+        send_as_new(page, POSTS, publish)
+        page.wait_for_url(f"{url}/")
+        posts = [ada.call("GET", f"/v1/posts/{post['id']}") for post in grid(ada)]
+        cameras = {post["caption"]: post["media"][0]["facts"]["camera"] for post in posts}
+        assert cameras == {"First": "Leica", "Second": "Nikon"}
 
 
 def test_a_crop_for_a_new_post_leaves_the_one_that_has_arrived(visit, people, url):

@@ -76,7 +76,7 @@ export class NewPost extends PieceList {
     this.keeper = new Keeper(this.form, "post", {
       ...this.keeping,
       creates: true,
-      parted: () => this.pieces.forEach((piece) => piece.forget()),
+      parted: () => this.forgetPosted(this.keeper.request.body.media_ids),
       arrived: ({ body, result }, isRestored) => (isRestored ? this.offer(body, result) : this.resume(body)),
     }).start();
   }
@@ -308,9 +308,14 @@ export class NewPost extends PieceList {
       this.status.textContent = t("node_away");
       await pause(AWAY_LOOK_MS);
     }
+    this.forgetPosted(this.last.media);
     this.last = null;
     this.keeper.drop();
-    this.pieces.forEach((piece) => piece.forget());
+  }
+
+  /** The files of these media must be sent again. Others stay, because a second copy might not fit. */
+  forgetPosted(media) {
+    for (const piece of this.pieces) if (media.includes(piece.media)) piece.forget();
   }
 
   /** Explain why there is no post. Rejected uploads are reset, so that the next attempt sends them again. */

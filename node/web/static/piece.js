@@ -204,11 +204,13 @@ export class Piece {
     hold(this.detailer, true);
     try {
       await (this.storing ?? this.begin());
-      if (!this.medium) await this.sendFacts(this.early.signal);
+      // Readers of a post see its details, so they are saved with the form. The post of a lost response may have arrived.
+      const isPosted = Boolean(this.medium || this.form.keeper?.request);
+      if (!isPosted) await this.sendFacts(this.early.signal);
       const medium = await processed(this.media, this.early.signal);
       if (medium.state !== "ready") throw new Told(t(medium.state === "failed" ? "photo_unusable" : "processing"));
       if (this.form.under) return;
-      const unsaved = this.medium && this.facts; // Readers of a post see its details, so they are saved with the form.
+      const unsaved = isPosted ? this.facts : null;
       Object.assign(this.facts, await chooseFacts(medium, `${t("compose_facts")}: ${this.name}`, this.factBoxes, unsaved));
       this.detailed = unsaved ? null : medium.id;
       this.form.changed();
