@@ -24,7 +24,8 @@ FINGERPRINT_BYTES: Final = 16
 VALID_KEY: Final = re.compile(f"[!-~]{{1,{KEY_CHARACTERS_MAX}}}")  # visible ASCII characters
 KEY_FIELD: Final = "attempt"  # of forms
 PROBE_HEADER: Final = "heliograph-probe"
-# Names the form that withdraws what a form has created: its path, with its fields as the query.
+# Names the form that withdraws what a form has created: its path, with its fields as the query. It may be
+# sent twice.
 WITHDRAWAL_HEADER: Final = "Heliograph-Withdrawal"
 
 
@@ -48,7 +49,9 @@ def form_retry(secret: bytes, request: Request, fields: Mapping[str, str], file:
     """Return what makes a form take effect once, or None if it has no key. `file` is the hash of its file."""
     if not (key := fields.get(KEY_FIELD)):
         return None
-    body = msgspec.msgpack.encode([file, sorted(item for item in fields.items() if item[0] != "csrf")])
+    # Scripts keep no password for their probes, and notice themselves if it has changed.
+    ignored = ("csrf", "password") if request.is_form_of_script else ("csrf",)
+    body = msgspec.msgpack.encode([file, sorted(item for item in fields.items() if item[0] not in ignored)])
     return _retry(secret, request, str(request.viewer), key, body, is_form=True)
 
 

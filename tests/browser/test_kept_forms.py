@@ -100,6 +100,95 @@ def test_a_link_with_another_password_replaces_the_one_whose_answer_was_lost(vis
         expect(door.get_by_role("heading", name=ada.name)).to_be_visible()
 
 
+def replace(page):
+    expect(page.get_by_text("without your latest changes")).to_be_visible()
+    submit(page)
+    page.get_by_label("Replace").check()
+    page.get_by_role("dialog").get_by_role("button", name="Send").click()
+
+
+@contextmanager
+def unanswered_link(page):
+    page.route(
+        "**/settings/links", lambda route: lose(route) if route.request.post_data else route.fallback()
+    )
+    submit(page)
+    expect(page.get_by_text(UNKNOWN)).to_be_visible()
+    yield
+    page.unroute("**/settings/links")
+
+
+def links_of(person):
+    links = person.call("GET", "/v1/guest-links")["links"]
+    return [(link["has_password"], link["may_download"]) for link in links]
+
+
+@pytest.mark.parametrize("second", ["", "other sesame"])
+def test_a_link_with_a_password_is_found_after_a_reload(visit, people, second):
+    ada = people("ada")
+    with visit() as browser:
+        browser.expected = TROUBLES
+        page = browser.sign_in(ada, "/settings/links")
+        page.fill("#password", "open sesame")
+        with unanswered_link(page):
+            if second:
+                page.fill("#password", second)
+        page.reload()
+        if second:
+            expect(page.get_by_text("Enter the password again.")).to_be_visible()
+            page.fill("#password", second)
+            replace(page)
+            page.wait_for_url("**/settings/links/*")
+        else:
+            expect(page.get_by_role("link", name="Open it")).to_be_visible()
+        assert links_of(ada) == [(True, False)]
+
+
+def test_rights_that_are_unticked_after_a_lost_answer_end_although_the_withdrawal_is_lost(visit, people):
+    ada = people("ada")
+    album = ada.call("POST", "/v1/albums", json={"title": "Walk", "audience": "me"})["id"]
+    with visit() as browser:
+        browser.expected = TROUBLES
+        page = browser.sign_in(ada, f"/settings/links?album={album}")
+        boxes = page.locator("[name=may_download], [name=shared_with_guests]").all()
+        for box in boxes:
+            box.check()
+        with unanswered_link(page):
+            for box in boxes:
+                box.uncheck()
+        page.route("**/revoke", lose, times=1)
+        replace(page)
+        expect(page.get_by_text(UNKNOWN)).to_be_visible()
+        page.reload()
+        replace(page)
+        page.wait_for_url("**/settings/links/*")
+        assert links_of(ada) == [(False, False)]
+        assert not ada.call("GET", f"/v1/albums/{album}")["shared_with_guests"]
+
+
+def test_a_link_that_another_tab_has_shown_is_replaced_only_on_request(visit, people):
+    with visit() as browser:
+        browser.expected = TROUBLES
+        page = browser.sign_in(people("ada"), "/settings/links")
+        with unanswered_link(page):
+            other = browser.page()
+            other.goto(page.url)
+            expect(other.get_by_role("link", name="Open it")).to_be_visible()
+            page.fill("#password", "open sesame")
+        submit(page)
+        expect(page.get_by_label("Replace")).to_be_visible()
+
+
+def test_back_leaves_a_response_whose_form_was_at_a_fragment(visit, people):
+    with visit() as browser:
+        page = browser.sign_in(people("ada"), "/settings/security#s-codes")
+        button = page.locator("form[action$='/codes'] button")
+        button.click()
+        expect(button).to_have_count(0)
+        page.go_back()
+        expect(button).to_have_count(1)
+
+
 def test_a_page_of_buttons_stays_while_offline_and_after_a_lost_answer(visit, people):
     ada = people("ada")
     link = ada.call("POST", "/v1/guest-links", json={})["id"]

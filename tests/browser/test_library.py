@@ -8,9 +8,11 @@ from playwright.sync_api import expect
 from tests.browser.conftest import DESK, PHONE
 from tests.browser.test_explore import PICTURES
 from tests.browser.test_quality import serious_findings
-from tests.browser.test_trouble import lose
+from tests.browser.test_trouble import UNKNOWN, lose
 from tests.node.features.library.test_api import photo
 from tests.node.features.video.sample_videos import video
+
+HURRY = "() => { const later = setTimeout; setTimeout = (act, ms) => later(act, ms / 50); }"  # the retries
 
 pytestmark = pytest.mark.no_service_worker
 
@@ -250,6 +252,47 @@ def test_the_page_undoes_after_a_lost_answer(visit, people, has_scripts):
         page.reload()  # The browser or the form's keeper sends the form again.
         page.get_by_role("button", name="Undo").click()
         page.wait_for_url("**/library?changed=1")
+        assert values() == before
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("way", ["dialog", "page", "page without scripts"])
+def test_undo_restores_the_first_values_after_a_lost_answer_and_a_correction(visit, people, way):
+    ada, own, values = described(people)
+    before = values()
+    with visit(java_script_enabled=way != "page without scripts") as browser:
+        browser.expected = ["ERR_FAILED", "422"]
+        path = "/library" if way == "dialog" else f"/library/change?action=caption&media={own}"
+        page = browser.sign_in(ada, path)
+        if way == "dialog":
+            page.get_by_label("Select: Coot.jpg").click()
+            page.locator(".library-actions summary").click()
+            page.get_by_role("button", name="Set caption").click()
+            page.evaluate(HURRY)
+        field, button = page.locator("[name=caption]"), page.get_by_role("button", name="Continue")
+        field.fill("Hreon")
+        if way == "page without scripts":  # Its browser stays on the form.
+            page.route("**/library/change", lambda route: (route.fetch(), route.fulfill(status=204)))
+            with page.expect_response("**/library/change"):
+                button.click(no_wait_after=True)
+        else:
+            page.route("**/library/change", lose)
+            button.click()
+            expect(page.get_by_text(UNKNOWN)).to_be_visible()
+        assert values()[0] == "Hreon"
+        field.fill("Heron")
+        page.unroute("**/library/change")
+        if way == "page":
+            expect(page.get_by_text("without your latest changes")).to_be_visible()
+        button.click()
+        if way == "page":
+            page.get_by_label("Replace").check()
+        if way != "dialog":
+            page.get_by_role("button", name="Send").click()
+        expect(page.get_by_role("button", name="Undo")).to_be_visible()
+        assert values()[0] == "Heron"
+        with page.expect_response("**/library/undo"):
+            page.get_by_role("button", name="Undo").click()
         assert values() == before
 
 

@@ -96,7 +96,9 @@ async def make_link(node: Node, web: Web, request: Request, caller: Caller) -> R
             )  # fmt: skip
     except Refused as refusal:
         return show_links(node, web, request, post, fields, mistake_of(t, refusal, fields))
-    return web.redirect(f"{PAGE}/{link}").add(WITHDRAWAL_HEADER, f"{PAGE}/{link}/revoke")
+    declared = f"&declared={album}" if album and "shared_with_guests" in fields else ""
+    withdrawal = f"{PAGE}/{link}/revoke?do=withdraw{declared}"
+    return web.redirect(f"{PAGE}/{link}").add(WITHDRAWAL_HEADER, withdrawal)
 
 
 @routes.add("GET", f"{PAGE}/<id:link_id>", "A link, to copy or to scan")
@@ -110,9 +112,11 @@ def link_page(node: Node, web: Web, request: Request, link_id: int) -> Response:
 
 @routes.add("POST", f"{PAGE}/<id:link_id>/revoke", "Revoke a link")
 async def revoke_link(web: Web, request: Request, caller: Caller, link_id: int) -> Response:
-    await web.session_form(request, *STALE)
-    if not await actions.revoke_link(caller, link_id):
+    fields = await web.session_form(request, *STALE)
+    if not await actions.revoke_link(caller, link_id) and fields.get("do") != "withdraw":
         return show_links(caller.node, web, request, "", {}, Mistake(web.words(request)("refusal_revoked")))
+    if album := fields.get("declared"):
+        await change_album(caller, checked_id("album_id", album), AlbumChoices(is_for_guests=False))
     return web.redirect(PAGE)
 
 

@@ -8,7 +8,7 @@ import msgspec
 from cluster.partition.commands import Refused
 from node.features.library.actions import Changed
 from node.features.library.changes import LibraryChange
-from node.features.library.present_values import Value, count_erased, undoing_changes
+from node.features.library.present_values import Earlier, count_erased, undoing_changes
 from node.features.library.reads import Photo
 from node.features.library.step_actions import Planned
 from node.features.trash.actions import Done, has_trash
@@ -104,7 +104,7 @@ def view_results(
     changed: Changed,
     t: Words | None,
     change: LibraryChange | None = None,
-    earlier: Mapping[int, Value] | None = None,
+    earlier: Earlier | None = None,
 ) -> LibraryResults:
     """With the `change`, the results say how to undo it. `earlier` is that of `undoing_changes`."""
     passed = (photo for id, photo in changed.photos.items() if id not in changed.failures)

@@ -27,7 +27,7 @@ from node.features.library.forms import (
     chosen_ids,
     ticked_ids,
 )
-from node.features.library.present_values import Value, present_fields, values_by_id
+from node.features.library.present_values import Earlier, Value, present_fields, values_by_id
 from node.features.library.reads import Photo, photos_among
 from node.features.library.viewers import Uses
 from node.features.library.views import view_album_choice
@@ -130,7 +130,7 @@ async def change_chosen_photos(node: Node, caller: Caller, web: Web, request: Re
         once=caller,
     )  # fmt: skip
     back, step = safe_path(fields.get("back") or LIBRARY), fields.get("step")
-    earlier = _earlier_values(fields)
+    earlier = Earlier(_earlier_values(fields), is_sent_again="shown_again" in fields)
 
     async def form(status: int = 200, **values: Any) -> Response:
         return await node.database.whole(partial(_form, node, web, request, fields, status, **values))

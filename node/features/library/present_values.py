@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from itertools import batched
-from typing import Any
+from typing import Any, NamedTuple
 
 from node.features.library.changes import CHANGED_MAX, LibraryChange
 from node.features.library.reads import Photo, time_taken
@@ -73,6 +73,13 @@ def count_erased(change: LibraryChange, planned: Planned) -> int:
     return sum(any(values_of(change.action, planned.photos[id]).values()) for id in planned.plans)
 
 
+class Earlier(NamedTuple):
+    """What a form has kept from before its first request."""
+
+    values: Mapping[int, Value]  # of `values_by_id`
+    is_sent_again: bool  # with other entries, so the present values are those of that request
+
+
 def _is_replaced(value: Value, change: LibraryChange) -> bool:
     if change.action == "keywords":
         return value != keywords_after(value, change.keywords or (), change.keyword_mode)
@@ -80,20 +87,21 @@ def _is_replaced(value: Value, change: LibraryChange) -> bool:
 
 
 def undoing_changes(
-    change: LibraryChange, photos: Iterable[Photo], earlier: Mapping[int, Value] | None = None
+    change: LibraryChange, photos: Iterable[Photo], earlier: Earlier | None = None
 ) -> tuple[LibraryChange, ...]:
     """Return the changes that give the photos the values that they had before this one. An audience has
     none, because a wider one needs its warning.
 
     A photo that has the new value already may have got it from a request whose answer was lost. Then its
-    `earlier` value counts, which the client has kept from before that request (`values_by_id`)."""
+    `earlier` value counts."""
     if change.action == "shift":
         ids = tuple(str(photo.id) for photo in photos)
         return (LibraryChange(ids, "shift", shift_s=-change.shift_s),) if ids and change.shift_s else ()
     places = defaultdict[Value, list[tuple[int, int]]](list)
     for photo in photos if change.action != "audience" else ():
         for post_id, present in values_of(change.action, photo).items():
-            for value in present, (earlier or {}).get(post_id or photo.id, present):
+            before = earlier.values.get(post_id or photo.id, present) if earlier else present
+            for value in (before,) if earlier and earlier.is_sent_again else (present, before):
                 if _is_replaced(value, change):
                     places[value].append((photo.id, post_id))
                     break

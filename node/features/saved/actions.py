@@ -9,6 +9,7 @@ import msgspec
 from cluster.partition.commands import Refused
 from node.features.album_access.reads import require_open_post
 from node.features.saved.commands import DeleteCollection, PutCollection, SavePost, UnsavePost
+from node.features.saved.rows import collections_of
 from node.runtime.caller import Caller
 from node.runtime.remote_lookup import RemoteLookup
 from node.social.post_states import is_for_readers
@@ -35,6 +36,17 @@ async def create_collection(caller: Caller, name: str) -> int:
 
 async def rename_collection(caller: Caller, collection: int, name: str) -> None:
     await _change(caller, PutCollection(caller.user, name, collection), grows=True)
+
+
+async def withdraw_collection(caller: Caller, collection: int) -> None:
+    """Delete a collection that has no more than its first post."""
+    await caller.node.database.require_current(caller.home)
+    with caller.node.database.read() as rows:
+        if any(
+            own.id == collection and own.posts > 1 for own in collections_of(rows, caller.user).collections
+        ):
+            raise Refused("conflict", "the collection has further posts")
+    await delete_collection(caller, collection)
 
 
 async def delete_collection(caller: Caller, collection: int) -> None:

@@ -67,8 +67,9 @@ def _list(
 async def change_collection(caller: Caller, web: Web, request: Request, collection_id: int) -> Response:
     page = f"{SAVED}/{collection_id}"
     fields = await web.session_form(request, page, "saved_posts")
-    if fields.get("do") == "delete":
-        await actions.delete_collection(caller, collection_id)
+    if (step := fields.get("do")) in ("delete", "withdraw"):
+        delete = actions.delete_collection if step == "delete" else actions.withdraw_collection
+        await delete(caller, collection_id)
         return web.redirect(SAVED)
     try:
         await actions.rename_collection(caller, collection_id, fields.get("name", ""))
@@ -117,4 +118,4 @@ async def save(caller: Caller, web: Web, request: Request, post_id: int) -> Resp
         )
         return _choice(caller.node, web, request, post_id, error, name)
     response = web.redirect(f"{SAVED}/{chosen}" if chosen else SAVED)
-    return response.add(WITHDRAWAL_HEADER, f"{SAVED}/{chosen}?do=delete") if name else response
+    return response.add(WITHDRAWAL_HEADER, f"{SAVED}/{chosen}?do=withdraw") if name else response

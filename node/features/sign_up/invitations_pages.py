@@ -74,15 +74,16 @@ async def invite(node: Node, web: Web, request: Request, caller: Caller) -> Resp
         invitation_id = await invite_as_member(caller, note, parse_group_id(fields.get("group")) or 0)
     except (Refused, Problem) as refusal:
         return own_page(node, web, request, mistake_of(t, refusal, fields), note)
-    return web.redirect(INVITE).add(WITHDRAWAL_HEADER, f"{INVITE}/{invitation_id}/revoke")
+    return web.redirect(INVITE).add(WITHDRAWAL_HEADER, f"{INVITE}/{invitation_id}/revoke?do=withdraw")
 
 
 @routes.add("POST", f"{INVITE}/<id:invitation_id>/revoke", "Revoke one of your invitations")
 async def revoke(web: Web, request: Request, caller: Caller, invitation_id: int) -> Response:
-    await web.session_form(request, INVITE, "own_invitations")
-    if _is_revoked(own_invitations_view(caller.node, caller.user, "").invitations, invitation_id):
+    fields = await web.session_form(request, INVITE, "own_invitations")
+    if not _is_revoked(own_invitations_view(caller.node, caller.user, "").invitations, invitation_id):
+        await revoke_as_member(caller, invitation_id)
+    elif fields.get("do") != "withdraw":
         return own_page(caller.node, web, request, Mistake(web.words(request)("refusal_revoked")))
-    await revoke_as_member(caller, invitation_id)
     return web.redirect(INVITE)
 
 
@@ -118,14 +119,15 @@ async def make_invitation(node: Node, web: Web, request: Request, caller: Caller
     except (Refused, Problem) as refusal:
         error = admin_mistake(t, refusal, fields, conflict="admin_limit_reached")
         return invitations_page(node, web, request, fields, error)
-    withdrawal = f"{INVITATIONS}/{invitation_id}/revoke"
+    withdrawal = f"{INVITATIONS}/{invitation_id}/revoke?do=withdraw"
     return web.redirect(f"{INVITATIONS}?{DONE}").add(WITHDRAWAL_HEADER, withdrawal)
 
 
 @routes.add("POST", f"{INVITATIONS}/<id:invitation_id>/revoke", "Revoke an invitation", admins_only=True)
 async def end_invitation(web: Web, request: Request, caller: Caller, invitation_id: int) -> Response:
-    await web.session_form(request, *STALE)
-    if _is_revoked(invitation_views(caller.node, ""), invitation_id):
+    fields = await web.session_form(request, *STALE)
+    if not _is_revoked(invitation_views(caller.node, ""), invitation_id):
+        await revoke_as_admin(caller, invitation_id)
+    elif fields.get("do") != "withdraw":
         return invitations_page(caller.node, web, request, {}, Mistake(web.words(request)("refusal_revoked")))
-    await revoke_as_admin(caller, invitation_id)
     return web.redirect(INVITATIONS)

@@ -25,10 +25,7 @@ class EditPost extends NewPost {
   connectedCallback() {
     super.connectedCallback();
     this.querySelector('[data-act="release"]')?.addEventListener("click", () => this.publish({ draft: false }));
-    document.getElementById("deletion").addEventListener("submit", (event) => {
-      if (this.under) event.preventDefault();
-      else this.saved = true; // so that leaving needs no question
-    });
+    document.getElementById("deletion").addEventListener("submit", (event) => this.under && event.preventDefault());
     addEventListener("pageshow", ({ persisted }) => persisted && (this.saved = false));
     this.load();
   }
@@ -49,7 +46,8 @@ class EditPost extends NewPost {
   }
 
   get unsent() {
-    return !this.saved && (this.keeper?.isEmpty === false || this.pieces.some(({ captions }) => captions?.isChanged));
+    const isDone = this.saved || document.getElementById("deletion").ariaBusy;
+    return !isDone && (this.keeper?.isEmpty === false || this.pieces.some(({ captions }) => captions?.isChanged));
   }
 
   /** The dialogs of photos have a button "Save", too. */

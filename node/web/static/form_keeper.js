@@ -18,9 +18,10 @@ import { t } from "./words.js";
  * @typedef {object} Request
  * @property {string} key
  * @property {string} path
- * @property {any} body null if it has a file, or has a password and was restored; then only its key prevents a second one
+ * @property {any} body without passwords; null if it has a file, and then only its key prevents a second one
  * @property {string} entries of the form when it was sent
- * @property {string} [secrets] the passwords in its body, with which neither is stored
+ * @property {string} [secrets] the passwords that were sent, which are never stored
+ * @property {boolean} [isSuperseded] What it has created is not wanted any more, whatever the entries are.
  * @property {number} at
  * @property {boolean} [isDoubtful] The person may know that it has arrived, so other entries may be for something new.
  */
@@ -30,6 +31,7 @@ import { t } from "./words.js";
  * @typedef {object} Options
  * @property {boolean} [creates] All values are kept, as they were seen. A form that edits keeps only its changes.
  * @property {boolean} [isQuiet] It has one text, whose return needs no note.
+ * @property {() => boolean} [isComplete] whether it could be sent, even without entries
  * @property {() => string[]} [files] the names of chosen files
  * @property {() => object} [extra] what was entered outside of fields; empty if nothing
  * @property {(extra: any) => void} [restore] gets that back
@@ -118,12 +120,12 @@ export class Keeper {
   }
 
   get isFilled() {
-    return this.hasEntries || Boolean(this.secrets);
+    return this.hasEntries || this.entries.hasSecret || Boolean(this.options.isComplete?.());
   }
 
   /** @param {Request} request */
-  differsFrom({ entries, secrets }) {
-    return entries !== JSON.stringify(this.entries) || secrets !== this.secrets;
+  differsFrom({ entries, secrets, isSuperseded }) {
+    return isSuperseded || entries !== JSON.stringify(this.entries) || secrets !== this.secrets;
   }
 
   get isEmpty() {
@@ -180,7 +182,7 @@ export class Keeper {
       options.restore?.(extra);
       this.missing = files.filter((name) => !this.files.includes(name)).length ? files : [];
       // A link whose password is left out would be open to more people.
-      this.lacksSecret = hasSecret && !this.isEmpty;
+      this.lacksSecret = hasSecret && (Boolean(request) || !this.isEmpty);
       if (this.lacksSecret) for (const field of secretsOf(form)) field.required = true;
       this.isRestored = isNews && !this.isEmpty;
       this.showNote();
@@ -213,7 +215,8 @@ export class Keeper {
     this.isOwn = !this.isEmpty;
     if (me.id && lastHere() !== me.id) return; // The user has signed out in another tab.
     const { entries } = this;
-    const request = this.request?.secrets ? { ...this.request, body: null, secrets: undefined } : this.request;
+    const { secrets, ...stored } = this.request ?? {};
+    const request = this.request && { ...stored, ...(secrets && secrets !== this.secrets && { isSuperseded: true }) };
     if (this.isOwn) retain(store, this.place, { ...entries, request, base: baseOf(this.defaults, entries.values), at: Date.now(), isLeft });
     else store.removeItem(this.place);
   }
@@ -254,14 +257,15 @@ export class Keeper {
    * Send the form, after `settle`. Throws Unsure if the outcome is unknown, and otherwise like `call`.
    * @param {string} path
    * @param {any} body
+   * @param {any} probeBody which is stored
    * @returns {Promise<any>}
    */
-  async send(path, body, { hasFiles = false } = {}) {
+  async send(path, body, probeBody = body) {
     if (!navigator.onLine) throw new Unreachable("offline");
     this.watching.abort();
     const before = this.request;
     const request = { key: before?.key ?? attempt(), path, body, entries: JSON.stringify(this.entries), secrets: this.secrets, at: Date.now() };
-    this.request = { ...request, body: hasFiles ? null : body };
+    this.request = { ...request, body: probeBody };
     this.save();
     try {
       this.response = { result: await (this.options.transport ?? post)(request, false) };
@@ -312,6 +316,12 @@ export class Keeper {
       this.drop();
       return null;
     }
+  }
+
+  /** What the request has created is about to be withdrawn. */
+  supersede() {
+    if (this.request) this.request.isSuperseded = true;
+    this.save();
   }
 
   /** The request has created nothing, or that was deleted again. */
@@ -381,6 +391,7 @@ addEventListener("pagehide", () => keepers.forEach((keeper) => keeper.isOwn && k
 addEventListener("storage", ({ key, newValue }) => {
   const keeper = keepers.get(key ?? "");
   if (!keeper) return;
+  if (keeper.request) keeper.request.isDoubtful = true; // The other tab may have shown that it has arrived.
   const kept = JSON.parse(newValue ?? "null");
   const isSame = !keeper.request && keeper.hasEntries && kept?.request?.entries === JSON.stringify(keeper.entries);
   if (isSame) Object.assign(keeper, { request: { ...kept.request, isDoubtful: true }, response: null, isOwn: false, isShared: true });

@@ -65,7 +65,8 @@ async function transmit(path, fields, { isProbe, onprogress, isMultipart }) {
   if (location) return { path: pathOf(location) + (location.includes("#") ? "" : new URL(path, origin).hash), withdrawal };
   const page = parsePage(response.responseText);
   if (response.status >= 400) throw Object.assign(new Refused(response.status, {}), { page });
-  return { page, withdrawal };
+  const undo = /** @type {HTMLFormElement | null} */ (page.querySelector("form[data-withdrawal]")); // too large for a header
+  return { page, withdrawal: undo ? `${actionOf(undo)}?${new URLSearchParams(/** @type {any} */ (new FormData(undo)))}` : withdrawal };
 }
 
 /**
@@ -93,7 +94,9 @@ async function show(page) {
   await Promise.all(sheets.map((href) => new Promise((onload) => document.head.append(h("link", { rel: "stylesheet", href, onload, onerror: onload })))));
   for (const element of page.querySelectorAll("noscript")) element.remove();
   const main = /** @type {HTMLElement} */ (document.adoptNode(page.getElementById("main") ?? page.body));
-  history.pushState(history.state, "");
+  const { state } = history;
+  history.replaceState({ ...state, isReplaced: true }, "");
+  history.pushState({ ...state, isReplaced: false }, "");
   shownPages += 1;
   [document.title, document.body.className] = [page.title, page.body.className];
   document.getElementById("main")?.replaceWith(main);
@@ -119,7 +122,12 @@ async function show(page) {
  * @param {Error | null} error
  */
 function tell(form, error) {
-  if (!entriesOf(form).length) return void (error && announce(problemLine(error), { wrong: true })); // A button has no room for a sentence.
+  if (!entriesOf(form).length) {
+    if (!error) return;
+    /** @type {HTMLElement | null} */ (form.closest("[popover]"))?.togglePopover(false); // It would cover the notice.
+    announce(problemLine(error), { wrong: true }); // A button has no room for a sentence.
+    return;
+  }
   let place = form.querySelector(".wrong.outcome");
   if (!place && error) place = form.appendChild(h("p", { class: "wrong outcome", role: "alert" }));
   if (place) tellProblem(place, error);
@@ -144,6 +152,7 @@ function keep(form) {
   /** @type {Keeper} */
   const keeper = keeperOf(form) ?? new Keeper(form, nameOf(form), {
     creates: Boolean(form.querySelector('[name="attempt"]')),
+    isComplete: () => form.matches(":valid"),
     tell: (error) => tell(form, error),
     arrived: ({ result }, isRestored) => (isRestored && result.path ? keeper.offer(result.path) : follow(form, result)),
     transport: ({ path, body, key }, isProbe) => {
@@ -189,10 +198,12 @@ export async function sendForm(form, data, { path = actionOf(form), onprogress }
   const before = new URLSearchParams(keeper.request?.body ?? []);
   const isEditable = form.dataset.editable?.split(" ").every((name) => before.get(name) === data.get(name)) ?? false;
   const earlier = await keeper.settle(({ result }) => isEditable || Boolean(result.withdrawal));
-  if (!earlier) return keeper.send(path, fields, { hasFiles: options.isMultipart });
+  const secrets = secretsOf(form).map(({ name }) => name);
+  if (!earlier) return keeper.send(path, fields, options.isMultipart ? null : fields.filter(([name]) => !secrets.includes(name)));
   if (!earlier.isChanged) return earlier.result;
   const [id] = earlier.result.path?.match(/(?<=\/)\d+/) ?? [];
   if (id && isEditable) return (await keeper.correct(repeatable(path.replace(/new$/, `${id}/edit`), fields))) ?? sendForm(form, data, { path, onprogress });
+  keeper.supersede();
   const isWithdrawn = earlier.result.withdrawal && (await withdraw(earlier.result.withdrawal));
   keeper.drop();
   if (isWithdrawn) return sendForm(form, data, { path, onprogress });
@@ -242,6 +253,6 @@ export function watchForms(load) {
   loadModules = load;
   addEventListener("submit", submit);
   // A shown response has no address of its own, and may contain a secret.
-  addEventListener("popstate", () => shownPages && !location.hash && location.reload());
+  addEventListener("popstate", ({ state }) => shownPages && (state?.isReplaced || !location.hash) && location.reload());
   addEventListener("pageshow", ({ persisted }) => persisted && shownPages && location.reload());
 }

@@ -69,7 +69,7 @@ async def test_a_form_that_is_sent_again_creates_nothing(node, path):
         assert question.status_code == 422 and "You have sent this form before" in question.text
         assert "Talk" not in (await ada.get(first.headers["Location"])).text
         kept = hidden_fields(question)
-        assert kept == changed | {"attempt": kept["attempt"]}
+        assert kept == changed | {"attempt": kept["attempt"], "shown_again": "true"}
         second = await ada.http.post(path, data=kept)
         assert "Talk" in (await ada.get(second.headers["Location"])).text
 
@@ -89,6 +89,7 @@ async def test_a_response_says_how_to_withdraw_what_its_form_has_created(node, p
         [created_id] = re.findall(r"\d+", withdrawal["url"])
         assert f"/{created_id}" in (await ada.get(listed)).text
         assert (await ada.http.post(**withdrawal)).status_code == 204
+        assert (await ada.http.post(**withdrawal)).status_code in (204, 404)
         assert f"/{created_id}" not in (await ada.get(listed)).text
 
 
@@ -101,6 +102,20 @@ async def test_a_contest_is_not_withdrawn_once_somebody_has_entered(node):
         await enter(bob, f"/v1{created.headers['Location']}", "Swan")
         problem(await ada.http.post(**withdrawal_of(created, fields)), 409, "conflict")
         assert len((await bob.call("GET", "/v1/contests"))["contests"]) == 1
+
+
+async def test_a_collection_is_not_withdrawn_once_it_has_another_post(node):
+    bob = await node.sign_up("bob")
+    first, second = [f"/p/{(await bob.post_photo())['id']}/save" for _ in range(2)]
+    async with Visitor(node) as ada:
+        await ada.sign_up("ada")
+        fields = hidden_fields(await ada.get(first))
+        created = await ada.http.post(first, data=fields | {"name": "Brids"}, headers=SCRIPT)
+        await ada.http.post(second, data=fields | {"into": created.headers["Location"].rpartition("/")[2]})
+        problem(await ada.http.post(**withdrawal_of(created, fields)), 409, "conflict")
+        await ada.http.post(second, data=fields | {"remove": "on", "attempt": "another"})
+        assert (await ada.http.post(**withdrawal_of(created, fields))).status_code == 204
+        assert "Brids" not in (await ada.get(first)).text
 
 
 async def test_a_script_gets_redirects_and_problems_as_data(node):

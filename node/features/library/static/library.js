@@ -3,10 +3,10 @@
 
 import { href } from "./addresses.js";
 import { announce } from "./announce.js";
-import { attempt, call } from "./api.js";
+import { call } from "./api.js";
 import { feedChanged } from "./device.js";
 import { h, icon, me } from "./dom.js";
-import { changePhotos, partsOf, send } from "./library_changes.js";
+import { changePhotos, partsOf, send, sendUndo } from "./library_changes.js";
 import { Wall, idOf } from "./library_wall.js";
 import { problemText } from "./problems.js";
 import { forward, t } from "./words.js";
@@ -16,7 +16,6 @@ const REPORT = `${SELECTION}-report`;
 const POST_MAX = 20;
 const DOWNLOAD_MAX = 10000;
 const RESTORED_AT_ONCE = 1000;
-const UNDONE_AT_ONCE = 1000; // photos, of which each change counts at least ten, because its caption may be long
 
 /** @typedef {import("./library_changes.js").Outcome} Outcome */
 
@@ -38,8 +37,6 @@ class Library {
   selected = new Set();
   anchor = ""; // the photo from which Shift selects
   isBusy = false;
-  /** @type {string | null} of an undo whose outcome is unknown */
-  undoKey = null;
 
   /** @param {HTMLFormElement} form */
   constructor(form) {
@@ -227,7 +224,6 @@ class Library {
   /** @param {Outcome} outcome */
   showReport(outcome) {
     const report = /** @type {HTMLElement} */ (this.report);
-    this.undoKey = null;
     const failures = outcome.results.filter(({ error }) => error);
     const count = outcome.results.length - failures.length;
     const done = outcome.action === "add_to_album" ? "added" : outcome.done;
@@ -262,17 +258,10 @@ class Library {
     }
   }
 
-  /** After a failure, another try goes on with the rest, so no time is shifted twice. @param {Outcome} outcome */
+  /** @param {Outcome} outcome */
   async undo(outcome) {
     const results = new Map(outcome.results.filter(({ error }) => !error).map((result) => [result.id, result]));
-    while (outcome.undo.length) {
-      let count = 0;
-      const changes = outcome.undo.filter(({ media_ids: ids }) => (count += Math.max(10, ids.length)) <= UNDONE_AT_ONCE);
-      const answer = await send("/v1/library/undo", { changes }, (this.undoKey ??= attempt()));
-      this.undoKey = null;
-      outcome.undo.splice(0, changes.length);
-      for (const result of answer.results) if (result.error) results.set(result.id, result);
-    }
+    for (const result of await sendUndo(outcome)) if (result.error) results.set(result.id, result);
     this.reload({ ...outcome, results: [...results.values()], done: "restored", problem: "" });
   }
 

@@ -15,6 +15,7 @@ import { t } from "./words.js";
 const PART = 100; // photos of one request, and so of one step of the progress bar
 const LARGE_PART = 500; // of a selection with more than ten of these
 const REQUEST_MAX = 1000;
+const UNDONE_AT_ONCE = 1000; // photos, of which each change counts at least ten, because its caption may be long
 const TRIES = 5;
 const AGAIN_MS = 3000;
 const UNITS_S = { days: 86400, hours: 3600, minutes: 60, seconds: 1 };
@@ -35,10 +36,10 @@ function changeOf(action, form) {
 }
 
 /** A repeated request has the same key, so no time is shifted twice. @param {string} path @param {object} body */
-export async function send(path, body, key = attempt()) {
+export async function send(path, body, key = attempt(), isProbe = false) {
   for (let tries = 1; ; tries += 1) {
     try {
-      return await call("POST", path, { body, key });
+      return await call("POST", path, /** @type {any} */ ({ body, key, isProbe }));
     } catch (error) {
       const mayPass = error instanceof Unreachable || (error instanceof Refused && [429, 503].includes(error.status));
       if (!mayPass || tries === TRIES) throw error;
@@ -58,6 +59,23 @@ async function fieldsOf(action, ids, title = "") {
   if (!fields) throw new Told(t("load_failed"));
   fields.querySelector("noscript")?.remove();
   return /** @type {HTMLElement} */ (fields);
+}
+
+/**
+ * Send changes, and remove them from `undo`. After a failure, another try goes on with the rest, so no time is shifted twice.
+ * @param {{undo: Outcome["undo"], key?: string | null}} undoing
+ */
+export async function sendUndo(undoing) {
+  /** @type {Result[]} */
+  const results = [];
+  while (undoing.undo.length) {
+    let count = 0;
+    const changes = undoing.undo.filter(({ media_ids: ids }) => (count += Math.max(10, ids.length)) <= UNDONE_AT_ONCE);
+    results.push(...(await send("/v1/library/undo", { changes }, (undoing.key ??= attempt()))).results);
+    undoing.key = null;
+    undoing.undo.splice(0, changes.length);
+  }
+  return results;
 }
 
 /** Make the new album if the form asks for one, and choose it, so that another try makes no second one.
@@ -100,6 +118,8 @@ class Change {
   keys = {};
   /** @type {Record<string, Outcome["undo"]>} from before the first try, which may have arrived; by the same texts */
   undos = {};
+  /** @type {{change: string, text: string, undo?: Outcome["undo"]} | null} the request that may have arrived, if it can be undone */
+  lost = null;
 
   /** @param {string} action @param {string[]} ids */
   constructor(action, ids) {
@@ -113,8 +133,22 @@ class Change {
     Object.assign(this.progress, { hidden: false, max: this.ids.length, value: done });
   }
 
+  /** Undo what a request without an answer has done, if the change is another one now. @param {object} body */
+  async withdraw(body) {
+    const { lost } = this;
+    if (!lost || (!lost.undo && lost.change === JSON.stringify(body))) return;
+    lost.undo ??= await send("/v1/library/change", JSON.parse(lost.text), this.keys[lost.text], true).then(
+      (answer) => undoOf(answer, this.undos[lost.text]),
+      (error) => (error.code === "conflict" ? [] : Promise.reject(error)),
+    );
+    await sendUndo(/** @type {any} */ (lost));
+    delete this.keys[lost.text];
+    this.lost = null;
+  }
+
   /** Learn what the change would do. @param {object} body */
   async check(body) {
+    await this.withdraw(body);
     const { action } = this.outcome;
     const [left, selected, others] = [new Set(this.ids), new Set(this.ids), new Set()];
     const counts = { widened: 0, still_shared: 0, for_good: 0, erased: 0, will_fail: 0 };
@@ -168,7 +202,10 @@ class Change {
       } catch (/** @type {any} */ error) {
         this.progress.hidden = true;
         if (error.status < 500 && !error.isUnknown) delete this.keys[text]; // Its refusal would be repeated.
+        else if (this.undos[text]?.length) this.lost = { change: JSON.stringify(this.body), text };
         if (!outcome.results.length) throw error;
+        // It may have arrived, and restoring a value does no harm otherwise.
+        if (this.lost?.text === text && outcome.action !== "shift") outcome.undo.push(...this.undos[text]);
         outcome.problem = problemText(error);
         return;
       }
