@@ -108,7 +108,9 @@ def replace(page):
 
 
 @contextmanager
-def unanswered_link(page):
+def unanswered_link(page, *ticked):
+    for name in ticked:
+        page.check(f"[name={name}]")
     page.route(
         "**/settings/links", lambda route: lose(route) if route.request.post_data else route.fallback()
     )
@@ -132,6 +134,7 @@ def test_a_link_with_a_password_is_found_after_a_reload(visit, people, second):
         page.fill("#password", "open sesame")
         with unanswered_link(page):
             if second:
+                page.reload()
                 page.fill("#password", second)
         page.reload()
         if second:
@@ -150,11 +153,8 @@ def test_rights_that_are_unticked_after_a_lost_answer_end_although_the_withdrawa
     with visit() as browser:
         browser.expected = TROUBLES
         page = browser.sign_in(ada, f"/settings/links?album={album}")
-        boxes = page.locator("[name=may_download], [name=shared_with_guests]").all()
-        for box in boxes:
-            box.check()
-        with unanswered_link(page):
-            for box in boxes:
+        with unanswered_link(page, "may_download", "shared_with_guests"):
+            for box in page.locator("[name=may_download], [name=shared_with_guests]").all():
                 box.uncheck()
         page.route("**/revoke", lose, times=1)
         replace(page)
@@ -164,6 +164,18 @@ def test_rights_that_are_unticked_after_a_lost_answer_end_although_the_withdrawa
         page.wait_for_url("**/settings/links/*")
         assert links_of(ada) == [(False, False)]
         assert not ada.call("GET", f"/v1/albums/{album}")["shared_with_guests"]
+
+
+def test_a_link_that_has_shared_its_album_with_guests_is_found_after_a_reload(visit, people):
+    ada = people("ada")
+    album = ada.call("POST", "/v1/albums", json={"title": "Walk", "audience": "me"})["id"]
+    with visit() as browser:
+        browser.expected = TROUBLES
+        page = browser.sign_in(ada, f"/settings/links?album={album}")
+        with unanswered_link(page, "shared_with_guests"):
+            pass
+        page.reload()
+        expect(page.get_by_role("link", name="Open it")).to_be_visible()
 
 
 def test_a_link_that_another_tab_has_shown_is_replaced_only_on_request(visit, people):
@@ -380,7 +392,8 @@ def test_a_dialog_keeps_its_text_through_a_reload_and_entries_can_be_discarded(v
 def test_two_tabs_send_different_things(visit, people, url):
     ada = people("ada")
     with visit() as browser:
-        browser.expected = ["403"]  # The first tab renews its token, because the second one signs in again.
+        # The second tab signs in again. That ends requests of the first one, which then renews its token.
+        browser.expected = ["401", "403"]
         pages = [composing(browser, ada, small(number), caption="") for number in (5, 6)]
         for page in pages:
             publish(page)

@@ -255,6 +255,13 @@ def test_the_page_undoes_after_a_lost_answer(visit, people, has_scripts):
         assert values() == before
 
 
+def open_caption_dialog(page):
+    page.get_by_label("Select: Coot.jpg").click()
+    page.locator(".library-actions summary").click()
+    page.get_by_role("button", name="Set caption").click()
+    page.evaluate(HURRY)
+
+
 @pytest.mark.release
 @pytest.mark.parametrize("way", ["dialog", "page", "page without scripts"])
 def test_undo_restores_the_first_values_after_a_lost_answer_and_a_correction(visit, people, way):
@@ -265,10 +272,7 @@ def test_undo_restores_the_first_values_after_a_lost_answer_and_a_correction(vis
         path = "/library" if way == "dialog" else f"/library/change?action=caption&media={own}"
         page = browser.sign_in(ada, path)
         if way == "dialog":
-            page.get_by_label("Select: Coot.jpg").click()
-            page.locator(".library-actions summary").click()
-            page.get_by_role("button", name="Set caption").click()
-            page.evaluate(HURRY)
+            open_caption_dialog(page)
         field, button = page.locator("[name=caption]"), page.get_by_role("button", name="Continue")
         field.fill("Hreon")
         if way == "page without scripts":  # Its browser stays on the form.
@@ -293,6 +297,45 @@ def test_undo_restores_the_first_values_after_a_lost_answer_and_a_correction(vis
         assert values()[0] == "Heron"
         with page.expect_response("**/library/undo"):
             page.get_by_role("button", name="Undo").click()
+        assert values() == before
+
+
+@pytest.mark.release
+def test_a_dialog_that_is_closed_after_a_lost_answer_leaves_an_undo(visit, people):
+    ada, _, values = described(people)
+    before = values()
+    with visit() as browser:
+        browser.expected = ["ERR_FAILED"]
+        page = browser.sign_in(ada, "/library")
+        open_caption_dialog(page)
+        page.fill("[name=caption]", "Heron")
+        page.route("**/library/change", lose)
+        page.get_by_role("button", name="Continue").click()
+        expect(page.get_by_text(UNKNOWN)).to_be_visible()
+        assert values() != before
+        page.keyboard.press("Escape")
+        with page.expect_response("**/library/undo"):
+            page.get_by_role("button", name="Undo").click()
+        assert values() == before
+
+
+@pytest.mark.release
+def test_a_shift_is_undone_once_although_two_tabs_show_its_result(visit, people):
+    ada, own, values = described(people)
+    before = values()
+    with visit() as browser:
+        browser.expected = ["ERR_FAILED"]
+        page, other = browser.sign_in(ada, f"/library/change?action=shift&media={own}"), browser.page()
+        page.fill("[name=hours]", "2")
+        page.route("**/library/change", lose)
+        page.get_by_role("button", name="Continue").click()
+        expect(page.get_by_text(UNKNOWN)).to_be_visible()
+        other.goto(page.url)
+        expect(other.get_by_role("button", name="Undo")).to_be_visible()
+        page.unroute("**/library/change")
+        for tab in other, page:
+            tab.get_by_role("button", name="Undo").click()
+            tab.wait_for_url("**/library?changed=1")
         assert values() == before
 
 

@@ -67,7 +67,7 @@ def show_links(
         made=links, cursor=cursors.next(last), password_min=PASSWORD_MIN, restricted=restricted,
         albums_below=below if node.database.level >= Level.VERSION_1_4 else 0,
         has_album_rights=node.database.level >= Level.VERSION_1_1,
-        may_declare=album and not album[1].is_for_guests and has_declarations(node),
+        may_declare=album and has_declarations(node), is_declared=album and album[1].is_for_guests,
     )  # fmt: skip
 
 

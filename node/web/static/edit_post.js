@@ -46,7 +46,7 @@ class EditPost extends NewPost {
   }
 
   get unsent() {
-    const isDone = this.saved || document.getElementById("deletion").ariaBusy;
+    const isDone = this.saved || !this.isConnected || document.getElementById("deletion").ariaBusy;
     return !isDone && (this.keeper?.isEmpty === false || this.pieces.some(({ captions }) => captions?.isChanged));
   }
 

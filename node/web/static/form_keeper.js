@@ -211,12 +211,12 @@ export class Keeper {
       if (this.missing.every((name) => this.files.includes(name))) this.missing = [];
       this.showNote();
     }
-    if (this.request && !this.isFilled && this.differsFrom(this.request)) this.request.isDoubtful = true;
+    if (this.request && !this.hasEntries && !this.secrets && this.differsFrom(this.request)) this.request.isDoubtful = true;
     this.isOwn = !this.isEmpty;
     if (me.id && lastHere() !== me.id) return; // The user has signed out in another tab.
     const { entries } = this;
     const { secrets, ...stored } = this.request ?? {};
-    const request = this.request && { ...stored, ...(secrets && secrets !== this.secrets && { isSuperseded: true }) };
+    const request = this.request && { ...stored, ...(secrets !== this.secrets && { isSuperseded: true }) };
     if (this.isOwn) retain(store, this.place, { ...entries, request, base: baseOf(this.defaults, entries.values), at: Date.now(), isLeft });
     else store.removeItem(this.place);
   }

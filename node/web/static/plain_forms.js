@@ -4,7 +4,7 @@
 //
 // A form that creates something has the field `attempt`. With `data-editable`, changes after a lost response are sent to
 // `…/ID/edit` in place of `…/new`; the attribute's value names the fields that cannot be changed there. Otherwise what it has
-// created is withdrawn, if the response says how, and created anew.
+// created is withdrawn and created anew, if the response says how: in a header, or in a form with `data-withdrawal`.
 
 import { ROOT, parsePage } from "./addresses.js";
 import { announce } from "./announce.js";
@@ -25,6 +25,7 @@ const CHANGING = /^(csrf|attempt|back|next|media_id|shown_\w+|\w+_utc)$/; // hid
 /** @type {() => Promise<unknown>} */
 let loadModules = async () => {};
 let shownPages = 0;
+let removeNotice = () => {};
 
 /** @param {string} address */
 function pathOf(address) {
@@ -123,9 +124,10 @@ async function show(page) {
  */
 function tell(form, error) {
   if (!entriesOf(form).length) {
+    removeNotice();
     if (!error) return;
     /** @type {HTMLElement | null} */ (form.closest("[popover]"))?.togglePopover(false); // It would cover the notice.
-    announce(problemLine(error), { wrong: true }); // A button has no room for a sentence.
+    removeNotice = announce(problemLine(error), { wrong: true }); // A button has no room for a sentence.
     return;
   }
   let place = form.querySelector(".wrong.outcome");
@@ -151,7 +153,7 @@ export function follow(form, { path, page }, fragment = "") {
 function keep(form) {
   /** @type {Keeper} */
   const keeper = keeperOf(form) ?? new Keeper(form, nameOf(form), {
-    creates: Boolean(form.querySelector('[name="attempt"]')),
+    creates: form.matches(':has([name="attempt"]):not([data-withdrawal])'), // That one must keep its key.
     isComplete: () => form.matches(":valid"),
     tell: (error) => tell(form, error),
     arrived: ({ result }, isRestored) => (isRestored && result.path ? keeper.offer(result.path) : follow(form, result)),

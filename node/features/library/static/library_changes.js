@@ -195,6 +195,7 @@ class Change {
       const text = JSON.stringify(body);
       try {
         const answer = await send("/v1/library/change", body, (this.keys[text] ??= attempt()));
+        this.lost = null;
         outcome.results.push(...answer.results);
         outcome.posts.push(...answer.post_ids);
         outcome.undo.push(...undoOf(answer, this.undos[text] ?? []));
@@ -204,8 +205,6 @@ class Change {
         if (error.status < 500 && !error.isUnknown) delete this.keys[text]; // Its refusal would be repeated.
         else if (this.undos[text]?.length) this.lost = { change: JSON.stringify(this.body), text };
         if (!outcome.results.length) throw error;
-        // It may have arrived, and restoring a value does no harm otherwise.
-        if (this.lost?.text === text && outcome.action !== "shift") outcome.undo.push(...this.undos[text]);
         outcome.problem = problemText(error);
         return;
       }
@@ -260,5 +259,11 @@ export async function changePhotos(action, title, ids, place) {
     const list = h("ul", { class: "library-warnings" }, ...change.warnings.map((text) => h("li", {}, text)));
     await watched(change, () => change.act(), { title, confirm: title, danger: action === "trash", fields: [list, change.progress] });
   }
-  return change.outcome.results.length ? change.outcome : null;
+  const { outcome, lost, undos } = change;
+  // It may have arrived, and restoring a value does no harm otherwise.
+  if (lost && action !== "shift") {
+    outcome.undo.push(...(lost.undo ?? undos[lost.text]));
+    outcome.problem ||= t("problem_unknown");
+  }
+  return outcome.results.length || outcome.undo.length ? outcome : null;
 }
