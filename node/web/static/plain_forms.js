@@ -62,7 +62,7 @@ async function transmit(path, fields, { isProbe, onprogress, isMultipart }) {
   const options = { headers, onprogress, answerMs: isMultipart ? undefined : ANSWER_MS };
   const response = await transferSigned("POST", path, body, /** @type {any} */ (options));
   const [location, withdrawal] = ["Location", "Heliograph-Withdrawal"].map((name) => response.getResponseHeader(name));
-  if (location && URL.canParse(location)) return { path: location }; // of an identity provider
+  if (location && !location.startsWith("/")) return { path: location }; // of an identity provider
   if (location) return { path: pathOf(location) + (location.includes("#") ? "" : new URL(path, origin).hash), withdrawal };
   const page = parsePage(response.responseText);
   if (response.status >= 400) throw Object.assign(new Refused(response.status, {}), { page });
@@ -76,7 +76,7 @@ async function transmit(path, fields, { isProbe, onprogress, isMultipart }) {
  */
 function go(path) {
   const isHere = (ROOT + path).split("#")[0] === location.pathname + location.search;
-  location.assign(URL.canParse(path) ? path : ROOT + path);
+  location.assign(path.startsWith("/") ? ROOT + path : path);
   if (isHere && path.includes("#")) location.reload(); // A fragment alone loads nothing.
   return new Promise((resolve) => {
     setTimeout(resolve, ANSWER_MS);
@@ -126,7 +126,7 @@ function tell(form, error) {
   if (!entriesOf(form).length) {
     removeNotice();
     if (!error) return;
-    /** @type {HTMLElement | null} */ (form.closest("[popover]"))?.togglePopover(false); // It would cover the notice.
+    /** @type {HTMLElement | null} */ (form.closest("[popover]"))?.togglePopover?.(false); // It would cover the notice.
     removeNotice = announce(problemLine(error), { wrong: true }); // A button has no room for a sentence.
     return;
   }
