@@ -81,7 +81,8 @@ def test_a_contributor_uploads_photos_and_the_owner_arranges_them(visit, people,
         owner.get_by_role("button", name="Make album").click()
         owner.get_by_role("link", name="Invite contributors").click()
         owner.get_by_label("Add people").fill(ben.name)
-        owner.get_by_role("button", name="Invite").click()
+        with owner.expect_navigation():
+            owner.get_by_role("button", name="Invite").click()
         expect(owner.get_by_text("Ben Okri", exact=True)).to_be_visible()
         assert not serious_findings(owner)
 

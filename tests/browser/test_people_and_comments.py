@@ -100,7 +100,8 @@ def test_comments_are_liked_and_edited_and_a_post_is_reposted_and_pinned(visit, 
         author.goto(f"{url}/settings/username")
         check(author)
         author.get_by_label("Username").fill(f"{ada.name}_l")
-        author.get_by_role("button", name="Change username").click()
+        with author.expect_navigation():
+            author.get_by_role("button", name="Change username").click()
         page.goto(f"{url}/@{ada.name}")
         expect(page).to_have_url(f"{url}/@{ada.name}_l")
         expect(page.locator(".tile").first).to_have_attribute("data-post", post)

@@ -442,8 +442,8 @@ def test_the_chosen_theme_applies_from_the_first_frame(visit, people, url):
         page = browser.sign_in(ada, "/settings")
         unfold(page, "Appearance")
         page.get_by_label("Dark").check()
-        page.locator("form.looks").get_by_role("button", name="Save").click()
-        page.wait_for_load_state()
+        with page.expect_navigation():
+            page.locator("form.looks").get_by_role("button", name="Save").click()
         ground = "getComputedStyle(document.body).backgroundColor"
         assert page.evaluate(ground) == "rgb(20, 18, 16)"
         # The theme is declared in the HTML, so no frame is drawn with another one.
