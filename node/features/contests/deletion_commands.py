@@ -148,7 +148,7 @@ def delete_contest(apply: Apply, command: DeleteContest) -> None:
 def withdraw_contest(apply: Apply, command: WithdrawContest) -> None:
     require_contest(apply, command.contest, command.organiser, organised=True)
     if next(CONTEST_ENTRIES.scan(apply, command.contest), None):
-        raise Refused("conflict", "the contest has entries")
+        raise Refused("conflict", "somebody has entered the contest meanwhile")
     delete_contest(apply, command)
 
 

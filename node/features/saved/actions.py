@@ -45,7 +45,7 @@ async def withdraw_collection(caller: Caller, collection: int) -> None:
         if any(
             own.id == collection and own.posts > 1 for own in collections_of(rows, caller.user).collections
         ):
-            raise Refused("conflict", "the collection has further posts")
+            raise Refused("conflict", "the collection has got further posts meanwhile")
     await delete_collection(caller, collection)
 
 
