@@ -255,10 +255,10 @@ def test_the_page_undoes_after_a_lost_answer(visit, people, has_scripts):
         assert values() == before
 
 
-def open_caption_dialog(page):
+def open_dialog(page, action="Set caption"):
     page.get_by_label("Select: Coot.jpg").click()
     page.locator(".library-actions summary").click()
-    page.get_by_role("button", name="Set caption").click()
+    page.get_by_role("button", name=action).click()
     page.evaluate(HURRY)
 
 
@@ -272,7 +272,7 @@ def test_undo_restores_the_first_values_after_a_lost_answer_and_a_correction(vis
         path = "/library" if way == "dialog" else f"/library/change?action=caption&media={own}"
         page = browser.sign_in(ada, path)
         if way == "dialog":
-            open_caption_dialog(page)
+            open_dialog(page)
         field, button = page.locator("[name=caption]"), page.get_by_role("button", name="Continue")
         field.fill("Hreon")
         if way == "page without scripts":  # Its browser stays on the form.
@@ -301,19 +301,28 @@ def test_undo_restores_the_first_values_after_a_lost_answer_and_a_correction(vis
 
 
 @pytest.mark.release
-def test_a_dialog_that_is_closed_after_a_lost_answer_leaves_an_undo(visit, people):
+@pytest.mark.parametrize("end", ["close", "reload"])
+@pytest.mark.parametrize(("action", "field"), [("Set caption", "caption"), ("Shift", "hours")])
+def test_a_dialog_that_ends_after_a_lost_answer_leaves_an_undo(visit, people, action, field, end):
     ada, _, values = described(people)
     before = values()
     with visit() as browser:
         browser.expected = ["ERR_FAILED"]
         page = browser.sign_in(ada, "/library")
-        open_caption_dialog(page)
-        page.fill("[name=caption]", "Heron")
+        open_dialog(page, action)
+        page.fill(f"[name={field}]", "2")
         page.route("**/library/change", lose)
         page.get_by_role("button", name="Continue").click()
         expect(page.get_by_text(UNKNOWN)).to_be_visible()
         assert values() != before
-        page.keyboard.press("Escape")
+        page.unroute("**/library/change")
+        if end == "reload":
+            type(page).reload(page)  # without a wait, because the result of a shift loads the page again
+        else:
+            page.keyboard.press("Escape")
+            if action == "Shift":  # Another try shows the result of the first one.
+                page.locator(".library-actions summary").click()
+                page.get_by_role("button", name=action).click()
         with page.expect_response("**/library/undo"):
             page.get_by_role("button", name="Undo").click()
         assert values() == before

@@ -74,7 +74,7 @@ def count_erased(change: LibraryChange, planned: Planned) -> int:
 
 
 class Earlier(NamedTuple):
-    """What a form has kept from before its first request."""
+    """The values that the photos had when the form was opened."""
 
     values: Mapping[int, Value]  # of `values_by_id`
     is_sent_again: bool  # with other entries, so the present values are those of that request

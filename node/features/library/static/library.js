@@ -6,7 +6,7 @@ import { announce } from "./announce.js";
 import { call } from "./api.js";
 import { feedChanged } from "./device.js";
 import { h, icon, me } from "./dom.js";
-import { changePhotos, partsOf, send, sendUndo } from "./library_changes.js";
+import { changePhotos, lateOutcome, partsOf, send, sendUndo } from "./library_changes.js";
 import { Wall, idOf } from "./library_wall.js";
 import { problemText } from "./problems.js";
 import { forward, t } from "./words.js";
@@ -58,6 +58,7 @@ class Library {
     this.select(ids && filter === this.filter ? ids : [], true);
     if (stored(REPORT)) this.showReport(stored(REPORT));
     stored(REPORT, null);
+    lateOutcome().then((outcome) => outcome && this.finish(outcome), tell);
   }
 
   /** @param {string} name */

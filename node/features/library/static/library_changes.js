@@ -2,12 +2,13 @@
 // Changes the selected photos of the library: asks for the value, warns, and sends the photos in parts with a progress
 // bar. The fields are those of the page without scripts.
 
-import { href } from "./addresses.js";
+import { STORED, href } from "./addresses.js";
 import { ask } from "./announce.js";
 import { Refused, Unreachable, attempt, call, pause } from "./api.js";
-import { h } from "./dom.js";
+import { recall, retain } from "./device.js";
+import { h, me } from "./dom.js";
 import { mistake } from "./before_upload.js";
-import { Keeper, keeperOf } from "./form_keeper.js";
+import { Keeper, isRefusal, keeperOf } from "./form_keeper.js";
 import { Told, problemText } from "./problems.js";
 import { loadPage } from "./steps.js";
 import { t } from "./words.js";
@@ -16,12 +17,15 @@ const PART = 100; // photos of one request, and so of one step of the progress b
 const LARGE_PART = 500; // of a selection with more than ten of these
 const REQUEST_MAX = 1000;
 const UNDONE_AT_ONCE = 1000; // photos, of which each change counts at least ten, because its caption may be long
+const UNANSWERED = `${STORED}library-change-${me.id}`; // in the session's storage, so that it outlasts a reload
 const TRIES = 5;
 const AGAIN_MS = 3000;
 const UNITS_S = { days: 86400, hours: 3600, minutes: 60, seconds: 1 };
 
 /** @typedef {{id: string, name: string, error: {message: string} | null}} Result */
 /** @typedef {{action: string, results: Result[], posts: string[], undo: {media_ids: string[]}[], done: string, problem: string}} Outcome */
+
+/** @typedef {{text: string, key: string, earlier: Outcome["undo"]}} Unanswered a request that may have arrived, and can be undone */
 
 /** The body of a change, as `forms.py` reads it. @param {string} action @param {HTMLFormElement} form */
 function changeOf(action, form) {
@@ -106,6 +110,29 @@ function undoOf({ results, undo }, earlier) {
   return [...undo, ...rest.filter(({ media_ids: ids }) => ids.length)];
 }
 
+/**
+ * Resolves with the results of a request and their `undo`; both are empty if it has not arrived.
+ * @param {Unanswered} request
+ * @returns {Promise<Pick<Outcome, "results" | "undo">>}
+ */
+async function probe({ text, key, earlier }) {
+  const answer = await send("/v1/library/change", JSON.parse(text), key, true).catch((error) => (error.code === "conflict" ? null : Promise.reject(error)));
+  const hasArrived = answer?.results.some((/** @type {Result} */ { error }) => !error);
+  return hasArrived ? { results: answer.results, undo: undoOf(answer, earlier) } : { results: [], undo: [] };
+}
+
+/**
+ * Resolves with the outcome of a change whose dialog ended without an answer, or with null if none has arrived.
+ * @returns {Promise<Outcome | null>}
+ */
+export async function lateOutcome() {
+  const request = recall(sessionStorage, UNANSWERED);
+  if (!request) return null;
+  const answer = await probe(request);
+  sessionStorage.removeItem(UNANSWERED);
+  return answer.results.length ? { ...new Change(JSON.parse(request.text).action, []).outcome, ...answer } : null;
+}
+
 class Change {
   progress = /** @type {HTMLProgressElement} */ (h("progress", { "aria-label": t("library_progress"), hidden: true }));
   /** @type {string[]} */
@@ -118,7 +145,7 @@ class Change {
   keys = {};
   /** @type {Record<string, Outcome["undo"]>} from before the first try, which may have arrived; by the same texts */
   undos = {};
-  /** @type {{change: string, text: string, undo?: Outcome["undo"]} | null} the request that may have arrived, if it can be undone */
+  /** @type {{request: Unanswered, change: string, undo?: Outcome["undo"]} | null} `undo` is set once it is being withdrawn */
   lost = null;
 
   /** @param {string} action @param {string[]} ids */
@@ -137,13 +164,18 @@ class Change {
   async withdraw(body) {
     const { lost } = this;
     if (!lost || (!lost.undo && lost.change === JSON.stringify(body))) return;
-    lost.undo ??= await send("/v1/library/change", JSON.parse(lost.text), this.keys[lost.text], true).then(
-      (answer) => undoOf(answer, this.undos[lost.text]),
-      (error) => (error.code === "conflict" ? [] : Promise.reject(error)),
-    );
+    lost.undo ??= (await probe(lost.request)).undo;
+    // A shift must not be undone twice; other values may be restored again after a reload.
+    if (this.outcome.action === "shift") sessionStorage.removeItem(UNANSWERED);
     await sendUndo(/** @type {any} */ (lost));
-    delete this.keys[lost.text];
+    this.settled(lost.request.text);
+  }
+
+  /** The outcome of a request is known. @param {string} text */
+  settled(text) {
+    delete this.keys[text];
     this.lost = null;
+    sessionStorage.removeItem(UNANSWERED);
   }
 
   /** Learn what the change would do. @param {object} body */
@@ -193,17 +225,21 @@ class Change {
       this.show(outcome.results.length);
       const body = { ...this.body, media_ids: part };
       const text = JSON.stringify(body);
+      const request = { text, key: (this.keys[text] ??= attempt()), earlier: this.undos[text] ?? [] };
+      if (request.earlier.length) {
+        this.lost = { request, change: JSON.stringify(this.body) };
+        retain(sessionStorage, UNANSWERED, request);
+      }
       try {
-        const answer = await send("/v1/library/change", body, (this.keys[text] ??= attempt()));
-        this.lost = null;
+        const answer = await send("/v1/library/change", body, request.key);
+        this.settled(text);
         outcome.results.push(...answer.results);
         outcome.posts.push(...answer.post_ids);
-        outcome.undo.push(...undoOf(answer, this.undos[text] ?? []));
+        outcome.undo.push(...undoOf(answer, request.earlier));
         outcome.done = answer.done ?? outcome.done;
       } catch (/** @type {any} */ error) {
         this.progress.hidden = true;
-        if (error.status < 500 && !error.isUnknown) delete this.keys[text]; // Its refusal would be repeated.
-        else if (this.undos[text]?.length) this.lost = { change: JSON.stringify(this.body), text };
+        if (isRefusal(error)) this.settled(text); // With its key, the refusal would be repeated.
         if (!outcome.results.length) throw error;
         outcome.problem = problemText(error);
         return;
@@ -231,6 +267,8 @@ function watched(change, /** @type {(dialog: HTMLFormElement) => Promise<void>} 
  * @param {string} action @param {string} title @param {string[]} ids @param {HTMLElement} place for the progress of `trash`
  */
 export async function changePhotos(action, title, ids, place) {
+  const late = await lateOutcome();
+  if (late) return late; // The person must see it first, or would repeat it.
   const change = new Change(action, ids);
   const checkAndAct = async (/** @type {object} */ body) => {
     await change.check(body).finally(() => (change.progress.hidden = true));
@@ -259,10 +297,11 @@ export async function changePhotos(action, title, ids, place) {
     const list = h("ul", { class: "library-warnings" }, ...change.warnings.map((text) => h("li", {}, text)));
     await watched(change, () => change.act(), { title, confirm: title, danger: action === "trash", fields: [list, change.progress] });
   }
-  const { outcome, lost, undos } = change;
+  const { outcome, lost } = change;
   // It may have arrived, and restoring a value does no harm otherwise.
   if (lost && action !== "shift") {
-    outcome.undo.push(...(lost.undo ?? undos[lost.text]));
+    change.settled(lost.request.text);
+    outcome.undo.push(...(lost.undo ?? lost.request.earlier));
     outcome.problem ||= t("problem_unknown");
   }
   return outcome.results.length || outcome.undo.length ? outcome : null;
