@@ -13,7 +13,7 @@ import sys
 import time
 from base64 import b64encode
 from contextlib import ExitStack, closing, contextmanager
-from functools import cache
+from functools import cache, partial
 from hashlib import sha256
 
 import pytest
@@ -140,10 +140,20 @@ class Watched:
             page.reload = lambda reload=page.reload, **options: (
                 reload(**options) if options else self._ready(page, reload())
             )
+        page.expect_navigation = partial(self._navigating, page, page.expect_navigation)
         page.wait_for_load_state = lambda state="load", wait=page.wait_for_load_state: (
             self.wait_until_idle(page) if state == "networkidle" else wait(state)
         )
         return page
+
+    @contextmanager
+    def _navigating(self, page, expect_navigation, **options):
+        """A form that leads to a fragment of its own page goes there first, and then loads the page again."""
+        with expect_navigation(**options) as navigation:
+            yield navigation
+        if self.scripts:
+            page.wait_for_selector("form[aria-busy=true]", state="detached")
+            page.wait_for_load_state()
 
     def _ready(self, page, answer):
         """A page that was opened answers clicks once its scripts have their words."""
