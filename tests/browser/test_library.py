@@ -1,5 +1,6 @@
 """A photographer finds, changes, reuses and trashes photos in the library."""
 
+from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -301,7 +302,7 @@ def test_undo_restores_the_first_values_after_a_lost_answer_and_a_correction(vis
 
 
 @pytest.mark.release
-@pytest.mark.parametrize("end", ["close", "reload"])
+@pytest.mark.parametrize("end", ["close", "reload", "new tab"])
 @pytest.mark.parametrize(("action", "field"), [("Set caption", "caption"), ("Shift", "hours")])
 def test_a_dialog_that_ends_after_a_lost_answer_leaves_an_undo(visit, people, action, field, end):
     ada, _, values = described(people)
@@ -317,15 +318,54 @@ def test_a_dialog_that_ends_after_a_lost_answer_leaves_an_undo(visit, people, ac
         assert values() != before
         page.unroute("**/library/change")
         if end == "reload":
-            type(page).reload(page)  # without a wait, because the result of a shift loads the page again
+            page.reload(wait_until="commit")  # the result of a shift loads the page again
+        elif end == "new tab":
+            page.close()
+            page = browser.context.new_page()
+            page.goto(f"{browser.url}/library", wait_until="commit")
         else:
             page.keyboard.press("Escape")
-            if action == "Shift":  # Another try shows the result of the first one.
-                page.locator(".library-actions summary").click()
-                page.get_by_role("button", name=action).click()
+        expect(page.get_by_text("Your earlier change has arrived.")).to_be_visible()
         with page.expect_response("**/library/undo"):
             page.get_by_role("button", name="Undo").click()
         assert values() == before
+
+
+@pytest.mark.release
+@pytest.mark.parametrize("has_arrived", [True, False])
+def test_undo_has_all_parts_after_a_reload_during_the_last_one(visit, people, has_arrived):
+    ada = people("ada")
+    files = [{"photo": ("a.jpg", photo(number, taken="2020:03:01 10:00:00"))} for number in range(101)]
+    ids = [ada.call("POST", "/v1/library", files=file)["id"] for file in files]
+
+    def hours():
+        return Counter(ada.call("GET", f"/v1/library/{own}")["taken"][11:13] for own in ids)
+
+    def handle(route):
+        request = route.request
+        if "heliograph-probe" in request.headers or len(request.post_data_json["media_ids"]) > 1:
+            return route.fallback()
+        return lose(route) if has_arrived else route.abort()
+
+    with visit() as browser:
+        browser.expected = ["ERR_FAILED", "409"]
+        page = browser.sign_in(ada, "/library")
+        page.on("dialog", lambda dialog: dialog.accept())
+        page.locator(".library-bar [name=all]").click()
+        expect(page.locator("output")).to_have_text("101 selected")
+        page.locator(".library-actions summary").click()
+        page.get_by_role("button", name="Shift").click()
+        page.fill("[name=hours]", "2")
+        page.route("**/library/change", handle)
+        with page.expect_event("requestfailed", lambda request: request.url.endswith("/library/change")):
+            page.get_by_role("button", name="Continue").click()
+        page.reload(wait_until="commit")
+        report = page.locator(".library-report")
+        expect(report).to_contain_text(f"{100 + has_arrived} photos were changed.")
+        assert hours()["12"] == 100 + has_arrived
+        report.get_by_role("button", name="Undo").click()
+        expect(report).to_contain_text("restored")
+        assert hours() == {"10": 101}
 
 
 @pytest.mark.release

@@ -163,8 +163,14 @@ async def _set_times(caller: Caller, planned: Planned, command: SetTimesTaken) -
                 await require_unlocked(caller, own)
             except Problem as problem:
                 planned.failures[media_id] = Refused(problem.code, problem.detail)
-    unlocked = {media_id: media_id for media_id in posts if media_id not in planned.failures}
-    for media_id, step in (await send_items(caller, command, unlocked)).items():
+    # Missing photos are sent too, so that a repeated request has the same parts after a deletion.
+    items = {
+        media_id: media_id
+        for media_id in planned.media
+        if media_id not in planned.failures
+        or (media_id not in planned.photos and partition_of(media_id) == caller.home)
+    }
+    for media_id, step in (await send_items(caller, command, items)).items():
         fail(planned, media_id, [step])
 
 

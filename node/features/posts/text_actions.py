@@ -72,7 +72,7 @@ async def set_keywords(
         changed = [post_id for post_id, old in shown.items() if old != after]
         return NewKeywords(media_id, after, bool(posts)), _Effect(changed, FileTexts(keywords=new))
 
-    return await _change(caller, media_ids, plan, partial(SetKeywords, caller.user))
+    return await _change(caller, media_ids, plan, partial(SetKeywords, caller.user), "keywords")
 
 
 def keywords_after(
@@ -110,10 +110,11 @@ async def publish_file_texts(
         return NewTexts(media_id, texts, medium.state == READY), effect
 
     command = partial(PublishFileTexts, caller.user, post=post, is_edit=is_edit)
-    failures = await _change(caller, media_ids, plan, command)
+    name = "" if post else "texts"  # The command of a post has used the key already.
+    failures = await _change(caller, media_ids, plan, command, name)
     if processed := [media_id for media_id, refusal in failures.items() if refusal.detail == OUTDATED]:
         failures = {media_id: refusal for media_id, refusal in failures.items() if media_id not in processed}
-        failures |= await _change(caller, processed, plan, command)
+        failures |= await _change(caller, processed, plan, command, name and "processed texts")
     return failures
 
 
@@ -150,7 +151,9 @@ async def _change[Item: (NewKeywords, NewTexts)](
     media_ids: Sequence[int],
     plan: Callable[[Reader, int], tuple[Item, _Effect]],
     command: Callable[[tuple[Item, ...]], msgspec.Struct],
+    name: str,
 ) -> dict[int, Refused]:
+    """With a `name`, the commands use the request's key, so that a probe changes nothing."""
     database, locks = caller.node.database, caller.node.get(EditLocks)
     database.require_level(Level.VERSION_1_3)
     await database.require_current(caller.home)
@@ -171,7 +174,10 @@ async def _change[Item: (NewKeywords, NewTexts)](
     while waiting:
         step = command(waiting[:ITEMS_MAX])
         try:
-            outcomes = await caller.do(caller.home, step, list[Outcome], checked=step, retry=None)
+            outcomes = await caller.do(
+                caller.home, step, list[Outcome], checked=step, retry=caller.retry if name else None,
+                step=f"{name} {waiting[0].media}",
+            )  # fmt: skip
         except Postponed:
             if waiting is allowed:
                 raise

@@ -6,7 +6,8 @@ import { announce } from "./announce.js";
 import { call } from "./api.js";
 import { feedChanged } from "./device.js";
 import { h, icon, me } from "./dom.js";
-import { changePhotos, lateOutcome, partsOf, send, sendUndo } from "./library_changes.js";
+import { changePhotos, partsOf } from "./library_changes.js";
+import { lateOutcome, send, sendUndo } from "./library_requests.js";
 import { Wall, idOf } from "./library_wall.js";
 import { problemText } from "./problems.js";
 import { forward, t } from "./words.js";
@@ -17,7 +18,7 @@ const POST_MAX = 20;
 const DOWNLOAD_MAX = 10000;
 const RESTORED_AT_ONCE = 1000;
 
-/** @typedef {import("./library_changes.js").Outcome} Outcome */
+/** @typedef {import("./library_requests.js").Outcome} Outcome */
 
 /** @param {string} key @param {unknown} [value] is stored if it is given */
 function stored(key, value) {
@@ -58,6 +59,11 @@ class Library {
     this.select(ids && filter === this.filter ? ids : [], true);
     if (stored(REPORT)) this.showReport(stored(REPORT));
     stored(REPORT, null);
+    this.findOut();
+  }
+
+  /** Report a change that got no answer. */
+  findOut() {
     lateOutcome().then((outcome) => outcome && this.finish(outcome), tell);
   }
 
@@ -193,6 +199,8 @@ class Library {
     const outcome = await changePhotos(action, title ?? "", ids, this.report).catch(tell);
     this.isBusy = false;
     if (outcome instanceof Object && "results" in outcome) this.finish(outcome);
+    // A page that is about to be loaded again would lose the report.
+    if (!stored(REPORT)) this.findOut();
   }
 
   /** @param {string[]} ids */
@@ -230,9 +238,9 @@ class Library {
     const done = outcome.action === "add_to_album" ? "added" : outcome.done;
     const wrong = [failures.length && t("library_failed", { count: failures.length }), outcome.problem && `${t("library_stopped")} ${outcome.problem}`];
     const close = () => ((report.hidden = true), this.control("all").focus());
-    const line = (/** @type {import("./library_changes.js").Result} */ { id, name, error }) =>
+    const line = (/** @type {import("./library_requests.js").Result} */ { id, name, error }) =>
       h("li", {}, h("a", { class: "mention", href: href(`/library/${id}`), dir: "auto" }, name || id), ": ", error?.message);
-    const status = h("p", { role: "status", tabindex: -1 }, count ? t(`library_${done}`, { count }) : "", " ", h("strong", {}, wrong.filter(Boolean).join(" ")));
+    const status = h("p", { role: "status", tabindex: -1 }, outcome.isLate ? `${t("library_late")} ` : "", count ? t(`library_${done}`, { count }) : "", " ", h("strong", {}, wrong.filter(Boolean).join(" ")));
     report.replaceChildren(
       h(
         "div",
@@ -262,8 +270,8 @@ class Library {
   /** @param {Outcome} outcome */
   async undo(outcome) {
     const results = new Map(outcome.results.filter(({ error }) => !error).map((result) => [result.id, result]));
-    for (const result of await sendUndo(outcome)) if (result.error) results.set(result.id, result);
-    this.reload({ ...outcome, results: [...results.values()], done: "restored", problem: "" });
+    for (const result of await sendUndo(outcome.undo)) if (result.error) results.set(result.id, result);
+    this.reload({ ...outcome, results: [...results.values()], done: "restored", problem: "", isLate: false });
   }
 
   /** @param {Outcome} trashed */

@@ -2,13 +2,13 @@
 // Changes the selected photos of the library: asks for the value, warns, and sends the photos in parts with a progress
 // bar. The fields are those of the page without scripts.
 
-import { STORED, href } from "./addresses.js";
+import { href } from "./addresses.js";
 import { ask } from "./announce.js";
-import { Refused, Unreachable, attempt, call, pause } from "./api.js";
-import { recall, retain } from "./device.js";
-import { h, me } from "./dom.js";
+import { attempt, call } from "./api.js";
+import { h } from "./dom.js";
 import { mistake } from "./before_upload.js";
 import { Keeper, isRefusal, keeperOf } from "./form_keeper.js";
+import { extended, forgetChange, keepChange, lateOutcome, send, withdraw } from "./library_requests.js";
 import { Told, problemText } from "./problems.js";
 import { loadPage } from "./steps.js";
 import { t } from "./words.js";
@@ -16,16 +16,9 @@ import { t } from "./words.js";
 const PART = 100; // photos of one request, and so of one step of the progress bar
 const LARGE_PART = 500; // of a selection with more than ten of these
 const REQUEST_MAX = 1000;
-const UNDONE_AT_ONCE = 1000; // photos, of which each change counts at least ten, because its caption may be long
-const UNANSWERED = `${STORED}library-change-${me.id}`; // in the session's storage, so that it outlasts a reload
-const TRIES = 5;
-const AGAIN_MS = 3000;
 const UNITS_S = { days: 86400, hours: 3600, minutes: 60, seconds: 1 };
 
-/** @typedef {{id: string, name: string, error: {message: string} | null}} Result */
-/** @typedef {{action: string, results: Result[], posts: string[], undo: {media_ids: string[]}[], done: string, problem: string}} Outcome */
-
-/** @typedef {{text: string, key: string, earlier: Outcome["undo"]}} Unanswered a request that may have arrived, and can be undone */
+/** @typedef {import("./library_requests.js").Outcome} Outcome */
 
 /** The body of a change, as `forms.py` reads it. @param {string} action @param {HTMLFormElement} form */
 function changeOf(action, form) {
@@ -39,19 +32,6 @@ function changeOf(action, form) {
   return { action, ...fields, keywords: words, file_texts: texts && texts === "true" };
 }
 
-/** A repeated request has the same key, so no time is shifted twice. @param {string} path @param {object} body */
-export async function send(path, body, key = attempt(), isProbe = false) {
-  for (let tries = 1; ; tries += 1) {
-    try {
-      return await call("POST", path, /** @type {any} */ ({ body, key, isProbe }));
-    } catch (error) {
-      const mayPass = error instanceof Unreachable || (error instanceof Refused && [429, 503].includes(error.status));
-      if (!mayPass || tries === TRIES) throw error;
-      await pause(AGAIN_MS * tries);
-    }
-  }
-}
-
 /** @param {string[]} ids @param {number} size */
 export const partsOf = (ids, size) => Array.from({ length: Math.ceil(ids.length / size) }, (_, at) => ids.slice(at * size, (at + 1) * size));
 
@@ -63,23 +43,6 @@ async function fieldsOf(action, ids, title = "") {
   if (!fields) throw new Told(t("load_failed"));
   fields.querySelector("noscript")?.remove();
   return /** @type {HTMLElement} */ (fields);
-}
-
-/**
- * Send changes, and remove them from `undo`. After a failure, another try goes on with the rest, so no time is shifted twice.
- * @param {{undo: Outcome["undo"], key?: string | null}} undoing
- */
-export async function sendUndo(undoing) {
-  /** @type {Result[]} */
-  const results = [];
-  while (undoing.undo.length) {
-    let count = 0;
-    const changes = undoing.undo.filter(({ media_ids: ids }) => (count += Math.max(10, ids.length)) <= UNDONE_AT_ONCE);
-    results.push(...(await send("/v1/library/undo", { changes }, (undoing.key ??= attempt()))).results);
-    undoing.key = null;
-    undoing.undo.splice(0, changes.length);
-  }
-  return results;
 }
 
 /** Make the new album if the form asks for one, and choose it, so that another try makes no second one.
@@ -99,40 +62,6 @@ async function makeAlbum(form) {
   form.album_id.value = id;
 }
 
-/**
- * A photo that had the new value already may have got it from a request whose answer was lost, so its `earlier` value
- * counts. `undoing_changes` does the same for the page.
- * @param {Pick<Outcome, "results" | "undo">} answer @param {Outcome["undo"]} earlier
- */
-function undoOf({ results, undo }, earlier) {
-  const settled = new Set([...undo.flatMap(({ media_ids: ids }) => ids), ...results.filter(({ error }) => error).map(({ id }) => id)]);
-  const rest = earlier.map((change) => ({ ...change, media_ids: change.media_ids.filter((id) => !settled.has(id)) }));
-  return [...undo, ...rest.filter(({ media_ids: ids }) => ids.length)];
-}
-
-/**
- * Resolves with the results of a request and their `undo`; both are empty if it has not arrived.
- * @param {Unanswered} request
- * @returns {Promise<Pick<Outcome, "results" | "undo">>}
- */
-async function probe({ text, key, earlier }) {
-  const answer = await send("/v1/library/change", JSON.parse(text), key, true).catch((error) => (error.code === "conflict" ? null : Promise.reject(error)));
-  const hasArrived = answer?.results.some((/** @type {Result} */ { error }) => !error);
-  return hasArrived ? { results: answer.results, undo: undoOf(answer, earlier) } : { results: [], undo: [] };
-}
-
-/**
- * Resolves with the outcome of a change whose dialog ended without an answer, or with null if none has arrived.
- * @returns {Promise<Outcome | null>}
- */
-export async function lateOutcome() {
-  const request = recall(sessionStorage, UNANSWERED);
-  if (!request) return null;
-  const answer = await probe(request);
-  sessionStorage.removeItem(UNANSWERED);
-  return answer.results.length ? { ...new Change(JSON.parse(request.text).action, []).outcome, ...answer } : null;
-}
-
 class Change {
   progress = /** @type {HTMLProgressElement} */ (h("progress", { "aria-label": t("library_progress"), hidden: true }));
   /** @type {string[]} */
@@ -145,8 +74,8 @@ class Change {
   keys = {};
   /** @type {Record<string, Outcome["undo"]>} from before the first try, which may have arrived; by the same texts */
   undos = {};
-  /** @type {{request: Unanswered, change: string, undo?: Outcome["undo"]} | null} `undo` is set once it is being withdrawn */
-  lost = null;
+  /** @type {import("./library_requests.js").OpenChange | null} */
+  open = null;
 
   /** @param {string} action @param {string[]} ids */
   constructor(action, ids) {
@@ -160,27 +89,13 @@ class Change {
     Object.assign(this.progress, { hidden: false, max: this.ids.length, value: done });
   }
 
-  /** Undo what a request without an answer has done, if the change is another one now. @param {object} body */
-  async withdraw(body) {
-    const { lost } = this;
-    if (!lost || (!lost.undo && lost.change === JSON.stringify(body))) return;
-    lost.undo ??= (await probe(lost.request)).undo;
-    // A shift must not be undone twice; other values may be restored again after a reload.
-    if (this.outcome.action === "shift") sessionStorage.removeItem(UNANSWERED);
-    await sendUndo(/** @type {any} */ (lost));
-    this.settled(lost.request.text);
-  }
-
-  /** The outcome of a request is known. @param {string} text */
-  settled(text) {
-    delete this.keys[text];
-    this.lost = null;
-    sessionStorage.removeItem(UNANSWERED);
-  }
-
   /** Learn what the change would do. @param {object} body */
   async check(body) {
-    await this.withdraw(body);
+    const { open } = this;
+    if (open && (open.isWithdrawn || JSON.stringify(body) !== JSON.stringify(this.body))) {
+      await withdraw(open);
+      this.end();
+    }
     const { action } = this.outcome;
     const [left, selected, others] = [new Set(this.ids), new Set(this.ids), new Set()];
     const counts = { widened: 0, still_shared: 0, for_good: 0, erased: 0, will_fail: 0 };
@@ -220,31 +135,30 @@ class Change {
 
   /** A problem of the first part is thrown, so that its dialog stays. A later one ends the change. */
   async act() {
-    const { outcome } = this;
     for (const part of this.parts) {
+      const { outcome } = this;
       this.show(outcome.results.length);
       const body = { ...this.body, media_ids: part };
       const text = JSON.stringify(body);
       const request = { text, key: (this.keys[text] ??= attempt()), earlier: this.undos[text] ?? [] };
-      if (request.earlier.length) {
-        this.lost = { request, change: JSON.stringify(this.body) };
-        retain(sessionStorage, UNANSWERED, request);
-      }
+      if (request.earlier.length || this.open) keepChange((this.open = { outcome, request, isLast: part === this.parts.at(-1) }));
       try {
-        const answer = await send("/v1/library/change", body, request.key);
-        this.settled(text);
-        outcome.results.push(...answer.results);
-        outcome.posts.push(...answer.post_ids);
-        outcome.undo.push(...undoOf(answer, request.earlier));
-        outcome.done = answer.done ?? outcome.done;
+        this.outcome = extended(outcome, request, await send("/v1/library/change", body, request.key));
       } catch (/** @type {any} */ error) {
         this.progress.hidden = true;
-        if (isRefusal(error)) this.settled(text); // With its key, the refusal would be repeated.
+        if (isRefusal(error)) this.end();
         if (!outcome.results.length) throw error;
         outcome.problem = problemText(error);
         return;
       }
     }
+    this.end();
+  }
+
+  /** The outcome is known. Another try needs new keys, or a refusal would be repeated. */
+  end() {
+    if (this.open) forgetChange(this.open);
+    [this.open, this.keys] = [null, {}];
   }
 }
 
@@ -297,12 +211,5 @@ export async function changePhotos(action, title, ids, place) {
     const list = h("ul", { class: "library-warnings" }, ...change.warnings.map((text) => h("li", {}, text)));
     await watched(change, () => change.act(), { title, confirm: title, danger: action === "trash", fields: [list, change.progress] });
   }
-  const { outcome, lost } = change;
-  // It may have arrived, and restoring a value does no harm otherwise.
-  if (lost && action !== "shift") {
-    change.settled(lost.request.text);
-    outcome.undo.push(...(lost.undo ?? lost.request.earlier));
-    outcome.problem ||= t("problem_unknown");
-  }
-  return outcome.results.length || outcome.undo.length ? outcome : null;
+  return change.outcome.results.length ? change.outcome : null;
 }

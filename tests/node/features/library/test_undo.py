@@ -86,6 +86,34 @@ async def test_the_answer_to_a_repeated_request_undoes_nothing_else(node):
         assert first["undo"] and not second["undo"]
 
 
+async def test_a_probe_changes_no_photo(node):
+    user = await node.sign_up("ada")
+    _, [own] = await posted(user, 1)
+    before = await user.call("GET", f"/v1/library/{own}")
+    for action, value in ("keywords", ["typo"]), ("file_texts", True), ("caption", "Typo"):
+        body = {"media_ids": [own], "action": action, action: value}
+        headers = {"Idempotency-Key": action, "Heliograph-Probe": "true"}
+        probed = await user.ask("POST", "/v1/library/change", json=body, headers=headers)
+        assert probed.status_code == 409, action
+    assert await user.call("GET", f"/v1/library/{own}") == before
+
+
+@pytest.mark.slow
+async def test_a_repeated_shift_moves_no_photo_twice_after_the_first_was_trashed(node):
+    user = await node.sign_up("ada")
+    ids = [(await posted(user, number))[1][0] for number in (1, 2)]
+    await change(user, ids, "taken", taken="2020-03-01 10:00")
+    request = {
+        "json": {"media_ids": ids, "action": "shift", "shift_s": 3600},
+        "headers": {"Idempotency-Key": "shift"},
+    }
+    await user.call("POST", "/v1/library/change", **request)
+    await change(user, ids[:1], "trash")
+    await user.call("POST", "/v1/library/change", **request)
+    assert (await user.call("GET", f"/v1/library/{ids[1]}"))["taken"].startswith("2020-03-01T11:00")
+
+
+@pytest.mark.slow
 async def test_a_restored_caption_has_its_mentions_and_hashtags(node):
     ada, ben = await node.sign_up("ada"), await node.sign_up("ben")
     caption = "With @ben #sea"
