@@ -70,6 +70,10 @@ class Retry(msgspec.Struct, frozen=True):
     is_probe: bool = False  # the client only wants the results of commands that have arrived before
     is_form: bool = False
 
+    def of_part(self, number: int) -> Retry:
+        """Return the key of one of several actions of the request."""
+        return msgspec.structs.replace(self, base=blake3(b"part %d" % number, key=self.base).digest())
+
     def command_id(self, name: str) -> bytes:
         """Return the id of one of the request's commands. It is the same for every retry of the request."""
         return blake3(name.encode(), key=self.base).digest(length=_COMMAND_ID_BYTES)

@@ -256,11 +256,12 @@ def test_the_page_undoes_after_a_lost_answer(visit, people, has_scripts):
         assert values() == before
 
 
-def open_dialog(page, action="Set caption"):
+def open_dialog(page, action="Set caption", *, is_hurried=True):
     page.get_by_label("Select: Coot.jpg").click()
     page.locator(".library-actions summary").click()
     page.get_by_role("button", name=action).click()
-    page.evaluate(HURRY)
+    if is_hurried:
+        page.evaluate(HURRY)
 
 
 @pytest.mark.release
@@ -366,6 +367,24 @@ def test_undo_has_all_parts_after_a_reload_during_the_last_one(visit, people, ha
         report.get_by_role("button", name="Undo").click()
         expect(report).to_contain_text("restored")
         assert hours() == {"10": 101}
+
+
+@pytest.mark.release
+def test_another_tab_leaves_a_running_change_alone(visit, people):
+    ada, _, values = described(people)
+    with visit() as browser:
+        page, held = browser.sign_in(ada, "/library"), []
+        open_dialog(page, is_hurried=False)
+        page.fill("[name=caption]", "Heron")
+        page.route("**/library/change", lambda route: held.append(route))
+        with page.expect_request("**/v1/library/change"):
+            page.get_by_role("button", name="Continue").click()
+        other, probes = browser.page(), []
+        other.on("request", lambda request: "heliograph-probe" in request.headers and probes.append(request))
+        other.goto(page.url)
+        held[0].continue_()
+        expect(page.locator(".library-report")).to_contain_text("1 photo was changed.")
+        assert (values()[0], probes) == ("Heron", [])
 
 
 @pytest.mark.release

@@ -136,7 +136,10 @@ async def change_photos(caller: Caller, change: LibraryChange) -> Changed:
 
 async def undo_changes(caller: Caller, undo: LibraryUndo) -> Changed:
     photos, failures, media = dict[int, Photo](), Failures(), dict[int, None]()
-    for change in undo.changes:
+    retry = caller.retry
+    for number, change in enumerate(undo.changes):
+        # Two changes may begin with the same photo, so each has a key of its own.
+        caller.retry = retry and retry.of_part(number)
         changed = await change_photos(caller, change)
         photos |= changed.photos
         failures |= changed.failures

@@ -63,6 +63,11 @@ const post = ({ path, body, key }, isProbe) => call("POST", path, /** @type {any
 /** @param {HTMLFormElement} form */
 export const keeperOf = (form) => [...keepers.values()].find((keeper) => keeper.form === form);
 
+/** @param {string} name with which the names of forms begin whose entries have arrived */
+export function forgetForms(name) {
+  for (const place of Object.keys(store)) if (place.startsWith(PREFIX + name)) store.removeItem(place);
+}
+
 export class Keeper {
   /** @type {Request | null} */
   request = null;

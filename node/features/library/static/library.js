@@ -269,6 +269,7 @@ class Library {
 
   /** @param {Outcome} outcome */
   async undo(outcome) {
+    if (outcome.isOpen) Object.assign(outcome, await lateOutcome(), { isOpen: false }); // Its last part may have arrived.
     const results = new Map(outcome.results.filter(({ error }) => !error).map((result) => [result.id, result]));
     for (const result of await sendUndo(outcome.undo)) if (result.error) results.set(result.id, result);
     this.reload({ ...outcome, results: [...results.values()], done: "restored", problem: "", isLate: false });

@@ -135,20 +135,29 @@ class Change {
 
   /** A problem of the first part is thrown, so that its dialog stays. A later one ends the change. */
   async act() {
+    const release = () => this.open && keepChange(this.open);
+    addEventListener("pagehide", release);
+    await this.sendParts().finally(() => {
+      removeEventListener("pagehide", release);
+      release();
+    });
+  }
+
+  async sendParts() {
     for (const part of this.parts) {
       const { outcome } = this;
       this.show(outcome.results.length);
       const body = { ...this.body, media_ids: part };
       const text = JSON.stringify(body);
       const request = { text, key: (this.keys[text] ??= attempt()), earlier: this.undos[text] ?? [] };
-      if (request.earlier.length || this.open) keepChange((this.open = { outcome, request, isLast: part === this.parts.at(-1) }));
+      if (request.earlier.length || this.open) keepChange((this.open = { outcome, request, isLast: part === this.parts.at(-1) }), true);
       try {
         this.outcome = extended(outcome, request, await send("/v1/library/change", body, request.key));
       } catch (/** @type {any} */ error) {
         this.progress.hidden = true;
         if (isRefusal(error)) this.end();
         if (!outcome.results.length) throw error;
-        outcome.problem = problemText(error);
+        this.outcome = { ...outcome, problem: problemText(error), isOpen: Boolean(this.open) };
         return;
       }
     }

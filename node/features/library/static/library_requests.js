@@ -6,17 +6,18 @@ import { STORED } from "./addresses.js";
 import { Refused, Unreachable, attempt, call, pause } from "./api.js";
 import { recall, retain } from "./device.js";
 import { me } from "./dom.js";
-import { isRefusal } from "./form_keeper.js";
+import { forgetForms, isRefusal } from "./form_keeper.js";
 import { t } from "./words.js";
 
 /** @typedef {{id: string, name: string, error: {message: string} | null}} Result */
 /** @typedef {{action: string, media_ids: string[], key?: string}} Undo A shift has the key of its change, so no tab undoes it twice. */
-/** @typedef {{action: string, results: Result[], posts: string[], undo: Undo[], done: string, problem: string, isLate?: boolean}} Outcome */
+/** @typedef {{action: string, results: Result[], posts: string[], undo: Undo[], done: string, problem: string, isLate?: boolean, isOpen?: boolean}} Outcome */
 /** @typedef {{text: string, key: string, earlier: Undo[]}} Request `earlier` is from the preview before its first try */
-/** @typedef {{outcome: Outcome, request: Request, isLast: boolean, isWithdrawn?: boolean}} OpenChange `outcome` is of the parts before `request` */
+/** @typedef {{outcome: Outcome, request: Request, isLast: boolean, isWithdrawn?: boolean, runsUntil?: number}} OpenChange `outcome` is of the parts before `request` */
 
 const OPEN = `${STORED}library-change-${me.id}`;
 const UNDONE_AT_ONCE = 1000; // photos, of which each change counts at least ten, because its caption may be long
+const RUNNING_MS = 5 * 60 * 1000; // after which other tabs assume that the tab of a request has crashed
 const TRIES = 5;
 const AGAIN_MS = 3000;
 
@@ -62,8 +63,10 @@ export function extended(outcome, { key, earlier }, { results, undo, done, post_
   return { ...outcome, results: [...outcome.results, ...results], posts: [...outcome.posts, ...posts], undo: [...outcome.undo, ...changes], done: done ?? outcome.done };
 }
 
-/** @param {OpenChange} change */
-export const keepChange = (change) => retain(localStorage, OPEN, change);
+/** Other tabs leave a running change alone. Without room, an earlier part must not pass for the last. @param {OpenChange} change */
+export function keepChange(change, isRunning = false) {
+  if (!retain(localStorage, OPEN, { ...change, runsUntil: isRunning ? Date.now() + RUNNING_MS : 0 })) localStorage.removeItem(OPEN);
+}
 
 /** Returns whether the change was still kept. @param {OpenChange} change */
 export function forgetChange({ request }) {
@@ -91,7 +94,10 @@ export async function withdraw(change) {
  */
 export async function lateOutcome() {
   const change = recall(localStorage, OPEN);
-  if (!change) return null;
-  const outcome = await (change.isWithdrawn ? withdraw(change) : probe(change));
-  return forgetChange(change) && outcome?.results.length ? { ...outcome, isLate: true } : null;
+  if (!change || change.runsUntil > Date.now()) return null;
+  // A shift may be half undone. Other values are restored only on request, because newer ones may have replaced them.
+  const outcome = await (change.isWithdrawn && change.outcome.action === "shift" ? withdraw(change) : probe(change));
+  if (!forgetChange(change) || !outcome?.results.length) return null;
+  if (outcome.action === "shift") forgetForms("library shift "); // Its restored entries would invite a second shift.
+  return { ...outcome, isLate: true };
 }

@@ -86,6 +86,18 @@ async def test_the_answer_to_a_repeated_request_undoes_nothing_else(node):
         assert first["undo"] and not second["undo"]
 
 
+async def test_an_undo_with_a_key_applies_two_changes_of_one_photo(node):
+    user = await node.sign_up("ada")
+    _, [own] = await posted(user, 1)
+    changes = [
+        {"media_ids": [own], "action": "keywords", "keywords": [word], "keyword_mode": mode}
+        for word, mode in (("lake", "set"), ("heron", "add"))
+    ]
+    await user.call("POST", "/v1/library/undo", json={"changes": changes}, headers={"Idempotency-Key": "a"})
+    assert (await user.call("GET", f"/v1/library/{own}"))["keywords"] == ["lake", "heron"]
+
+
+@pytest.mark.slow
 async def test_a_probe_changes_no_photo(node):
     user = await node.sign_up("ada")
     _, [own] = await posted(user, 1)
