@@ -370,6 +370,36 @@ def test_undo_has_all_parts_after_a_reload_during_the_last_one(visit, people, ha
 
 
 @pytest.mark.release
+@pytest.mark.parametrize("has_arrived", [True, False])
+def test_a_late_report_outlasts_the_deletion_of_the_first_photo(visit, people, has_arrived):
+    ada, _, values = described(people)
+    before = values()
+    ada.call("POST", "/v1/library", files={"photo": ("Swan.jpg", photo(2, taken="2019:03:01 10:00:00"))})
+    with visit() as browser:
+        browser.expected = ["ERR_FAILED", "409"]
+        page = browser.sign_in(ada, "/library")
+        page.get_by_label("Select: Swan.jpg").click()
+        open_dialog(page)
+        page.fill("[name=caption]", "Heron")
+        page.route("**/library/change", lose if has_arrived else lambda route: route.abort())
+        with page.expect_request("**/v1/library/change") as sent:
+            page.get_by_role("button", name="Continue").click()
+        expect(page.get_by_text(UNKNOWN)).to_be_visible()
+        first = sent.value.post_data_json["media_ids"][:1]
+        ada.call("POST", "/v1/library/change", json={"action": "trash", "media_ids": first})
+        page.unroute("**/library/change")
+        page.reload()
+        page.wait_for_function("() => !Object.keys(localStorage).join().includes('library-change')")
+        undo = page.get_by_role("button", name="Undo")
+        expect(undo).to_have_count(int(has_arrived))
+        if has_arrived:
+            assert values()[0] == "Heron"
+            with page.expect_response("**/library/undo"):
+                undo.click()
+        assert values() == before
+
+
+@pytest.mark.release
 def test_another_tab_leaves_a_running_change_alone(visit, people):
     ada, _, values = described(people)
     with visit() as browser:

@@ -50,6 +50,13 @@ export async function sendUndo(undo) {
   return results;
 }
 
+/** @param {Undo[]} undo */
+const idsOf = (undo) => undo.flatMap(({ media_ids: ids }) => ids);
+
+/** @param {Undo[]} undo @param {Set<string>} ids */
+const without = (undo, ids) =>
+  undo.map((change) => ({ ...change, media_ids: change.media_ids.filter((id) => !ids.has(id)) })).filter((change) => change.media_ids.length);
+
 /**
  * Return the outcome with the answer to a further request. A photo that had the new value already may have got it from a
  * request whose answer was lost, so its earlier value counts. `undoing_changes` does the same for the page.
@@ -57,9 +64,8 @@ export async function sendUndo(undo) {
  * @returns {Outcome}
  */
 export function extended(outcome, { key, earlier }, { results, undo, done, post_ids: posts }) {
-  const settled = new Set([...undo.flatMap(({ media_ids: ids }) => ids), ...results.filter(({ error }) => error).map(({ id }) => id)]);
-  const rest = earlier.map((change) => ({ ...change, media_ids: change.media_ids.filter((id) => !settled.has(id)) }));
-  const changes = [...undo, ...rest.filter(({ media_ids: ids }) => ids.length)].map((change) => (change.action === "shift" ? { ...change, key } : change));
+  const settled = new Set([...idsOf(undo), ...results.filter(({ error }) => error).map(({ id }) => id)]);
+  const changes = [...undo, ...without(earlier, settled)].map((change) => (change.action === "shift" ? { ...change, key } : change));
   return { ...outcome, results: [...outcome.results, ...results], posts: [...outcome.posts, ...posts], undo: [...outcome.undo, ...changes], done: done ?? outcome.done };
 }
 
@@ -77,7 +83,16 @@ export function forgetChange({ request }) {
 
 /** Resolves with what a change has done so far. @param {OpenChange} change */
 async function probe({ outcome, request, isLast }) {
-  const answer = await send("/v1/library/change", JSON.parse(request.text), request.key, true).catch((error) => (isRefusal(error) ? null : Promise.reject(error)));
+  const body = JSON.parse(request.text);
+  const unlessRefused = (/** @type {Error} */ error) => (isRefusal(error) ? null : Promise.reject(error));
+  let answer = await send("/v1/library/change", body, request.key, true).catch(unlessRefused);
+  if (!answer && outcome.action !== "shift") {
+    // A probe misses a request whose first photo was deleted since. Then the photos that have the new value tell.
+    const preview = await send("/v1/library/preview", body).catch(unlessRefused);
+    const unchanged = new Set(preview ? [...idsOf(preview.undo), ...preview.failures.map((/** @type {Result} */ { id }) => id)] : body.media_ids);
+    request = { ...request, earlier: without(request.earlier, unchanged) };
+    answer = { results: [...new Set(idsOf(request.earlier))].map((id) => ({ id, name: "", error: null })), undo: [], post_ids: [] };
+  }
   const hasArrived = answer?.results.some((/** @type {Result} */ { error }) => !error);
   return { ...(hasArrived ? extended(outcome, request, answer) : outcome), problem: hasArrived && isLast ? "" : t("library_rest") };
 }
